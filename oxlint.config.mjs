@@ -83,7 +83,7 @@ const fences = [
 ];
 
 const impure = 'This code must be pure: no I/O, no clock, no randomness. ';
-const takeArgument = `${impure}Take \`now\` or \`rng\` as an argument, return what is to be done, and let the caller do it.`;
+const takeArgument = `${impure}Take \`now\` or \`rng\` as an argument, and return the actions for the caller to perform.`;
 const impurePackages = ['@grpc/grpc-js', 'commander', 'pino', 'systeminformation'];
 
 // Loading proto/index.ts builds the definitions of all messages: 30 ms of CPU at each start of a command.
@@ -91,7 +91,7 @@ const protoTypesAlone = {
   regex: '^(\\.\\./)+proto(/index)?$',
   allowTypeImports: true,
   message:
-    'proto/index.ts costs 30 ms at each start; take types alone from there (`import type`). Take values from the file that defines them, such as proto/errors, proto/node-list or proto/migration-mode.',
+    'Loading proto/index.ts adds 30 ms to startup, so import only types from it (`import type`). Import values from the file that defines them, such as proto/errors, proto/node-list or proto/migration-mode.',
 };
 const restrictImports = (patterns, paths = []) => ({
   'no-restricted-imports': ['error', { paths, patterns }],
@@ -104,7 +104,7 @@ const impureModules = [
 ];
 
 const takeProcess =
-  'cli/in-agent/ runs within the agent too. What takes a process goes through `terminal.ownProcess()` (cli/in-agent/command.ts).';
+  'cli/in-agent/ also runs inside the agent. Code that needs its own process must use `terminal.ownProcess()` (cli/in-agent/command.ts).';
 
 const purity = {
   ...restrictImports([impureNodeModule], impureModules),
@@ -137,12 +137,12 @@ const purity = {
 
 const noWaiting = {
   ...purity,
-  'krg/no-await': ['error', 'A decision does not wait: return what is to be done, and let agent/ do it.'],
+  'krg/no-await': ['error', 'Pure code must be synchronous. Return the actions for agent/ to perform.'],
 };
 
 // Root that looks at a user's file by name can be led elsewhere, or made to wait for ever.
 const askOfFiles =
-  'these folders serve users: ask agent/platform/native/user-files.ts, which looks with their rights and never waits. What is in directories of root alone is read below (daemon/, linux/proc/), or by a file that is named in onRootsOwnFiles.';
+  'these folders handle user-controlled paths. Use agent/platform/native/user-files.ts, which accesses files with the credentials of the user and never blocks the agent. To read root-only directories, use a lower layer (daemon/, linux/proc/) or add this file to onRootsOwnFiles.';
 const servingUsers = [
   'platform/native',
   ...['trees', 'tasks', 'preflight', 'common', 'source', 'target', 'home', 'recovery'].map(

@@ -27,14 +27,14 @@ async function main(): Promise<void> {
   const file = values.config ?? (values.user ? rootlessPaths(process.env) : systemPaths).config;
   if (values.user && !existsSync(file))
     return fail(
-      `there is no ${file}: krgadm init --user makes this machine the first node of a cluster of yours, krgadm join --user one more`,
+      `${file} does not exist. Run \`krgadm init --user\` to create a cluster, or \`krgadm join --user\` to join one.`,
       1,
     );
   const liveConfig = LiveConfig.read(file, (config) =>
     values.user ? withUserPaths(config, process.env) : config,
   );
   if (!liveConfig.ok) return fail(liveConfig.error.message, 2);
-  const status = `${liveConfig.value.config.node.name} serves`;
+  const status = `${liveConfig.value.config.node.name} is ready`;
   let isServing = false;
   let hasChanged = false;
   process.on('SIGHUP', () => {
@@ -52,7 +52,7 @@ async function main(): Promise<void> {
     manager.stopping();
     renameSync(file, `${file}.removed`); // so that the machine is free to join again
     void stopNow().finally(() =>
-      fail('this node was removed from its cluster; krgadm join takes it in again', EXIT_REMOVED),
+      fail('this node was removed from its cluster. Run `krgadm join` to rejoin.', EXIT_REMOVED),
     );
   };
   stop = await (values.user ? startRootlessAgent : startRootAgent)(

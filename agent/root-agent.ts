@@ -3,7 +3,7 @@ import { chmodSync, existsSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { localRange, type Refusal, type TaskStart__Output } from '../proto';
 import { mayRunOn } from '../proto/node-sets';
-import { legacyRefusal } from '../proto/errors';
+import { refusal } from '../proto/errors';
 import { Signals } from './api/processes/signals';
 import type { RootAgentContext } from './root-context';
 import { ProcessWaits } from './api/processes/waits';
@@ -66,7 +66,7 @@ import { every } from './platform/daemon/ticker';
 import { PidCursor } from './platform/linux/pid-cursor';
 import { PowerControl } from './scheduling/drain/power';
 import { Netboot } from './cluster/netboot/netboot';
-import { userMismatchReason } from './platform/linux/user-names';
+import { UNKNOWN_USER_NAME, userMismatchReason } from './platform/linux/user-names';
 import { LimitSync } from './migration/trees/limit-sync';
 import { PrioritySync } from './migration/trees/priority-sync';
 import { ProcessTable, type NodeProcess } from './platform/linux/process-table';
@@ -550,8 +550,11 @@ function periodicWork(
 }
 
 function userMismatchRefusal({ uid, userName }: TaskStart__Output): Refusal | undefined {
-  const reason = userMismatchReason(uid, userName)?.message;
-  return reason === undefined ? undefined : legacyRefusal('not-permitted', reason);
+  if (userMismatchReason(uid, userName) === undefined) return undefined;
+  return refusal('task-uid-mismatch', {
+    uid,
+    homeName: userName === UNKNOWN_USER_NAME ? 'unassigned' : userName,
+  });
 }
 
 // For `migrate PID balance`: of the online nodes that it may run on the one with the least load per CPU and

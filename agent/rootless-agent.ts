@@ -20,7 +20,7 @@ import {
   type RefusedCall,
   type TaskPackage,
 } from '../proto';
-import { legacyRefusal } from '../proto/errors';
+import { refusal } from '../proto/errors';
 import type { ClusterContext } from './cluster/membership/cluster-context';
 import { Balancer } from './scheduling/balancing/balancer';
 import { calibrate } from './scheduling/balancing/cpu-benchmark';
@@ -62,7 +62,7 @@ import { RootlessWorkload } from './scheduling/balancing/rootless-workload';
 const NO_NEGOTIATION = { reserve: false, pull: false };
 const TASKS_ONLY = {
   code: status.PERMISSION_DENIED,
-  details: 'this agent runs without root (krgd --user): it hosts tasks and does nothing else',
+  details: 'this agent is rootless (krgd --user) and runs only tasks',
 };
 const services = loadPackageDefinition(packageDefinition) as unknown as LocalPackage &
   PeerPackage &
@@ -167,7 +167,7 @@ export async function startRootlessAgent(
     nodeWatch.start(log),
     clusterWatch.start(),
   ];
-  journal.add('node', `${config.node.name} is up and hosts tasks`);
+  journal.add('node', `${config.node.name} is up and runs only tasks`);
   return async () => {
     for (const stop of loops) stop();
     balancer.stop();
@@ -208,7 +208,7 @@ function peerHandlers({
   owner,
 }: PeerServices): UntypedServiceImplementation {
   const forbidden = (pid: number): { refusal: Refusal } => ({
-    refusal: legacyRefusal('not-permitted', `(${pid}): Operation not permitted`),
+    refusal: refusal('process-not-permitted', { pid }),
   });
   const handlers: Partial<PeerHandlers> = {
     Gossip: (stream) =>

@@ -105,7 +105,7 @@ export async function main(names: readonly string[]): Promise<number> {
   const unknown = names.find((name) => benchmarks[name] === undefined);
   if (unknown !== undefined) {
     process.stderr.write(
-      `bench: there is no figure called ${unknown}; there are ${Object.keys(benchmarks).join(', ')}\n`,
+      `bench: unknown benchmark ${unknown}. Available: ${Object.keys(benchmarks).join(', ')}\n`,
     );
     return 2;
   }
@@ -119,7 +119,7 @@ export async function main(names: readonly string[]): Promise<number> {
     .filter((section) => chosen.some(([name]) => name === section.name))
     .flatMap((section) => section.rows);
   process.stdout.write(
-    `${chosen.length > 1 ? `${rowTable(rows)}\n` : ''}${summary(rows)}\nAll of it is in bench/results/latest.md.\n`,
+    `${chosen.length > 1 ? `${rowTable(rows)}\n` : ''}${summary(rows)}\nFull report: bench/results/latest.md.\n`,
   );
   return failed === 0 ? 0 : 1;
 }

@@ -8,10 +8,11 @@ import {
 } from '../agent/cluster/rpc/certificates';
 import { renderConfig, type Config } from '../agent/platform/config/config';
 import { defaults } from '../agent/platform/config/defaults';
+import { refusal, type Refusal } from '../proto/errors';
 import type { RequestedMode } from '../proto/migration-mode';
 import { tailOf, writeText } from './files';
 import { criuCommand, nodeFiles, nodeLog, treeFile } from './layout';
-import { legacyLabRefusal } from './refusal';
+import { LabRefusal } from './refusal';
 import { peersSeenBy } from './status';
 import { readPartitions, runningInit, type Lab, type LabNode } from './state';
 import { waitFor } from './waiting';
@@ -35,10 +36,7 @@ export interface AgentSettings {
 /** Refuses when the agent was never compiled. */
 export function requireAgent(): void {
   if (existsSync(treeFile('dist/agent/main.js'))) return;
-  throw legacyLabRefusal(
-    'failed',
-    'dist/agent/main.js is missing: run "npm run build", or start the lab with --no-agent',
-  );
+  throw new LabRefusal(refusal('lab-agent-not-built'));
 }
 
 /** Writes every node's krg.toml and certificates, from a fresh authority, where node.sh finds them. */
@@ -64,7 +62,7 @@ export async function awaitAgents(lab: Lab, signal?: AbortSignal): Promise<void>
   if ((await waitFor(() => findUnready() === undefined, { timeoutMs, signal })) === true) return;
   const node = findUnready();
   if (node !== undefined)
-    throw legacyLabRefusal('failed', notReadyMessage(lab, node, missingFor(lab, up, node), timeoutMs));
+    throw new LabRefusal(notReadyRefusal(lab, node, missingFor(lab, up, node), timeoutMs));
 }
 
 function missingFor(lab: Lab, up: readonly LabNode[], node: LabNode): string[] {
@@ -81,9 +79,15 @@ function missingFor(lab: Lab, up: readonly LabNode[], node: LabNode): string[] {
   return reachable.map((other) => other.name).filter((name) => !seen.includes(name));
 }
 
-function notReadyMessage(lab: Lab, node: LabNode, missing: readonly string[], timeoutMs: number): string {
-  const problem = missing.includes(node.name) ? 'does not serve' : `does not see ${missing.join(', ')}`;
-  return `the agent of ${node.name} ${problem} after ${timeoutMs / 1000} s; the end of its log:${tailOf(nodeLog(lab.name, node.name), 10)}`;
+function notReadyRefusal(lab: Lab, node: LabNode, missing: readonly string[], timeoutMs: number): Refusal {
+  const values = {
+    node: node.name,
+    seconds: timeoutMs / 1000,
+    log: tailOf(nodeLog(lab.name, node.name), 10),
+  };
+  return missing.includes(node.name)
+    ? refusal('lab-agent-not-ready', values)
+    : refusal('lab-peers-missing', { ...values, peers: missing.join(', ') });
 }
 
 function writeNodeFiles(

@@ -1,6 +1,7 @@
 // The command line of krglab: its subcommands, their options, and what they print.
 import { Command } from 'commander';
 import { readFileSync } from 'node:fs';
+import { refusal } from '../proto/errors';
 import { readClusterSize } from '../proto/pid';
 import { parseRequestedMode, type RequestedMode } from '../proto/migration-mode';
 import { execInNode } from './exec';
@@ -9,7 +10,7 @@ import { checkLabName, treeFile } from './layout';
 import { canAssignPidRanges, requireRoot } from './machine';
 import { partitionNodes, healAll, healNodes } from './network';
 import { killNode } from './node';
-import { legacyLabRefusal, unwrap } from './refusal';
+import { LabRefusal, unwrap } from './refusal';
 import type * as StartModule from './start';
 import { findNode, openInit, openLab, type Lab } from './state';
 import { describeLab } from './status';
@@ -39,7 +40,7 @@ interface StartFlags extends NameOption {
 /** The whole of krglab; `setStatus` gets the exit status of commands that have one of their own. */
 export function buildProgram(setStatus: (status: number) => void): Command {
   const program = withName(new Command('krglab'))
-    .description('Virtual nodes on one machine: try a cluster, break it, throw it away.')
+    .description('Run a disposable cluster of virtual nodes on one machine, and inject faults.')
     .version(readVersion(), '--version', 'print the version and exit')
     .showSuggestionAfterError(false);
   addLifecycle(program);
@@ -49,46 +50,43 @@ export function buildProgram(setStatus: (status: number) => void): Command {
 }
 
 function addLifecycle(program: Command): void {
-  withName(program.command('start').description('start the nodes; returns when they see each other'))
-    .option('--nodes <n>', 'how many', '3')
-    .option('--max-nodes <63|127|255>', 'for how many the cluster is made (default: the smallest that do)')
-    .option('--cpus <list>', 'the CPUs they get, one each, in turn (default: all)')
-    .option('--balance <on|off>', 'move processes automatically', 'on')
-    .option('--dead-after <seconds>', 'take a silent node for dead after so long (default: 60)')
+  withName(program.command('start').description('start the nodes and wait until they are connected'))
+    .option('--nodes <n>', 'number of nodes', '3')
+    .option('--max-nodes <63|127|255>', 'maximum cluster size (default: the smallest that fits)')
+    .option('--cpus <list>', 'CPUs to assign round-robin, one per node (default: all)')
+    .option('--balance <on|off>', 'automatic load balancing', 'on')
+    .option('--dead-after <seconds>', 'declare an unresponsive node dead after this time (default: 60)')
     .option(
       '--mode <mode>',
-      'how memory travels in moves that do not say it: auto, copy, postcopy or precopy (default: auto)',
+      'default memory transfer mode for migrations: auto, copy, postcopy or precopy (default: auto)',
     )
     .option(
       '--clock-offset <seconds>',
-      'how far the uptime of each node is ahead of the one before, or a list, one for each',
+      'uptime offset between consecutive nodes, or a list with one offset per node',
       '0',
     )
     .option(
       '--bare',
-      'as machines are before krg: their own /etc and /var/lib, no cluster, no krgd; try krgadm init and join',
+      'start unconfigured nodes (private /etc and /var/lib, no krgd), for trying krgadm init and join',
     )
     .option(
       '--disks <own|shared>',
-      "whether each node has a disk of its own, with the machine's files as they are now, or all share the machine's",
+      "own: each node gets a private copy of this machine's files; shared: all nodes use this machine's files",
       'own',
     )
     .option(
       '--root <node=directory>',
-      'give a node the files of another distribution, such as n2=/srv/debian, on a disk of its own; may be repeated',
+      'use a directory as the root file system of a node, such as n2=/srv/debian; may be repeated',
       (root: string, roots: readonly string[]) => [...roots, root],
       [],
     )
     .option(
       '--share <node=directory>',
-      'let a node use a directory of the machine itself beside its own disk, such as n1=/home/me; may be repeated',
+      'share a directory of this machine with a node that has its own disk, such as n1=/home/me; may be repeated',
       (share: string, shares: readonly string[]) => [...shares, share],
       [],
     )
-    .option(
-      '--systemd',
-      'boot the system in the --root of each node, as separate machines do; nothing of krg is there',
-    )
+    .option('--systemd', 'boot systemd from the --root of each node, without krg installed')
     .option('--no-agent', 'namespaces only, without krgd')
     .action(async (flags: StartFlags) => {
       await start(labName(program, flags), flags);
@@ -96,7 +94,7 @@ function addLifecycle(program: Command): void {
   withName(program.command('status').description('show the nodes')).action((flags: NameOption) => {
     printLine(describeLab(open(program, flags)));
   });
-  withName(program.command('stop').description('end all nodes and remove every trace')).action(
+  withName(program.command('stop').description('stop all nodes and delete the lab')).action(
     async (flags: NameOption) => {
       await stopLab(labName(program, flags));
     },
@@ -109,11 +107,10 @@ function addNodes(program: Command, setStatus: (status: number) => void): void {
     .argument('<node>')
     .argument('[command...]')
     .action(async (node: string, command: string[], flags: NameOption) => {
-      if (command.length === 0)
-        throw legacyLabRefusal('bad-input', 'what to run is missing; write exec NODE -- COMMAND');
+      if (command.length === 0) throw new LabRefusal(refusal('lab-command-missing'));
       setStatus(await execInNode(open(program, flags), node, command));
     });
-  withName(program.command('kill').description('power loss: everything in the node is gone at once'))
+  withName(program.command('kill').description('simulate a power failure: kill all processes of a node'))
     .argument('<node>')
     .action(async (name: string, flags: NameOption) => {
       const lab = open(program, flags);
@@ -121,7 +118,7 @@ function addNodes(program: Command, setStatus: (status: number) => void): void {
       openInit(lab, node);
       await killNode(lab, node);
     });
-  withName(program.command('boot').description('start a node that is down, empty as after a reboot'))
+  withName(program.command('boot').description('boot a node that is down'))
     .argument('<node>')
     .action(async (name: string, flags: NameOption) => {
       const lab = open(program, flags);
@@ -131,24 +128,20 @@ function addNodes(program: Command, setStatus: (status: number) => void): void {
 }
 
 function addNetwork(program: Command): void {
-  withName(program.command('partition').description('lose all packets between two nodes'))
+  withName(program.command('partition').description('drop all packets between two nodes'))
     .argument('<node>')
     .argument('<node>')
-    .option('--one-way', 'only those from the first to the second')
+    .option('--one-way', 'drop only packets from the first node to the second')
     .action((from: string, to: string, flags: NameOption & { oneWay?: boolean }) => {
       partitionNodes(open(program, flags), from, to, flags.oneWay === true);
     });
-  withName(program.command('heal').description('end a partition, or all'))
+  withName(program.command('heal').description('remove the partition between two nodes, or all partitions'))
     .argument('[node]')
     .argument('[node]')
     .action((from: string | undefined, to: string | undefined, flags: NameOption) => {
       const lab = open(program, flags);
       if (from === undefined) healAll(lab);
-      else if (to === undefined)
-        throw legacyLabRefusal(
-          'bad-input',
-          `heal takes two nodes or none; the other end of ${from} is missing`,
-        );
+      else if (to === undefined) throw new LabRefusal(refusal('lab-heal-needs-two-nodes', { node: from }));
       else healNodes(lab, from, to);
     });
 }
@@ -175,8 +168,8 @@ async function start(name: string, flags: StartFlags): Promise<void> {
   const lab = await interruptible((signal) => startLab(name, options, signal));
   if (!canAssignPidRanges()) {
     process.stderr.write(
-      'krglab: kernel.pid_max belongs to the whole machine before Linux 6.14 and is too low for PIDs that ' +
-        'tell their node; "sysctl kernel.pid_max=4194304" raises it\n',
+      'krglab: kernel.pid_max is too low for per-node PID ranges, and is system-wide before Linux 6.14. ' +
+        'Raise it with "sysctl kernel.pid_max=4194304".\n',
     );
   }
   printLine(describeLab(lab));
@@ -185,7 +178,7 @@ async function start(name: string, flags: StartFlags): Promise<void> {
 function secondsOf(text: string): number {
   return /^[1-9]\d{0,4}$/.test(text)
     ? Number(text)
-    : badFlag('--dead-after', text, 'a whole number of seconds from 1');
+    : badFlag('--dead-after', text, 'a whole number of seconds from 1 to 99999');
 }
 
 function modeOf(text: string): RequestedMode {
@@ -199,12 +192,12 @@ async function loadStart(): Promise<typeof StartModule> {
 }
 
 function badFlag(flag: string, value: string, expected: string): never {
-  throw legacyLabRefusal('bad-input', `${flag} ${value}: wanted ${expected}`);
+  throw new LabRefusal(refusal('lab-invalid-option', { option: flag, value, expected }));
 }
 
 // Before or after the subcommand; the later one counts.
 function withName(command: Command): Command {
-  return command.option('--name <lab>', `which lab (default: ${DEFAULT_LAB})`);
+  return command.option('--name <lab>', `lab name (default: ${DEFAULT_LAB})`);
 }
 
 function labName(program: Command, flags: NameOption): string {

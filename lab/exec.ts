@@ -3,9 +3,10 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { constants } from 'node:os';
 import { isatty } from 'node:tty';
+import { refusal } from '../proto/errors';
 import { nodePath, PLAIN_PATH } from './environment';
 import { labCgroup, treeFile } from './layout';
-import { legacyLabRefusal } from './refusal';
+import { LabRefusal } from './refusal';
 import { findNode, openInit, type Lab } from './state';
 
 const FORWARDED_SIGNALS = [
@@ -32,9 +33,7 @@ export async function execInNode(lab: Lab, nodeName: string, command: readonly s
   forwardSignals(child);
   return new Promise((resolve, reject) => {
     child.on('error', () => {
-      reject(
-        legacyLabRefusal('failed', 'native/build/krg-lab-enter could not be started: run "npm run build"'),
-      );
+      reject(new LabRefusal(refusal('lab-not-built', { path: 'native/build/krg-lab-enter' })));
     });
     child.on('exit', (code, signal) => {
       resolve(code ?? 128 + (signal === null ? 0 : constants.signals[signal]));

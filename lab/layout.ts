@@ -2,8 +2,9 @@
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { defaults } from '../agent/platform/config/defaults';
+import { refusal } from '../proto/errors';
 import { readText } from './files';
-import { legacyLabRefusal } from './refusal';
+import { LabRefusal } from './refusal';
 
 /** /run is gone after a boot of the machine, as the lab is. */
 const RUN = '/run';
@@ -15,10 +16,7 @@ const LAB_NAME = /^[A-Za-z0-9][A-Za-z0-9_-]{0,31}$/;
 /** The name, when a lab can have it; refuses with `bad-input` otherwise. */
 export function checkLabName(name: string): string {
   if (LAB_NAME.test(name)) return name;
-  throw legacyLabRefusal(
-    'bad-input',
-    `${JSON.stringify(name)} is no name for a lab; use up to 32 letters, digits, - and _`,
-  );
+  throw new LabRefusal(refusal('lab-invalid-name', { name }));
 }
 
 export function labFolder(lab: string): string {

@@ -1,16 +1,13 @@
 // What the machine under the lab offers: CPUs, cgroup v2, its kernel's kind of PID limit.
 import { readFileSync } from 'node:fs';
 import { release } from 'node:os';
+import { refusal } from '../proto/errors';
 import { pidMax } from '../proto/pid';
-import { legacyLabRefusal } from './refusal';
+import { LabRefusal } from './refusal';
 
 /** Namespaces, cgroups and affinity of others are root's. */
 export function requireRoot(): void {
-  if (process.getuid?.() !== 0)
-    throw legacyLabRefusal(
-      'not-permitted',
-      'a lab needs namespaces and cgroups of its own: run krglab as root',
-    );
+  if (process.getuid?.() !== 0) throw new LabRefusal(refusal('lab-needs-root'));
 }
 
 /** The CPUs this process may use, ascending. */
@@ -26,10 +23,7 @@ export function expandCpus(list: string): number[] {
     const first = Number(low);
     const last = Number(high ?? low);
     if (low === undefined || last < first) {
-      throw legacyLabRefusal(
-        'bad-input',
-        `${JSON.stringify(list)} is not a list of CPUs; write something like 0,1 or 0-3`,
-      );
+      throw new LabRefusal(refusal('lab-invalid-cpu-list', { list }));
     }
     return Array.from({ length: last - first + 1 }, (_, index) => first + index);
   });
@@ -42,10 +36,7 @@ export function cgroup2Mount(): string {
     const [mount, kind] = line.split(' - ');
     if (kind?.startsWith('cgroup2 ') === true) return mount?.split(' ')[4] ?? '';
   }
-  throw legacyLabRefusal(
-    'failed',
-    'cgroup v2 is not mounted on this machine: mount it (mount -t cgroup2 none /sys/fs/cgroup/unified)',
-  );
+  throw new LabRefusal(refusal('lab-cgroup2-missing'));
 }
 
 /** Whether kernel.pid_max belongs to each PID namespace (from Linux 6.14 on) and not to the whole machine. */

@@ -1,6 +1,6 @@
 // krglab: reads the command line, runs it, and turns what went wrong into one sentence and an exit status.
 import { CommanderError, type Command } from 'commander';
-import { exitCodeOf } from '../proto/errors';
+import { exitCodeOf, formatRefusal } from '../proto/errors';
 import { buildProgram } from './commands';
 import { Interrupted } from './interruption';
 import { LabRefusal } from './refusal';
@@ -27,18 +27,15 @@ function silenceCommander(command: Command): void {
 function report(error: unknown): number {
   if (error instanceof CommanderError) return reportUsage(error);
   if (error instanceof Interrupted) return printError(error.message, error.exitStatus);
-  if (error instanceof LabRefusal) return printError(error.message, exitCodeOf(error.refusal));
+  if (error instanceof LabRefusal) return printError(formatRefusal(error.refusal), exitCodeOf(error.refusal));
   return printError(error instanceof Error ? (error.stack ?? error.message) : String(error), 1);
 }
 
 function reportUsage(error: CommanderError): number {
   if (error.exitCode === 0) return 0; // --help
   if (error.code === 'commander.help')
-    return printError('say what to do: start, exec, status, stop, kill, boot, partition or heal', 2);
-  return printError(
-    `${error.message.replace(/^error: |\. Expected .*$/g, '')}; krglab --help shows what there is`,
-    2,
-  );
+    return printError('missing subcommand; use start, exec, status, stop, kill, boot, partition or heal', 2);
+  return printError(`${error.message.replace(/^error: |\. Expected .*$/g, '')}; see krglab --help`, 2);
 }
 
 function printError(message: string, status: number): number {

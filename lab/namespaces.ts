@@ -3,9 +3,10 @@
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import type { Readable } from 'node:stream';
+import { refusal } from '../proto/errors';
 import { tailOf } from './files';
 import { treeFile } from './layout';
-import { legacyLabRefusal, type LabRefusal } from './refusal';
+import { LabRefusal } from './refusal';
 import { waitFor } from './waiting';
 
 const NODE_NAMESPACES = ['--pid', '--mount', '--uts', '--net', '--ipc', '--cgroup'];
@@ -87,7 +88,7 @@ export function launchHub(launch: Launch): Launched {
 
 /** The refusal that tells why a first process did not come up. */
 export function failedStart(name: string, log: string): LabRefusal {
-  return legacyLabRefusal('failed', `${name} did not start; the end of its log:${tailOf(log, 10)}`);
+  return new LabRefusal(refusal('lab-node-start-failed', { node: name, log: tailOf(log, 10) }));
 }
 
 /** Makes the bridge, once. */
@@ -199,5 +200,7 @@ function tryIp(pid: number, commands: readonly string[]): { ok: boolean; error: 
 function ip(pid: number, commands: readonly string[]): void {
   const run = tryIp(pid, commands);
   if (!run.ok)
-    throw legacyLabRefusal('failed', `the lab's network refused "${commands.join('; ')}": ${run.error}`);
+    throw new LabRefusal(
+      refusal('lab-network-setup-failed', { commands: commands.join('; '), error: run.error }),
+    );
 }

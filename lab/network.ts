@@ -1,7 +1,8 @@
 // krglab partition and heal: which packets between nodes are lost. A cut is a matter of the cable: it outlives the
 // nodes at both its ends.
+import { refusal } from '../proto/errors';
 import { restorePacketsTo, dropPacketsTo } from './namespaces';
-import { legacyLabRefusal } from './refusal';
+import { LabRefusal } from './refusal';
 import {
   findNode,
   readPartitions,
@@ -44,7 +45,7 @@ function apply(lab: Lab, partition: Partition, change: (initPid: number, address
 function partitionsBetween(lab: Lab, first: string, second: string, oneWay: boolean): Partition[] {
   const from = findNode(lab, first).name;
   const to = findNode(lab, second).name;
-  if (from === to) throw legacyLabRefusal('bad-input', `${from} has no cable to itself; name two nodes`);
+  if (from === to) throw new LabRefusal(refusal('lab-same-node', { node: from }));
   return oneWay
     ? [{ from, to }]
     : [

@@ -72,7 +72,7 @@ if [ -n "$disk" ]; then
   lacks=''
   [ "$kind" != machine ] || NEEDED=/sbin/init
   [ "$disk" = / ] || lacks=$(chroot "$whole" sh -c 'for each; do command -v "$each" >&2 || printf " %s" "$each"; done' sh $NEEDED 2>/dev/null) || lacks=" sh"
-  [ -z "$lacks" ] || { echo "krglab: $disk lacks what a node needs:$lacks" >&2 && exit 1; }
+  [ -z "$lacks" ] || { echo "krglab: $disk lacks programs that a node needs:$lacks" >&2 && exit 1; }
   [ "$kind" != machine ] || echo "$name" >"$whole/etc/hostname"
 elif [ "$kind" = bare ]; then
   for folder in /etc /var/lib /opt /usr/local; do # krgadm install puts things into the last

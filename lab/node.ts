@@ -3,6 +3,7 @@
 import { existsSync, mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { NODE_FLAGS } from '../agent/platform/config/node-flags';
+import { refusal } from '../proto/errors';
 import { localRange, pidMax, setClusterSize } from '../proto/pid';
 import { destroyCgroup, makeCgroup } from './cgroups';
 import { nodeEnvironment } from './environment';
@@ -27,7 +28,7 @@ import {
   type Launched,
 } from './namespaces';
 import { haveEnded, identify, isRunning, killProcess, type ProcessIdentity } from './processes';
-import { legacyLabRefusal } from './refusal';
+import { LabRefusal } from './refusal';
 import { findNode, HUB, readPartitions, runningInit, writeInit, type Lab, type LabNode } from './state';
 
 /** The krg.toml of a node, as the node sees it. */
@@ -53,8 +54,7 @@ export async function bootHub(lab: Lab, signal?: AbortSignal): Promise<void> {
 /** Starts a node that is down, empty; returns when its first process reaps and its network is up. */
 export async function bootNode(lab: Lab, node: LabNode, signal?: AbortSignal): Promise<void> {
   const hub = runningInit(lab.name, HUB);
-  if (hub === undefined)
-    throw legacyLabRefusal('failed', `lab ${lab.name} has lost its network: stop it and start it again`);
+  if (hub === undefined) throw new LabRefusal(refusal('lab-network-lost', { name: lab.name }));
   for (const folder of [nodeFiles(lab.name, node.name), nodePersistentDir(lab.name, node.name)])
     mkdirSync(folder, { recursive: true });
   const launched = launchNode(launchOf(lab, node.name, nodeCommand(lab, node)), node);
@@ -78,8 +78,7 @@ export async function killNode(lab: Lab, node: LabNode): Promise<void> {
   const cgroup = labCgroup(lab.cgroup2, lab.name, node.name);
   // what is not in the node's PID namespace, too: the unshare that waits for it
   const ended = (await destroyCgroup(cgroup)) && (await haveEnded(init === undefined ? [] : [init]));
-  if (!ended)
-    throw legacyLabRefusal('failed', `processes of ${node.name} did not end; they are in ${cgroup}`);
+  if (!ended) throw new LabRefusal(refusal('lab-processes-remain', { owner: node.name, cgroup }));
 }
 
 function launchOf(lab: Lab, name: string, command: readonly string[]): Launch {

@@ -1,17 +1,12 @@
 // Refusals of the lab as exceptions: starting a lab is a long row of steps, and each that fails passes
 // through the same cleaning up. main.ts turns them into an exit status.
-import { legacyRefusal, type Refusal, type RefusalKind, type Result } from '../proto/errors';
+import type { Refusal, Result } from '../proto/errors';
 
 /** An expected failure on its way up. `message` is the sentence the user sees. */
 export class LabRefusal extends Error {
   constructor(readonly refusal: Refusal) {
     super(refusal.message);
   }
-}
-
-/** `throw legacyLabRefusal('busy', ...)`: the sentence is shown to users as it stands. */
-export function legacyLabRefusal(kind: RefusalKind, message: string): LabRefusal {
-  return new LabRefusal(legacyRefusal(kind, message));
 }
 
 /** The value, or its refusal thrown. */

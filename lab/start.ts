@@ -2,12 +2,13 @@
 // all of it.
 import { existsSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { refusal } from '../proto/errors';
 import { CLUSTER_SIZES, MAX_NODE, type ClusterSize } from '../proto/pid';
 import { awaitAgents, requireAgent, writeAgentFiles, type AgentSettings } from './agents';
 import { treeFile } from './layout';
 import { cgroup2Mount, expandCpus, usableCpus } from './machine';
 import { bootHub, bootNode, killNode } from './node';
-import { LabRefusal, legacyLabRefusal } from './refusal';
+import { LabRefusal } from './refusal';
 import { claimLab, runningInit, writeLab, type Lab, type LabNode } from './state';
 import { stopLab } from './stop';
 
@@ -53,7 +54,7 @@ export async function startLab(name: string, options: StartOptions, signal: Abor
 /** Starts a node that is down, empty as after a power loss. */
 export async function restartNode(lab: Lab, node: LabNode, signal: AbortSignal): Promise<void> {
   if (runningInit(lab.name, node.name) !== undefined)
-    throw legacyLabRefusal('busy', `${node.name} is running already`);
+    throw new LabRefusal(refusal('lab-node-already-running', { node: node.name }));
   await killNode(lab, node); // a node that powered itself off has left its cgroup
   try {
     await bootNode(lab, node, signal);
@@ -91,7 +92,7 @@ async function awaitAll(parts: readonly Promise<void>[]): Promise<void> {
 function planLab(name: string, options: StartOptions): Lab {
   const maxNodes = options.size ?? MAX_NODE;
   if (!Number.isInteger(options.nodes) || options.nodes < 1 || options.nodes > maxNodes) {
-    throw legacyLabRefusal('bad-input', `a lab has 1 to ${maxNodes} nodes, not ${options.nodes}`);
+    throw new LabRefusal(refusal('lab-invalid-node-count', { nodes: options.nodes, max: maxNodes }));
   }
   const cpus = chooseCpus(options.cpus);
   const offsets = clockOffsets(options.clockOffset, options.nodes);
@@ -108,10 +109,7 @@ function planLab(name: string, options: StartOptions): Lab {
   }));
   const nodeWithoutRoot = nodes.find((node) => !roots.has(node.name));
   if (options.systemd && nodeWithoutRoot !== undefined)
-    throw legacyLabRefusal(
-      'bad-input',
-      `--systemd: say what ${nodeWithoutRoot.name} boots, by --root ${nodeWithoutRoot.name}=/srv/debian`,
-    );
+    throw new LabRefusal(refusal('lab-root-required', { node: nodeWithoutRoot.name }));
   const bare = options.bare || options.systemd;
   return {
     name,
@@ -129,12 +127,15 @@ function parseDirectory(option: string, text: string, nodes: number): [string, s
   const [, node = '', path = ''] = /^n(\d+)=([^:,\\]+)$/.exec(text) ?? [];
   const directory = resolve(path);
   if (path === '' || Number(node) < 1 || Number(node) > nodes)
-    throw legacyLabRefusal(
-      'bad-input',
-      `${option} ${text}: wanted a node and a directory, such as n${nodes}=/srv/debian`,
+    throw new LabRefusal(
+      refusal('lab-invalid-option', {
+        option,
+        value: text,
+        expected: `NODE=DIRECTORY, such as n${nodes}=/srv/debian`,
+      }),
     );
   if (statSync(directory, { throwIfNoEntry: false })?.isDirectory() !== true)
-    throw legacyLabRefusal('bad-input', `${option} ${text}: there is no directory ${directory}`);
+    throw new LabRefusal(refusal('lab-directory-missing', { option, directory }));
   return [`n${Number(node)}`, directory];
 }
 
@@ -144,18 +145,18 @@ function chooseCpus(list: string | undefined): number[] {
   const requested = expandCpus(list);
   const unusable = requested.find((cpu) => !usable.includes(cpu));
   if (unusable === undefined) return requested;
-  throw legacyLabRefusal(
-    'bad-input',
-    `CPU ${unusable} is not one krglab may use; those are ${usable.join(', ')}`,
-  );
+  throw new LabRefusal(refusal('lab-cpu-unavailable', { cpu: unusable, available: usable.join(', ') }));
 }
 
 function clockOffsets(text: string, nodes: number): number[] {
   const offsets = text.split(',').map((item) => (/^\d{1,8}$/.test(item) ? Number(item) : NaN));
   if (offsets.some(Number.isNaN) || (offsets.length !== 1 && offsets.length !== nodes)) {
-    throw legacyLabRefusal(
-      'bad-input',
-      `--clock-offset ${text}: wanted a number of seconds, or ${nodes} of them separated by commas`,
+    throw new LabRefusal(
+      refusal('lab-invalid-option', {
+        option: '--clock-offset',
+        value: text,
+        expected: `a number of seconds, or ${nodes} comma-separated numbers`,
+      }),
     );
   }
   return offsets.length > 1
@@ -165,5 +166,5 @@ function clockOffsets(text: string, nodes: number): number[] {
 
 function requireNative(): void {
   if (existsSync(treeFile('native/build/krg-init'))) return;
-  throw legacyLabRefusal('failed', 'native/build/krg-init is missing: run "npm run build"');
+  throw new LabRefusal(refusal('lab-not-built', { path: 'native/build/krg-init' }));
 }

@@ -2,12 +2,13 @@
 // each cut. Nothing here is rewritten by two commands, so that commands need no lock.
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { refusal } from '../proto/errors';
 import { parseNode } from '../proto/node-list';
 import type { ClusterSize } from '../proto/pid';
 import { isMissing, readJson, writeJson } from './files';
 import { labFolder, nodeFolder } from './layout';
 import { isRunning, type ProcessIdentity } from './processes';
-import { legacyLabRefusal, unwrap } from './refusal';
+import { LabRefusal, unwrap } from './refusal';
 
 export interface LabNode {
   readonly id: number;
@@ -57,7 +58,7 @@ export function claimLab(name: string): void {
     mkdirSync(labFolder(name), { mode: 0o700 });
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
-    throw legacyLabRefusal('busy', `lab ${name} is already running; "krglab --name ${name} stop" ends it`);
+    throw new LabRefusal(refusal('lab-already-running', { name }));
   }
 }
 
@@ -74,11 +75,7 @@ export function findLab(name: string): Lab | undefined {
 /** Like `findLab`, refusing with `not-found`. */
 export function openLab(name: string): Lab {
   const lab = findLab(name);
-  if (lab === undefined)
-    throw legacyLabRefusal(
-      'not-found',
-      `no lab called ${name} is running; "krglab --name ${name} start" starts one`,
-    );
+  if (lab === undefined) throw new LabRefusal(refusal('lab-not-running', { name }));
   return lab;
 }
 
@@ -100,11 +97,7 @@ export function runningInit(lab: string, node: string): ProcessIdentity | undefi
 /** Like `runningInit`; refuses when the node is down. */
 export function openInit(lab: Lab, node: LabNode): ProcessIdentity {
   const init = runningInit(lab.name, node.name);
-  if (init === undefined)
-    throw legacyLabRefusal(
-      'unreachable',
-      `${node.name} is down; "krglab --name ${lab.name} boot ${node.name}" starts it`,
-    );
+  if (init === undefined) throw new LabRefusal(refusal('lab-node-down', { node: node.name, lab: lab.name }));
   return init;
 }
 
@@ -139,6 +132,6 @@ function list(folder: string): string[] {
 /** The socket of the agent of a lab's first node, as it is reached from outside. */
 export function socketOf(lab: Lab): string {
   const [first] = lab.nodes;
-  if (first === undefined) throw new Error('a lab has nodes');
+  if (first === undefined) throw new Error(`lab ${lab.name} has no nodes`);
   return `/proc/${openInit(lab, first).pid}/root/run/krg/krgd.sock`;
 }

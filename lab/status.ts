@@ -8,7 +8,7 @@ const HEADINGS = ['NODE', 'ADDRESS', 'CPUS', 'PID', 'STATE', 'SEES'];
 export function describeLab(lab: Lab): string {
   const rows = [HEADINGS, ...lab.nodes.map((node) => rowOf(lab, node))];
   const partitions = readPartitions(lab.name).map(
-    (partition) => `partition: what ${partition.from} sends to ${partition.to} is lost`,
+    (partition) => `partition: packets from ${partition.from} to ${partition.to} are dropped`,
   );
   return [...alignColumns(rows), ...partitions].join('\n');
 }

@@ -1,12 +1,13 @@
 // krglab stop: takes back everything a lab has made, however far its start came.
 import { copyFileSync, existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { refusal } from '../proto/errors';
 import { destroyCgroup } from './cgroups';
 import { isMissing } from './files';
 import { labCgroup, labFolder, nodeLog } from './layout';
 import { cgroup2Mount } from './machine';
 import { haveEnded, killProcess } from './processes';
-import { legacyLabRefusal } from './refusal';
+import { LabRefusal } from './refusal';
 import { findLab, runningInit } from './state';
 
 /**
@@ -15,14 +16,13 @@ import { findLab, runningInit } from './state';
 export async function stopLab(name: string): Promise<void> {
   const cgroup = labCgroup(findLab(name)?.cgroup2 ?? cgroup2Mount(), name);
   if (!existsSync(labFolder(name)) && !existsSync(cgroup))
-    throw legacyLabRefusal('not-found', `no lab called ${name} is running`);
+    throw new LabRefusal(refusal('lab-not-running', { name }));
   const parts = readParts(name);
   const inits = parts.flatMap((part) => runningInit(name, part) ?? []);
   inits.forEach(killProcess);
   const emptied = (await destroyCgroup(cgroup)) && (await haveEnded(inits));
   keepLogs(name, parts);
-  if (!emptied)
-    throw legacyLabRefusal('failed', `processes of lab ${name} did not end; they are in ${cgroup}`);
+  if (!emptied) throw new LabRefusal(refusal('lab-processes-remain', { owner: `lab ${name}`, cgroup }));
   rmSync(labFolder(name), { recursive: true, force: true });
 }
 

@@ -11,9 +11,9 @@ export const AUTOMATIC = 'automatic';
 
 /** What each comes to, for people. */
 export const AUTOMATIC_MODE_DESCRIPTIONS: Readonly<Record<AutomaticMode, string>> = {
-  everything: 'all that people run moves by itself, but for system services',
-  sessions: 'what users but root start in login sessions, by cron or at moves by itself',
-  'opt-in': 'only what has CAN_MIGRATE moves by itself: from krgrun or krgcapset',
+  everything: 'all processes except system services migrate automatically',
+  sessions: 'processes that non-root users start from a login session, cron or at migrate automatically',
+  'opt-in': 'only processes with CAN_MIGRATE (set by krgrun or krgcapset) migrate automatically',
 };
 
 const SETTING_NAME = /^automatic-(?<kind>user|group)-(?<account>[\w.@\\$+][\w.@\\$+-]{0,63})$/;

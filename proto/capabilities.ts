@@ -1,6 +1,6 @@
 // Kerrighed's capability names and the four sets every process has: how they are inherited, changed and
 // shown. `capability-cgroup.ts` says how they are written down.
-import { ok, legacyRefuse, type Refused, type Result } from './errors';
+import { ok, refuse, type Refused, type Result } from './errors';
 
 /**
  * Every capability Kerrighed 3.x knew, by the bit it had there, as administrators have these numbers in scripts; then
@@ -121,8 +121,7 @@ export function applyChange(sets: CapabilitySets, setName: SetName, spec: string
  * a capability from `permitted` is legal only when the same command drops it from the sets below.
  */
 export function applyChanges(sets: CapabilitySets, changes: readonly SetChange[]): Result<CapabilitySets> {
-  if (!mayChangeSets(sets))
-    return legacyRefuse('not-permitted', 'this process has given up CHANGE_KERRIGHED_CAP');
+  if (!mayChangeSets(sets)) return refuse('capabilities-locked');
   let requested = sets;
   for (const { setName, spec } of changes) {
     const mask = parseSpec(spec, requested[setName]);
@@ -146,10 +145,7 @@ function validateSets(before: CapabilitySets, requested: CapabilitySets): Refuse
 function refuseGain(before: CapabilityMask, requested: CapabilityMask): Refused | undefined {
   const gained = requested & ~before & SUPPORTED;
   if (gained === 0) return undefined;
-  return legacyRefuse(
-    'not-permitted',
-    `${formatMask(gained)} was dropped from the permitted set, and what is dropped cannot come back`,
-  );
+  return refuse('capability-dropped', { capabilities: formatMask(gained) });
 }
 
 const SET_LABELS: Readonly<Record<SetName, string>> = {
@@ -162,10 +158,11 @@ const SET_LABELS: Readonly<Record<SetName, string>> = {
 function refuseOutside(sets: CapabilitySets, inner: SetName, outer: SetName): Refused | undefined {
   const outside = sets[inner] & ~sets[outer] & SUPPORTED;
   if (outside === 0) return undefined;
-  return legacyRefuse(
-    'failed',
-    `${formatMask(outside)} would be in the ${SET_LABELS[inner]} set but not in the ${SET_LABELS[outer]} set`,
-  );
+  return refuse('capability-sets-not-nested', {
+    capabilities: formatMask(outside),
+    inner: SET_LABELS[inner],
+    outer: SET_LABELS[outer],
+  });
 }
 
 function parseSpec(spec: string, current: CapabilityMask): Result<CapabilityMask> {
@@ -185,20 +182,14 @@ function parseNumber(text: string): Result<CapabilityMask> {
   )?.groups;
   if (form === undefined) {
     const written = JSON.stringify(text);
-    return legacyRefuse(
-      'bad-input',
-      `${written} is not a number; write 07 (octal), 0x7 or 7, or capability names`,
-    );
+    return refuse('invalid-capability-mask', { value: written });
   }
   const { hex, octal, decimal } = form;
   const digits = hex ?? octal ?? decimal ?? '';
   const value =
     digits === '' ? 0 : Number.parseInt(digits, hex !== undefined ? 16 : octal !== undefined ? 8 : 10);
   if (value <= ALL) return ok(value);
-  return legacyRefuse(
-    'bad-input',
-    `${text} has bits that are no capability; the highest value is 0${ALL.toString(8)}`,
-  );
+  return refuse('capability-mask-too-large', { value: text, maximum: `0${ALL.toString(8)}` });
 }
 
 function parseNames(text: string): Result<CapabilityMask> {
@@ -206,8 +197,7 @@ function parseNames(text: string): Result<CapabilityMask> {
   for (const token of text.split(',')) {
     const name = capabilityNamed(token);
     if (name === undefined) {
-      const authorized = `Authorized capability names are: ${formatMask(SUPPORTED)}`;
-      return legacyRefuse('bad-input', `Unrecognized capability: ${token}. ${authorized}`);
+      return refuse('unrecognized-capability', { name: token, supported: formatMask(SUPPORTED) });
     }
     mask |= maskOf([name]);
   }

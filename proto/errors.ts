@@ -80,16 +80,6 @@ export function formatRefusal({ code, message }: Pick<Refusal, 'code' | 'message
   return code === undefined ? message : `${message} [${code}]`;
 }
 
-/** Builds a free-text refusal without a code. Do not add calls: use `refusal`. */
-export function legacyRefusal(kind: RefusalKind, message: string, facts?: RefusalFacts): Refusal {
-  return facts === undefined ? { kind, message } : { kind, message, facts };
-}
-
-/** Builds a failed `Result` from free text. Do not add calls: use `refuse`. */
-export function legacyRefuse(kind: RefusalKind, message: string, facts?: RefusalFacts): Refused {
-  return refused(legacyRefusal(kind, message, facts));
-}
-
 /** Whether this version knows the kind. A peer of another version may send an unknown kind. */
 export function isRefusalKind(kind: string): kind is RefusalKind {
   return REFUSAL_KINDS.some((known) => known === kind);
@@ -136,5 +126,6 @@ export class RefusalError extends Error {
 /** What an exception becomes when it must be told to a peer or a user; `what` is said of an unexpected one. */
 export function failure(what: string, error: unknown): Refusal {
   if (error instanceof RefusalError) return error.refusal;
-  return legacyRefusal('failed', `${what}: ${error instanceof Error ? error.message : String(error)}`);
+  const text = error instanceof Error ? error.message : String(error);
+  return refusal('unexpected-error', { operation: what, error: text.trimEnd().replace(/\.$/, '') });
 }

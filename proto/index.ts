@@ -57,7 +57,7 @@ function codecOf(type: Type | null): {
   deserialize: (bytes: Buffer) => object;
 } {
   if (type === null)
-    throw new Error('a method without its message: krg.json was not made by generate-proto.cjs');
+    throw new Error('an RPC method has no message type; regenerate krg.json with generate-proto.cjs');
   return {
     serialize: (value) => type.encode(type.fromObject(value), new NameWriter()).finish() as Buffer,
     deserialize: (bytes) => type.toObject(type.decode(new NameReader(bytes)), FORMAT),

@@ -1,6 +1,6 @@
 // The ways in which a unit's memory can travel, by the names that users, configurations and messages use.
 // agent/migration/policy/transfer-mode.ts chooses among them.
-import { ok, legacyRefuse, type Result } from './errors';
+import { ok, refuse, type Result } from './errors';
 
 /**
  * - `copy`: the unit is held until all its memory is across
@@ -20,7 +20,5 @@ export type RequestedMode = (typeof REQUESTED_MODES)[number];
 /** The mode a user or a message names; nothing said means `auto`. Refuses any other word with `bad-input`. */
 export function parseRequestedMode(text: string): Result<RequestedMode> {
   const match = REQUESTED_MODES.find((mode) => mode === (text === '' ? 'auto' : text));
-  return match === undefined
-    ? legacyRefuse('bad-input', `"${text}" is no mode of moving; write auto, copy, postcopy or precopy`)
-    : ok(match);
+  return match === undefined ? refuse('invalid-migration-mode', { value: text }) : ok(match);
 }

@@ -1,5 +1,5 @@
 // The grammar in which users name nodes: one id or name, or Kerrighed's list `1,3-5,n7`.
-import { ok, legacyRefuse, type Refused, type Result } from './errors';
+import { ok, refuse, type Refused, type Result } from './errors';
 import { MAX_NODE, MIN_NODE, isNodeId } from './pid';
 
 /** What the parser must know of a node. Callers may pass richer objects and get them back. */
@@ -19,7 +19,7 @@ const MAX_LIST_LENGTH = 4096;
  */
 export function parseNode<T extends NamedNode>(text: string, nodes: readonly T[]): Result<T> {
   const item = text.trim();
-  if (item === '') return legacyRefuse('bad-input', 'no node was named; give an id such as 2 or a name');
+  if (item === '') return refuse('missing-node-argument');
   return ID.test(item) ? byId(Number(item), nodes) : byName(item, nodes);
 }
 
@@ -29,10 +29,7 @@ export function parseNode<T extends NamedNode>(text: string, nodes: readonly T[]
  */
 export function parseNodeList<T extends NamedNode>(text: string, nodes: readonly T[]): Result<readonly T[]> {
   if (text.length > MAX_LIST_LENGTH) {
-    return legacyRefuse(
-      'bad-input',
-      `a node list of ${text.length} characters is too long; use ranges such as 1-5`,
-    );
+    return refuse('node-list-too-long', { length: text.length });
   }
   const found = new Map<number, T>();
   for (const raw of text.split(',')) {
@@ -57,8 +54,7 @@ function parseItem<T extends NamedNode>(item: string, nodes: readonly T[]): Resu
 function byRange<T extends NamedNode>(low: number, high: number, nodes: readonly T[]): Result<readonly T[]> {
   if (!isNodeId(low)) return outOfRange(low);
   if (!isNodeId(high)) return outOfRange(high);
-  if (low > high)
-    return legacyRefuse('bad-input', `the range ${low}-${high} runs backwards; write ${high}-${low}`);
+  if (low > high) return refuse('reversed-node-range', { first: low, last: high });
   const range: T[] = [];
   for (let id = low; id <= high; id += 1) {
     const node = byId(id, nodes);
@@ -71,43 +67,33 @@ function byRange<T extends NamedNode>(low: number, high: number, nodes: readonly
 function byId<T extends NamedNode>(id: number, nodes: readonly T[]): Result<T> {
   if (!isNodeId(id)) return outOfRange(id);
   const node = nodes.find((candidate) => candidate.id === id);
-  return node === undefined
-    ? legacyRefuse('not-found', `there is no node with id ${id}; ${describeKnownNodes(nodes)}`, { node: id })
-    : ok(node);
+  return node === undefined ? refuse('unknown-node-id', { id, known: describeKnownNodes(nodes) }) : ok(node);
 }
 
 function byName<T extends NamedNode>(name: string, nodes: readonly T[]): Result<T> {
   const matches = nodes.filter((node) => node.name === name);
   const [only, second] = matches;
   if (only === undefined)
-    return legacyRefuse('not-found', `there is no node called ${quote(name)}; ${describeKnownNodes(nodes)}`, {
-      name,
-    });
+    return refuse('unknown-node-name', { name: quote(name), known: describeKnownNodes(nodes) });
   if (second !== undefined) {
-    return legacyRefuse(
-      'bad-input',
-      `nodes ${only.id} and ${second.id} are both called ${quote(name)}; give the id instead`,
-    );
+    return refuse('ambiguous-node-name', { first: only.id, second: second.id, name: quote(name) });
   }
   return ok(only);
 }
 
 function outOfRange(id: number): Refused {
-  return legacyRefuse('bad-input', `${id} is not a node id; ids are ${MIN_NODE} to ${MAX_NODE}`);
+  return refuse('node-id-out-of-range', { id, min: MIN_NODE, max: MAX_NODE });
 }
 
 function malformed(text: string): Refused {
-  return legacyRefuse(
-    'bad-input',
-    `${quote(text)} is not a node list; write ids, ranges or names such as 1,3-5`,
-  );
+  return refuse('invalid-node-list', { value: quote(text) });
 }
 
 function describeKnownNodes(nodes: readonly NamedNode[]): string {
-  if (nodes.length === 0) return 'no node is known';
+  if (nodes.length === 0) return 'none';
   const shown = nodes.slice(0, 8).map((node) => `${node.id} (${node.name})`);
   const rest = nodes.length - shown.length;
-  return `the nodes are ${shown.join(', ')}${rest > 0 ? ` and ${rest} more` : ''}`;
+  return `${shown.join(', ')}${rest > 0 ? ` and ${rest} more` : ''}`;
 }
 
 // Long or unprintable input is not echoed whole into a terminal.

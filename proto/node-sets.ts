@@ -1,6 +1,6 @@
 // The nodes on which a process may run, as people say it: only some (allow), or all but some (deny). How such
 // sets are written down, joined and told; capability-cgroup.ts keeps them.
-import { ok, legacyRefuse, type Result } from './errors';
+import { ok, refuse, type Result } from './errors';
 import { isNodeId } from './pid';
 
 /** Node ids; both may be given, and a node must pass both. */
@@ -76,13 +76,9 @@ export function withNodes(
   const isNone = spec === (setName === 'allow' ? 'all' : 'none');
   const nodes = isNone ? [] : spec.split(',').map(Number);
   const unknownNode = nodes.find((node) => !clusterNodes.includes(node));
-  if (unknownNode !== undefined) return legacyRefuse('bad-input', `there is no node ${unknownNode}`);
+  if (unknownNode !== undefined) return refuse('unknown-node-argument', { node: String(unknownNode) });
   const ascending = [...new Set(nodes)].sort((left, right) => left - right);
   const changed = { ...unchanged, ...(isNone ? {} : { [setName]: ascending }) };
-  if (!clusterNodes.some((node) => mayRunOn(changed, node)))
-    return legacyRefuse(
-      'bad-input',
-      'no node would be left that it may run on: allow another one, or deny fewer',
-    );
+  if (!clusterNodes.some((node) => mayRunOn(changed, node))) return refuse('empty-node-set');
   return ok(changed);
 }

@@ -1,5 +1,5 @@
 // The arithmetic of cluster-wide PIDs: which node a PID was born on, and which PIDs a node may give out.
-import { ok, legacyRefuse, type Result } from './errors';
+import { ok, refuse, type Result } from './errors';
 
 /**
  * Linux allows 22 bits of PID. The upper ones name the node and the others the process on it, so that a PID
@@ -27,9 +27,7 @@ let localBits = PID_BITS - 6;
 /** The size that a user means by `text`. */
 export function readClusterSize(text: string): Result<ClusterSize> {
   const size = CLUSTER_SIZES.find((candidate) => String(candidate) === text);
-  return size === undefined
-    ? legacyRefuse('bad-input', `--max-nodes ${text}: wanted ${CLUSTER_SIZES.join(', ')}`)
-    : ok(size);
+  return size === undefined ? refuse('invalid-cluster-size', { value: text }) : ok(size);
 }
 
 /** Says, before anything else here is asked, how many nodes the cluster was made for; else they are 63. */

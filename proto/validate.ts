@@ -70,18 +70,20 @@ function fieldValidator(name: string, { type }: Field): Validator | undefined {
   if (type === 'string') return validateText;
   if (type === 'double') return numberValidator(name);
   if (type === 'uint32' && PID_FIELDS.test(name))
-    return (value) => (Number(value) < DISPLAY_PID_LIMIT ? undefined : 'is no PID');
+    return (value) => (Number(value) < DISPLAY_PID_LIMIT ? undefined : 'is not a valid PID');
   if (type === 'uint32' && NODE_FIELDS.test(name))
-    return (value) => (Number(value) <= MAX_NODE ? undefined : 'is no node');
+    return (value) => (Number(value) <= MAX_NODE ? undefined : 'is not a valid node ID');
   return types[type] === undefined ? undefined : (value) => validateNested(type, value);
 }
 
 function numberValidator(name: string): Validator {
   if (name === 'migrationId')
     return (value) =>
-      Number.isSafeInteger(value) && Number(value) >= 0 ? undefined : 'is no number of an attempt';
+      Number.isSafeInteger(value) && Number(value) >= 0 ? undefined : 'is not a valid migration ID';
   return (value) =>
-    Number.isFinite(value) || (value === Infinity && INFINITY_ALLOWED.has(name)) ? undefined : 'is no number';
+    Number.isFinite(value) || (value === Infinity && INFINITY_ALLOWED.has(name))
+      ? undefined
+      : 'is not a finite number';
 }
 
 function validateNested(type: string, value: unknown): string | undefined {
@@ -92,8 +94,8 @@ function validateNested(type: string, value: unknown): string | undefined {
 function validateText(value: unknown): string | undefined {
   const text = String(value);
   if (text.length > MAX_TEXT_LENGTH) return 'is too long';
-  if (/[\ud800-\udc7f\udd00-\udfff]/u.test(text)) return 'is no text'; // and could stand in no answer: byte-text.ts
-  return text.includes('\0') ? 'has a zero in it' : undefined;
+  if (/[\ud800-\udc7f\udd00-\udfff]/u.test(text)) return 'is not valid Unicode'; // and could stand in no answer: byte-text.ts
+  return text.includes('\0') ? 'contains a NUL character' : undefined;
 }
 
 const single = (validate: Validator): Validator => validate;

@@ -43,10 +43,10 @@ export function explainPlacement(state: SchedulerState, pid: number, now: number
   const { nodeName } = state.config;
   const process = state.processes.find((candidate) => candidate.pid === pid);
   const view = buildClusterView(state);
-  if (view === undefined) return [`${nodeName} has not looked at its processes yet`];
+  if (view === undefined) return [`${nodeName} has not sampled its processes yet`];
   if (process === undefined)
     return [
-      `${nodeName} does not balance ${pid}: it is not here, has ended, is younger than the last look, or may not move (CAN_MIGRATE)`,
+      `${nodeName} does not balance ${pid}: the process is on another node, has exited, started after the last sample, or lacks CAN_MIGRATE`,
     ];
   const input = { process, view, state, now };
   return [
@@ -61,16 +61,16 @@ function describeOrigin({ process, state, now }: ExplainInput): string {
   const subject = `${pid} (${name})`;
   const times = migrationCount === 1 ? 'once' : `${migrationCount} times`;
   if (lastMigratedAtMs === undefined)
-    return `${subject} was born on ${state.config.nodeName} ${formatMs(now - startedAtMs)} ago and has not left it`;
-  return `${subject} came to ${state.config.nodeName} ${formatMs(now - lastMigratedAtMs)} ago; it has moved ${times} in ${formatMs(now - startedAtMs)}`;
+    return `${subject} started on ${state.config.nodeName} ${formatMs(now - startedAtMs)} ago and has never migrated`;
+  return `${subject} migrated to ${state.config.nodeName} ${formatMs(now - lastMigratedAtMs)} ago; it has migrated ${times} in ${formatMs(now - startedAtMs)}`;
 }
 
 function describeLoad({ process, view, now }: ExplainInput): string {
   const { node, nodeName, sustainedRunnable } = view;
-  const interactiveText = node.hasInteractiveUser ? ', and a person sits there' : '';
+  const interactiveText = node.hasInteractiveUser ? ' and an interactive user' : '';
   return (
-    `${nodeName} has ${formatNumber(sustainedRunnable)} runnable on ${formatCpus(node.cpus)} of speed ${formatNumber(node.speed)}${interactiveText}; it uses ${formatNumber(process.load)} CPUs, has used ${formatMs(usedCpuMs(process, now))} of CPU, ` +
-    `and a move would cost it about ${formatMs(process.migrationCostMs)} (${formatBytes(process.rssBytes)})`
+    `${nodeName} has ${formatNumber(sustainedRunnable)} runnable on ${formatCpus(node.cpus)} of speed ${formatNumber(node.speed)}${interactiveText}; the process uses ${formatNumber(process.load)} CPUs, has used ${formatMs(usedCpuMs(process, now))} of CPU, ` +
+    `and its migration would cost about ${formatMs(process.migrationCostMs)} (${formatBytes(process.rssBytes)})`
   );
 }
 
@@ -79,16 +79,16 @@ function describeBlockers({ process, view, state, now }: ExplainInput): string[]
   const { policy } = state.config;
   if (!state.balance)
     return [
-      `Balancing is off on ${view.nodeName}: it stays until \`krgadm cluster start\` or a migrate by hand`,
+      `Balancing is off on ${view.nodeName}: run \`krgadm cluster start\`, or migrate the process manually`,
     ];
   const pinnedBy = pinningSwitch(state.switches, view.nodeId, process.pid);
   if (pinnedBy !== undefined)
     return [
-      `${view.nodeName} keeps ${pinnedBy === 'stay' ? 'its processes' : 'what was born there'} (${pinnedBy}): it stays until \`krgadm node no${pinnedBy} ${view.nodeName}\` or a migrate by hand`,
+      `${view.nodeName} pins ${pinnedBy === 'stay' ? 'all processes' : 'its local processes'} (${pinnedBy}): run \`krgadm node no${pinnedBy} ${view.nodeName}\`, or migrate the process manually`,
     ];
   if (!mayRunOn(process, view.nodeId)) return [describeEviction({ process, view, state, now })];
   if (state.policyName === 'none')
-    return ['The policy is none: it stays until another is set or somebody migrates it'];
+    return ['The policy is none: set another policy, or migrate the process manually'];
   const residency = state.policyName === 'balance' ? residencyMs(process, policy) : policy.minResidencyMs;
   const blocker = ineligibleReason(process, view, now, policy, residency);
   return blocker === undefined
@@ -105,34 +105,34 @@ function describeTemporaryBlocker(
   const { policy } = state.config;
   switch (ineligibilityOf(process, view, now, policy, residency)) {
     case 'resident':
-      return `It ${blocker}: after ${process.migrationCount} moves it stays ${formatMs(residency)} where it came to, so until ${formatMs(residency - (now - (process.lastMigratedAtMs ?? now)))} from now`;
+      return `The process ${blocker}: after ${formatMigrations(process.migrationCount)}, it must stay on a node for ${formatMs(residency)} (${formatMs(residency - (now - (process.lastMigratedAtMs ?? now)))} remaining)`;
     case 'backoff':
-      return `It ${blocker} and rests for another ${formatMs((state.processBackoffs.get(process.pid)?.untilMs ?? now) - now)}`;
+      return `The process ${blocker}, so the next attempt is delayed by ${formatMs((state.processBackoffs.get(process.pid)?.untilMs ?? now) - now)}`;
     case 'idle':
-      return `It ${blocker}, so moving it would gain nothing: it would have to use ${Math.round(policy.minFairShare * 100)} % of a fair share`;
+      return `The process ${blocker}, so a migration would gain nothing: it must use at least ${Math.round(policy.minFairShare * 100)} % of its fair CPU share`;
     case 'not-migratable':
-      return `It cannot move: ${blocker}`;
+      return `The process cannot migrate: ${blocker}`;
     default:
-      return `It ${blocker}`;
+      return `The process ${blocker}`;
   }
 }
 
 // It may not stay; what lets it go, or keeps it all the same.
 function describeEviction({ process, view, state, now }: ExplainInput): string {
-  const prefix = `It may not run on ${view.nodeName} by its node sets`;
+  const prefix = `The node sets of the process exclude ${view.nodeName}`;
   const { policy } = state.config;
   const eligible = balanceTargets(view, now, policy).filter(
     ({ entry }) => mayRunOn(process, entry.nodeId) && hasMemoryFor(entry, process.rssBytes, policy),
   );
   const backoffUntilMs = state.processBackoffs.get(process.pid)?.untilMs ?? now;
   if (!process.migratable)
-    return `${prefix}, but cannot move: ${process.blockedReason ?? 'nobody knows why'}`;
-  if (view.leaving.has(process.pid)) return `${prefix}, and is leaving`;
+    return `${prefix}, but it cannot migrate: ${process.blockedReason ?? 'reason unknown'}`;
+  if (view.leaving.has(process.pid)) return `${prefix}, and it is already migrating`;
   if (backoffUntilMs > now)
-    return `${prefix}, but was refused a short while ago and rests for another ${formatMs(backoffUntilMs - now)}`;
+    return `${prefix}, but a migration was refused recently, so the next attempt is delayed by ${formatMs(backoffUntilMs - now)}`;
   if (eligible.length === 0)
-    return `${prefix}, and no node that it may run on and that could take it has been heard of lately: it leaves as soon as one is`;
-  return `${prefix}, so it leaves next, for ${eligible.map(({ entry }) => entry.name).join(' or ')}`;
+    return `${prefix}, but no allowed node has recently reported enough capacity: it will migrate as soon as one does`;
+  return `${prefix}, so it will migrate next, to ${eligible.map(({ entry }) => entry.name).join(' or ')}`;
 }
 
 // Nothing keeps it: every other node against this one.
@@ -140,17 +140,17 @@ function compareWithTargets(input: ExplainInput): string[] {
   const { process, view, state, now } = input;
   if (state.policyName !== 'balance')
     return [
-      `Nothing keeps it; the policy is ${state.policyName}, which moves another process first, or none to the nodes it has heard of`,
+      `The process can migrate, but the ${state.policyName} policy prefers another process or finds no suitable node`,
     ];
   const { policy } = state.config;
   const targets = balanceTargets(view, now, policy);
-  if (targets.length === 0) return ['No other node that takes processes has been heard of lately'];
+  if (targets.length === 0) return ['No other node that accepts processes has reported its load recently'];
   const eligible = targets.filter(
     ({ entry }) => mayRunOn(process, entry.nodeId) && hasMemoryFor(entry, process.rssBytes, policy),
   );
   if (eligible.length === 0)
     return [
-      `None of the ${targets.length} nodes heard of may run it (allow and deny sets, and CPUs newer than its home's for what begins programs) and has ${formatBytes(process.rssBytes * policy.memoryMargin)} of memory to give`,
+      `No available node (${targets.length} checked) has ${formatBytes(process.rssBytes * policy.memoryMargin)} of spare memory and may run the process (node sets apply, and a process that starts programs avoids CPUs newer than its home node's)`,
     ];
   const demand = estimateDemand(process, view.smoothedLoads.get(process.pid) ?? 0, view.node);
   const best = eligible.reduce((minimum, candidate) =>
@@ -169,13 +169,13 @@ function describeGain(
   const currentStretch = localStretch(view, policy);
   const residual = expectedRemainingMs(process, now, policy);
   const gain = gainMs(residual, currentStretch, remoteStretch, process.migrationCostMs);
-  const compared = `${entry.name} would have ${formatNumber(runnable + demand)} on ${formatCpus(entry.cpus)} of speed ${formatNumber(entry.speed)}: a second of work takes ${formatMs(currentStretch * 1000)} here and ${formatMs(remoteStretch * 1000)} there, margin included`;
+  const compared = `${entry.name} would have ${formatNumber(runnable + demand)} runnable on ${formatCpus(entry.cpus)} of speed ${formatNumber(entry.speed)}: one second of work takes ${formatMs(currentStretch * 1000)} here and ${formatMs(remoteStretch * 1000)} there, margin included`;
   const minimum = (costFactor(view.lastPlacementAtMs, now, policy) - 1) * process.migrationCostMs;
   if (gain > minimum)
-    return `The best other node is better: ${compared}; with ${formatMs(residual)} still to do it would gain ${formatMs(gain)}, so it or one that gains more moves next`;
+    return `The best other node is better: ${compared}; with ${formatMs(residual)} of expected work left, the process would gain ${formatMs(gain)}, so it will migrate next unless another process gains more`;
   if (gain > 0)
-    return `The best other node is better: ${compared}; but with ${formatMs(residual)} still to do it would gain ${formatMs(gain)}, and a move that costs ${formatMs(process.migrationCostMs)} is made from ${formatMs(minimum)} on`;
-  return `The best other node is no better: ${compared}; with ${formatMs(residual)} still to do it would lose ${formatMs(-gain)} by moving`;
+    return `The best other node is better: ${compared}; but with ${formatMs(residual)} of expected work left, the process would gain ${formatMs(gain)}, and a migration that costs ${formatMs(process.migrationCostMs)} requires a gain above ${formatMs(minimum)}`;
+  return `The best other node is no better: ${compared}; with ${formatMs(residual)} of expected work left, the process would lose ${formatMs(-gain)} by migrating`;
 }
 
 // The one figure on each side from which on it would go.
@@ -198,13 +198,17 @@ function describeThresholds(
   const { cpus, speed } = effectiveCapacity(view.node, view.node.hasInteractiveUser, policy);
   const needed = Math.max(cpus + policy.excessRunnable, minimum * cpus * speed);
   const ifEmpty = Number.isFinite(needed)
-    ? `; with ${entry.name} empty, once ${view.nodeName} has more than ${formatNumber(needed)}`
+    ? `; with ${entry.name} idle, it would migrate once ${view.nodeName} has more than ${formatNumber(needed)} runnable`
     : '';
   if (!isOverloaded(view, policy))
-    return `It would go if ${view.nodeName} had ${formatNumber(view.node.cpus + policy.excessRunnable)} runnable or more, or for a node more than ${formatNumber(policy.stabilityMargin)} times as fast${ifEmpty}`;
+    return `The process would migrate if ${view.nodeName} had ${formatNumber(view.node.cpus + policy.excessRunnable)} runnable or more, or to a node more than ${formatNumber(policy.stabilityMargin)} times as fast${ifEmpty}`;
   return maxRunnable < 0
-    ? `It would not go even if ${entry.name} were empty${ifEmpty}`
-    : `It would go once ${entry.name} has fewer than ${formatNumber(maxRunnable)} runnable${ifEmpty}`;
+    ? `The process would not migrate even if ${entry.name} were idle${ifEmpty}`
+    : `The process would migrate once ${entry.name} has fewer than ${formatNumber(maxRunnable)} runnable${ifEmpty}`;
+}
+
+function formatMigrations(count: number): string {
+  return count === 1 ? '1 migration' : `${count} migrations`;
 }
 
 function formatNumber(value: number): string {

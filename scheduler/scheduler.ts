@@ -206,8 +206,8 @@ function expireOverdue(state: SchedulerState, now: number, rng: Rng): Step {
       id,
       granted: false,
       runnable: 0,
-      code: 'unreachable',
-      reason: 'it did not answer',
+      refusalKind: 'unreachable',
+      reason: 'the request timed out',
     } as const;
     return andThen(step, (next) => receiveReserveReply(next, reply, now, rng));
   }, withoutDecisions(clean));

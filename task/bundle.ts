@@ -29,7 +29,7 @@ const NODE_TARGET = 'node20'; // the oldest that a node of the cluster may have
  */
 export async function bundleTask(path: string): Promise<Bundle> {
   const entry = resolve(path);
-  if (!existsSync(entry)) throw new BundleError(`there is no file ${path}`);
+  if (!existsSync(entry)) throw new BundleError(`${path}: no such file`);
   const folder = dirname(entry);
   const { outputFiles, metafile } = await bundle({
     entryPoints: [entry],
@@ -90,7 +90,7 @@ const rejectAddonsPlugin: Plugin = {
 };
 
 const addonErrorMessage = (name: string): string =>
-  `${name} is a native addon, which is compiled for one machine: a task cannot take it along`;
+  `${name} is a native addon, which cannot migrate with a task: use JavaScript or WebAssembly instead`;
 
 /** The package a file belongs to, by the last node_modules of its path. */
 function packageOf(path: string): string | undefined {

@@ -62,7 +62,7 @@ export class WorkerTaskContext implements TaskContext {
 
   progress(fraction: number): void {
     if (!(fraction >= 0 && fraction <= 1))
-      throw new RangeError(`ctx.progress() takes a fraction from 0 to 1, and got ${fraction}`);
+      throw new RangeError(`ctx.progress() expects a fraction from 0 to 1, got ${fraction}`);
     this.shared.progress = fraction;
   }
 
@@ -82,6 +82,6 @@ export class WorkerTaskContext implements TaskContext {
     if (signal === 0 || this.signal.aborted) return;
     const [name = `signal ${signal}`] =
       Object.entries(constants.signals).find(([, number]) => number === signal) ?? [];
-    this.abortController.abort(new TaskAbortError(`the task was ended by ${name}`));
+    this.abortController.abort(new TaskAbortError(`the task was aborted by ${name}`));
   }
 }

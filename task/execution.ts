@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
-import { legacyRefuse, type Result } from '../proto/errors';
+import { refuse, type Result } from '../proto/errors';
 import type { CheckpointReason, FromRunner, Message, ToRunner } from './messages';
 import { applyDelta, computeDelta, isDeltaApplicable, isDelta } from './delta';
 import { verifyCheckpoint, signCheckpoint, type VerifiedCheckpoint } from './signed-checkpoint';
@@ -72,7 +72,7 @@ export class TaskExecution {
     const { code, name = 'task.js', args } = program;
     const hash = createHash('sha256').update(code).digest('hex');
     if (hash !== program.hash)
-      return this.failToStart(`the program has the hash ${hash}, and should have ${program.hash}`);
+      return this.failToStart(`program hash mismatch: expected ${program.hash}, got ${hash}`);
     this.program = program;
     const workerData: WorkerTask = { code, name, args, shared: this.shared.buffer };
     this.worker = new Worker(join(__dirname, 'worker-main.js'), {
@@ -112,9 +112,9 @@ export class TaskExecution {
   private openCheckpoint(received: Buffer): Result<VerifiedCheckpoint> {
     const { precopiedState, program } = this;
     this.precopiedState = undefined;
-    if (program === undefined) return legacyRefuse('failed', 'there is no program yet');
+    if (program === undefined) return refuse('task-program-not-loaded');
     if (isDelta(received) && !isDeltaApplicable(precopiedState, received))
-      return legacyRefuse('failed', 'what has changed in the state is here, and the state before it is not');
+      return refuse('task-delta-without-base');
     const verified = verifyCheckpoint(
       isDelta(received) && precopiedState !== undefined
         ? applyDelta(precopiedState, received, true)
@@ -122,7 +122,7 @@ export class TaskExecution {
       program,
     );
     return verified.ok && verified.value.bundleHash !== program.hash
-      ? legacyRefuse('failed', 'the checkpoint is one of another program')
+      ? refuse('task-checkpoint-other-program')
       : verified;
   }
 
@@ -211,7 +211,7 @@ export class TaskExecution {
     setTimeout(
       () =>
         this.fail({
-          message: `the task did not end within ${graceMs} ms of ${signal}`,
+          message: `the task did not exit within ${graceMs} ms of ${signal}`,
           stack: '',
           began: true,
         }),
@@ -231,7 +231,7 @@ export class TaskExecution {
   private handleWorkerExit(code: number): void {
     const message =
       code === 0
-        ? 'the task ended without a result: run() waits for something that cannot come any more'
+        ? 'the task exited without a result: run() awaits a promise that can never settle'
         : `the task called process.exit(${code})`;
     if (code === 0) this.fail({ message, stack: message, began: this.hasBegun });
     else

@@ -66,7 +66,7 @@ class InstanceExtractor {
   private extractInstance(value: object, codec: NamedCodec): object {
     if (this.inProgress.has(value)) {
       throw new StateError(
-        `an instance of ${codec.name} in the state contains itself through toState(): leave the way back out there, and have fromState() of the outer one set it`,
+        `an instance of ${codec.name} in the state contains itself through toState(): omit the back reference from toState() and set it in the outer object's fromState()`,
       );
     }
     this.inProgress.add(value);
@@ -119,7 +119,7 @@ class InstanceRestorer {
     const codec = this.codecs.find((entry) => entry.name === name);
     if (codec === undefined)
       throw new StateError(
-        `the state has an instance of ${name} in it, and this program has no codec of that name`,
+        `the state contains an instance of ${name}, but this program has no codec with that name`,
       );
     const restoredValue = codec.fromState(this.restore(state));
     this.restored.set(placeholder, restoredValue);

@@ -80,12 +80,14 @@ export interface FromRunner {
   };
 }
 
-const fieldsFromRunner: Readonly<
-  Record<keyof FromRunner, Readonly<Record<string, 'number' | 'string' | 'boolean' | 'object'>>>
-> = {
+const fieldsFromRunner: {
+  readonly [Type in keyof FromRunner]: {
+    readonly [Field in keyof FromRunner[Type]]: 'number' | 'string' | 'boolean' | 'object';
+  };
+} = {
   ready: {},
   began: {},
-  checkpoint: { sealed: 'object', outputBytes: 'number', reason: 'string', stopped: 'boolean' },
+  checkpoint: { sealed: 'object', outputBytes: 'number', reason: 'string', isStopped: 'boolean' },
   progress: { fraction: 'number' },
   late: { ms: 'number' },
   log: { text: 'string' },
@@ -169,7 +171,7 @@ export class MessageReader<Map> {
       onFilled: (bytes) => {
         const expectLength = bytes.readUInt32LE();
         if (expectLength > this.maxJsonBytes)
-          throw new Error(`a message of ${expectLength} bytes is impossible`);
+          throw new Error(`invalid message length: ${expectLength} bytes (limit ${this.maxJsonBytes})`);
         this.pendingRead = {
           bytes: Buffer.allocUnsafe(expectLength),
           onFilled: (parseJson) => this.parseJson(parseJson),
@@ -192,7 +194,7 @@ export class MessageReader<Map> {
         return;
       }
       if (!(expectLength >= 0 && expectLength <= this.freeBytes()))
-        throw new Error(`${name} of ${expectLength} bytes is impossible: ${this.freeBytes()} are allowed`);
+        throw new Error(`invalid length of field ${name}: ${expectLength} bytes (limit ${this.freeBytes()})`);
       this.bufferedBytes += expectLength;
       this.pendingRead = {
         bytes: Buffer.allocUnsafeSlow(expectLength),

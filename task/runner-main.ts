@@ -35,7 +35,7 @@ function main(): void {
 }
 
 try {
-  if (!fstatSync(CHANNEL_FD).isSocket()) throw new Error('no socket');
+  if (!fstatSync(CHANNEL_FD).isSocket()) throw new Error('not a socket');
 } catch {
   process.stderr.write(
     'krg: this program runs tasks for krgd and expects its messages on descriptor 3; use krgrun to start a task\n',

@@ -3,7 +3,7 @@
 import { createCipheriv, createHmac, hkdfSync, randomBytes, timingSafeEqual } from 'node:crypto';
 import { versions } from 'node:process';
 import { serialize } from 'node:v8';
-import { ok, legacyRefuse, type Refused, type Result } from '../proto/errors';
+import { ok, refuse, type Refused, type Result } from '../proto/errors';
 import type { AnyCodec } from './define';
 import { StateFormat } from './state';
 
@@ -89,28 +89,23 @@ export function verifyCheckpoint(
   { key, reader = localVersions }: { readonly key: Buffer; readonly reader?: EngineVersions },
 ): Result<VerifiedCheckpoint> {
   if (bytes.length < HEADER_BYTES || !bytes.subarray(0, MAGIC.length).equals(MAGIC))
-    return legacyRefuse('bad-input', 'this is no checkpoint of a task');
+    return refuse('not-a-task-checkpoint');
   const format = bytes.readUInt32LE(OFFSET.format);
-  if (format > FORMAT)
-    return legacyRefuse(
-      'failed',
-      `the checkpoint has format ${format}, and this krg reads formats up to ${FORMAT}: upgrade it`,
-    );
+  if (format > FORMAT) return refuse('task-checkpoint-format-unsupported', { format, supported: FORMAT });
   if (!timingSafeEqual(computeHeaderHmac(bytes, key), bytes.subarray(OFFSET.hmac, HEADER_BYTES))) {
-    return legacyRefuse(
-      'not-permitted',
-      'the checkpoint was not written by this cluster, or was changed since',
-    );
+    return refuse('task-checkpoint-signature-invalid');
   }
   const length = Number(bytes.readBigUInt64LE(OFFSET.length));
   if (
     length !== bytes.length - HEADER_BYTES ||
     !timingSafeEqual(computeGmac(bytes, key), bytes.subarray(OFFSET.tag, OFFSET.bundle))
   ) {
-    return legacyRefuse(
-      'failed',
-      `the checkpoint is damaged: it should have ${length} bytes of state, and has ${bytes.length - HEADER_BYTES}${length === bytes.length - HEADER_BYTES ? ' others' : ''}`,
-    );
+    return refuse('task-checkpoint-corrupt', {
+      problem:
+        length === bytes.length - HEADER_BYTES
+          ? 'the state fails authentication'
+          : `expected ${length} bytes of state, found ${bytes.length - HEADER_BYTES}`,
+    });
   }
   const writer = { node: readTextField(bytes, 'node'), v8: readTextField(bytes, 'v8') };
   const payload = bytes.subarray(HEADER_BYTES);
@@ -134,12 +129,12 @@ export function readState(
     return ok(format.read(payload));
   } catch (error) {
     const errorMessage = error instanceof Error ? error.message : String(error);
-    return legacyRefuse(
-      'failed',
-      writer.node === reader.node
-        ? errorMessage
-        : `${errorMessage} (written by Node.js ${writer.node}, read by ${reader.node})`,
-    );
+    return refuse('task-state-unreadable', {
+      error:
+        writer.node === reader.node
+          ? errorMessage
+          : `${errorMessage} (written by Node.js ${writer.node}, read by ${reader.node})`,
+    });
   }
 }
 
@@ -186,7 +181,7 @@ const readTextField = (bytes: Buffer, field: 'node' | 'v8'): string =>
 const wireVersion = (): number => serialize(null)[1] ?? 0;
 
 const versionRefusal = (writer: EngineVersions, reader: EngineVersions): Refused =>
-  legacyRefuse(
-    'failed',
-    `the checkpoint was written by Node.js ${writer.node} (V8 ${writer.v8}), and Node.js ${reader.node} (V8 ${reader.v8}) here is too old to read it: go on where there is one as new`,
-  );
+  refuse('task-runtime-too-old', {
+    writer: `Node.js ${writer.node} (V8 ${writer.v8})`,
+    reader: `Node.js ${reader.node} (V8 ${reader.v8})`,
+  });

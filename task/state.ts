@@ -42,7 +42,7 @@ export class StateFormat {
     const extraction = extractInstances(state, this.kinds);
     return [
       extraction.state,
-      validateState([extraction.state, extraction.extracted], this.kinds, 'what toState() gave').fixups,
+      validateState([extraction.state, extraction.extracted], this.kinds, 'the result of toState()').fixups,
       extraction.extracted,
     ];
   }

@@ -62,7 +62,7 @@ class StateWalker {
     } else if (typeof value === 'function') {
       this.reject(value, 'is a function: keep functions in the code and only data in the state');
     } else if (typeof value === 'symbol') {
-      this.reject(value, 'is a symbol, which is another one elsewhere: use a string');
+      this.reject(value, 'is a symbol, which cannot be serialized: use a string');
     }
   }
 
@@ -128,7 +128,7 @@ class StateWalker {
     this.reject(
       object,
       typeof key === 'symbol'
-        ? 'has a symbol for its key, which is another one elsewhere: use a string'
+        ? 'has a symbol key, which cannot be serialized: use a string'
         : 'is not enumerable and would be lost: make it an ordinary property',
       key,
     );

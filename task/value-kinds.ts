@@ -75,15 +75,12 @@ const builtInCodecs: readonly AnyCodec[] = [
 
 const adviceByTag: Readonly<Record<string, string>> = {
   Promise: 'a Promise: await it before the checkpoint',
-  SharedArrayBuffer:
-    'a SharedArrayBuffer, and memory that is shared cannot travel: copy it into an ArrayBuffer',
-  WeakMap: 'a WeakMap, which nobody can list: use a Map',
-  WeakSet: 'a WeakSet, which nobody can list: use a Set',
-  WeakRef: 'a WeakRef: keep the object itself',
-  Generator:
-    'a generator, and where it stands cannot be written down: keep what it needs to go on as plain values',
-  AsyncGenerator:
-    'a generator, and where it stands cannot be written down: keep what it needs to go on as plain values',
+  SharedArrayBuffer: 'a SharedArrayBuffer, which cannot migrate: copy it into an ArrayBuffer',
+  WeakMap: 'a WeakMap, which cannot be enumerated: use a Map',
+  WeakSet: 'a WeakSet, which cannot be enumerated: use a Set',
+  WeakRef: 'a WeakRef: store the object itself',
+  Generator: 'a generator, which cannot be serialized: store its progress as plain values',
+  AsyncGenerator: 'a generator, which cannot be serialized: store its progress as plain values',
 };
 
 /**
@@ -104,7 +101,7 @@ export function resolveCodecs(codecs: readonly AnyCodec[] = []): NamedCodec[] {
     ({ name }, index) => named.findIndex((other) => other.name === name) !== index,
   );
   if (duplicate !== undefined)
-    throw new TypeError(`two codecs are called ${duplicate.name}: give one of them another name`);
+    throw new TypeError(`duplicate codec name ${duplicate.name}: rename one of the codecs`);
   return named;
 }
 
@@ -145,9 +142,7 @@ function unsupportedKind(sample: object, prototype: object): ValueKind {
   const tag = Object.prototype.toString.call(sample).slice(8, -1);
   const { constructor } = prototype as { constructor?: unknown };
   const name =
-    typeof constructor === 'function' && constructor.name !== ''
-      ? constructor.name
-      : 'a class without a name';
+    typeof constructor === 'function' && constructor.name !== '' ? constructor.name : 'an anonymous class';
   return {
     category: 'refused',
     reason: adviceByTag[tag] ?? `an instance of ${name}: give it a toState/fromState pair`,

@@ -23,7 +23,9 @@ function loadTask({ code, name }: WorkerTask): AnyTask {
   const exported = module.exports as { default?: Partial<AnyTask> } & Partial<AnyTask>;
   const task = exported.default ?? exported;
   if (typeof task.run === 'function' && typeof task.init === 'function') return task as AnyTask;
-  throw new TypeError(`${name} is no task: it has to say \`export default defineTask({ init, run })\``);
+  throw new TypeError(
+    `${name} is not a task: the file must contain \`export default defineTask({ init, run })\``,
+  );
 }
 
 /** The state to go on from, or none, as soon as it is known. */

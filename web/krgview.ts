@@ -28,7 +28,7 @@ export async function krgview(argv: readonly string[], terminal: Terminal): Prom
   if (done !== undefined) return done;
   const { demo = false, port, browser } = command.opts<Options>();
   if (!/^\d{1,5}$/.test(port) || Number(port) > 65_535) {
-    terminal.printError(`${JSON.stringify(port)} is not a port; write a number up to 65535`);
+    terminal.printError(`invalid port ${JSON.stringify(port)}: expected a number from 0 to 65535`);
     return 2;
   }
   const view = (signal: AbortSignal): Promise<number> =>
@@ -49,13 +49,13 @@ function viewDemo(
   signal: AbortSignal,
 ): Promise<number> {
   if (ownUid() !== 0) {
-    terminal.printError('--demo starts nodes of its own, which takes root: sudo krgview --demo');
+    terminal.printError('--demo needs root privileges to start virtual nodes. Run: sudo krgview --demo');
     return Promise.resolve(1);
   }
   terminal.print('Starting three nodes on this machine ...\n');
   return withDemo(signal, (socket) => {
     process.env['KRG_SOCKET'] = socket; // as every tool is told of another agent
-    terminal.print('Four programs compute on n1. Drag them to the other machines, or switch on Balancing.\n');
+    terminal.print('Four busy programs are running on n1. Drag them to other nodes, or turn on Balancing.\n');
     return view(signal);
   });
 }
@@ -72,7 +72,7 @@ async function serve(
     await server.listen();
   } catch (error) {
     const { code = '' } = error as NodeJS.ErrnoException;
-    const reason = code === 'EADDRINUSE' ? 'another program has it' : String(error);
+    const reason = code === 'EADDRINUSE' ? 'the port is in use. Choose another with --port.' : String(error);
     terminal.printError(`cannot listen on port ${port}: ${reason}`);
     return 1;
   }
@@ -84,7 +84,9 @@ async function serve(
   const remove = opensBrowser ? openBrowser(address, process.env) : (): void => undefined;
   const tunnel = `ssh -L ${server.port}:127.0.0.1:${server.port} ${terminal.readUsers().get(uid) ?? uid}@${hostname()}`;
   if (!opensBrowser) terminal.print(`From another machine: ${tunnel}\n`);
-  terminal.print('This address opens once, within a minute. Enter prints a new one, Ctrl-C ends krgview.\n');
+  terminal.print(
+    'This URL works once and expires after a minute. Press Enter for a new URL, or Ctrl-C to quit.\n',
+  );
   const lines = createInterface({ input: process.stdin });
   lines.on('line', () => terminal.print(`${server.invite()}\n`));
   if (!signal.aborted) await new Promise((resolve) => signal.addEventListener('abort', resolve));

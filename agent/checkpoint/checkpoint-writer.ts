@@ -9,7 +9,7 @@ import {
   type Result,
 } from '../../proto';
 import { hasCapability } from '../../proto/capabilities';
-import { legacyRefusal, refusal, withContext } from '../../proto/errors';
+import { refusal, withContext, refuse } from '../../proto/errors';
 import type { AgentContext } from '../context';
 import type { CapabilityStore } from '../migration/trees/capability-store';
 import { Cgroups } from '../platform/linux/cgroups';
@@ -127,16 +127,13 @@ export class CheckpointWriter {
       .treeOf(root)
       .find((treeProcess) => !hasCapability(capabilities.sets(treeProcess).permitted, 'CHECKPOINTABLE'));
     if (deniedProcess !== undefined)
-      return legacyRefusal(
-        'not-permitted',
-        `${label} may not be saved: CHECKPOINTABLE was taken from the permitted set of ${deniedProcess.pid}`,
-      );
+      return refuse('not-checkpointable', { label, deniedPid: deniedProcess.pid }).error;
     const criuObstacle = dumpUnavailableReason(agent.config.criu.command);
     if (criuObstacle !== undefined)
-      return legacyRefusal(
-        'failed',
-        `${agent.peers.self.name} cannot save ${label}: ${criuObstacle.message}`,
-      );
+      return {
+        ...withContext(`${agent.peers.self.name} cannot checkpoint ${label}`, criuObstacle),
+        kind: 'failed',
+      };
     // SQLite has locks for moments: it is frozen without them
     const facts = await treeInspector.facts(root, {
       ...PREFLIGHT_OPTIONS,
@@ -192,7 +189,7 @@ export class CheckpointWriter {
         root,
         capacity,
         destination,
-        'the disk has no room for it twice',
+        'not enough disk space for two copies of the memory',
       );
     try {
       return await this.writeAttempt(paths, request, root, capacity, destination);

@@ -4,7 +4,9 @@ import { join } from 'node:path';
 import {
   homeNode,
   parseAlias,
-  legacyRefuse,
+  refusal,
+  refuse,
+  formatRefusal,
   type CheckpointReply,
   type CheckpointReply__Output,
   type CheckpointRequest__Output,
@@ -17,7 +19,7 @@ import { checkSignalPermission } from '../platform/native/may-signal';
 import type { NodeProcess } from '../platform/linux/process-table';
 import { treeProcessesAtHome } from '../migration/trees/processes-at-home';
 import { toRefusalMessage } from '../cluster/rpc/peer-client';
-import { legacyRefusal, failure } from '../../proto/errors';
+import { failure } from '../../proto/errors';
 import { KeyedMutex } from '../platform/daemon/keyed-mutex';
 import {
   diskFullReason,
@@ -82,18 +84,11 @@ export class Checkpoints {
       return this.checkpointAtHome(request);
     if (home === undefined || parseAlias(request.pid) !== undefined)
       return {
-        refusal: toRefusalMessage(
-          legacyRefusal(
-            'cannot-move',
-            `${request.pid} cannot be saved: it was started before krg, so its PID is not unique in the cluster`,
-          ),
-        ),
+        refusal: toRefusalMessage(refusal('started-before-krg', { pid: request.pid })),
       };
     if (!peers.nodes.some(({ id }) => id === home))
       return {
-        refusal: toRefusalMessage(
-          legacyRefusal('not-found', `there is no process ${request.pid} of this cluster`),
-        ),
+        refusal: toRefusalMessage(refusal('checkpoint-process-not-found', { pid: request.pid })),
       };
     return this.toReply(await peers.call(home, 'Checkpoint', request, CHECKPOINT_TIMEOUT_MS));
   }
@@ -108,7 +103,7 @@ export class Checkpoints {
     const pid = agent.remoteTrees.findByProcess(request.pid)?.record.pid ?? request.pid;
     const treeProcesses = treeProcessesAtHome(agent, pid);
     if (treeProcesses.length === 0)
-      return { refusal: toRefusalMessage(legacyRefusal('not-found', `there is no process ${pid}`)) };
+      return { refusal: toRefusalMessage(refusal('checkpoint-process-not-found', { pid })) };
     const permissionRefusal = await checkSignalPermission(agent, request.actor, treeProcesses);
     if (permissionRefusal !== undefined) return { refusal: toRefusalMessage(permissionRefusal) };
     return this.checkpointLocked({ ...request, pid }, capacity);
@@ -123,7 +118,7 @@ export class Checkpoints {
     const { pid } = request;
     await remoteTrees.activeCheckpoints.get(pid);
     if (!remoteTrees.lock(pid))
-      return { refusal: toRefusalMessage(legacyRefusal('busy', `${pid} is being moved or saved already`)) };
+      return { refusal: toRefusalMessage(refusal('checkpoint-process-busy', { pid })) };
     const remoteRecord = remoteTrees.get(pid)?.record;
     const resolvedRequest = { ...request, generation: remoteRecord?.generation ?? 0 };
     const pendingCheckpoint = this.checkpointOnCurrentNode(resolvedRequest, remoteRecord?.node, capacity);
@@ -180,7 +175,7 @@ export class Checkpoints {
         : this.perUserMutex.runExclusive(uid, runCheckpoint));
       return this.journalResult(request, this.agent.remoteTrees.get(pid)?.record.comm ?? '', result);
     } catch (error) {
-      return { refusal: toRefusalMessage(failure(`saving ${pid} failed`, error)) };
+      return { refusal: toRefusalMessage(failure(`checkpointing ${pid} failed`, error)) };
     }
   }
 
@@ -200,8 +195,7 @@ export class Checkpoints {
     try {
       agent.table.refreshChanged();
       const root = agent.table.byPid(pid);
-      if (root === undefined)
-        return { refusal: toRefusalMessage(legacyRefusal('not-found', `process ${pid} has ended`)) };
+      if (root === undefined) return { refusal: toRefusalMessage(refusal('process-exited', { pid })) };
       const obstacle = await this.writer.findObstacle(request, root);
       if (obstacle !== undefined) return { refusal: toRefusalMessage(obstacle) };
       if (request.port === 0)
@@ -215,7 +209,7 @@ export class Checkpoints {
         ? sentCheckpoints.value
         : { refusal: toRefusalMessage(sentCheckpoints.error) };
     } catch (error) {
-      return { refusal: toRefusalMessage(failure(`saving ${pid} failed`, error)) };
+      return { refusal: toRefusalMessage(failure(`checkpointing ${pid} failed`, error)) };
     }
   }
 
@@ -229,14 +223,15 @@ export class Checkpoints {
     const { pid } = request;
     const isUserRequest = !isJobCheckpoint(request);
     if (!result.ok) {
-      if (isUserRequest) journal.add('refused', `${pid} (${comm}) was not saved: ${result.error.message}`);
+      if (isUserRequest)
+        journal.add('refused', `${pid} (${comm}) was not checkpointed: ${formatRefusal(result.error)}`);
       return { refusal: toRefusalMessage(result.error) };
     }
     if (!isUserRequest) return result.value;
     const { checkpoint, downtimeMs, noPrecopyReason } = result.value;
     journal.add(
       'note',
-      `${pid} (${comm}) was saved as version ${checkpoint?.version ?? 0} in ${checkpoint?.directory ?? ''}, frozen for ${Number(downtimeMs).toFixed(0)} ms${formatNoPrecopyReason(noPrecopyReason)}`,
+      `${pid} (${comm}) was checkpointed as version ${checkpoint?.version ?? 0} in ${checkpoint?.directory ?? ''}, frozen for ${Number(downtimeMs).toFixed(0)} ms${formatNoPrecopyReason(noPrecopyReason)}`,
     );
     return result.value;
   }
@@ -251,7 +246,7 @@ export class Checkpoints {
     const directory = join(paths.run, 'images', `${pid}.save.out`);
     const noSpaceReason = diskFullReason(paths, this.writer.anonymousBytesOf(root));
     if (noSpaceReason !== undefined)
-      return legacyRefuse('no-room', `${this.agent.peers.self.name} ${noSpaceReason}`);
+      return refuse('node-out-of-disk', { node: this.agent.peers.self.name, shortage: noSpaceReason });
     removePrivateDirectory(directory);
     makePrivateDirectory(directory);
     const [images = '', complete = '', finalDirectory = ''] = ['images', 'complete', 'whole'].map((name) =>
@@ -326,5 +321,5 @@ export class Checkpoints {
 }
 
 function formatNoPrecopyReason(reason = ''): string {
-  return reason === '' ? '' : `, since its memory could not be copied while it ran: ${reason}`;
+  return reason === '' ? '' : `; pre-copy was not used: ${reason}`;
 }

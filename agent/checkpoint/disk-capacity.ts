@@ -39,6 +39,6 @@ export function computeDiskCapacity(
     ? diskLimit
     : {
         maxBytes,
-        limitReason: `what its user has saved takes ${formatBytes(usedBytes)} of the ${formatBytes(quotaBytes)} that it may (limits.checkpoint_disk_percent)${usedBytes > 0 ? '; checkpoint --remove makes room' : ''}`,
+        limitReason: `the user's checkpoints use ${formatBytes(usedBytes)} of the ${formatBytes(quotaBytes)} quota (limits.checkpoint_disk_percent)${usedBytes > 0 ? '; checkpoint --remove frees space' : ''}`,
       };
 }

@@ -87,7 +87,7 @@ export function databaseOf(path: string): string {
  */
 export function findWriteAheadLogObstacle(paths: readonly string[]): string | undefined {
   const database = paths.find((path) => paths.includes(`${path}-wal`) && paths.includes(`${path}-shm`));
-  return database && `${database} has a write-ahead log, whose locks go with its home`;
+  return database && `${database} has a write-ahead log, whose locks are lost when the home node fails`;
 }
 
 /** What the save in this directory has of them. */
@@ -128,7 +128,7 @@ export class JobFileSnapshotter {
     mayWrite: (path: string) => boolean = () => true,
   ): Promise<void> {
     if (this.isClosed || this.pendingSnapshot !== undefined)
-      throw new Error('its files are not to be copied now');
+      throw new Error('cannot snapshot the files: the snapshotter is closed or already running');
     this.snapshot = undefined;
     if (user === null) return;
     this.pendingSnapshot = this.temporary
@@ -178,12 +178,12 @@ export class JobFileSnapshotter {
     const openPaths = new Set(paths.slice(0, MAX_FILES + 1));
     const disallowedPath = [...openPaths].find((path) => !isOnDisk(path) || !mayWrite(path));
     if (disallowedPath !== undefined)
-      return skippedSnapshot(`${disallowedPath} is none that its node could have open`);
+      return skippedSnapshot(`${disallowedPath} is not a disk file that the job's node may write`);
     const nonUtf8Path = [...openPaths].find((path) => !isValidUtf8(path));
     const skipReason =
       nonUtf8Path === undefined
         ? findWriteAheadLogObstacle([...openPaths])
-        : `the name of ${nonUtf8Path} is no UTF-8`;
+        : `the name of ${nonUtf8Path} is not valid UTF-8`;
     if (skipReason !== undefined) return skippedSnapshot(skipReason);
     const databases = [...openPaths].filter((path) => databaseOf(path) === path);
     const journals = databases
@@ -196,7 +196,7 @@ export class JobFileSnapshotter {
     await mkdir(this.directory, { mode: 0o700 });
     const copyArgs = plan.copied.map(({ path, sizeBytes }) => `${sizeBytes}:${path}`);
     // A save without them is still better than none.
-    return files.run(['copy', formatUserArg(user), this.directory, ...copyArgs]).then(
+    return files.run(['snapshot', formatUserArg(user), this.directory, ...copyArgs]).then(
       () => plan,
       (error: unknown) =>
         skippedSnapshot(`copying failed: ${error instanceof Error ? error.message : String(error)}`),
@@ -219,13 +219,14 @@ function planCopies(
     if (file === undefined && !isOpen) absent.push(path);
     else if (file?.path === path && isRegular(file.mode) && file.mayRead && file.mayWrite)
       copied.push({ path, mode: file.mode, sizeBytes: file.sizeBytes, isOpen });
-    else return skippedSnapshot(`${path} is no file that its user may read and write`);
+    else return skippedSnapshot(`${path} is not a regular file that the job's user may read and write`);
   }
-  if (copied.length > MAX_FILES) return skippedSnapshot(`there are more than ${MAX_FILES} such files`);
+  if (copied.length > MAX_FILES)
+    return skippedSnapshot(`the job has more than ${MAX_FILES} read-write files`);
   const bytes = totalBytes(copied);
   if (bytes > MAX_TOTAL_BYTES)
     return skippedSnapshot(
-      `such files have ${formatBytes(bytes)}, and at most ${formatBytes(MAX_TOTAL_BYTES)} are copied`,
+      `the read-write files total ${formatBytes(bytes)}, above the limit of ${formatBytes(MAX_TOTAL_BYTES)}`,
     );
   return bytes > capacity.maxBytes ? noSpaceSnapshot(capacity) : { ...EMPTY_SNAPSHOT, copied, absent };
 }
@@ -235,7 +236,7 @@ function skippedSnapshot(skipReason: string): ReadWriteSnapshot {
 }
 
 function noSpaceSnapshot({ limitReason }: DiskCapacity): ReadWriteSnapshot {
-  return skippedSnapshot(`there is no room for copies: ${limitReason}`);
+  return skippedSnapshot(`not enough space for the copies: ${limitReason}`);
 }
 
 function totalBytes(files: readonly CopiedFile[]): number {

@@ -3,7 +3,9 @@
 import {
   homeNode,
   ok,
-  legacyRefuse,
+  refuse,
+  refused,
+  withContext,
   type CheckpointReply,
   type CheckpointRequest__Output,
   type Refusal,
@@ -12,7 +14,7 @@ import {
   type UserCredentials__Output,
 } from '../../proto';
 import { hasCapability } from '../../proto/capabilities';
-import { legacyRefusal, RefusalError } from '../../proto/errors';
+import { RefusalError } from '../../proto/errors';
 import { decodeSets, effectiveSetsFor } from '../../proto/capability-cgroup';
 import { refusalOfResult } from '../cluster/rpc/peer-client';
 import type { CheckpointRecord, FileServerSavepoint } from '../platform/daemon/record-store';
@@ -66,8 +68,7 @@ const ARRIVAL_TIMEOUT_MS = 5000; // its host has heard that all is here
 const SAVEPOINT_TIMEOUT_MS = 5000; // the program stands still meanwhile
 const FILE_COPY_TIMEOUT_MS = 15_000; // the same, where its home copies files: longer than krg-user-files may take
 const SEND_TIMEOUT_MS = 500_000;
-const NO_SAVEPOINT_MESSAGE =
-  'its host has not said when it stood still, and so not which changes of its files came later';
+const QUOTA_ERROR_CODE = 'EDQUOT';
 
 /** At its home: has `node` save the program, and resolves when that would survive a loss of power here. */
 export async function fetchRemoteCheckpoint(
@@ -105,11 +106,11 @@ export async function fetchRemoteCheckpoint(
       isRemoteReachable = refusal?.kind !== 'unreachable';
       if (refusal !== undefined)
         return { ok: false, error: explainCheckpointFailure(refusal, pages.failure, capacity) };
-      const timeoutMessage = `${agent.peers.name(node)} has not sent all of it`;
+      const timeoutMessage = `timed out waiting for the checkpoint from ${agent.peers.name(node)}`;
       await pages.until(() => pages.hasArrived, ARRIVAL_TIMEOUT_MS, timeoutMessage);
       await agent.failpoints.trigger('checkpoint-arrived');
       if (homeFacts?.fileServer !== undefined && fileSavepoints.length === 0)
-        return legacyRefuse('failed', NO_SAVEPOINT_MESSAGE);
+        return refuse('checkpoint-without-savepoint', { node: agent.peers.name(node) });
       const accepted = await acceptCheckpoint(
         agent,
         request,
@@ -184,13 +185,13 @@ export async function acceptCheckpoint(
   { round, transferToken }: BaseCheckpoint,
   copies?: Pick<JobFileSnapshotter, 'addToCheckpoint'>,
 ): Promise<Result<{ readonly description: TreeDescription__Output; readonly manifest: Manifest }>> {
-  if (homeFacts === undefined) return legacyRefuse('not-found', `${pid} has ended`);
+  if (homeFacts === undefined) return refuse('process-exited', { pid });
   const { description: reported, precopyRounds } = readManifest(paths.images);
   const isTrusted = agent.peers.isTrusted(node);
   const rejectionReason =
     findIdentityMismatch(pid, homeFacts.user, reported) ??
     (isTrusted ? undefined : await findPrivilegeEscalation(agent, paths.images, reported));
-  if (rejectionReason !== undefined) return legacyRefuse('not-permitted', rejectionReason);
+  if (rejectionReason !== undefined) return refused({ ...rejectionReason, kind: 'not-permitted' });
   const description = isTrusted ? reported : sanitizeImages(paths.images, homeFacts);
   const manifest = { ...buildManifest(description, paths.version, agent.peers.name(node)), transferToken };
   await assertOnlyCriuImages(paths.images);
@@ -200,7 +201,8 @@ export async function acceptCheckpoint(
   const missingFileReason = await (node === agent.peers.self.id
     ? backUpOpenFiles(agent, paths.complete, description.user)
     : backUpServedFiles(agent, paths.complete, description.user, homeFacts.fileServer));
-  if (missingFileReason !== undefined && !kill) return legacyRefuse('busy', missingFileReason); // one that has ended has no other
+  if (missingFileReason !== undefined && !kill)
+    return refuse('open-file-backup-failed', { error: missingFileReason }); // one that has ended has no other
   await commitCheckpoint(paths);
   return ok({ description, manifest });
 }
@@ -211,8 +213,8 @@ function explainCheckpointFailure(
   failure: string | undefined,
   { limitReason }: DiskCapacity,
 ): Refusal {
-  return failure?.includes('room') === true
-    ? legacyRefusal('no-room', `${failure}: ${limitReason}`)
+  return failure?.includes(QUOTA_ERROR_CODE) === true
+    ? refuse('checkpoint-transfer-over-quota', { quota: limitReason }).error
     : refusal;
 }
 
@@ -235,8 +237,8 @@ export async function requestFileSavepoint(
   );
   const refusal = refusalOfResult(reply);
   if (refusal === undefined) return;
-  const message = `${pid} was not saved: its home has not noted how its files are: ${refusal.message}`;
-  throw new RefusalError(legacyRefusal('busy', message));
+  const context = `the home node did not create a savepoint for ${pid}`;
+  throw new RefusalError({ ...withContext(context, refusal), kind: 'busy' });
 }
 
 /** On the node where it runs: resolves when its home has these images whole. */
@@ -253,9 +255,10 @@ export async function sendCheckpoint(
     await pages.until(
       () => pages.completion !== undefined || !pages.isLinked,
       SEND_TIMEOUT_MS,
-      'its home has not taken it',
+      'timed out sending the checkpoint to the home node',
     );
-    if (pages.completion === undefined) throw new Error('its home took no more of it');
+    if (pages.completion === undefined)
+      throw new Error('the home node closed the connection before the checkpoint was complete');
   } finally {
     pages.end();
   }
@@ -266,7 +269,7 @@ function findIdentityMismatch(
   pid: number,
   homeCredentials: UserCredentials__Output | null,
   { tree, processes, user }: TreeDescription__Output,
-): string | undefined {
+): Refusal | undefined {
   const hasValidCredentials =
     homeCredentials === null || hasNoExtraPrivileges({ processes, user }, homeCredentials);
   const hasValidCapabilities = processes.every(
@@ -274,7 +277,7 @@ function findIdentityMismatch(
   );
   return tree?.pid === pid && hasValidCredentials && hasValidCapabilities
     ? undefined
-    : `what came is not ${pid} with the rights that it has at home`;
+    : refuse('checkpoint-identity-mismatch', { pid }).error;
 }
 
 // Whoever begins it again believes the images, which are its home's then.
@@ -292,11 +295,11 @@ async function findPrivilegeEscalation(
   { files }: Pick<AgentContext, 'files'>,
   images: string,
   { files: openFiles, user }: TreeDescription__Output,
-): Promise<string | undefined> {
+): Promise<Refusal | undefined> {
   const restrictedFile = await findRestrictedFile(files, user, openFiles);
-  if (restrictedFile !== undefined) return restrictedFileMessage(restrictedFile).message;
+  if (restrictedFile !== undefined) return restrictedFileMessage(restrictedFile);
   return schedulingAttributeLines(images).length > 0
-    ? 'it has a priority that only root can give'
+    ? refuse('checkpoint-privileged-priority').error
     : undefined;
 }
 
@@ -319,7 +322,7 @@ function hasSurviveCapability({ processes }: TreeDescription__Output): boolean {
 function buildManifest(description: TreeDescription__Output, version: number, node: string): Manifest {
   const { processes, channels, sockets, user, terminals, clocks, criuVersion } = description;
   const [root] = processes;
-  if (root === undefined) throw new Error('nobody was saved');
+  if (root === undefined) throw new Error('the checkpoint contains no process');
   const { pid, uid, comm, args, capabilities } = root;
   return {
     format: MANIFEST_FORMAT,

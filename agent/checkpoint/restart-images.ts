@@ -1,7 +1,7 @@
 // A copy of a checkpoint for one restart: CRIU restores with the rights of the program's user, whose it must be,
 // and names in it are good for one time only.
 import { readdirSync } from 'node:fs';
-import { ok, legacyRefuse, type Result, type UserCredentials__Output } from '../../proto';
+import { ok, refused, type Result, type UserCredentials__Output } from '../../proto';
 import { PSTREE_FIELD } from '../platform/criu/image-sessions';
 import { renameGhosts } from '../platform/criu/image-ghosts';
 import { changeEntries, changeImage, entriesOf, numberIn, withFields } from '../platform/criu/image-format';
@@ -22,13 +22,13 @@ export async function copyImages(
   const images = await makeDecompressedCopy(directory);
   const refusal = await removeCopyOnError(images, async () => {
     changeImage(images, 'pstree.img', renumberExternalLeaders);
-    const failureReason = (await renameGhosts(images, user))?.message;
+    const failureReason = await renameGhosts(images, user);
     if (failureReason === undefined && user !== null) prepareImagesForUser(images, user);
     return failureReason;
   });
   if (refusal === undefined) return ok(images);
   await removeCopy(images);
-  return legacyRefuse('not-permitted', refusal);
+  return refused({ ...refusal, kind: 'not-permitted' });
 }
 
 /** Of all threads that are in these images. */

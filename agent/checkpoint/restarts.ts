@@ -6,7 +6,9 @@ import {
   homeNode,
   localRange,
   ok,
-  legacyRefuse,
+  refusal,
+  withContext,
+  refuse,
   type CheckpointList,
   type CheckpointListRequest__Output,
   type PidRange,
@@ -19,7 +21,6 @@ import {
   type NodeList,
   type ProcessList,
 } from '../../proto';
-import { legacyRefusal } from '../../proto/errors';
 import type { AgentContext } from '../context';
 import { describeDamage, findDamaged } from '../platform/criu/checksums';
 import { verifyRootOpenedFiles } from './root-opened-files';
@@ -137,14 +138,13 @@ export class Restarts {
     request: Pick<RestartRequest__Output, 'pid' | 'version'>,
   ): Promise<Refusal | undefined> {
     const { uid } = caller;
-    if (this.restartingUids.has(uid))
-      return legacyRefusal('busy', 'another program of yours is just being started again');
+    if (this.restartingUids.has(uid)) return refusal('restart-in-progress');
     this.restartingUids.add(uid);
     try {
       const found = await this.find({ ...request, directory: '' }, uid);
       if (!found.ok) return found.error;
-      const message = checkCallerMayRestart(found.value.manifest, outerPid);
-      if (message !== undefined) return legacyRefusal('not-permitted', message);
+      const denial = checkCallerMayRestart(found.value.manifest, outerPid);
+      if (denial !== undefined) return denial;
       const callerCgroup = this.agent.cgroups.plainPathOf(outerPid);
       const prepared = await this.prepare(found.value, outerPid);
       if (!prepared.ok) return prepared.error;
@@ -195,7 +195,8 @@ export class Restarts {
     const obstacle = this.checkNodeCanRestart(manifest) ?? (await this.checkPidConflicts(manifest));
     if (obstacle !== undefined) return { ok: false, error: obstacle };
     const damaged = await findDamaged(directory);
-    if (damaged !== undefined) return legacyRefuse('failed', describeDamage(directory, damaged));
+    if (damaged !== undefined)
+      return refuse('checkpoint-damaged', { damage: describeDamage(directory, damaged) });
     const rootOpened = await verifyRootOpenedFiles(this.agent.files, manifest.rootOpened ?? []);
     if (!rootOpened.ok) return rootOpened;
     const copy = await copyImages(directory, manifest.user);
@@ -221,20 +222,20 @@ export class Restarts {
     const { config, peers } = this.agent;
     const installedVersion = criuVersion(config.criu.command);
     if (installedVersion === undefined)
-      return legacyRefusal(
-        'failed',
-        `CRIU is not installed on ${peers.self.name} or does not run (${config.criu.command})`,
-      );
-    const tracingObstacle = ptraceRefusalReason(user !== null)?.message;
+      return {
+        ...withContext(peers.self.name, refusal('criu-unavailable', { command: config.criu.command })),
+        kind: 'failed',
+      };
+    const tracingObstacle = ptraceRefusalReason(user !== null);
     if (tracingObstacle !== undefined)
-      return legacyRefusal('failed', `${peers.self.name} cannot start it again: ${tracingObstacle}`);
-    const userMismatch = userMismatchReason(uid, userName)?.message;
-    if (userMismatch !== undefined) return legacyRefusal('not-permitted', userMismatch);
+      return {
+        ...withContext(`${peers.self.name} cannot restart the checkpoint`, tracingObstacle),
+        kind: 'failed',
+      };
+    const userMismatch = userMismatchReason(uid, userName);
+    if (userMismatch !== undefined) return { ...userMismatch, kind: 'not-permitted' };
     return isOlderVersion(installedVersion, checkpointVersion)
-      ? legacyRefusal(
-          'failed',
-          `it was saved by CRIU ${checkpointVersion}, and ${peers.self.name} has ${installedVersion}, which is older`,
-        )
+      ? refusal('checkpoint-from-newer-criu', { checkpointVersion, node: peers.self.name, installedVersion })
       : undefined;
   }
 
@@ -243,10 +244,13 @@ export class Restarts {
     const { peers } = this.agent;
     const takenPid = members.find((treePid) => readStat(treePid) !== undefined);
     if (takenPid !== undefined)
-      return legacyRefusal(
-        'busy',
-        `${pid} (${comm}) cannot have its PIDs back: ${takenPid} is ${readStat(takenPid)?.comm ?? 'another process'} now; end that first`,
-      );
+      return refusal('restart-pid-in-use', {
+        pid,
+        comm,
+        takenPid,
+        holder: readStat(takenPid)?.comm ?? 'another process',
+        node: peers.self.name,
+      });
     const { processes = [] } = await this.processes.clusterProcesses({
       pids: [...members],
       withReasons: false,
@@ -255,17 +259,17 @@ export class Restarts {
     });
     const [conflicting] = processes;
     if (conflicting !== undefined)
-      return legacyRefusal(
-        'busy',
-        `${pid} (${comm}) cannot have its PIDs back: ${conflicting.pid} is ${conflicting.comm} on ${peers.name(conflicting.node ?? 0)}; end that first`,
-      );
+      return refusal('restart-pid-in-use', {
+        pid,
+        comm,
+        takenPid: conflicting.pid ?? 0,
+        holder: conflicting.comm ?? '',
+        node: peers.name(conflicting.node ?? 0),
+      });
     const home = this.processes.nodes().nodes?.find(({ id }) => id === homeNode(pid));
     if (home === undefined || home.id === peers.self.id || DOWN_STATES.has(home.state ?? ''))
       return undefined;
-    return legacyRefusal(
-      'not-permitted',
-      `the PIDs of ${pid} (${comm}) are ${home.name}'s to give, and that is ${home.state}: restart it there`,
-    );
+    return refusal('restart-on-wrong-node', { pid, comm, node: home.name ?? '', state: home.state ?? '' });
   }
 
   private buildRestartArguments(

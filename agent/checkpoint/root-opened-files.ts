@@ -1,6 +1,6 @@
 // Files that a saved program had open and its user may not open, such as a log: root, who starts it again, opens them
 // for it, if they are still the same.
-import { ok, legacyRefuse, type Result } from '../../proto';
+import { ok, refuse, type Result } from '../../proto';
 import type { RootOpenedFile } from '../platform/criu/image-root-opened';
 import type { FoundFile, UserFiles } from '../platform/native/user-files';
 import { isWritten } from '../migration/preflight/file-identity';
@@ -17,10 +17,7 @@ export async function verifyRootOpenedFiles(
   const changed = recordedFiles.find((file, index) => !isUnchanged(file, found[index]));
   return changed === undefined
     ? ok(recordedFiles.map((file, index) => ({ ...file, dev: found[index]?.dev ?? file.dev })))
-    : legacyRefuse(
-        'failed',
-        `${changed.path}, which its user may not open, is not the file any more that it had open`,
-      );
+    : refuse('restricted-file-replaced', { path: changed.path });
 }
 
 // Devices have other numbers after a start of the machine. What is only read has to be as it was.

@@ -1,7 +1,7 @@
 // Directories in which nobody but root can exchange anything, so that root may go by names in them.
 import { lstat, mkdir, realpath } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
-import { ok, legacyRefuse, type Result } from '../../proto';
+import { ok, refuse, type Result } from '../../proto';
 
 const GROUP_OTHER_WRITE_BITS = 0o022;
 const STICKY_BIT = 0o1000; // others may make something in it, and change nothing of root's
@@ -37,10 +37,7 @@ async function checkRootOwnership(path: string, mayBeSticky: boolean): Promise<R
     const isWritableByOthers = (stats.mode & GROUP_OTHER_WRITE_BITS) !== 0;
     const isSticky = (stats.mode & STICKY_BIT) !== 0 && (mayBeSticky || depth < names.length);
     if (!stats.isDirectory() || stats.uid !== 0 || (isWritableByOthers && !isSticky))
-      return legacyRefuse(
-        'not-permitted',
-        `${ancestor} is not root's alone: what is in it could have been changed`,
-      );
+      return refuse('checkpoint-directory-unsafe', { path: ancestor });
   }
   return undefined;
 }

@@ -3,7 +3,7 @@
 import type { Stats } from 'node:fs';
 import { lstat, open, readdir, readFile, rename, rm, rmdir, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { ok, legacyRefuse, type Checkpoint, type Result, type UserCredentials__Output } from '../../proto';
+import { ok, refuse, type Checkpoint, type Result, type UserCredentials__Output } from '../../proto';
 import type { RootOpenedFile } from '../platform/criu/image-root-opened';
 import type { ClocksUs } from '../platform/linux/proc/clocks';
 import type { ChannelPlan } from '../platform/native/channel';
@@ -118,7 +118,7 @@ export async function completeImages(
  */
 export async function assertOnlyCriuImages(images: string): Promise<void> {
   const unexpectedFile = (await readdir(images)).find((name) => HOME_ONLY_FILE_PATTERN.test(name));
-  if (unexpectedFile !== undefined) throw new Error(`${unexpectedFile} is none of CRIU's images`);
+  if (unexpectedFile !== undefined) throw new Error(`${unexpectedFile} is not a CRIU image`);
 }
 
 /** Makes complete images the checkpoint. Resolves when it would survive a loss of power. */
@@ -196,10 +196,8 @@ export async function findUserCheckpoints(
 ): Promise<Result<readonly StoredCheckpoint[]>> {
   const userCheckpoints = (await listCheckpointsOfPid(join(base, pid))).filter(isVisibleTo(uid));
   const found = userCheckpoints.filter(({ manifest }) => version === 0 || manifest.version === version);
-  const versionText = version === 0 ? '' : `, version ${version},`;
-  return found.length === 0
-    ? legacyRefuse('not-found', `there is no checkpoint of ${pid}${versionText} on this node that is yours`)
-    : ok(found);
+  const name = version === 0 ? pid : `${pid} (version ${version})`;
+  return found.length === 0 ? refuse('no-own-checkpoint', { name }) : ok(found);
 }
 
 /** Removes a checkpoint, and the directory of a PID that has no other: whole, or it is still there. */
@@ -236,12 +234,14 @@ export async function findCheckpoint(
   const versions = await listVersions(parent);
   const wantedVersion = version === 0 ? Math.max(0, ...versions) : version;
   if (versions.includes(wantedVersion)) return readCheckpoint(join(parent, `v${wantedVersion}`));
-  return legacyRefuse(
-    'not-found',
-    versions.length === 0
-      ? `there is no checkpoint of ${pid} in ${base}`
-      : `there is no version ${version} of ${pid} in ${base}; there is ${versions.sort((left, right) => left - right).join(', ')}`,
-  );
+  return versions.length === 0
+    ? refuse('checkpoint-not-found', { name: pid, base })
+    : refuse('checkpoint-version-not-found', {
+        version,
+        name: pid,
+        base,
+        versions: versions.sort((left, right) => left - right).join(', '),
+      });
 }
 
 /**
@@ -253,14 +253,10 @@ async function readCheckpoint(directory: string): Promise<Result<StoredCheckpoin
     const resolved = await resolveRootOwnedDirectory(directory);
     if (!resolved.ok) return resolved;
     const manifest = JSON.parse(await readFile(join(resolved.value, MANIFEST_FILE), 'utf8')) as Manifest;
-    if (manifest.format !== MANIFEST_FORMAT)
-      return legacyRefuse('failed', `${directory} was written by another version of krg`);
+    if (manifest.format !== MANIFEST_FORMAT) return refuse('checkpoint-format-unsupported', { directory });
     return ok({ manifest, directory: resolved.value });
   } catch {
-    return legacyRefuse(
-      'not-found',
-      `${directory} is no checkpoint: it has no ${MANIFEST_FILE} that can be read`,
-    );
+    return refuse('checkpoint-manifest-unreadable', { directory, file: MANIFEST_FILE });
   }
 }
 

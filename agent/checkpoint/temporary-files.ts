@@ -2,7 +2,7 @@
 // that starts empties /tmp. So its home copies them while it stands still, with the rights of its user.
 import { mkdir, readFile, rename, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ok, legacyRefuse, type Result } from '../../proto';
+import { ok, refuse, type Result } from '../../proto';
 import type { FileUser } from '../platform/linux/proc/credentials';
 import type { NodeProcess } from '../platform/linux/process-table';
 import { formatUserArg } from '../migration/home/open-file-backups';
@@ -87,7 +87,7 @@ export class TemporaryFileSnapshotter {
     const fits = size === 0 || size + (await unsharedBytes(paths.complete)) <= capacity.maxBytes;
     const skipReason = snapshotResult.ok ? capacity.limitReason : snapshotResult.error.message;
     const note =
-      snapshotResult.ok && fits ? snapshotResult.value : `its temporary files are not copied: ${skipReason}`;
+      snapshotResult.ok && fits ? snapshotResult.value : `temporary files were not copied: ${skipReason}`;
     if (size === 0 && note === '') return;
     const directory = join(paths.complete, TEMPORARY_DIRECTORY);
     await mkdir(directory, { mode: 0o700 });
@@ -117,6 +117,6 @@ export async function restoreTemporaryFiles(
 
 function toResult(running: Promise<string>): Promise<Result<string>> {
   return running.then(ok, (error: unknown) =>
-    legacyRefuse('cannot-move', error instanceof Error ? error.message : String(error)),
+    refuse('temporary-files-failed', { error: error instanceof Error ? error.message : String(error) }),
   );
 }

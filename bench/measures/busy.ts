@@ -17,7 +17,7 @@ const SIZES = [
 
 function targetRow({ sizeMib, maxMs }: (typeof SIZES)[number]): Row {
   return {
-    what: `gap of a busy program, ${sizeMib / 1024} GiB`,
+    what: `downtime of a busy program, ${sizeMib / 1024} GiB`,
     unit: 'ms',
     target: { kind: 'at most', value: maxMs },
   };
@@ -72,7 +72,7 @@ export async function benchBusy(budgetMs: number): Promise<void> {
   });
   publish(
     'busy',
-    `${runConditions}\n\n${formatTable(['memory', 'longest hole, ms', 'second longest'], lines)}`,
+    `${runConditions}\n\n${formatTable(['memory', 'longest pause, ms', 'second longest'], lines)}`,
     rows,
   );
 }

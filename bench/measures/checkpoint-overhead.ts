@@ -23,8 +23,8 @@ const changedMib = (DIRTY_FRACTION_PER_MINUTE * SIZE_MIB * intervalMs(ESTIMATED_
 
 /** The rows without their figures. */
 export const checkpointOverheadTargetRows: readonly [Row, Row] = [
-  { what: `CPU time of a save, 1 GiB of which ${Math.round(changedMib)} MiB have changed`, unit: 's' },
-  { what: 'part of its time that saves cost it, %', unit: '', target: { kind: 'below', value: 1 } },
+  { what: `CPU time per checkpoint, 1 GiB of which ${Math.round(changedMib)} MiB have changed`, unit: 's' },
+  { what: 'run time lost to periodic checkpoints, %', unit: '', target: { kind: 'below', value: 1 } },
 ];
 
 interface Cost {
@@ -82,7 +82,7 @@ export async function benchCheckpointOverhead(budgetMs: number): Promise<void> {
   );
   publish(
     'share',
-    `${runConditions}\n\nThe interval is the one that krg chooses by how long each save held it up. CPU time is that of its node, less what it takes in as much time without a save; images go to memory.`,
+    `${runConditions}\n\nkrg derives the checkpoint interval from the downtime of each checkpoint. CPU time is measured for the whole node, minus an equally long period without a checkpoint. Images are written to memory.`,
     [
       { ...cpu, value: spreadOf(costs.map(({ cpuMs }) => cpuMs / 1000)) },
       { ...overheadRow, value: spreadOf(overheadPercents) },

@@ -12,14 +12,14 @@ const DIRTY_MB_S = 1;
 const CHECKPOINT_DIR = '/run/krg-bench-saves';
 
 function targetRowsFor(sizeMib: number): { readonly downtimeRow: Row; readonly ratioRow: Row } {
-  const subject = `standstill of checkpoint, ${sizeMib / 1024} GiB`;
+  const subject = `checkpoint downtime, ${sizeMib / 1024} GiB`;
   return {
     downtimeRow: {
       what: subject,
       unit: 'ms',
       ...(sizeMib === SIZES_MIB[0] ? { target: { kind: 'below', value: 80 } } : {}),
     },
-    ratioRow: { what: `${subject}, over plain CRIU`, unit: '', target: { kind: 'below', value: 0.1 } },
+    ratioRow: { what: `${subject}, relative to plain CRIU`, unit: '', target: { kind: 'below', value: 0.1 } },
   };
 }
 
@@ -77,7 +77,7 @@ export async function benchCheckpoint(budgetMs: number): Promise<void> {
   });
   publish(
     'saving',
-    `${runConditions}\n\nThe victim writes ${DIRTY_MB_S} MB/s at random; images go to memory.`,
+    `${runConditions}\n\nThe fixture writes ${DIRTY_MB_S} MB/s at random addresses. Images are written to memory.`,
     rows,
   );
 }

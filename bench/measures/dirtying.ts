@@ -11,7 +11,7 @@ const DIRTY_MB_S = 200;
 
 /** The row without its figure. */
 export const dirtyingTargetRow: Row = {
-  what: `gap while it writes ${DIRTY_MB_S} MB/s over the idle one, ${SIZE_MIB} MiB`,
+  what: `downtime while writing ${DIRTY_MB_S} MB/s, relative to idle, ${SIZE_MIB} MiB`,
   unit: '',
   target: { kind: 'below', value: 2 },
 };
@@ -44,7 +44,7 @@ export async function benchDirtying(budgetMs: number): Promise<void> {
   const row: Row = { ...dirtyingTargetRow, value: spreadOf(ratios(writing ?? [], idle ?? [])) };
   publish(
     'dirtying',
-    `${runConditions}\n\nGap of ${SIZE_MIB} MiB, ms: idle ${formatSpread(spreadOf(idle ?? []), true)}, writing ${DIRTY_MB_S} MB/s ${formatSpread(spreadOf(writing ?? []), true)}. The row is the ratio of each pair.`,
+    `${runConditions}\n\nDowntime for ${SIZE_MIB} MiB, ms: idle ${formatSpread(spreadOf(idle ?? []), true)}, writing ${DIRTY_MB_S} MB/s ${formatSpread(spreadOf(writing ?? []), true)}. The summary row gives the ratio for each pair of runs.`,
     [row],
   );
 }

@@ -46,7 +46,7 @@ async function measure(
   await baseline.kill();
   const podman =
     memory.sizeMib > MAX_PODMAN_MIB
-      ? { why: `left out above ${MAX_PODMAN_MIB} MiB` }
+      ? { why: `skipped above ${MAX_PODMAN_MIB} MiB` }
       : await measurePodmanDowntime(lab, staticProgram, criu, memory);
   return { sizeMib: memory.sizeMib, krg, plain, podman };
 }
@@ -73,7 +73,7 @@ export async function benchDowntime(budgetMs: number): Promise<void> {
   const skipped = new Map(
     SIZES_MIB.filter((size) => size > limitMib).map((size) => [
       size,
-      `left out: KRG_BENCH_MIB is ${limitMib}`,
+      `skipped: KRG_BENCH_MIB is ${limitMib}`,
     ]),
   );
   const sizes = SIZES_MIB.filter((size) => size <= limitMib);
@@ -89,7 +89,7 @@ export async function benchDowntime(budgetMs: number): Promise<void> {
       const expectedMs = estimateRoundMs(cases, sizeMib);
       const skipReason =
         remainingMs < expectedMs
-          ? `one move and its peer would take ${formatNumber(expectedMs / 1000)} s, ${formatNumber(remainingMs / 1000)} s were left`
+          ? `one migration and its baseline would take ${formatNumber(expectedMs / 1000)} s, ${formatNumber(remainingMs / 1000)} s of the time budget remained`
           : sizeSkipReason(sizeMib);
       if (skipReason !== undefined) skipped.set(sizeMib, `not measured: ${skipReason}`);
       else {

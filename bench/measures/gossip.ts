@@ -54,7 +54,7 @@ export async function benchGossip(): Promise<void> {
     ]);
     const text = formatTable(
       [
-        `chatter of three nodes, ${SAMPLE_COUNT} times ${SECONDS} s`,
+        `gossip among three nodes, ${SAMPLE_COUNT} times ${SECONDS} s`,
         'agent, % of a CPU',
         'sent, bytes/s',
         'received, bytes/s',
@@ -63,12 +63,12 @@ export async function benchGossip(): Promise<void> {
     );
     const rows: Row[] = [
       {
-        what: 'bytes a node sends to two others, news in a hurry',
+        what: 'gossip sent per node to two peers, one node busy',
         unit: 'bytes/s',
         target: { kind: 'at most', value: MAX_BYTES_PER_S },
         value: busy.sentPerS,
       },
-      { what: 'the same while the cluster idles', unit: 'bytes/s', value: idle.sentPerS },
+      { what: 'gossip sent per node to two peers, cluster idle', unit: 'bytes/s', value: idle.sentPerS },
     ];
     publish('chatter', [runConditions, text].join('\n\n'), rows);
   });

@@ -9,7 +9,7 @@ import { repeatUntil } from './migrations';
 const WORK_DIR = '/root/home-files';
 const FILE_COUNT = 100_000;
 const ROUND_TRIP_MS = 0.2; // there and back
-const COLD_CACHE_NOTE = 'Each time in a new room, which has nothing of these files yet.';
+const COLD_CACHE_NOTE = 'Each run uses a new sandbox with a cold cache.';
 /** Otherwise a room stays for a minute after its last program. */
 const DISABLE_CACHE_SCRIPT =
   "sed -i 's/^cache_ttl_s.*/cache_ttl_s = 0/' /run/krg/krg.toml; kill -HUP $(pgrep -P 1 -f agent/main.js)";
@@ -25,10 +25,10 @@ interface Workload {
 }
 
 const workloads: readonly Workload[] = [
-  { name: 'append', what: 'a line appended', unit: 'ms', target: { kind: 'at most', value: 0.1 } },
-  { name: 'write', what: '256 MiB written', unit: 'MB/s', target: { kind: 'at least', value: 200 } },
-  { name: 'read', what: '256 MiB read', unit: 'MB/s', target: { kind: 'at least', value: 300 } },
-  { name: 'small', what: '100 small files written', unit: 'ms' },
+  { name: 'append', what: 'append one line', unit: 'ms', target: { kind: 'at most', value: 0.1 } },
+  { name: 'write', what: 'write 256 MiB', unit: 'MB/s', target: { kind: 'at least', value: 200 } },
+  { name: 'read', what: 'read 256 MiB', unit: 'MB/s', target: { kind: 'at least', value: 300 } },
+  { name: 'small', what: 'write 100 small files', unit: 'ms' },
   { name: 'load', what: 'python with ssl, json and asyncio', unit: 'ms' },
   { name: 'compile', what: 'gcc, 21 small files', unit: 'ms' },
   { name: 'list', what: `ls -l of ${FILE_COUNT} files`, unit: 'ms' },
@@ -125,14 +125,14 @@ export async function benchHomeFiles(budgetMs: number): Promise<void> {
     ...[homeResults, remoteResults, delayedResults].map((all) => formatSpread(spreadOf(pick(all, name)))),
   ]);
   const rows: Row[] = workloads.map(({ name, what, unit, target }) => ({
-    what: `away, with its home's files: ${what}`,
+    what: `guest using homefs: ${what}`,
     unit,
     value: spreadOf(pick(remoteResults, name)),
     target,
     peers: [
       { name: 'at home', value: spreadOf(pick(homeResults, name)) },
       {
-        name: `${ROUND_TRIP_MS} ms of wire`,
+        name: `${ROUND_TRIP_MS} ms round-trip latency`,
         value: spreadOf(pick(delayedResults, name)),
         why: NO_NETEM_REASON,
       },
@@ -140,21 +140,24 @@ export async function benchHomeFiles(budgetMs: number): Promise<void> {
   }));
   const sharedDowntime = spreadOf(shared);
   rows.push({
-    what: 'gap of python with ssl and asyncio, own disks more than a shared one',
+    what: 'extra downtime with separate disks, python with ssl and asyncio',
     unit: 'ms',
     value: spreadOf(ownDiskDowntimes.map((ms) => ms - sharedDowntime.median)),
     target: { kind: 'at most', value: 15 },
-    peers: [{ name: 'a shared disk, in all', value: sharedDowntime }],
+    peers: [{ name: 'total with a shared disk', value: sharedDowntime }],
   });
   const downtimes = formatTable(
-    ['python with ssl and asyncio stood still in a move, ms', ''],
+    ['downtime of python with ssl and asyncio, ms', ''],
     [
-      ['each node with a disk of its own', formatSpread(spreadOf(ownDiskDowntimes))],
-      ['one disk for both', formatSpread(sharedDowntime)],
-      ['more (medians)', formatDifference(spreadOf(ownDiskDowntimes).median - sharedDowntime.median)],
+      ['separate disks', formatSpread(spreadOf(ownDiskDowntimes))],
+      ['shared disk', formatSpread(sharedDowntime)],
+      [
+        'difference of the medians',
+        formatDifference(spreadOf(ownDiskDowntimes).median - sharedDowntime.median),
+      ],
     ],
   );
-  const head = ['', 'at home', 'away', `away, ${ROUND_TRIP_MS} ms of wire there and back`];
+  const head = ['', 'at home', 'remote', `remote, ${ROUND_TRIP_MS} ms round-trip latency`];
   publish(
     'home-files',
     [runConditions, COLD_CACHE_NOTE, formatTable(head, lines), downtimes].join('\n\n'),

@@ -23,14 +23,14 @@ for i in range(100): db.execute("insert into t values (?, ?)", (i, "x" * 100))`;
 
 /** In this order: what one has read the next finds. */
 const workloads: ReadonlyArray<{ what: string; script: string; maxRoundTrips?: number }> = [
-  { what: 'python that does nothing, first time', script: python('pass') },
+  { what: 'empty python program, cold cache', script: python('pass') },
   { what: 'python with ssl, json and asyncio', script: python('import ssl, json, asyncio') },
-  { what: 'the same again', script: python('import ssl, json, asyncio'), maxRoundTrips: 18 },
-  { what: `gcc, ${FILES} small files, first time`, script: compile },
-  { what: 'gcc again', script: compile, maxRoundTrips: 841 },
-  { what: '100 small files written', script: smallFilesScript('w', 'write("x" * 500)') },
-  { what: '100 small files read', script: smallFilesScript('r', 'read()') },
-  { what: '100 transactions of SQLite', script: python(sqlite) },
+  { what: 'python, warm cache', script: python('import ssl, json, asyncio'), maxRoundTrips: 18 },
+  { what: `gcc, ${FILES} small files, cold cache`, script: compile },
+  { what: 'gcc, warm cache', script: compile, maxRoundTrips: 841 },
+  { what: 'write 100 small files', script: smallFilesScript('w', 'write("x" * 500)') },
+  { what: 'read 100 small files', script: smallFilesScript('r', 'read()') },
+  { what: '100 SQLite transactions', script: python(sqlite) },
 ];
 
 interface RoundTrips {
@@ -89,7 +89,7 @@ export async function benchHomefs(): Promise<void> {
     ]);
     if (maxRoundTrips !== undefined)
       rows.push({
-        what: `times a program in a room waits for its home: ${what}`,
+        what: `homefs round trips: ${what}`,
         unit: '',
         value: spreadOf([count]),
         target: { kind: 'at most', value: maxRoundTrips },
@@ -97,6 +97,6 @@ export async function benchHomefs(): Promise<void> {
   }
   await sandbox.close();
   rmSync(parent, { recursive: true });
-  const head = ['', 'waits for the home', 'ms in all', 'ms in the room', 'ms on the disk'];
+  const head = ['', 'round trips', 'total wait, ms', 'in the sandbox, ms', 'on local disk, ms'];
   publish('room', [runConditions, formatTable(head, lines)].join('\n\n'), rows);
 }

@@ -10,7 +10,7 @@ const PROCESSES = 200;
 const SECONDS = 10;
 // What a start leaves is collected, and what runs often is compiled, by then.
 const SETTLE_MS = 30_000;
-const BASELINE_NAME = 'Node.js that wakes ten times a second';
+const BASELINE_NAME = 'bare Node.js, ten wakeups per second';
 const BASELINE_SCRIPT = 'setInterval(() => {}, 100)';
 
 const CPU: Row = {
@@ -18,7 +18,11 @@ const CPU: Row = {
   unit: '% of a CPU',
   target: { kind: 'at most', value: 0.4 },
 };
-const MEMORY: Row = { what: 'memory of its own', unit: 'MB', target: { kind: 'at most', value: 25 } };
+const MEMORY: Row = {
+  what: 'idle agent, private memory',
+  unit: 'MB',
+  target: { kind: 'at most', value: 25 },
+};
 
 /** The rows without their figures. */
 export const idleTargetRows: readonly Row[] = [CPU, MEMORY];
@@ -55,7 +59,7 @@ export async function benchIdle(): Promise<void> {
     peers: [{ name: BASELINE_NAME, value: spreadBy(peer, metric) }],
   });
   const resident = formatTable(
-    ['resident, with the program file that all Node.js share', 'MB'],
+    ['resident memory, including the shared Node.js binary', 'MB'],
     [
       ['agent', formatSpread(spreadBy(agent, 'rssMb'))],
       [BASELINE_NAME, formatSpread(spreadBy(peer, 'rssMb'))],

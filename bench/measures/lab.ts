@@ -96,7 +96,7 @@ export async function pollUntil<T>(
   for (const endMs = performance.now() + timeoutMs; ;) {
     const value = await poll();
     if (value !== undefined) return value;
-    if (performance.now() > endMs) throw new Error(`nothing within ${timeoutMs / 1000} s`);
+    if (performance.now() > endMs) throw new Error(`timed out after ${timeoutMs / 1000} s`);
     await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS));
   }
 }

@@ -10,12 +10,12 @@ const LOOP_SECONDS = 7;
 const REPEATS = 3;
 
 const EFFICIENCY_ROW: Row = {
-  what: 'six loops on two CPUs, of what the two are worth',
+  what: 'balancing efficiency, six loops on two CPUs',
   unit: '',
   target: { kind: 'at least', value: 0.95 },
 };
 const SPEEDUP_ROW: Row = {
-  what: `six loops of ${LOOP_SECONDS} s on two nodes, over one node`,
+  what: `six loops of ${LOOP_SECONDS} s on two nodes, time relative to one node`,
   unit: '',
   target: { kind: 'at most', value: 0.58 },
 };
@@ -37,7 +37,7 @@ async function measureMakespan(
       ),
     );
     if (outputs.join('') !== expectedOutput(rounds).repeat(LOOPS))
-      throw new Error(`the loops said ${JSON.stringify(outputs.join(''))}`);
+      throw new Error(`unexpected output from the loops: ${JSON.stringify(outputs.join(''))}`);
     return (performance.now() - startMs) / 1000;
   });
 }
@@ -55,7 +55,7 @@ export async function benchMakespan(): Promise<void> {
     manual.push(await measureMakespan('off', rounds, { n1: LOOPS / 2, n2: LOOPS / 2 }));
   }
   const seconds = formatTable(
-    ['one node, s', 'balanced', 'three on each by hand'],
+    ['one node, s', 'balanced', 'manual placement'],
     singleNode.map((_, index) =>
       [singleNode, balanced, manual].map((runs) => formatNumber(runs[index] ?? NaN)),
     ),
@@ -66,13 +66,13 @@ export async function benchMakespan(): Promise<void> {
       value: spreadOf(ratios(manual, balanced)),
       peers: [
         { name: 'balanced, s', value: spreadOf(balanced) },
-        { name: 'three on each by hand, s', value: spreadOf(manual) },
+        { name: 'manual placement, s', value: spreadOf(manual) },
       ],
     },
     {
       ...SPEEDUP_ROW,
       value: spreadOf(ratios(balanced, singleNode)),
-      peers: [{ name: 'three on each by hand', value: spreadOf(ratios(manual, singleNode)) }],
+      peers: [{ name: 'manual placement', value: spreadOf(ratios(manual, singleNode)) }],
     },
   ]);
 }

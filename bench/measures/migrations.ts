@@ -45,9 +45,9 @@ export async function warmUpMemory(lab: BenchLab, program: string, sizeMib: numb
 /** Why a victim of that size is not measured here, for want of memory or by KRG_BENCH_MIB; undefined when it is. */
 export function sizeSkipReason(sizeMib: number): string | undefined {
   const limitMib = Number(process.env['KRG_BENCH_MIB'] ?? Infinity);
-  if (sizeMib > limitMib) return `left out: KRG_BENCH_MIB is ${limitMib}`;
+  if (sizeMib > limitMib) return `skipped: KRG_BENCH_MIB is ${limitMib}`;
   const freeMib = Math.round(freemem() / 2 ** 20);
   return sizeMib * MAX_MEMORY_COPIES > freeMib
-    ? `${freeMib} MiB are free and ${sizeMib * MAX_MEMORY_COPIES} are needed`
+    ? `${freeMib} MiB are free and ${sizeMib * MAX_MEMORY_COPIES} MiB are needed`
     : undefined;
 }

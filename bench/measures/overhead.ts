@@ -17,16 +17,16 @@ async function measureRemoteSpeed(lab: BenchLab): Promise<ReportSection> {
   const text = formatTable(
     ['the same CPU-bound work on n2, ms', ''],
     [
-      ['started there', formatSpread(local)],
-      ['moved there', formatSpread(migrated)],
-      ['speed against native', formatSpread(ratio)],
+      ['started on n2', formatSpread(local)],
+      ['migrated to n2', formatSpread(migrated)],
+      ['speed relative to local', formatSpread(ratio)],
     ],
   );
   return {
     text,
     rows: [
       {
-        what: 'speed of a moved CPU-bound program against native',
+        what: 'speed of a migrated CPU-bound program, relative to local',
         unit: '',
         target: { kind: 'within', value: 1, off: 0.01 },
         value: ratio,
@@ -39,19 +39,19 @@ async function measureDrain(lab: BenchLab, endMs: number): Promise<ReportSection
   const rounds = await repeatUntil(endMs, () => measureDrainTimes(lab));
   const seconds = (method: keyof DrainTimes): Spread => spreadOf(rounds.map((round) => round[method]));
   const row: Row = {
-    what: '50 small processes off a node',
+    what: 'draining 50 small processes',
     unit: 's',
     target: { kind: 'at most', value: 2.5 },
     value: seconds('expel'),
-    peers: [{ name: 'plain CRIU, one after another', value: seconds('plain') }],
+    peers: [{ name: 'plain CRIU, sequential', value: seconds('plain') }],
   };
   return {
     text: formatTable(
-      ['50 small processes off a node', 's'],
+      ['draining 50 small processes', 's'],
       [
         ['krgadm nodes expel', formatSpread(seconds('expel'))],
-        ['migrate, one after another', formatSpread(seconds('migrate'))],
-        ['plain CRIU on one host, one after another', formatSpread(seconds('plain'))],
+        ['migrate, sequential', formatSpread(seconds('migrate'))],
+        ['plain CRIU on one node, sequential', formatSpread(seconds('plain'))],
       ],
     ),
     rows: [row],

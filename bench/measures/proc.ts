@@ -31,7 +31,7 @@ const TIMING_SCRIPT =
 
 /** The row of one size without its figure. */
 export const procTargetRows: readonly Row[] = SIZES.map((size) => ({
-  what: `krgps -ef over plain ps -ef, ${size} processes`,
+  what: `krgps -ef relative to plain ps -ef, ${size} processes`,
   unit: '',
   target: { kind: 'at most', value: MAX_RATIO },
 }));

@@ -97,12 +97,12 @@ function createTransports(migrate: Prepare, ssh: SshPeer | undefined): Transport
     terminalLatencies: [],
   });
   return [
-    transport('cat, moved to n2', CAT, CAT, migrate),
+    transport('cat, migrated to n2', CAT, CAT, migrate),
     ...(ssh === undefined
       ? []
       : [transport('ssh n2 cat', [...ssh.command, ...CAT], [...ssh.terminalCommand, ...CAT])]),
     transport('a TLS socket to n2 and back (Node.js)', THROUGH_TLS),
-    transport('cat, where it was started', CAT, CAT),
+    transport('local cat', CAT, CAT),
   ];
 }
 
@@ -163,7 +163,12 @@ async function measure(lab: BenchLab): Promise<{ text: string; rows: Row[] }> {
   server.kill();
   ssh?.close();
   const text = formatTable(
-    ['through', 'MB/s of 256 MiB', 'line through pipes, ms', 'line through a terminal, ms'],
+    [
+      'through',
+      'throughput for 256 MiB, MB/s',
+      'line latency with pipes, ms',
+      'line latency with a terminal, ms',
+    ],
     [
       ...all.map((transport) => [
         transport.name,
@@ -178,21 +183,21 @@ async function measure(lab: BenchLab): Promise<{ text: string; rows: Row[] }> {
     text,
     rows: [
       row(
-        'relayed pipe, 256 MiB through a moved cat',
+        'relayed pipe throughput, 256 MiB through a migrated cat',
         'MB/s',
         { kind: 'at least', value: 400 },
         all,
         (transport) => transport.throughputs,
       ),
       row(
-        'a line through a moved cat on a terminal',
+        'line latency through a migrated cat, terminal',
         'ms',
         { kind: 'at most', value: 1 },
         all,
         (transport) => transport.terminalLatencies,
       ),
       row(
-        'a line through a moved cat on pipes',
+        'line latency through a migrated cat, pipes',
         'ms',
         undefined,
         all,
@@ -208,7 +213,7 @@ export async function benchRelay(): Promise<void> {
   const { text, rows: compared } = await BenchLab.with(['--balance', 'off'], measure);
   publish(
     'relay',
-    `${runConditions}\n\nA program on n1 writes, another on n1 reads; between them is one of these. Median (least-greatest) of the rounds; for lines of the medians of ${LINES}.\n\n${text}`,
+    `${runConditions}\n\nA writer and a reader on n1 are connected through each of these relays. Values are the median (min-max) over rounds. A round's latency is the median over a line count of ${LINES}.\n\n${text}`,
     compared,
   );
 }

@@ -47,18 +47,18 @@ async function measureLocalExec(lab: BenchLab): Promise<ReportSection> {
   const native = spreadOf(observed.native);
   const overhead = spreadOf(observed.distant.map((ms) => ms - native.median));
   const text = formatTable(
-    ['start and end of true, ms', ''],
+    ['time to run true, ms', ''],
     [
-      ['native', formatSpread(native)],
-      ['under DISTANT_FORK, where it stays', formatSpread(spreadOf(observed.distant))],
-      ['without it, on a node where somebody has it', formatSpread(spreadOf(observed.beside))],
+      ['local', formatSpread(native)],
+      ['with DISTANT_FORK, placed locally', formatSpread(spreadOf(observed.distant))],
+      ['without DISTANT_FORK, while another process has it', formatSpread(spreadOf(observed.beside))],
     ],
   );
   return {
     text,
     rows: [
       {
-        what: 'true under DISTANT_FORK more than native',
+        what: 'DISTANT_FORK overhead for a local run of true',
         unit: 'ms',
         target: { kind: 'below', value: 3 },
         value: overhead,
@@ -74,7 +74,7 @@ async function measureRemoteExec(lab: BenchLab): Promise<ReportSection> {
   const loops = [0, 1].map(() => lab.spawn('n1', ['sh', '-c', 'while :; do :; done']));
   try {
     const countLaunches = async (): Promise<number> =>
-      Number(await lab.shell('n1', 'krgadm log | grep -c "(compute) was born" || true'));
+      Number(await lab.shell('n1', 'krgadm log | grep -c "(compute) was launched" || true'));
     await pollUntil(
       async () => (
         await lab.shell('n1', `${GRANT_CAPABILITIES}; ${work}; ${work}`),
@@ -92,7 +92,7 @@ async function measureRemoteExec(lab: BenchLab): Promise<ReportSection> {
       [
         ['started on n2', formatSpread(native)],
         [
-          `started on n1, which is busy, and born on n2 (${launchedRemotely} of ${ROUNDS})`,
+          `started on a busy n1 and launched on n2 (${launchedRemotely} of ${ROUNDS})`,
           formatSpread(spreadOf(remoteTimes)),
         ],
       ],
@@ -101,10 +101,10 @@ async function measureRemoteExec(lab: BenchLab): Promise<ReportSection> {
       text,
       rows: [
         {
-          what: 'a command that is born elsewhere by DISTANT_FORK, more than there',
+          what: 'remote exec overhead with DISTANT_FORK',
           unit: 'ms',
           value: spreadOf(remoteTimes.map((ms) => ms - native.median)),
-          peers: [{ name: 'started there', value: native }],
+          peers: [{ name: 'started on n2', value: native }],
         },
       ],
     };
@@ -120,13 +120,13 @@ async function build(lab: BenchLab, source: string, command: string): Promise<nu
 }
 
 async function measureBuild(lab: BenchLab, endMs: number): Promise<ReportSection> {
-  const what = `make -j8 of ${PACKAGE}, two nodes over one`;
+  const what = `make -j8 of ${PACKAGE}, time on two nodes relative to one`;
   let source: string;
   try {
     source = await fetchDebianSource(PACKAGE, lab.directory);
   } catch (error) {
-    const why = `no sources: ${formatFailure(error)}`;
-    return { text: `${what}: left out, ${why}`, rows: [{ what, unit: '', why }] };
+    const why = `cannot fetch the sources: ${formatFailure(error)}`;
+    return { text: `${what}: skipped, ${why}`, rows: [{ what, unit: '', why }] };
   }
   await build(lab, source, `krgrun ${BUILD}`); // so that names are known, and files in memory
   const oneNode: number[] = [];
@@ -136,7 +136,7 @@ async function measureBuild(lab: BenchLab, endMs: number): Promise<ReportSection
     twoNodes.push(await build(lab, source, `krgrun ${BUILD}`));
   }
   const ratio: Spread = spreadOf(twoNodes.map((seconds, index) => seconds / (oneNode[index] ?? NaN)));
-  const launchCount = (await lab.shell('n1', 'krgadm log | grep -c "(gcc) was born" || true')).trim();
+  const launchCount = (await lab.shell('n1', 'krgadm log | grep -c "(gcc) was launched" || true')).trim();
   const peers: Baseline[] = [{ name: 'on one node, s', value: spreadOf(oneNode) }];
   const text = formatTable(
     [`${BUILD} of ${PACKAGE}, s`, ''],
@@ -144,7 +144,7 @@ async function measureBuild(lab: BenchLab, endMs: number): Promise<ReportSection
       ['on one node', formatSpread(spreadOf(oneNode))],
       ['krgrun, on two nodes', formatSpread(spreadOf(twoNodes))],
       ['ratio, pair by pair', formatSpread(ratio)],
-      ['compilers born on n2, of all rounds', launchCount],
+      ['compilers launched on n2, all rounds', launchCount],
     ],
   );
   return { text, rows: [{ what, unit: '', target: { kind: 'below', value: 1 }, value: ratio, peers }] };

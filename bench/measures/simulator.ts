@@ -6,7 +6,7 @@ import { speedCells } from '../scheduler/speed';
 
 /** The row without its figure. */
 export const simulatorTargetRow: Row = {
-  what: 'a minute of 10,000 nodes in the simulator',
+  what: 'simulating 10,000 nodes for one minute',
   unit: 's of CPU',
   target: { kind: 'at most', value: 120 },
 };
@@ -19,7 +19,7 @@ function cpuSeconds(nodes: number): Spread {
 export function benchSimulator(): void {
   const runConditions = describeConditions();
   const peers = [{ name: '1,000 nodes', value: cpuSeconds(1_000) }];
-  publish('simulator', `${runConditions}\n\nCPUs are used to 0.7, and one message in a hundred is lost.`, [
+  publish('simulator', `${runConditions}\n\nCPU utilization is 0.7, and one message in a hundred is lost.`, [
     { ...simulatorTargetRow, value: cpuSeconds(10_000), peers },
   ]);
 }

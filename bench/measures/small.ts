@@ -16,9 +16,9 @@ function targetRow(what: string, maxMs: number): Row {
   return { what, unit: 'ms', target: { kind: 'at most', value: maxMs } };
 }
 
-const COMMAND = targetRow('migrate of a small program, from Enter to prompt', 250);
-const DOWNTIME = targetRow('gap of a small program', 35);
-const BUSY_DOWNTIME = targetRow('gap of a small program, busy programs on both nodes', 60);
+const COMMAND = targetRow('total time of the migrate command, small program', 250);
+const DOWNTIME = targetRow('downtime of a small program', 35);
+const BUSY_DOWNTIME = targetRow('downtime of a small program, busy programs on both nodes', 60);
 
 /** The rows without their figures. */
 export const smallTargetRows: readonly Row[] = [COMMAND, DOWNTIME, BUSY_DOWNTIME];
@@ -78,7 +78,7 @@ export async function benchSmall(): Promise<void> {
   });
   publish(
     'small',
-    `${runConditions}\n\n${MEMORY.sizeMib} MiB, to n2 and back in turns. Busy: ${LOOPS_PER_NODE} loops on each node's one CPU.`,
+    `${runConditions}\n\n${MEMORY.sizeMib} MiB, migrating alternately to n2 and back. Busy case: ${LOOPS_PER_NODE} loops on each node's single CPU.`,
     rows,
   );
 }

@@ -16,7 +16,7 @@ const SENT_BYTES_SCRIPT = `sed -n 's/^ *eth0: *//p' /proc/net/dev | awk '{print 
 
 /** The row without its figure. */
 export const sparseTargetRow: Row = {
-  what: `bytes on the wire over resident bytes, one page of ${NON_ZERO_PAGE_INTERVAL} not zero`,
+  what: `ratio of bytes sent to resident bytes, one page in ${NON_ZERO_PAGE_INTERVAL} not zero`,
   unit: '',
   target: { kind: 'below', value: MAX_RATIO },
 };
@@ -67,7 +67,7 @@ export async function benchSparse(budgetMs: number): Promise<void> {
         [`${SIZE_MIB} MiB, of which one page in ${NON_ZERO_PAGE_INTERVAL} is not zero`, 'MiB'],
         [
           ['resident', mib((round) => round.resident)],
-          ['left n1 through its network interface', mib((round) => round.sent)],
+          ['sent over the network by n1', mib((round) => round.sent)],
           ['images of plain criu dump', mib((round) => round.plain)],
         ],
       ),

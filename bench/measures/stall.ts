@@ -59,7 +59,7 @@ async function measure(
 
 function targetRow(order: string): Row {
   return {
-    what: `longest later stall, ${SIZE_MIB} MiB touched ${order === 'random' ? 'at random' : 'sequentially'}`,
+    what: `longest post-copy stall, ${SIZE_MIB} MiB touched ${order === 'random' ? 'at random' : 'sequentially'}`,
     unit: 'ms',
     target: { kind: 'at most', value: MAX_STALL_MS },
   };
@@ -73,14 +73,17 @@ export const stallTargetRows: readonly Row[] = ORDERS.map(targetRow);
 function row(order: string, { migrationPauses, postCopyCount, baselineMs }: Stalls): Row {
   const stalls = spreadOf(migrationPauses.map((pauses) => pauses.stallMs));
   const peers: Baseline[] = [
-    { name: 'without a move', value: spreadOf(baselineMs) },
-    { name: 'gap of these moves', value: spreadOf(migrationPauses.map((pauses) => pauses.longestMs)) },
+    { name: 'without migration', value: spreadOf(baselineMs) },
+    {
+      name: 'downtime of these migrations',
+      value: spreadOf(migrationPauses.map((pauses) => pauses.longestMs)),
+    },
   ];
   const measurement =
     postCopyCount === migrationPauses.length
       ? { value: stalls }
       : {
-          why: `in ${postCopyCount} of ${migrationPauses.length} moves memory followed a running program; later holes ${formatSpread(stalls)}`,
+          why: `in ${postCopyCount} of ${migrationPauses.length} migrations the mode was post-copy; later pauses ${formatSpread(stalls)}`,
         };
   return { ...targetRow(order), ...measurement, peers };
 }
@@ -108,8 +111,8 @@ export async function benchStall(budgetMs: number): Promise<void> {
     'stall',
     [
       runConditions,
-      `The victim writes to ${TOUCHED_MB_S} MB of its pages a second and looks at the clock after each page; holes of 2 ms or less count as none. ` +
-        'A stall is a hole that began after the gap and before the source had given its memory up.',
+      `The fixture writes to ${TOUCHED_MB_S} MB of pages per second and reads the clock after each page. Pauses of 2 ms or less are ignored. ` +
+        'A stall is a pause that starts after the downtime and before the source has released its memory.',
     ].join('\n\n'),
     rows,
   );

@@ -19,9 +19,9 @@ interface Case {
 }
 
 const cases: readonly Case[] = [
-  { what: 'a task of 1 MB stands still', bytes: MB, dirtyBytes: MB, targetMs: 30 },
-  { what: 'one of 100 MB, 1 MB of it written to', bytes: 100 * MB, dirtyBytes: MB, targetMs: 250 },
-  { what: 'one of 100 MB, all of it written to', bytes: 100 * MB, dirtyBytes: 100 * MB, targetMs: 250 },
+  { what: 'task downtime, 1 MB', bytes: MB, dirtyBytes: MB, targetMs: 30 },
+  { what: 'task downtime, 100 MB with 1 MB modified', bytes: 100 * MB, dirtyBytes: MB, targetMs: 250 },
+  { what: 'task downtime, 100 MB fully modified', bytes: 100 * MB, dirtyBytes: 100 * MB, targetMs: 250 },
 ];
 
 const targetRow = ({ what, targetMs }: Case): Row => ({
@@ -112,7 +112,7 @@ export async function measureTaskMigrations(
         rows.push({
           ...targetRow(testCase),
           value: downtimesMs,
-          peers: [{ name: 'the same in a plain program, by CRIU', value: criuDowntimes }],
+          peers: [{ name: 'ordinary program with CRIU', value: criuDowntimes }],
         });
         lines.push([
           testCase.what,
@@ -128,7 +128,7 @@ export async function measureTaskMigrations(
   return {
     rows,
     text: formatTable(
-      ['state', 'moved as a task, ms', 'stood still before, ms', 'a plain program, moved by CRIU, ms'],
+      ['state', 'downtime as a task, ms', 'longest pre-copy pause, ms', 'downtime with CRIU, ms'],
       lines,
     ),
   };

@@ -19,7 +19,7 @@ interface StopResult {
 /** Starts or continues the task, stops it at its first checkpoint, and takes that away. */
 async function runToCheckpoint(node: string, bundle: Bundle, sealed?: Buffer): Promise<StopResult> {
   const runner = new TaskRunner({ node, stdio: ['ignore', 'ignore', 'ignore'] });
-  const found: { sealed?: Buffer; reason: string } = { reason: 'it ended' };
+  const found: { sealed?: Buffer; reason: string } = { reason: 'the task exited' };
   runner.on('failed', ({ message }) => {
     found.reason = message;
   });
@@ -44,7 +44,7 @@ function writerVersionOf({ sealed, reason }: StopResult): string {
 export async function versionsTable(): Promise<string> {
   const otherBinaries = (process.env['KRG_NODES'] ?? '').split(':').filter((path) => path !== '');
   if (otherBinaries.length === 0)
-    return 'Versions of Node.js were not compared: KRG_NODES names no second one.';
+    return 'Versions of Node.js were not compared: KRG_NODES lists no other Node.js binary.';
   const nodes = [process.execPath, ...otherBinaries];
   const bundle = await bundleTask(TASK);
   const checkpoints = [];
@@ -57,7 +57,7 @@ export async function versionsTable(): Promise<string> {
     rows.push([
       writerVersionOf(first),
       ...cells.map((cell) =>
-        typeof cell === 'string' ? cell : cell.sealed === undefined ? cell.reason : 'goes on',
+        typeof cell === 'string' ? cell : cell.sealed === undefined ? cell.reason : 'resumes',
       ),
     ]);
   }

@@ -20,7 +20,7 @@ const MIN_ROUNDS = 7;
 const MB = 1e6;
 
 const dueTargetRow: Row = {
-  what: "asking a task's ctx.due()",
+  what: 'one call of ctx.due() in a task',
   unit: 'ns',
   target: { kind: 'below', value: 20 },
 };
@@ -47,7 +47,8 @@ function measureDueCallNs(): number {
     let sum = 0;
     for (let i = 0; i < CALL_COUNT; i++) {
       sum = (sum + i) | 0;
-      if (callsDue && context.due()) throw new Error('nobody wanted anything');
+      if (callsDue && context.due())
+        throw new Error('ctx.due() returned true although no checkpoint was requested');
     }
     return sum === 0.5 ? 0 : cpuMs() - start;
   };
@@ -75,7 +76,8 @@ function measureSpeeds(state: unknown, budgetMs: number): Speeds {
     signCheckpoint(image, { key, bundleHash: '', generation: 0 });
     times.push(performance.now());
     const opened = verifyCheckpoint(image, { key });
-    if (!opened.ok || !readState(opened.value, format).ok) throw new Error('what was written cannot be read');
+    if (!opened.ok || !readState(opened.value, format).ok)
+      throw new Error('cannot read back the task checkpoint');
     times.push(performance.now());
     bytes = image.length;
     const [a = 0, b = 0, c = 0, d = 0] = times;
@@ -94,7 +96,7 @@ export async function benchTasks(budgetMs: number): Promise<void> {
     return [name, (bytes / MB).toFixed(1), formatSpread(writes), formatSpread(seals), formatSpread(reads)];
   });
   const speeds = formatTable(
-    ['state', 'MB', 'written, MB/s', 'sealed, MB/s', 'checked and read, MB/s'],
+    ['state', 'MB', 'written, MB/s', 'signed, MB/s', 'verified and read, MB/s'],
     rows,
   );
   const versions = await versionsTable();

@@ -38,7 +38,7 @@ export async function benchTools(): Promise<void> {
   const spreadFor = (line: (typeof lines)[number]) => spreadOf(times[lines.indexOf(line)] ?? []);
   publish(
     'tools',
-    `${runConditions}\n\nThree nodes; from before the fork to after the wait.`,
+    `${runConditions}\n\nThree nodes. Each command is timed from fork to wait.`,
     COMMANDS.map((entry) => ({
       ...targetRow(entry),
       value: spreadFor(entry.command),

@@ -14,7 +14,7 @@ const MIN_RATIO = 0.7;
 
 /** The row without its figure. */
 export const transferTargetRow: Row = {
-  what: `whole transfer of ${SIZE_MIB} MiB over one TLS socket`,
+  what: `throughput of migrating ${SIZE_MIB} MiB, relative to one TLS socket`,
   unit: '',
   target: { kind: 'at least', value: MIN_RATIO },
 };
@@ -70,12 +70,12 @@ function report(rounds: readonly Round[]): { body: string; row: Row } {
     formatTable(
       [`${SIZE_MIB} MiB`, 'MB/s'],
       [
-        ['krg, from the request until the source is free', formatSpread(spreadOf(krg), true)],
+        ['krg, from the request until the source releases the memory', formatSpread(spreadOf(krg), true)],
         ['one TLS socket, Node.js', formatSpread(spreadOf(node), true)],
         ['openssl s_client to s_server, AES-128-GCM', formatSpread(spreadOf(openssl), true)],
       ],
     ),
-    `The row is the ratio of each round. Over openssl it is ${formatSpread(spreadOf(ratios(krg, openssl)))}. The source's processes still had ${formatSpread(spreadOf(valuesOf((round) => round.remainingMib)))} MiB of it when the move was over (growth of its agent included).`,
+    `The summary row gives the ratio for each round. The ratio to openssl is ${formatSpread(spreadOf(ratios(krg, openssl)))}. After the migration, the source's processes still held ${formatSpread(spreadOf(valuesOf((round) => round.remainingMib)))} MiB (including growth of the agent).`,
   ].join('\n\n');
   const peers = [
     { name: 'krg in MB/s', value: spreadOf(krg) },

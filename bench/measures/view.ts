@@ -16,7 +16,7 @@ const MIN_ROUNDS = 7;
 
 /** The row without its figure. */
 export const viewTargetRow: Row = {
-  what: 'krgview, 60 nodes and 3,000 processes: frames over those of an empty page',
+  what: 'krgview, 60 nodes and 3,000 processes: frame rate relative to an empty page',
   unit: '',
   target: { kind: 'at least', value: 0.9 },
 };
@@ -46,7 +46,7 @@ export async function benchView(budgetMs: number): Promise<void> {
       ['krgview', formatSpread(spreadOf(rounds.map(({ krg }) => krg)))],
       ['an empty page', formatSpread(spreadOf(rounds.map((round) => round.empty)))],
     ];
-    publish('view', `${runConditions}\n\n${formatTable(['page', 'frames a second'], rows)}`, [
+    publish('view', `${runConditions}\n\n${formatTable(['page', 'frames per second'], rows)}`, [
       { ...viewTargetRow, value: ratios },
     ]);
   } finally {

@@ -15,7 +15,7 @@ const START_TIMEOUT_MS = 300_000;
 
 /** Of the table, where it could not be measured. */
 export const watchTargetRow: Row = {
-  what: `an open page more than none, ${SLEEPING} processes`,
+  what: `extra agent CPU use with krgview open, ${SLEEPING} processes`,
   unit: '% of a CPU',
   target: { kind: 'at most', value: 1 },
 };
@@ -71,9 +71,9 @@ export async function benchWatch(): Promise<void> {
     const text = formatTable(
       [`agent of a node with ${SLEEPING} processes that sleep and ${BUSY} that compute`, '% of a CPU'],
       [
-        ['nobody watches', formatSpread(spreadOf(costs.none))],
-        ['a page is open there', formatSpread(spreadOf(costs.here))],
-        ['a page is open at another node', formatSpread(spreadOf(costs.there))],
+        ['no page open', formatSpread(spreadOf(costs.none))],
+        ['page open on this node', formatSpread(spreadOf(costs.here))],
+        ['page open on another node', formatSpread(spreadOf(costs.there))],
       ],
     );
     publish('watch', [runConditions, text].join('\n\n'), [{ ...watchTargetRow, value: extraCost('here') }]);

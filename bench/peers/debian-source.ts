@@ -48,7 +48,7 @@ export async function fetchDebianSource(name: string, directory: string): Promis
     timeout: TIMEOUT_MS,
   });
   const archive = readdirSync(directory).find((file) => /\.orig\.tar\.\w+$/.test(file));
-  if (archive === undefined) throw new Error(`apt-get source ${name} brought no upstream archive`);
+  if (archive === undefined) throw new Error(`apt-get source ${name} downloaded no upstream archive`);
   await run('tar', ['-xf', archive, '-C', source, '--strip-components=1'], { cwd: directory });
   return source;
 }

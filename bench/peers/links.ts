@@ -23,7 +23,7 @@ export class TlsLinks {
     await new Promise(
       (resolve, reject) =>
         void server
-          .once('close', () => reject(new Error('tls-peer serve ended')))
+          .once('close', () => reject(new Error('tls-peer serve exited unexpectedly')))
           .stdout?.once('data', resolve),
     );
     const hasOpenssl = (await lab.shell('n2', 'command -v openssl || true')).trim() !== '';

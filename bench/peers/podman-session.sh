@@ -50,9 +50,9 @@ start() {
     "/$(basename "$program")" /notes/podman "$@"
 }
 
-try 'its mounts' prepare
+try 'mount setup' prepare
 PATH=$scratch/bin:$PATH
-command -v podman runc >"$scratch/output" 2>&1 || cannot 'it or runc is not installed, and was not fetched'
+command -v podman runc >"$scratch/output" 2>&1 || cannot 'podman or runc is not installed; run scripts/setup-bench'
 try 'podman import' import_image
 try 'podman run' start "$@"
 from=a to=b

@@ -15,7 +15,7 @@ export type PodmanDowntime = { readonly ms: number; readonly versions: string } 
 
 async function readLine(lines: AsyncIterator<string>): Promise<string> {
   const next = await lines.next();
-  return next.done === true ? 'cannot: it ended without a word' : next.value;
+  return next.done === true ? 'cannot: the podman session exited without output' : next.value;
 }
 
 // Undefined where a line says that it went wrong.
@@ -71,7 +71,8 @@ export async function measurePodmanDowntime(
     ...fixtureArguments(memory),
   ]);
   const ended = new Promise((resolve) => child.once('close', resolve));
-  if (child.stdin === null || child.stdout === null) throw new Error('no streams to podman');
+  if (child.stdin === null || child.stdout === null)
+    throw new Error('the podman session has no stdin or stdout');
   child.stdin.on('error', () => undefined); // it has said why it went
   try {
     return await measureInSession(

@@ -80,7 +80,7 @@ export async function startSsh(
   try {
     accessSync(SERVER, constants.X_OK);
   } catch {
-    process.stderr.write(`bench: ssh is left out: there is no ${SERVER} (Debian: openssh-server)\n`);
+    process.stderr.write(`bench: ssh is skipped: cannot find ${SERVER} (Debian: openssh-server)\n`);
     return undefined;
   }
   newKey(join(lab.directory, 'host'));

@@ -40,7 +40,7 @@ function longest(pauses: readonly PauseSummary[]): Spread {
 function targetRow(sizeMib: number): Row {
   const limit = TARGETS_MS.get(sizeMib);
   return {
-    what: `gap, ${formatSize(sizeMib)}`,
+    what: `downtime, ${formatSize(sizeMib)}`,
     unit: 'ms',
     ...(limit === undefined ? {} : { target: { kind: 'at most', value: limit } }),
   };
@@ -103,11 +103,11 @@ function series(cases: readonly DowntimeCase[]): Series[] {
   });
   return [
     build('krg', '#1f77b4', (result) => longest(result.krg)),
-    build('plain CRIU, one host', '#d62728', (result) => longest(result.plain)),
-    build('podman, one host', '#9467bd', (result) =>
+    build('plain CRIU, one node', '#d62728', (result) => longest(result.plain)),
+    build('podman, one node', '#9467bd', (result) =>
       spreadOf('ms' in result.podman ? [result.podman.ms] : []),
     ),
-    build('wanted', '#2ca02c', (result) =>
+    build('target', '#2ca02c', (result) =>
       spreadOf([TARGETS_MS.get(result.sizeMib) ?? NaN].filter(Number.isFinite)),
     ),
   ].filter(({ points }) => points.length > 0);
@@ -126,18 +126,18 @@ export function downtimeReport(
     .map(({ podman }) => ('versions' in podman ? podman.versions : ''))
     .find((text) => text !== '');
   const body = [
-    'Longest and second longest hole in milliseconds that the program itself saw, median (least-greatest); n1 to n2 and back in turns, both directions count. Plain: criu dump, then criu restore, in one node. By its own clock: the same gap by CLOCK_MONOTONIC, of which CRIU hides what lies between dump and restore.',
+    'Longest and second longest pause that the program observed, in milliseconds, as median (min-max). The program migrates alternately from n1 to n2 and back, and both directions are counted. Plain CRIU is criu dump followed by criu restore on one node. The monotonic columns measure the same pause with CLOCK_MONOTONIC, from which CRIU removes the time between dump and restore.',
     formatTable(
       [
         'memory',
-        'way',
-        'krg: gap',
+        'mode',
+        'krg: downtime',
         'to n2 / back',
-        'by its own clock',
-        'krg: second',
-        'plain CRIU: gap',
-        'by its own clock',
-        'plain CRIU: second',
+        'monotonic',
+        'krg: second longest',
+        'plain CRIU: downtime',
+        'monotonic',
+        'plain CRIU: second longest',
       ],
       cases.map(tableCells),
     ),
@@ -147,9 +147,9 @@ export function downtimeReport(
           `podman: ${versions}; container checkpoint --export, container restore --import into a second store, once, in one node.`,
         ]),
     ...[...skipped].map(([mib, why]) => `${formatSize(mib)}: ${why}.`),
-    '![gap over memory](gap.svg)',
-    'The steps of the move with the median gap, each bar as long as its move took (`migrate --trace`):',
-    '![steps of a move](steps.svg)',
+    '![downtime by memory size](gap.svg)',
+    'The steps of the migration with the median downtime, with each bar scaled to the duration of its migration (`migrate --trace`):',
+    '![steps of a migration](steps.svg)',
     ...medianTraces.map(({ label, trace }) => `${label}:\n\n\`\`\`\n${trace.text}\n\`\`\``),
   ].join('\n\n');
   const measured = new Map(cases.map((result) => [result.sizeMib, result]));
@@ -158,11 +158,11 @@ export function downtimeReport(
     body,
     rows: sizes.map((mib) => row(mib, measured.get(mib), skipped.get(mib) ?? '')),
     plot: logPlot({
-      title: 'Gap of a program while it moves',
-      xLabel: 'MiB of random touched memory',
-      yLabel: 'longest hole, ms',
+      title: 'Migration downtime by memory size',
+      xLabel: 'resident memory (random data), MiB',
+      yLabel: 'longest pause, ms',
       series: series(cases),
     }),
-    steps: stepBars('Where the time of a move goes', medianTraces),
+    steps: stepBars('Duration of each migration step', medianTraces),
   };
 }

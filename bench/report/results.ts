@@ -35,8 +35,8 @@ export function withSection(
 export function report(sections: readonly Section[]): string {
   const rows = sections.flatMap((section) => section.rows);
   const head =
-    '# Latest figures\n\nWritten by `npm run bench`; docs/performance.md says how each is measured and what bounds it. Rows stand under the conditions of their section below: ' +
-    'those of one run of everything differ only in time and load.';
+    '# Latest benchmark results\n\nWritten by `npm run bench`; docs/reference/performance.md explains the methods and the limiting factors. Each section below states the conditions for its rows. ' +
+    'Within one full run, only the time and the load differ.';
   return [
     head,
     ...(rows.length === 0 ? [] : [summary(rows), rowTable(rows).trim()]),
@@ -53,7 +53,7 @@ export function describeConditions(): string {
   const [load = 0] = loadavg();
   return (
     `${new Date().toISOString().slice(0, 16).replace('T', ' ')} UTC, ${availableParallelism()} CPUs (${cpus()[0]?.model ?? 'unknown'}), ${Math.round(totalmem() / 2 ** 30)} GiB, Linux ${release()}, ` +
-    `Node.js ${process.version}, load of the machine at the start ${load.toFixed(1)}`
+    `Node.js ${process.version}, initial load average ${load.toFixed(1)}`
   );
 }
 

@@ -91,7 +91,7 @@ function formatBaselines({ peers = [], unit }: Row): string {
 /** All rows as one table in Markdown. */
 export function rowTable(rows: readonly Row[]): string {
   return formatTable(
-    ['figure', 'target', 'reached', 'krg: median (least-greatest)', 'beside it, in the same run'],
+    ['metric', 'target', 'reached', 'krg: median (min-max)', 'baselines from the same run'],
     rows.map((row) => [
       row.what,
       formatTarget(row),

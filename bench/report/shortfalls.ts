@@ -10,81 +10,84 @@ interface Shortfall {
 const SHORTFALLS: Readonly<Record<string, Shortfall>> = {
   'krgrun --node n2 true': {
     cause:
-      'A birth is three calls in a row and a fourth where 5 ms have passed, each a turn of both agents, and the start of a shim in between. Not profiled in this form.',
-    nextStep: 'shims that wait in the guest namespace, and one message that prepares and holds.',
-  },
-  'gap of a small program': {
-    cause:
-      "CRIU's dump and restore are about half of it, as `migrate --trace` shows; the rest is six turns of the two agents, of up to 11 ms each. A profile of an agent over 60 moves is flat: no function has more than 8 %.",
+      'A remote exec takes three sequential RPCs, a fourth if 5 ms have passed, and the startup of a shim. Each RPC wakes both agents. The current implementation has not been profiled.',
     nextStep:
-      'look the unit over while CRIU dumps, and send one message from source to target to home instead of answers and new questions.',
+      'keep a pool of shims in the guest namespace, and prepare and start the paused process with one RPC.',
   },
-  'gap of a small program, busy programs on both nodes': {
+  'downtime of a small program': {
     cause:
-      'As on idle nodes, and after `go` the program waits for its turn among the loops, as it does under plain CRIU.',
-    nextStep: 'as there.',
+      "CRIU's dump and restore take about half of the downtime, as `migrate --trace` shows. The rest is six exchanges between the two agents, of up to 11 ms each. An agent's profile over 60 migrations is flat: no function exceeds 8 %.",
+    nextStep:
+      'inspect the process tree during the dump, and forward one message from source to target to home node instead of making separate RPCs.',
   },
-  'gap of a busy program, 1 GiB': {
+  'downtime of a small program, busy programs on both nodes': {
     cause:
-      "One that sleeps stands still for less than half as long. One that works needs its pages at once, and the CPU that its node's agent and `krg-pages` have just then. Not profiled.",
-    nextStep: 'send what it has touched last before the freeze, which the tracker of userfaultfd knows.',
+      'The causes are the same as on idle nodes. In addition, the resumed program competes with the loops for the CPU, as it does under plain CRIU.',
+    nextStep: 'the same remedy as for that case.',
   },
-  'gap of a busy program, 4 GiB': {
-    cause: 'As with 1 GiB.',
-    nextStep: 'as there.',
+  'downtime of a busy program, 1 GiB': {
+    cause:
+      'A sleeping program has less than half the downtime. A busy program needs its pages immediately, and competes with the agent and `krg-pages` for the CPU. Not profiled.',
+    nextStep: 'send the most recently touched pages, as tracked by userfaultfd, before the freeze.',
+  },
+  'downtime of a busy program, 4 GiB': {
+    cause: 'The cause is the same as with 1 GiB.',
+    nextStep: 'the same remedy as for that case.',
   },
   'idle agent, 3 nodes, 200 processes': {
     cause:
-      'Waking up alone costs half of the target on the machine of these figures, as the Node.js beside it shows. The rest is probes and news through gRPC and TLS, and one read a second for each process.',
+      'Timer wakeups alone cost half of the target on this machine, as the bare Node.js baseline shows. The rest is probes and gossip over gRPC and TLS, and one read per second for each process.',
     nextStep:
-      "no look at processes while the node's cgroup says that nobody ran; probes by UDP in a small C program, which wakes the agent for news alone.",
+      "skip the process scan while the node's cgroup reports no CPU use, and send probes over UDP from a small C program that wakes the agent only for updates.",
   },
-  'a minute of 10,000 nodes in the simulator': {
+  'simulating 10,000 nodes for one minute': {
     cause:
-      'Each node tells its news five times a second. A profile of 1,000 nodes is flat: merging news takes a fifth, samples as much, and no function more than 8 %.',
-    nextStep: 'fewer events: a node whose load has not changed tells less often.',
+      'Each node gossips five times per second. The profile for 1,000 nodes is flat: merging load reports and sampling take a fifth each, and no function exceeds 8 %.',
+    nextStep: 'reduce the number of events by gossiping less often while the load is unchanged.',
   },
-  'gap, 16 MiB': {
-    cause: 'As for a small program.',
-    nextStep: 'as there.',
+  'downtime, 16 MiB': {
+    cause: 'The cause is the same as for a small program.',
+    nextStep: 'the same remedy as for that case.',
   },
-  'longest later stall, 1024 MiB touched at random': {
+  'longest post-copy stall, 1024 MiB touched at random': {
     cause:
-      'A missing page waits behind what is under way, and behind the turns of sender, receiver and program on two CPUs. Not profiled.',
-    nextStep: 'a smaller bound for what is under way as long as faults come; a connection for faults alone.',
+      'A faulting page queues behind data that is already in flight, and the sender, receiver and program share two CPUs. Not profiled.',
+    nextStep: 'allow less data in flight while page faults occur, and use a separate connection for faults.',
   },
-  'standstill of checkpoint, 1 GiB': {
+  'checkpoint downtime, 1 GiB': {
     cause:
-      "The freeze itself is about that of a small program. On a virtual machine single writes of the program were seen to wait for up to 52 ms after a save, most likely for the host's page tables.",
+      "The freeze takes about as long as for a small program. On a virtual machine, individual writes stalled for up to 52 ms after a checkpoint, most likely on the hypervisor's page tables.",
     nextStep: 'measure on hardware.',
   },
-  'whole transfer of 1024 MiB over one TLS socket': {
+  'throughput of migrating 1024 MiB, relative to one TLS socket': {
     cause:
-      'The total holds some 100 ms before the first page and the tidying up after the last; the target also places every page, which the socket beside it does not.',
-    nextStep: 'read ahead while CRIU restores; place pages in a second thread where there are more CPUs.',
-  },
-  'relayed pipe, 256 MiB through a moved cat': {
-    cause:
-      'JavaScript turns for every 16 KiB of TLS in the agents: 3.1 of 4.4 ns a byte, measured on a busy machine.',
-    nextStep: 'a switch of frames in C beside `krg-pages`.',
-  },
-  '50 small processes off a node': {
-    cause:
-      'Both nodes share two CPUs here, and each move starts CRIU and `krg-pages` twice, with a TLS handshake for 112 KiB.',
+      'The total includes about 100 ms of setup before the first page, and cleanup after the last. The target also installs every page, which the socket baseline does not.',
     nextStep:
-      "a CRIU that is linked once and forks; images of small units through the agents' own connection.",
+      'read ahead while CRIU restores; install pages in a second thread when more CPUs are available.',
   },
-  'a task of 1 MB stands still': {
-    cause: 'Most of it is the way over both agents, from process to process (docs/performance.md, tasks).',
-    nextStep: 'a connection between the two processes, made before.',
+  'relayed pipe throughput, 256 MiB through a migrated cat': {
+    cause:
+      'The agents run JavaScript for every 16 KiB TLS record, which costs 3.1 of 4.4 ns per byte, measured on a busy machine.',
+    nextStep: 'forward frames in a C helper similar to `krg-pages`.',
   },
-  'one of 100 MB, 1 MB of it written to': {
-    cause: 'The whole state is written, signed, compared and read, each time in memory that is touched anew.',
-    nextStep: "codes of the state's blocks, so that signing and comparing are one pass.",
+  'draining 50 small processes': {
+    cause:
+      'Both nodes share two CPUs here, and each migration starts CRIU and `krg-pages` twice, with a TLS handshake for 112 KiB.',
+    nextStep:
+      "fork CRIU from a preloaded process, and send the images of small process trees over the agents' existing connection.",
   },
-  'one of 100 MB, all of it written to': {
-    cause: 'As where little is written to.',
-    nextStep: 'as there.',
+  'task downtime, 1 MB': {
+    cause:
+      'Most of the downtime is spent relaying the state through both agents (see tasks in docs/reference/performance.md).',
+    nextStep: 'open a direct connection between the two processes in advance.',
+  },
+  'task downtime, 100 MB with 1 MB modified': {
+    cause: 'The whole state is written, signed, compared and read, each time in newly allocated memory.',
+    nextStep: 'compute a MAC for each block of the state, so that signing and comparing take one pass.',
+  },
+  'task downtime, 100 MB fully modified': {
+    cause: 'The cause is the same as for a mostly unmodified state.',
+    nextStep: 'the same remedy as for that case.',
   },
 };
 
@@ -92,7 +95,7 @@ const SHORTFALLS: Readonly<Record<string, Shortfall>> = {
 export function shortfalls(rows: readonly Row[]): string[] {
   const lines = rows.filter(isMissed).map(({ what }) => {
     const shortfall = SHORTFALLS[what];
-    return `- **${what}.** ${shortfall === undefined ? 'Not looked into.' : `${shortfall.cause} Next: ${shortfall.nextStep}`}`;
+    return `- **${what}.** ${shortfall === undefined ? 'Not investigated.' : `${shortfall.cause} Next: ${shortfall.nextStep}`}`;
   });
-  return lines.length === 0 ? [] : ['## What is missed, why, and what comes next', lines.join('\n')];
+  return lines.length === 0 ? [] : ['## Missed targets: causes and next steps', lines.join('\n')];
 }

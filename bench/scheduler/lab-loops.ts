@@ -108,7 +108,7 @@ export class Loops {
     });
     const finishedCount = output.split('\n').filter((text) => text.startsWith('done')).length;
     if (finishedCount !== expectedCount)
-      throw new Error(`${finishedCount} of ${expectedCount} loops ended well`);
+      throw new Error(`${finishedCount} of ${expectedCount} loops exited successfully`);
     return seconds;
   }
 }

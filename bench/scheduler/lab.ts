@@ -27,7 +27,7 @@ interface Strategy {
  * at.
  */
 export async function benchLab(scale: number): Promise<void> {
-  const conditionsText = `${describeConditions()}${scale === 1 ? '' : `; loops of ${scale} of their length, a trial that is not kept`}`;
+  const conditionsText = `${describeConditions()}${scale === 1 ? '' : `; loops of ${scale} times the normal length; trial run, results not saved`}`;
   const parts = [await benchLoops(scale), await benchIdleAgent()];
   const text = parts.map((part) => part.text).join('\n\n');
   if (scale === 1) publishLab({ conditions: conditionsText, text, rows: parts.flatMap(({ rows }) => rows) });
@@ -49,9 +49,9 @@ async function benchLoops(scale: number): Promise<ReportSection> {
   const bound = lowerBoundSeconds(lengths);
   const strategyResults: { name: string; seconds: number; why?: string }[] = [];
   await BenchLab.with(['--cpus', '0,1', '--balance', 'on'], async (lab) => {
-    logProgress('the speed of a loop ...');
+    logProgress('calibrating the loop ...');
     const runs = new Loops(lab, await Loops.calibrate(lab), lengths);
-    logProgress(`twelve loops six ways, ${bound.toFixed(0)} s at least each`);
+    logProgress(`running twelve loops with six strategies, ${bound.toFixed(0)} s at least each`);
     const indexes = lengths.map((_, index) => index);
     const alternating = [
       indexes.filter((index) => index % 2 === 0),
@@ -59,17 +59,17 @@ async function benchLoops(scale: number): Promise<ReportSection> {
     ];
     const ssh = await startSsh(lab, 'n2', ADDRESS, SSH_PORT).catch((error: unknown) => {
       process.stderr.write(
-        `bench: parallel is left out: ssh to n2 does not work: ${error instanceof Error ? error.message : String(error)}\n`,
+        `bench: parallel is skipped: ssh to n2 does not work: ${error instanceof Error ? error.message : String(error)}\n`,
       );
       return undefined;
     });
     const strategies: Strategy[] = [
       { name: 'krg, all started on n1', run: () => runs.runOnOneNode() },
       { name: 'krg, through krgrun --best', run: () => runs.runWithKrgrun() },
-      { name: 'in turns on n1 and n2 by our own script', run: () => runs.runSplit(alternating) },
+      { name: 'round-robin on n1 and n2', run: () => runs.runSplit(alternating) },
       ...peers(runs, ssh),
       {
-        name: 'the best split that is fixed beforehand (lengths known)',
+        name: 'best static split (lengths known in advance)',
         run: () => runs.runSplit(bestSplit(lengths)),
       },
     ];
@@ -102,9 +102,9 @@ async function benchLoops(scale: number): Promise<ReportSection> {
     strategyResults.find(({ name }) => name.startsWith('parallel, six')) ?? strategyResults[2];
   return {
     text:
-      `Loops of ${lengths.map((item) => item.toFixed(1)).join(', ')} CPU seconds; the bound is ${bound.toFixed(1)} s, by the speed of a loop on both nodes at once.\n\n` +
+      `Loops of ${lengths.map((item) => item.toFixed(1)).join(', ')} CPU seconds; the lower bound is ${bound.toFixed(1)} s, based on the loop speed with both nodes busy.\n\n` +
       formatTable(
-        ['twelve loops', 's', 'over the bound'],
+        ['twelve loops', 's', 'relative to the bound'],
         strategyResults.map(({ name, seconds, why }) => [
           name,
           why ?? seconds.toFixed(1),
@@ -113,14 +113,14 @@ async function benchLoops(scale: number): Promise<ReportSection> {
       ),
     rows: [
       {
-        what: '12 unequal loops started on one of two nodes: makespan over bound',
+        what: '12 unequal loops started on one of two nodes: makespan / lower bound',
         unit: '',
         target: { kind: 'at most', value: 1.1 },
         ...ratio('krg, all started on n1'),
         peers: strategyResults.slice(1).map(({ name }) => ({ name, ...ratio(name) })),
       },
       {
-        what: `the same over ${staticBaseline?.name ?? 'static spreading'}`,
+        what: `makespan relative to ${staticBaseline?.name ?? 'static spreading'}`,
         unit: '',
         target: { kind: 'below', value: 1 },
         value: spreadOf(
@@ -136,7 +136,7 @@ function peers(runs: Loops, ssh: SshPeer | undefined): Strategy[] {
   if (program === undefined || ssh === undefined) return [];
   return [
     {
-      name: 'parallel, six at once on each node (--sshlogin)',
+      name: 'parallel, six concurrent jobs per node (--sshlogin)',
       run: () => runs.runWithParallel(program, ssh, 6),
     },
     { name: 'parallel, one at a time on each node', run: () => runs.runWithParallel(program, ssh, 1) },
@@ -146,7 +146,7 @@ function peers(runs: Loops, ssh: SshPeer | undefined): Strategy[] {
 // With balancing off nothing happens by itself.
 async function benchIdleAgent(): Promise<ReportSection> {
   return BenchLab.with(['--balance', 'off'], async (lab) => {
-    logProgress(`${COMMIT_SAMPLES} moves, and ${IDLE_RUNS * IDLE_SECONDS} s of idling ...`);
+    logProgress(`${COMMIT_SAMPLES} migrations, and ${IDLE_RUNS * IDLE_SECONDS} s of idling ...`);
     const commits: number[] = [];
     const pid = Number(
       (
@@ -171,15 +171,15 @@ async function benchIdleAgent(): Promise<ReportSection> {
       text: formatTable(
         ['', ''],
         [
-          ['idle agent of two, % of a CPU', formatSpread(cpu)],
-          ['its resident memory, MB', formatSpread(rss)],
-          ['commit of a move (home record, fsync), ms', formatSpread(commit)],
+          ['idle agent in a two-node cluster, % of a CPU', formatSpread(cpu)],
+          ['agent resident memory, MB', formatSpread(rss)],
+          ['migration commit (home record, fsync), ms', formatSpread(commit)],
         ],
       ),
       rows: [
         { what: 'idle agent', unit: '% of a CPU', target: { kind: 'at most', value: 0.5 }, value: cpu },
-        { what: 'its resident memory', unit: 'MB', target: { kind: 'at most', value: 90 }, value: rss },
-        { what: 'commit of a move', unit: 'ms', target: { kind: 'at most', value: 3 }, value: commit },
+        { what: 'agent resident memory', unit: 'MB', target: { kind: 'at most', value: 90 }, value: rss },
+        { what: 'migration commit', unit: 'ms', target: { kind: 'at most', value: 3 }, value: commit },
       ],
     };
   });

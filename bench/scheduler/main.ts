@@ -16,7 +16,7 @@ function positiveNumberFromEnv(name: string, defaultValue: number): number {
   const value = Number(process.env[name] ?? defaultValue);
   if (value > 0) return value;
   throw new RangeError(
-    `${name} is ${process.env[name] ?? ''}: give a number above 0, such as ${defaultValue}`,
+    `${name} is ${process.env[name] ?? ''}: expected a number above 0, such as ${defaultValue}`,
   );
 }
 
@@ -35,7 +35,7 @@ async function adoptStoredResults(cells: readonly Cell[], store: ResultStore): P
   if (changed.length === 0) store.add(...store.staleResults);
   else
     process.stderr.write(
-      `bench:scheduler: the code does something else now, so that its figures must be measured anew: ${changed.join(', ')}\n`,
+      `bench:scheduler: the simulated behavior has changed, so these results must be measured again: ${changed.join(', ')}\n`,
     );
   return changed.length === 0;
 }
@@ -49,7 +49,7 @@ export async function main(names: readonly string[]): Promise<number> {
   );
   if (unknown !== undefined) {
     process.stderr.write(
-      `bench:scheduler: there is no figure called ${unknown}; there are ${validNames.join(', ')}\n`,
+      `bench:scheduler: unknown benchmark ${unknown}. Available: ${validNames.join(', ')}\n`,
     );
     return 2;
   }
@@ -72,7 +72,7 @@ export async function main(names: readonly string[]): Promise<number> {
   publishAll(store.all(), code, cells.filter((cell) => !store.has(cell)).length);
   const { yes, no, unmeasured } = countVerdicts(store.all(), SIZES);
   process.stdout.write(
-    `${outcome.ran} cells run, ${outcome.remaining} left. ${yes} of ${yes + no + unmeasured} targets reached, ${unmeasured} not measured.\nAll of it is in bench/results/scheduler.md.\n`,
+    `${outcome.ran} cells run, ${outcome.remaining} left. ${yes} of ${yes + no + unmeasured} targets reached, ${unmeasured} not measured.\nFull report: bench/results/scheduler.md.\n`,
   );
   for (const { key, failed } of outcome.failed)
     process.stderr.write(`bench:scheduler: ${key}: ${failed ?? ''}\n`);

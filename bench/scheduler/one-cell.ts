@@ -5,7 +5,7 @@ import { keyOf, type CellResult } from './cell';
 
 function main(key: string): CellResult {
   const cell = allCells().find((candidate) => keyOf(candidate) === key);
-  if (cell === undefined) throw new Error(`there is no cell called ${key}`);
+  if (cell === undefined) throw new Error(`unknown cell ${key}`);
   const { figure, setting, nodes, seed } = cell;
   const startMs = performance.now();
   const measurements = cell.run();

@@ -10,7 +10,7 @@ import { GOSSIP_INTERVALS_MS, NODES } from './sweeps';
 const POLICY_LABELS = {
   none: 'none',
   mosix: 'mosix',
-  balance: 'balance, not placed',
+  balance: 'balance, no placement',
   placed: 'balance',
 } as const;
 
@@ -37,7 +37,7 @@ export function slowdownPlot(results: readonly CellResult[], nodes: number): str
   return renderLinePlot({
     title: `Mean slowdown, ${nodes.toLocaleString('en-US')} nodes`,
     xLabel: 'load (rho)',
-    yLabel: 'time taken over time alone',
+    yLabel: 'slowdown (elapsed time / time when run alone)',
     lines: [...lines, oracle],
     logY: true,
   });
@@ -63,7 +63,7 @@ export function awkPlot(results: readonly CellResult[], nodes: number): string {
   return renderLinePlot({
     title: `${4 * nodes} awk loops started on one of ${nodes} nodes`,
     xLabel: 'seconds',
-    yLabel: 'processes on the fullest node less the emptiest',
+    yLabel: 'processes per node, maximum minus minimum',
     lines,
     fromY: 0,
   });
@@ -84,7 +84,7 @@ export function agePlot(results: readonly CellResult[], sizes: readonly number[]
   return renderLinePlot({
     title: 'Age of load information at decisions, rho 0.7',
     xLabel: 'age, s',
-    yLabel: 'share of decisions by news no older',
+    yLabel: 'cumulative fraction of decisions',
     lines,
     fromY: 0,
   });
@@ -113,9 +113,9 @@ export function detectionPlot(results: readonly CellResult[], sizes: readonly nu
     points: sizes.map((x, position) => ({ x, y: values[position] ?? NaN })),
   });
   return renderLinePlot({
-    title: 'A lost host, 1 % of messages lost',
+    title: 'Node failure detection, 1 % of messages lost',
     xLabel: 'nodes',
-    yLabel: 'seconds after the loss',
+    yLabel: 'seconds after the failure',
     logX: true,
     fromY: 0,
     lines: [
@@ -124,7 +124,7 @@ export function detectionPlot(results: readonly CellResult[], sizes: readonly nu
       line('dead, p50', 'dead', 0.5, 2),
       line('dead, p99', 'dead', 0.99, 3),
       line('known to all, p99', 'allKnow', 0.99, 4),
-      targets('dead p99, wanted', [2.9, 6.3, 7.5, 8.9], 3),
+      targets('dead p99, target', [2.9, 6.3, 7.5, 8.9], 3),
     ],
   });
 }
@@ -142,14 +142,14 @@ export function herdPlot(results: readonly CellResult[]): string {
   });
   const none = meanOfMetric(results, 'herd', 'none', NODES, 'mean');
   return renderLinePlot({
-    title: `Freshness of news, ${NODES} nodes, rho 0.8`,
-    xLabel: 'gossip every, ms',
+    title: `Freshness of load reports, ${NODES} nodes, rho 0.8`,
+    xLabel: 'gossip interval, ms',
     yLabel: 'mean slowdown',
     logX: true,
     fromY: 1,
     lines: [
       line('balance', 'placed', 0),
-      line('balance, not placed', 'balance', 1),
+      line('balance, no placement', 'balance', 1),
       {
         name: 'none',
         color: '#000000',
@@ -175,7 +175,7 @@ export function theoryPlot(): string {
     })),
   }));
   return renderLinePlot({
-    title: 'Entries of a board of 256 nodes younger than an age (closed form)',
+    title: 'Load table entries below a given age, 256 nodes (closed form)',
     xLabel: 'age, rounds',
     yLabel: 'entries',
     lines,

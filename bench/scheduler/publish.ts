@@ -24,7 +24,7 @@ import { METRICS } from './targets';
 const LAB_PATH = join(RESULTS_DIR, 'scheduler-lab.json');
 const REPORT_PATH = join(RESULTS_DIR, 'scheduler.md');
 const DATA_PATH = join(RESULTS_DIR, 'scheduler.json');
-const LAB_HEADING = '## On the real thing';
+const LAB_HEADING = '## Lab measurements';
 
 /** What the lab found last; it is measured apart from the simulations. */
 export interface LabSection {
@@ -109,27 +109,27 @@ function tableData(results: readonly CellResult[]): unknown[] {
 function sections(results: readonly CellResult[], code: string, remaining: number): string[] {
   const { yes, no, unmeasured, missed } = countVerdicts(results, SIZES);
   return [
-    '# Figures of the scheduler\n\nWritten by `npm run bench:scheduler`; docs/scheduling.md says what they mean. Simulations do not depend on how busy the machine is; wall times and the lab do.',
-    `${describeConditions()}. Simulated code ${code}. ${results.length} runs stored${remaining === 0 ? '' : `, ${remaining} more were not run for want of time: run it again and it goes on`}.`,
+    '# Scheduler benchmark results\n\nWritten by `npm run bench:scheduler`; docs/design/scheduler.md explains the results. Simulation results do not depend on the load of the machine, but wall times and lab measurements do.',
+    `${describeConditions()}. Simulated code ${code}. ${results.length} runs stored${remaining === 0 ? '' : `, ${remaining} more did not fit in the time budget; run the command again to continue`}.`,
     `${yes} of ${yes + no + unmeasured} targets reached${unmeasured === 0 ? '' : `, ${unmeasured} not measured`}.${missed.length === 0 ? '' : ` Missed: ${missed.join('; ')}.`}`,
-    '## Targets\n\nMean over seeds [95 % confidence interval] (target) verdict, n: how many runs, or samples of percentiles. A `?`: the interval holds the target. 1 % of messages lost; a move stops a process for 0.5 s (awk: 60 ms, what krg takes).',
+    '## Targets\n\nEach cell shows the mean over seeds, [95 % confidence interval], (target), verdict, and n, the number of runs or percentile samples. A `?` means that the interval contains the target. 1 % of messages are lost, and the migration downtime is 0.5 s (for awk, 60 ms, as measured for krg).',
     targetTable(results, SIZES),
     safetySummary(results),
     speedSummary(results),
-    '## Policies\n\nMean slowdown (99th percentile) {moves a process} by policy, births and loss as above.',
+    '## Policies\n\nMean slowdown (99th percentile) {migrations per process} by policy, with process arrivals and message loss as above.',
     policyTable(results, SIZES),
     '## Awk',
     awkTable(results, SIZES),
     '## Detection',
     detectionTable(results, SIZES),
-    '## Freshness of news',
+    '## Freshness of load reports',
     sweepTable(results, 'herd'),
     sweepTable(results, 'sampling'),
-    '## Cost of a move',
+    '## Migration cost',
     sweepTable(results, 'freeze'),
-    '## Each rule taken out',
+    '## Effect of disabling each rule',
     sweepTable(results, 'rules'),
-    '## Workloads\n\nOn 100 nodes; {moves a process}. The oracle runs bursts without their sleep, so for them the ratio says little by itself.',
+    '## Workloads\n\nOn 100 nodes; {migrations per process}. The oracle runs bursts without their sleep, so their ratio is meaningful only between policies.',
     tourTable(results),
     labLines(readLabSection()).join('\n'),
   ];
@@ -146,8 +146,8 @@ function safetySummary(results: readonly CellResult[]): string {
     .map(({ key, failed: why }) => `\n- ${key}: ${why ?? ''}`)
     .join('');
   return (
-    `Checkers were on in all runs (at most one running copy, none lost without its node, epochs, reservations, bounds, ages): ${failed.length} violations or failures in ${formatNumber(events)} events` +
-    `${failed.length === 0 ? ` (at 95 % confidence fewer than ${ruleOfThree(events).toExponential(1)} an event)` : ''}; 10^9 were wanted.${list}`
+    `Invariants were checked in all runs (at most one running copy, no process lost unless its node fails, epochs, reservations, bounds, ages): ${failed.length} violations or failures in ${formatNumber(events)} events` +
+    `${failed.length === 0 ? ` (at 95 % confidence fewer than ${ruleOfThree(events).toExponential(1)} per event)` : ''}; the target is 10^9 events.${list}`
   );
 }
 
@@ -156,6 +156,6 @@ function speedSummary(results: readonly CellResult[]): string {
   if (runs.length === 0) return 'The simulation of 10,000 nodes for 60 s has not been run.';
   return (
     `10,000 nodes for 60 s took ${runs.map(({ figures }) => formatNumber(figures['wall'] ?? NaN)).join(', ')} s of wall time (target 120) and ${runs.map(({ figures }) => formatNumber(figures['cpu'] ?? NaN)).join(', ')} s of CPU time, ` +
-    `${formatNumber(Math.max(...runs.map(({ rssMb }) => rssMb)))} MB at most, ${formatNumber(runs[0]?.figures['heapPerNodeKb'] ?? NaN)} KiB of heap a node, simulator included.`
+    `${formatNumber(Math.max(...runs.map(({ rssMb }) => rssMb)))} MB at most, ${formatNumber(runs[0]?.figures['heapPerNodeKb'] ?? NaN)} KiB of heap per node, simulator included.`
   );
 }

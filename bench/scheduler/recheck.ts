@@ -23,7 +23,7 @@ export async function findChangedCells(
   )) {
     const cell = cells.find((item) => keyOf(item) === previous.key);
     const isSame = cell !== undefined && fingerprint(await runInSubprocess(cell)) === fingerprint(previous);
-    log(`${previous.key} ${isSame ? 'finds the same' : 'finds something else'}`);
+    log(`${previous.key} ${isSame ? 'is unchanged' : 'has changed'}`);
     if (!isSame) changed.push(previous.key);
   }
   return changed;

@@ -92,6 +92,6 @@ export async function runInSubprocess(cell: Cell): Promise<CellResult> {
     figures: {},
     wallSeconds: (performance.now() - startMs) / 1000,
     rssMb: NaN,
-    failed: reason || `it ended with ${code ?? 'a signal'}`,
+    failed: reason || `the subprocess exited with ${code ?? 'a signal'}`,
   };
 }

@@ -129,7 +129,9 @@ function gossip(): (iteration: number) => void {
 function main(argument: string | undefined): number {
   const seconds = Number(argument ?? 3);
   if (!(seconds > 0)) {
-    process.stderr.write(`steps: ${String(argument)} is no number of seconds; give one above 0, such as 3\n`);
+    process.stderr.write(
+      `steps: ${String(argument)} is not a valid number of seconds; expected a number above 0, such as 3\n`,
+    );
     return 2;
   }
   const idle = createStates();
@@ -140,7 +142,7 @@ function main(argument: string | undefined): number {
         void membershipStep(idle[iteration % STATES] as MembershipState, { kind: 'tick' }, 0, rng),
     ],
     [`probe: tick, ping, ack (3 steps), ${NODES} members`, probeRound(createStates())],
-    [`board: select ${DEFAULT_GOSSIP.windowSize}, merge into ${DEFAULT_GOSSIP.tableSize}`, gossip()],
+    [`load table: select ${DEFAULT_GOSSIP.windowSize}, merge into ${DEFAULT_GOSSIP.tableSize}`, gossip()],
   ];
   process.stdout.write(
     formatTable(

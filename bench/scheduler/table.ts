@@ -34,7 +34,7 @@ export function countVerdicts(
 
 export function targetTable(results: readonly CellResult[], sizes: readonly number[]): string {
   return formatTable(
-    ['figure', ...sizes.map((nodes) => `N = ${nodes.toLocaleString('en-US')}`)],
+    ['metric', ...sizes.map((nodes) => `N = ${nodes.toLocaleString('en-US')}`)],
     METRICS.map((metric) => [
       `${metric.name}${metric.unit === '' ? '' : `, ${metric.unit}`}`,
       ...sizes.map((nodes) => formatCell(metric, nodes, metric.measure(results, nodes))),
@@ -69,7 +69,7 @@ export function policyTable(results: readonly CellResult[], sizes: readonly numb
     ]),
   );
   return formatTable(
-    ['N', 'rho', 'oracle', 'none', 'mosix', 'balance, births not placed', 'balance', 'missing, %', 'seeds'],
+    ['N', 'rho', 'oracle', 'none', 'mosix', 'balance, no placement', 'balance', 'missing, %', 'seeds'],
     rows,
   );
 }
@@ -112,13 +112,13 @@ export function detectionTable(results: readonly CellResult[], sizes: readonly n
   return formatTable(
     [
       'N',
-      'loss in %, a tenth stalled up to s',
+      'loss (%), maximum stall of a tenth of nodes (s)',
       'suspected p50 / p99, s',
       'declared dead',
       'known to all',
       'crashes',
       'false deaths in node-hours',
-      'false suspicions a node-day',
+      'false suspicions per node-day',
     ],
     rows.filter((row) => row.length > 0),
   );
@@ -144,7 +144,15 @@ export function awkTable(results: readonly CellResult[], sizes: readonly number[
     }),
   );
   return formatTable(
-    ['N', 'policy', 'makespan over bound', 'level after, s', 'moves a process', 'most', 'seeds'],
+    [
+      'N',
+      'policy',
+      'makespan / lower bound',
+      'time to balance, s',
+      'migrations per process',
+      'maximum',
+      'seeds',
+    ],
     rows.filter((row) => row.length > 0),
   );
 }
@@ -161,9 +169,9 @@ export function sweepTable(
     rules: ['all', ...RULES.map((rule) => `without-${rule}`)],
   }[figure];
   const heading = {
-    herd: 'gossip every, ms',
-    sampling: 'a node looks at itself every, ms',
-    freeze: 'a move stops a process for, ms',
+    herd: 'gossip interval, ms',
+    sampling: 'load sampling interval, ms',
+    freeze: 'migration downtime, ms',
     rules: 'rules',
   }[figure];
   const rows = values.map((value) => [
@@ -182,9 +190,9 @@ export function sweepTable(
   return formatTable(
     [
       heading,
-      ...['placed', 'not placed'].flatMap((name) => [
+      ...['with placement', 'no placement'].flatMap((name) => [
         `${name}: mean slowdown`,
-        'moves',
+        'migrations',
         'thrash',
         'age p50, s',
       ]),
@@ -207,12 +215,12 @@ export function tourTable(results: readonly CellResult[]): string {
     return `${formatNumber(measured.mean)} {${formatNumber(meanOfMetric(results, 'tour', `${workload}-${policy}`, COMPARISON_NODES, 'movesMean'))}} n=${measured.count}`;
   };
   return formatTable(
-    ['workload', 'compared', 'none', 'mosix', 'balance, births not placed', 'balance'],
+    ['workload', 'compared', 'none', 'mosix', 'balance, no placement', 'balance'],
     [...STEADY_WORKLOADS, ...BATCH_WORKLOADS].map((workload) => [
       workload,
       (STEADY_WORKLOADS as readonly string[]).includes(workload)
-        ? 'mean slowdown over oracle'
-        : 'makespan over oracle',
+        ? 'mean slowdown / oracle'
+        : 'makespan / oracle',
       ...POLICIES.map((policy) => ratio(workload, policy)),
     ]),
   );

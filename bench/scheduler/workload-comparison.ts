@@ -101,5 +101,5 @@ function runBatch(name: string, policy: BenchPolicy, seed: number): Measurements
 }
 
 function fail(name: string): never {
-  throw new Error(`there is no workload called ${name}`);
+  throw new Error(`unknown workload ${name}`);
 }

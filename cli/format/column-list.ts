@@ -1,6 +1,6 @@
 // The `-o` and `--sort` of krgps, in ps's grammar: which columns, and in which order the processes.
 import type { Process__Output as Process } from '../../proto';
-import { ok, legacyRefuse, type Refused, type Result } from '../../proto/errors';
+import { ok, refuse, type Refused, type Result } from '../../proto/errors';
 import type { NameResolver } from './name-resolver';
 import { findColumn, PROCESS_COLUMNS, type ProcessColumn } from './process-columns';
 import { psColumn } from './ps-columns';
@@ -61,8 +61,5 @@ function compare(left: number | string, right: number | string): number {
 
 function unknownKey(kind: string, key: string): Refused {
   const validKeys = PROCESS_COLUMNS.map((column) => column.key).join(', ');
-  return legacyRefuse(
-    'bad-input',
-    `${key === '' ? `a ${kind} is missing` : `there is no ${kind} ${JSON.stringify(key)}`}; use ${validKeys}, or a name that ps L prints`,
-  );
+  return refuse('unknown-column', { usage: kind, key: JSON.stringify(key), validKeys });
 }

@@ -20,7 +20,7 @@ function originOf({ source, line, reason, pending }: ConfigValue, file: string):
     case 'set':
       return `set: ${reason}`;
     case 'earlier':
-      return `the file as it was; ${pending === '' ? 'it does not say this any more' : `${file}:${line} says ${pending}`}: restart krgd`;
+      return `file at startup; ${pending === '' ? 'since removed' : `${file}:${line} now sets ${pending}`}: restart krgd`;
     default:
       return reason === '' ? 'default' : `default: ${reason}`;
   }

@@ -3,7 +3,10 @@ import type { Inventory__Output as Inventory } from '../../proto';
 import { formatBytes } from './printable';
 import { layoutTable, type TableColumn } from './table';
 
-const COLUMNS: readonly TableColumn[] = ['NODE', 'PART', 'WHAT'].map((header) => ({ header, align: 'left' }));
+const COLUMNS: readonly TableColumn[] = ['NODE', 'PART', 'DESCRIPTION'].map((header) => ({
+  header,
+  align: 'left',
+}));
 
 /** The table, in order of node; what is not known is left out. */
 export function inventoryLines(
@@ -58,6 +61,6 @@ export function userMismatchWarnings(
     .sort(([a], [b]) => a - b)
     .map(([uid, names]) => {
       const descriptions = [...names].map(([name, nodes]) => `${name} on ${nodes.join(', ')}`);
-      return `user ${uid} is ${descriptions.join(' and ')}: no program of theirs moves between these`;
+      return `user ${uid} is ${descriptions.join(' and ')}: processes of this user cannot migrate between these nodes`;
     });
 }

@@ -14,7 +14,7 @@ const COLUMNS: readonly TableColumn[] = [
   { header: 'NEXT', align: 'right' },
   { header: 'COMMAND', align: 'left', shrinks: true },
   { header: 'STATE', align: 'left' },
-  { header: 'WHY', align: 'left' },
+  { header: 'REASON', align: 'left' },
 ];
 
 const COMMAND_WIDTH = 32; // what follows says more

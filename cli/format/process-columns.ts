@@ -49,7 +49,7 @@ export function commandLine(process: Process): string {
 
 /** Why it cannot move, or does not by itself; empty: it does. */
 export function stayReason({ cantmove, noAutoReason }: Pick<Process, 'cantmove' | 'noAutoReason'>): string {
-  return cantmove || (noAutoReason === '' ? '' : `not by itself: ${noAutoReason}`);
+  return cantmove || (noAutoReason === '' ? '' : `manual only: ${noAutoReason}`);
 }
 
 export const PROCESS_COLUMNS: readonly ProcessColumn[] = [

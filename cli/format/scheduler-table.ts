@@ -26,7 +26,7 @@ function groupText(nodes: readonly NodeScheduler[]): string {
       'policy',
       first.policy,
       'balance',
-      first.balance ? 'processes move by themselves' : 'automatic migration is off: krgadm cluster start',
+      first.balance ? 'automatic migration is on' : 'automatic migration is off: krgadm cluster start',
     ],
     ...nodes.map(({ name, speed, speedReason }) => [`speed of ${name}`, speed.toFixed(2), '', speedReason]),
     ...first.knobs.map(({ name, value, defaultValue, reason }) => [name, value, defaultValue, reason]),

@@ -40,7 +40,7 @@ import type {
   TokenRequest,
   WhyReply__Output,
 } from '../../proto';
-import { decodeRefusal, legacyRefuse, ok, refused, type Refused, type Result } from '../../proto/errors';
+import { decodeRefusal, refuse, ok, refused, type Refused, type Result } from '../../proto/errors';
 import { printable } from '../format/printable';
 
 /**
@@ -258,7 +258,7 @@ function watch(
     // An agent that lives has something to say every second.
     const armIdleTimer = (): void => {
       idleTimer = setTimeout(() => {
-        resolve(legacyRefuse('unreachable', timeoutMessage(socketPath, idleTimeoutMs)));
+        resolve(timeoutRefusal(socketPath, idleTimeoutMs));
         cancel();
       }, idleTimeoutMs);
     };
@@ -293,42 +293,34 @@ function unwrapRefusal<T extends { refusal: Refusal__Output | null }>(result: Re
 }
 
 function toRefusal(error: ServiceError | null, socketPath: string, timeoutMs: number): Refused {
-  const agent = `the agent at ${socketPath}`;
   switch (error?.code) {
     case status.UNAVAILABLE:
-      return legacyRefuse('unreachable', unavailableMessage(agent, error.details));
+      return unavailableRefusal(socketPath, error.details);
     // Nobody here cancels: it is how a server that shuts down ends what is under way.
     case status.CANCELLED:
-      return legacyRefuse('unreachable', disconnectedMessage(agent));
+      return refuse('agent-disconnected', { socketPath });
     case status.DEADLINE_EXCEEDED:
-      return legacyRefuse('unreachable', timeoutMessage(socketPath, timeoutMs));
+      return timeoutRefusal(socketPath, timeoutMs);
     case status.UNIMPLEMENTED:
-      return legacyRefuse(
-        'failed',
-        `${agent} is of another version and does not know this question; restart it`,
-      );
+      return refuse('agent-call-unsupported', { socketPath });
     case status.RESOURCE_EXHAUSTED:
-      return legacyRefuse('busy', error.details);
+      return refuse('agent-limit-reached', { error: error.details });
     case status.PERMISSION_DENIED:
-      return legacyRefuse('not-permitted', error.details);
+      return refuse('agent-call-denied', { error: error.details });
     case status.INVALID_ARGUMENT:
-      return legacyRefuse('bad-input', error.details);
+      return refuse('agent-rejected-request', { error: error.details });
     default:
-      return legacyRefuse('failed', `${agent} failed: ${error?.details ?? 'it answered nothing'}`);
+      return refuse('agent-call-failed', { socketPath, error: error?.details ?? 'empty reply' });
   }
 }
 
 // grpc-js tells these cases apart only in its text.
-function unavailableMessage(agent: string, details: string): string {
-  if (/\bE(?:ACCES|PERM)\b/.test(details)) return `cannot reach ${agent}: permission denied`;
-  if (/No connection established/.test(details)) return `cannot reach ${agent}: is krgd running?`;
-  return disconnectedMessage(agent);
+function unavailableRefusal(socketPath: string, details: string): Refused {
+  if (/\bE(?:ACCES|PERM)\b/.test(details)) return refuse('agent-socket-denied', { socketPath });
+  if (/No connection established/.test(details)) return refuse('agent-not-running', { socketPath });
+  return refuse('agent-disconnected', { socketPath });
 }
 
-function timeoutMessage(socketPath: string, timeoutMs: number): string {
-  return `the agent at ${socketPath} did not answer within ${timeoutMs / 1000} s`;
-}
-
-function disconnectedMessage(agent: string): string {
-  return `lost ${agent} before it answered; krgadm log may say what became of it`;
+function timeoutRefusal(socketPath: string, timeoutMs: number): Refused {
+  return refuse('agent-timeout', { socketPath, seconds: timeoutMs / 1000 });
 }

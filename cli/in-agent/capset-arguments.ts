@@ -1,7 +1,7 @@
 // Reads a krgcapset command line, whose values begin with + or -: `-d -CAN_MIGRATE` is one option and its
 // value.
 import type { SetChange, SetName } from '../../proto/capabilities';
-import { ok, legacyRefuse, type Refused, type Result } from '../../proto/errors';
+import { ok, refuse, type Refused, type Result } from '../../proto/errors';
 import { parsePid } from './arguments/pid-list';
 
 export interface CapsetRequest {
@@ -70,15 +70,15 @@ function readLong(arg: string, rest: string[]): Result<readonly ParsedOption[]> 
   const option = matches.find((candidate) => candidate.long === name) ?? matches[0];
   if (option === undefined) return unknownOption(arg);
   if (matches.length > 1 && option.long !== name) {
-    return legacyRefuse(
-      'bad-input',
-      `${arg} may mean ${matches.map((match) => `--${match.long}`).join(' or ')}; write it out`,
-    );
+    return refuse('ambiguous-option', {
+      option: arg,
+      candidates: matches.map((match) => `--${match.long}`).join(' or '),
+    });
   }
   if (takesValue(option)) return withValue(option, attached ?? rest.shift());
   return attached === undefined
     ? ok([{ option, value: undefined }])
-    : legacyRefuse('bad-input', `--${option.long} takes no value`);
+    : refuse('option-takes-no-value', { option: `--${option.long}` });
 }
 
 // `-sf`, `-k123`, `-d -CAN_MIGRATE` and `-d-CAN_MIGRATE` are all right.
@@ -101,11 +101,11 @@ function readShort(arg: string, rest: string[]): Result<readonly ParsedOption[]>
 function withValue(option: Option, value: string | undefined): Result<readonly ParsedOption[]> {
   if (value !== undefined && value !== '') return ok([{ option, value }]);
   const example = option.meaning === 'pid' ? '-k 65601' : `-${option.short} +CAN_MIGRATE`;
-  return legacyRefuse('bad-input', `${nameOf(option)} needs a value, such as ${example}`);
+  return refuse('option-needs-value', { option: nameOf(option), example });
 }
 
 function unknownOption(arg: string): Refused {
-  return legacyRefuse('bad-input', `${JSON.stringify(arg)} is no option of krgcapset; see krgcapset --help`);
+  return refuse('unrecognized-option', { option: JSON.stringify(arg), command: 'krgcapset' });
 }
 
 function interpret(parsed: readonly ParsedOption[]): Result<CapsetRequest> {
@@ -120,15 +120,10 @@ function interpret(parsed: readonly ParsedOption[]): Result<CapsetRequest> {
   const pid = readPid(parsed);
   if (!pid.ok) return pid;
   const has = (flag: Flag): boolean => flags.includes(flag);
-  if (has('lock') && has('unlock'))
-    return legacyRefuse('bad-input', '--lock and --unlock at once; choose one');
+  if (has('lock') && has('unlock')) return refuse('exclusive-options', { options: '--lock and --unlock' });
   const lock = has('lock') || has('unlock') ? has('lock') : undefined;
   const changing = changes.length > 0 || lock !== undefined;
-  if (has('show') && changing)
-    return legacyRefuse(
-      'bad-input',
-      '--show only looks: change the sets first, then show them with a second command',
-    );
+  if (has('show') && changing) return refuse('show-with-changes');
   return ok({
     help: has('help'),
     version: has('version'),
@@ -143,8 +138,7 @@ function interpret(parsed: readonly ParsedOption[]): Result<CapsetRequest> {
 
 function readPid(parsed: readonly ParsedOption[]): Result<number | undefined> {
   const values = parsed.filter(({ option }) => option.meaning === 'pid').map(({ value = '' }) => value);
-  if (values.length > 1)
-    return legacyRefuse('bad-input', '-k (or --pid) was specified twice; name one process');
+  if (values.length > 1) return refuse('repeated-pid-option');
   return values[0] === undefined ? ok(undefined) : parsePid(values[0]);
 }
 

@@ -39,15 +39,14 @@ export function unknownNameText(name: string): string {
 
 /** Why a capability that can be given has no effect in krg. */
 const WITHOUT_EFFECT: Partial<Record<CapabilityName, string>> = {
-  CHECKPOINTABLE:
-    'checkpoint saves what has it in its permitted set, as everybody does until it is taken away there',
-  FORK_DELAY: 'krg does not hold back forks',
+  CHECKPOINTABLE: 'checkpoint checks only the permitted set, which contains it by default',
+  FORK_DELAY: 'krg does not delay forks',
   USE_REMOTE_MEMORY:
-    'krg does not put pages into the memory of other nodes; a process short of memory moves, which CAN_MIGRATE allows',
-  USE_INTRA_CLUSTER_KERSTREAMS: 'pipes and terminals of a process that moves stay connected anyhow',
-  USE_INTER_CLUSTER_KERSTREAMS: 'connections to other machines keep a process where it is',
-  USE_WORLD_VISIBLE_KERSTREAMS: 'connections to other machines keep a process where it is',
-  DEBUG: 'there is nothing that it switches on',
+    'krg does not swap to other nodes; with CAN_MIGRATE, a process migrates when memory is low',
+  USE_INTRA_CLUSTER_KERSTREAMS: 'pipes and terminals always stay connected after a migration',
+  USE_INTER_CLUSTER_KERSTREAMS: 'it does not affect whether network connections can migrate',
+  USE_WORLD_VISIBLE_KERSTREAMS: 'it does not affect whether network connections can migrate',
+  DEBUG: 'krg has no debug mode for processes',
   SYSCALL_EXIT_HOOK: 'krg does not run in the kernel',
 };
 
@@ -60,6 +59,8 @@ export function ineffectiveWarnings(changes: readonly SetChange[]): readonly str
   );
   return [...granted].flatMap((name) => {
     const reason = name === undefined ? undefined : WITHOUT_EFFECT[name];
-    return reason === undefined ? [] : [`${name} is kept, inherited and shown, but has no effect: ${reason}`];
+    return reason === undefined
+      ? []
+      : [`${name} is accepted for compatibility, but has no effect: ${reason}`];
   });
 }

@@ -60,7 +60,7 @@ export function collect(value: string, previous: readonly string[]): readonly st
 }
 
 function describeError(error: CommanderError): string {
-  if (error.code === 'commander.help') return 'a word is missing';
+  if (error.code === 'commander.help') return 'missing subcommand';
   return error.message
     .replace(/^error: /, '')
     .replace(/\n/g, ' ')

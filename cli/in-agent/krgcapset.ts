@@ -10,7 +10,7 @@ import {
   type SetName,
 } from '../../proto/capabilities';
 import { formatNames, formatShow } from '../../proto/capability-show';
-import { ok, legacyRefuse, type Result } from '../../proto/errors';
+import { ok, refuse, type Result } from '../../proto/errors';
 import { parseCapsetArguments, type CapsetRequest } from './capset-arguments';
 import { checkNames, ineffectiveWarnings, unknownNameText } from './capset-names';
 import type { LocalAgent } from './agent-client';
@@ -60,9 +60,7 @@ async function show(agent: LocalAgent, pid: number, terminal: Terminal): Promise
 async function readSets(agent: LocalAgent, pid: number): Promise<Result<CapabilitySets>> {
   const reply = await agent.capabilities({ pid, changes: [] });
   if (!reply.ok) return reply;
-  return reply.value.sets === null
-    ? legacyRefuse('failed', 'the agent answered without any sets')
-    : ok(reply.value.sets);
+  return reply.value.sets === null ? refuse('capability-sets-missing') : ok(reply.value.sets);
 }
 
 async function change(
@@ -108,7 +106,7 @@ async function confirmChange(
   terminal.print('Are you sure you want to loose the capability to change your capabilities (y/N)\n');
   const answer = await prompt();
   if (answer === undefined) {
-    terminal.printError('nobody answered, nothing was changed; use --force where nobody can be asked');
+    terminal.printError('no confirmation on standard input, so nothing was changed; use --force in scripts');
     return 1;
   }
   return /^\s*y/i.test(answer) ? undefined : status;
@@ -145,9 +143,9 @@ function usage(): string {
   -k, --pid <pid>              act on the process having pid <pid>
                                (default: the parent of krgcapset)
   -s, --show                   show the capabilities of the process (default)
-  -l, --lock                   keep the process on the node where it is
-  -u, --unlock                 let it move again
-  -f, --force                  do not ask before giving up CHANGE_KERRIGHED_CAP
+  -l, --lock                   lock the process to its current node
+  -u, --unlock                 allow the process to migrate again
+  -f, --force                  do not prompt before dropping CHANGE_KERRIGHED_CAP
 
 Change capabilities of the calling (or designated) process.
 

@@ -1,5 +1,5 @@
 // krgkill: signals processes of the whole cluster, from any node, with the options and messages of kill(1).
-import { legacyRefuse, ok, type Result } from '../../proto/errors';
+import { refuse, ok, type Result } from '../../proto/errors';
 import { requestControl, succeeded, describeFailure } from './process-control';
 import type { ControlTarget } from '../../proto';
 import { parsePid } from './arguments/pid-list';
@@ -14,8 +14,8 @@ const USAGE = `Usage: krgkill [-s SIGNAL | -SIGNAL] PID|-PGID...
   -L, --table          print names with their numbers
   -h, --help           print this help and exit
   -V, --version        print the version and exit
-A PID is one of the cluster, or the alias of a process from before krg; -PGID is
-the process group of that number, 0 the group of krgkill itself.
+PID is a cluster-wide PID, or the alias of a process that started before krg.
+-PGID selects a process group, and 0 the process group of krgkill.
 `;
 
 interface Request {
@@ -72,7 +72,7 @@ export function parseKill(argv: readonly string[]): Result<Request> {
   const [first = '', ...rest] = argv;
   if (/^(-s|--signal)$/.test(first))
     return rest.length === 0
-      ? legacyRefuse('bad-input', `${first} needs a signal, such as TERM`)
+      ? refuse('option-needs-value', { option: first, example: `${first} TERM` })
       : withSignal(rest[0] ?? '', rest.slice(1));
   if (first.startsWith('--signal=')) return withSignal(first.slice('--signal='.length), rest);
   if (first.startsWith('-s')) return withSignal(first.slice(2), rest);
@@ -84,9 +84,7 @@ function withSignal(name: string, args: readonly string[]): Result<Request> {
   const signal = parseSignal(name);
   if (!signal.ok) return signal;
   const targets = args[0] === '--' ? args.slice(1) : args;
-  return targets.length > 0
-    ? ok({ signal: signal.value, targets })
-    : legacyRefuse('bad-input', 'nobody to signal: name a PID such as 65601, or -65601 for a process group');
+  return targets.length > 0 ? ok({ signal: signal.value, targets }) : refuse('missing-process-argument');
 }
 
 function targetsOf(args: readonly string[]): Result<readonly ControlTarget[]> {
@@ -98,11 +96,7 @@ function targetsOf(args: readonly string[]): Result<readonly ControlTarget[]> {
     }
     const pid = parsePid(arg.replace(/^-/, ''));
     if (!pid.ok) return pid;
-    if (arg === '-1')
-      return legacyRefuse(
-        'bad-input',
-        '-1 would signal every process of every node; name those that are meant',
-      );
+    if (arg === '-1') return refuse('signal-to-all-processes');
     targets.push({ kind: arg.startsWith('-') ? 'group' : 'process', id: pid.value });
   }
   return ok(targets);

@@ -58,11 +58,11 @@ export async function krgps(argv: readonly string[], terminal: Terminal): Promis
   const command = newCommand('krgps', 'List the processes of the whole cluster.', terminal)
     .option('-o, --format <list>', 'columns to show, such as pid,node,args or pid=ID,node=', collect, [])
     .option('-p, --pid <list>', 'only these PIDs', collect, [])
-    .option('--no-headers', 'do not print the line with the headers')
+    .option('--no-headers', 'do not print the header line')
     .option('--sort <keys>', 'columns to sort by, - for largest first, such as node,-time')
-    .option('-w, --wide', 'do not cut lines at the width of the terminal')
-    .option('-e, --every', 'all processes; accepted because fingers know it, it is what krgps does anyway')
-    .option('-A', 'the same')
+    .option('-w, --wide', 'do not truncate lines to the terminal width')
+    .option('-e, --every', 'all processes (the default; accepted for compatibility with ps)')
+    .option('-A', 'same as -e')
     .addHelpText('after', `\nColumns: ${PROCESS_COLUMNS.map((column) => column.key).join(', ')}`);
   const { krgpsArgs, psArgs } = splitArguments(argv);
   const done = parseArguments(command, krgpsArgs, terminal);

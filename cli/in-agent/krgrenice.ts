@@ -1,7 +1,7 @@
 // krgrenice: gives processes of the whole cluster another priority, with the options and messages of
 // renice(1).
 import type { ControlTarget } from '../../proto';
-import { ok, legacyRefuse, type Result } from '../../proto/errors';
+import { ok, refuse, type Result } from '../../proto/errors';
 import { requestControl, succeeded, describeFailure } from './process-control';
 import { parsePid } from './arguments/pid-list';
 import { reportRefusal, type StandaloneFeatures, type Terminal } from './command';
@@ -9,10 +9,10 @@ import { reportRefusal, type StandaloneFeatures, type Terminal } from './command
 const USAGE = `Usage: krgrenice [-n] PRIORITY [-p] PID...
   or:  krgrenice [-n] PRIORITY -g PGID...
   or:  krgrenice [-n] PRIORITY -u USER...
-  -n, --priority PRIORITY  the new priority, -20 (first) to 19 (last)
-  -p, --pid                what follows are PIDs of the cluster (default)
-  -g, --pgrp               what follows are process groups
-  -u, --user               what follows are users, by name or uid, on all nodes
+  -n, --priority PRIORITY  the new priority, -20 (highest) to 19 (lowest)
+  -p, --pid                interpret arguments as cluster-wide PIDs (default)
+  -g, --pgrp               interpret arguments as process group IDs
+  -u, --user               interpret arguments as user names or UIDs
   -h, --help               print this help and exit
   -V, --version            print the version and exit
 `;
@@ -56,12 +56,10 @@ export function parseRenice(
 ): Result<Request> {
   const named = /^(?:-n|--priority)(?:=?(?<value>.+))?$/.exec(first);
   const text = named === null ? first : (named.groups?.['value'] ?? rest.shift() ?? '');
-  if (!/^[+-]?\d{1,3}$/.test(text))
-    return legacyRefuse('bad-input', `${JSON.stringify(text)} is no priority; write a number from -20 to 19`);
+  if (!/^[+-]?\d{1,3}$/.test(text)) return refuse('invalid-priority', { value: JSON.stringify(text) });
   const targets = readTargets(rest, parseUsers);
   if (!targets.ok) return targets;
-  if (targets.value.length === 0)
-    return legacyRefuse('bad-input', 'nobody to renice: name a PID such as 65601');
+  if (targets.value.length === 0) return refuse('missing-process-argument');
   return ok({ priority: Math.max(LOWEST, Math.min(HIGHEST, Number(text))), targets: targets.value });
 }
 

@@ -1,7 +1,7 @@
 // krgwait: waits until processes have ended, wherever they run and whoever's children they are, and ends with
 // the status of the last.
 import type { AwaitExitReply__Output } from '../../proto';
-import type { Result } from '../../proto/errors';
+import { formatRefusal, type Result } from '../../proto/errors';
 import { newCommand, parseArguments } from './command-line';
 import { parsePidList } from './arguments/pid-list';
 import { reportRefusal, type Terminal } from './command';
@@ -16,11 +16,11 @@ const SIGNAL_STATUS_BASE = 128;
 export async function krgwait(argv: readonly string[], terminal: Terminal): Promise<number> {
   const command = newCommand(
     'krgwait',
-    'Wait until processes of the cluster have ended; end with the status of the last.',
+    'Wait for processes on any node to exit, and return the status of the last one.',
     terminal,
   )
     .argument('<pid...>', 'the processes')
-    .option('-q, --quiet', 'do not say of whom no status is known');
+    .option('-q, --quiet', 'do not warn when an exit status is unknown');
   const done = parseArguments(command, argv, terminal);
   if (done !== undefined) return done;
   const pids = parsePidList(command.args);
@@ -40,11 +40,11 @@ function statusOf(
   terminal: Terminal,
 ): number {
   if (!exit.ok) {
-    terminal.printError(exit.error.message);
+    terminal.printError(formatRefusal(exit.error));
     return exit.error.kind === 'not-found' ? NO_SUCH_PROCESS : 1;
   }
   if (!exit.value.statusKnown && !quiet)
-    terminal.printError(`${pid} has ended; only its parent knows with which status`);
+    terminal.printError(`${pid} has exited; its exit status is available only to its parent`);
   return shellStatus(exit.value.status);
 }
 

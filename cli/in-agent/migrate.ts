@@ -12,24 +12,21 @@ import { reportRefusal, type Terminal } from './command';
 export async function migrate(argv: readonly string[], terminal: Terminal): Promise<number> {
   const command = newCommand(
     'migrate',
-    'Move a process to another node and wait until it runs there.',
+    'Migrate a process to another node and wait until it resumes.',
     terminal,
   )
-    .argument('<pid>', 'the process; its descendants move with it')
-    .argument(
-      '<target>',
-      'a node by id or name, "home", or "balance" for the node the scheduler would choose',
-    )
-    .option('--mode <mode>', 'how its memory travels: auto (default), copy, postcopy or precopy')
-    .option('-v, --verbose', 'say where it runs now and how long that took')
-    .option('--trace', 'show how long each step of the move took, and on which node');
+    .argument('<pid>', 'the process; its descendants migrate with it')
+    .argument('<target>', 'a node ID or name, "home", or "balance" for the node the scheduler would choose')
+    .option('--mode <mode>', 'memory transfer mode: auto (default), copy, postcopy or precopy')
+    .option('-v, --verbose', 'print the new node, the downtime and the total time')
+    .option('--trace', 'show the duration and node of each migration step');
   const done = parseArguments(command, argv, terminal);
   if (done !== undefined) return done;
   const [pidText = '', target = ''] = command.args;
   const pid = parsePid(pidText);
   if (!pid.ok) return reportRefusal(pid.error, terminal);
   if (target.trim() === '') {
-    terminal.printError('no target was named; write a node such as 2, or home, or balance');
+    terminal.printError('no target specified; use a node such as 2, "home" or "balance"');
     return 2;
   }
   const options = command.opts<MigrateOptions>();
@@ -60,7 +57,7 @@ async function requestMigration(
       awaitMemory: options.trace === true,
     });
     if (!reply.ok) return reportRefusal(reply.error, terminal);
-    if (reply.value.note !== '') terminal.printError(`${pid} moved; ${reply.value.note}`);
+    if (reply.value.note !== '') terminal.printError(`${pid} migrated; ${reply.value.note}`);
     if (options.verbose !== true && options.trace !== true) return 0;
     const nodes = await agent.nodes();
     const names = createNameResolver(nodes.ok ? nodes.value.nodes : [], terminal.readUsers);

@@ -5,8 +5,8 @@ import { newCommand } from '../in-agent/command-line';
 
 /** Declares the options of krgview. */
 export function krgviewCommand(terminal: Terminal): Command {
-  return newCommand('krgview', 'See the cluster in a browser, and move programs by hand.', terminal)
-    .option('--demo', 'start three nodes on this machine with busy programs first; they end with krgview')
-    .option('-p, --port <port>', 'port of this machine; 0: any that is free', '0')
-    .option('--no-browser', 'print the address and open nothing');
+  return newCommand('krgview', 'View the cluster in a browser, and migrate processes manually.', terminal)
+    .option('--demo', 'run a three-node demo cluster on this machine until krgview exits')
+    .option('-p, --port <port>', 'local port to listen on; 0 picks a free port', '0')
+    .option('--no-browser', 'print the URL without opening a browser');
 }

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { StandaloneFeatures } from '../in-agent/command';
-import { ok, legacyRefuse, type Result } from '../../proto/errors';
+import { ok, refuse, type Result } from '../../proto/errors';
 import { parsePasswd } from '../format/name-resolver';
 import { parseUsers } from './arguments/user-names';
 import { toolVersion } from './version';
@@ -51,9 +51,9 @@ function runPs(options: readonly string[]): Result<string[]> {
     maxBuffer: MAX_OUTPUT_BYTES,
   });
   const firstLine = done.stderr?.split('\n')[0] ?? '';
-  if (done.error !== undefined) return legacyRefuse('failed', `ps could not be asked: ${done.error.message}`);
+  if (done.error !== undefined) return refuse('ps-failed', { error: done.error.message });
   // Status 1 without a word is ps's way of saying that no process was chosen.
   if (done.status !== 0 && done.stdout === '' && firstLine !== '')
-    return legacyRefuse('bad-input', firstLine.replace(/^(krgps|error|ps): */, ''));
+    return refuse('ps-rejected-arguments', { error: firstLine.replace(/^(krgps|error|ps): */, '') });
   return ok(done.stdout.split('\n').filter((line) => line !== ''));
 }

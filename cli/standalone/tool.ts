@@ -18,7 +18,7 @@ export function run(name: string, tool: Tool): void {
   });
   const crash = (error: unknown): void => {
     terminal.printError(
-      `this is a bug in ${name}: ${error instanceof Error ? error.message : String(error)}`,
+      `internal error in ${name}: ${error instanceof Error ? error.message : String(error)}`,
     );
     process.exit(1);
   };

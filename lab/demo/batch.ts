@@ -1,9 +1,10 @@
 // One run of the loops: a shell on the first node starts them and waits, while we watch where they are.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { refusal } from '../../proto/errors';
 import { enterArguments } from '../exec';
 import { treeFile } from '../layout';
-import { legacyLabRefusal } from '../refusal';
+import { LabRefusal } from '../refusal';
 import type { Lab } from '../state';
 import type { ClusterView, ClusterPoller } from './cluster-view';
 import { launchScript, LOOPS } from './loops';
@@ -47,7 +48,7 @@ export async function runBatch(
     while (!monitor.ended()) {
       batch.elapsedMs = (monitor.finishedMs ?? performance.now()) - monitor.startedMs;
       if (batch.elapsedMs > TIMEOUT_FACTOR * LOOPS * work.loopCpuMs + 30_000)
-        throw legacyLabRefusal('failed', 'the loops do not come to an end');
+        throw new LabRefusal(refusal('demo-timed-out', { seconds: Math.round(batch.elapsedMs / 1000) }));
       await observe(batch, poller);
       show(batch);
       await sleep(POLL_INTERVAL_MS, undefined, { signal });
@@ -56,10 +57,7 @@ export async function runBatch(
     shell.kill('SIGKILL'); // what it started ends with the lab
   }
   if (batch.loops.length < LOOPS || batch.loops.some((loop) => loop.status === undefined)) {
-    throw legacyLabRefusal(
-      'failed',
-      `the shell on the first node did not start and await all loops: ${monitor.stderr()}`,
-    );
+    throw new LabRefusal(refusal('demo-shell-failed', { stderr: monitor.stderr() }));
   }
   batch.elapsedMs = (monitor.finishedMs ?? performance.now()) - monitor.startedMs;
   return batch;

@@ -35,16 +35,16 @@ export async function demonstrate(
   requireRoot();
   const folder = mkdtempSync(join(tmpdir(), 'krg-demo-'));
   try {
-    screen.print(`Measuring this machine: one loop shall take ${options.loopCpuMs / 1000} s of CPU time.`);
+    screen.print(`Calibrating: each loop will use ${options.loopCpuMs / 1000} s of CPU time.`);
     const rounds = await calibrate(options.loopCpuMs, signal);
     const context: DemoContext = { screen, folder, rounds, loopCpuMs: options.loopCpuMs, signal };
     const off = await runScenario(context, false);
     const on = await runScenario(context, true);
-    screen.print('', 'What became of the loops while balancing was on:', ...drawOutcome(on).map(indent));
+    screen.print('', 'Results with balancing on:', ...drawOutcome(on).map(indent));
     if (on.batch.loops.every((loop) => loop.migrations === 0))
-      screen.print('  None was moved: too short to be worth it, or refused.');
+      screen.print('  No loop migrated: the loops were too short, or migration was refused.');
     screen.print('', ...drawComparison(off.batch, on.batch));
-    screen.print('', 'In a browser, with programs that do not end: npm run view');
+    screen.print('', 'For an interactive demo in a browser: npm run view');
     return isCorrect(off) && isCorrect(on);
   } finally {
     rmSync(folder, { recursive: true, force: true });

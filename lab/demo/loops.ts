@@ -4,7 +4,8 @@ import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { legacyLabRefusal } from '../refusal';
+import { refusal } from '../../proto/errors';
+import { LabRefusal } from '../refusal';
 
 export const LOOPS = 6;
 
@@ -24,10 +25,7 @@ export async function calibrate(cpuMs: number, signal: AbortSignal): Promise<num
     const usedMs = await measure(rounds, signal);
     if (usedMs >= CALIBRATION_CPU_MS) return Math.max(1, Math.round((rounds * cpuMs) / usedMs));
   }
-  throw legacyLabRefusal(
-    'failed',
-    'awk needs no time at all for an empty loop, so that there is nothing to share out',
-  );
+  throw new LabRefusal(refusal('demo-calibration-failed'));
 }
 
 /**

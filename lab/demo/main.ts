@@ -1,8 +1,8 @@
 // The demo's command line: `npm run demo`, or with `-- --seconds S` for loops of another length.
 import { parseArgs } from 'node:util';
-import { exitCodeOf } from '../../proto/errors';
+import { exitCodeOf, formatRefusal, refusal } from '../../proto/errors';
 import { Interrupted, interruptible } from '../interruption';
-import { LabRefusal, legacyLabRefusal } from '../refusal';
+import { LabRefusal } from '../refusal';
 import { demonstrate } from './demonstration';
 import { openScreen } from './screen';
 
@@ -15,7 +15,7 @@ async function main(): Promise<void> {
     const passed = await interruptible((signal) =>
       demonstrate({ loopCpuMs }, openScreen(process.stdout), signal),
     );
-    if (!passed) throw legacyLabRefusal('failed', 'a loop was harmed: see the table');
+    if (!passed) throw new LabRefusal(refusal('demo-loop-failed'));
   } catch (error) {
     process.exitCode = report(error);
   }
@@ -25,24 +25,24 @@ function readSeconds(): number {
   const text = readOption() ?? String(LOOP_SECONDS);
   const seconds = Number(text);
   if (seconds >= 0.1 && seconds <= 600) return seconds;
-  throw legacyLabRefusal('bad-input', `--seconds ${text}: wanted a number from 0.1 to 600`);
+  throw new LabRefusal(
+    refusal('lab-invalid-option', { option: '--seconds', value: text, expected: 'a number from 0.1 to 600' }),
+  );
 }
 
 function readOption(): string | undefined {
   try {
     return parseArgs({ options: { seconds: { type: 'string' } } }).values.seconds;
   } catch {
-    throw legacyLabRefusal(
-      'bad-input',
-      'the demo takes --seconds S, the CPU time of one loop, and nothing else',
-    );
+    throw new LabRefusal(refusal('demo-invalid-arguments'));
   }
 }
 
 function report(error: unknown): number {
   // What was interrupted in the middle reports it in its own words, with ours as the cause.
   const cause = error instanceof Error && error.cause instanceof Interrupted ? error.cause : error;
-  const message = cause instanceof LabRefusal || cause instanceof Interrupted ? cause.message : String(cause);
+  const fallback = cause instanceof Interrupted ? cause.message : String(cause);
+  const message = cause instanceof LabRefusal ? formatRefusal(cause.refusal) : fallback;
   process.stderr.write(`demo: ${message}\n`);
   if (cause instanceof Interrupted) return cause.exitStatus;
   return cause instanceof LabRefusal ? exitCodeOf(cause.refusal) : 1;

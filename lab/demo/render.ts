@@ -63,10 +63,10 @@ export function drawOutcome(outcome: Outcome): string[] {
     String(loop.migrations),
     String(loop.status ?? '-'),
     hasCorrectOutput(outcome, loop)
-      ? `done ${outcome.rounds}: as it should be`
+      ? `done ${outcome.rounds} (correct)`
       : `WRONG: ${JSON.stringify(outcome.outputs.get(loop.number))}`,
   ]);
-  return alignColumns([['PID', 'NODES VISITED', 'MOVES', 'EXIT STATUS', 'OUTPUT'], ...rows]);
+  return alignColumns([['PID', 'NODES VISITED', 'NMIGS', 'EXIT STATUS', 'OUTPUT'], ...rows]);
 }
 
 /** The last lines: both makespans and what balancing was worth. */
@@ -77,7 +77,7 @@ export function drawComparison(off: Batch, on: Batch): string[] {
     `${(off.elapsedMs / on.elapsedMs).toFixed(2)} times as fast`,
     ...(lostShare(off) > UNFAIR_SHARE
       ? [
-          `(other programs had ${percent(lostShare(off)).trim()} of the CPU of n1 in the first run: not a fair comparison)`,
+          `(other programs used ${percent(lostShare(off)).trim()} of n1's CPU in the first run, so the speedup is overstated)`,
         ]
       : []),
   ];

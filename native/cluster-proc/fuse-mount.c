@@ -47,11 +47,11 @@ void mount_private_view(const char *directory) {
     pid_t parent = getpid();
     /* Before it is mounted: nobody answers yet. */
     ssize_t length = readlink("/proc/self/exe", self, sizeof self - 1);
-    if (length <= 0) die(EXIT_REFUSED, "cannot find where krg is installed: %m");
+    if (length <= 0) die(EXIT_REFUSED, "cannot locate the krg installation: %m");
     self[length] = '\0';
     snprintf(program, sizeof program, "%s/krg-procfs", dirname(self));
     int device = mount_fuse_view(directory);
-    if (device < 0) die(EXIT_REFUSED, "cannot show a view that lives, for which users need /dev/fuse: %m");
+    if (device < 0) die(EXIT_REFUSED, "cannot open /dev/fuse, which a live view of the cluster requires: %m");
     pid_t child = fork();
     if (child < 0) die(EXIT_REFUSED, "cannot start %s: %m", program);
     if (child == 0) serve_view(program, device, parent);

@@ -5,7 +5,7 @@
 #include <libgen.h>
 
 int main(int argc, char **argv) {
-    if (argc < 1) die(EXIT_USAGE, "this program has to be called by its name");
+    if (argc < 1) die(EXIT_USAGE, "argv[0] is missing: it must be the name of a krg command");
     program_name = basename(argv[0]);
     run_command_in_agent(program_name, argv + 1);
 }

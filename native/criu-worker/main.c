@@ -59,7 +59,7 @@ static char **read_options(int argc, char **argv, struct criu_context *criu) {
         {"env", required_argument, NULL, 'e'},
         {"clocks-of", required_argument, NULL, 'c'},
         {"user", required_argument, NULL, 'u'},
-        {"place", required_argument, NULL, 'd'},
+        {"images", required_argument, NULL, 'd'},
         {"sandbox", required_argument, NULL, 'r'},
         {"freezer", required_argument, NULL, 'f'},
         {0},
@@ -67,7 +67,8 @@ static char **read_options(int argc, char **argv, struct criu_context *criu) {
     for (int option; (option = getopt_long(argc, argv, "+", long_options, NULL)) != -1;) {
         switch (option) {
         case 'e':
-            if (strchr(optarg, '=') == NULL || putenv(optarg) != 0) die(EXIT_USAGE, "--env wants NAME=VALUE");
+            if (strchr(optarg, '=') == NULL || putenv(optarg) != 0)
+                die(EXIT_USAGE, "--env requires NAME=VALUE");
             break;
         case 'c': join_time_namespace(optarg); break;
         case 'u': criu->user = optarg; break;
@@ -77,13 +78,13 @@ static char **read_options(int argc, char **argv, struct criu_context *criu) {
         default: exit(EXIT_USAGE);
         }
     }
-    if (argv[optind] == NULL) die(EXIT_USAGE, "a command is missing after --");
+    if (argv[optind] == NULL) die(EXIT_USAGE, "missing command after --");
     return argv + optind;
 }
 
 static void start_worker(struct worker *worker, const struct criu_context *criu, char **command) {
     int child_end;
-    if (!swrk_pair(&worker->socket, &child_end)) die(EXIT_REFUSED, "cannot make a socket: %m");
+    if (!swrk_pair(&worker->socket, &child_end)) die(EXIT_REFUSED, "cannot create a socket: %m");
     worker->pid = fork();
     if (worker->pid < 0) die(EXIT_REFUSED, "cannot fork: %m");
     if (worker->pid == 0) {

@@ -43,7 +43,7 @@ static bool find_syscall_instruction(uint64_t vdso) {
     ssize_t size = vdso == 0 ? 0 : pread(image.memory, code, sizeof code, (off_t)vdso);
     const unsigned char *found =
         size <= 0 ? NULL : memmem(code, (size_t)size, syscall_opcode, sizeof syscall_opcode);
-    if (found == NULL) return fail("its kernel lends it no system call");
+    if (found == NULL) return fail("no syscall instruction found in the vDSO");
     image.instruction = vdso + (uint64_t)(found - code);
     return true;
 }
@@ -61,18 +61,19 @@ static bool read_auxv(pid_t pid) {
         if (values[i].a_type == AT_EXECFN) image.file = values[i].a_un.a_val;
         if (values[i].a_type == AT_SYSINFO_EHDR) vdso = values[i].a_un.a_val;
         if (values[i].a_type == AT_SECURE && values[i].a_un.a_val != 0)
-            return fail("it has got other rights by being executed");
+            return fail("the program gained privileges on exec (AT_SECURE)");
     }
-    return image.file == 0 ? fail("it does not say what was executed") : find_syscall_instruction(vdso);
+    return image.file == 0 ? fail("the auxiliary vector has no AT_EXECFN") : find_syscall_instruction(vdso);
 }
 
 static bool read_arguments(void) {
     if (!read_memory(image.stack, &image.count, sizeof image.count) || image.count < 1)
-        return fail("it has no arguments");
-    if (image.count > MAX_ARGUMENTS) return fail("it has %llu arguments", (unsigned long long)image.count);
+        return fail("the argument list is empty");
+    if (image.count > MAX_ARGUMENTS)
+        return fail("too many arguments (%llu)", (unsigned long long)image.count);
     return read_memory(image.stack + sizeof image.count, image.arguments,
                        (image.count + 1) * sizeof *image.arguments) ||
-           fail("its arguments cannot be read");
+           fail("cannot read the program's arguments");
 }
 
 static bool are_strings_equal(uint64_t left, uint64_t right) {
@@ -115,10 +116,10 @@ static bool write_execve_call(uint64_t first, const char *krgrun, struct user_re
     for (uint64_t i = first; i < image.count; i++) pointers[count++] = image.arguments[i];
     pointers[count++] = 0;
     if (pwrite(image.memory, strings, used, (off_t)base) != (ssize_t)used)
-        return fail("its stack cannot be written: %m");
+        return fail("cannot write to the program's stack: %m");
     ssize_t size = (ssize_t)(count * sizeof *pointers);
     if (pwrite(image.memory, pointers, (size_t)size, (off_t)list) != size)
-        return fail("its stack cannot be written: %m");
+        return fail("cannot write to the program's stack: %m");
     registers->orig_rax = NO_SYSCALL;
     registers->rax = SYS_execve;
     registers->rip = image.instruction;
@@ -131,14 +132,14 @@ static bool write_execve_call(uint64_t first, const char *krgrun, struct user_re
 bool prepare_krgrun_execve(pid_t pid, bool is_script, const char *krgrun,
                            struct user_regs_struct *registers) {
     char path[64];
-    if (registers->cs != CODE_SEGMENT_64) return fail("it runs 32-bit code");
+    if (registers->cs != CODE_SEGMENT_64) return fail("32-bit programs are not supported");
     snprintf(path, sizeof path, "/proc/%d/mem", pid);
     image.memory = open(path, O_RDWR | O_CLOEXEC);
-    if (image.memory < 0) return fail("its memory cannot be opened: %m");
+    if (image.memory < 0) return fail("cannot open the program's memory: %m");
     image.stack = registers->rsp;
     bool ok = read_auxv(pid) && read_arguments();
     uint64_t first = ok ? first_argument_index(is_script) : 0;
-    if (ok && first >= image.count) ok = fail("it is a script whose interpreter is one");
+    if (ok && first >= image.count) ok = fail("the script's interpreter is itself a script");
     ok = ok && write_execve_call(first, krgrun, registers);
     close(image.memory);
     return ok;

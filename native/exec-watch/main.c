@@ -150,13 +150,13 @@ static void require_kernel_version(void) {
     if (uname(&name) == 0 && sscanf(name.release, "%d.%d", &major, &minor) == 2 &&
         (major > 6 || (major == 6 && minor >= 8)))
         return;
-    die(EXIT_REFUSED, "DISTANT_FORK needs Linux 6.8, this is %s", name.release);
+    die(EXIT_REFUSED, "DISTANT_FORK requires Linux 6.8 or later, but this node runs %s", name.release);
 }
 
 int main(int argc, char **argv) {
     struct epoll_event events[MAX_EVENTS];
     program_name = "krg-exec-watch";
-    if (argc != 2) die(EXIT_USAGE, "wanted the path of krgrun");
+    if (argc != 2) die(EXIT_USAGE, "usage: krg-exec-watch KRGRUN_PATH");
     krgrun = argv[1];
     require_kernel_version();
     watchdog_fd = start_watchdog(); /* before there is anything that it should not keep open */
@@ -173,7 +173,7 @@ int main(int argc, char **argv) {
     watch_fd(children, EPOLLIN, TAG_CHILDREN);
     watch_fd(mounts, EPOLLPRI, TAG_MOUNTS);
     watch_fd(watchdog_fd, EPOLLIN, TAG_WATCHDOG);
-    if (mark_mounts(fanotify) == 0) die(EXIT_REFUSED, "no mount can be watched: %m");
+    if (mark_mounts(fanotify) == 0) die(EXIT_REFUSED, "cannot watch any mount with fanotify: %m");
     send_to_agent("ready\n");
     for (long long flushed_ms = now_ms();;) {
         int count = epoll_wait(epoll_fd, events, MAX_EVENTS,

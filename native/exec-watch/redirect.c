@@ -61,7 +61,8 @@ static void redirect_to_krgrun(const struct pending_exec *exec) {
     clear_failure();
     if (slot == NULL || !start_redirect(&slot->redirect, exec->pid, exec->is_script)) {
         if (slot != NULL) slot->redirect.pid = 0;
-        send_to_agent("stayed %d %s\n", exec->pid, slot == NULL ? "too many are on their way" : failure());
+        send_to_agent("stayed %d %s\n", exec->pid,
+                      slot == NULL ? "too many remote execs are in progress" : failure());
         return;
     }
     slot->deadline_ms = now_ms() + EXEC_TIMEOUT_MS;
@@ -127,7 +128,7 @@ static bool is_stop_signal(int number) {
 bool start_redirect(struct redirect *redirect, pid_t pid, bool is_script) {
     *redirect = (struct redirect){.pid = pid, .is_script = is_script, .step = STEP_AWAIT_EXEC};
     if (ptrace(PTRACE_SEIZE, pid, NULL, (void *)PTRACE_OPTIONS) == 0) return true;
-    return fail("process %d cannot be traced: %s", pid, strerror(errno));
+    return fail("cannot trace process %d: %s", pid, strerror(errno));
 }
 
 static enum redirect_result detach_tracee(const struct redirect *redirect, int signal_number,
@@ -148,12 +149,12 @@ static enum redirect_result continue_to_syscall(const struct redirect *redirect,
 static enum redirect_result inject_krgrun_execve(struct redirect *redirect, const char *krgrun) {
     struct user_regs_struct registers;
     if (ptrace(PTRACE_GETREGS, redirect->pid, NULL, &registers) != 0)
-        return fail("its registers cannot be read: %m"), detach_tracee(redirect, 0, REDIRECT_FAILED);
+        return fail("cannot read the registers: %m"), detach_tracee(redirect, 0, REDIRECT_FAILED);
     redirect->registers = registers;
     if (!prepare_krgrun_execve(redirect->pid, redirect->is_script, krgrun, &registers))
         return detach_tracee(redirect, 0, REDIRECT_FAILED);
     if (ptrace(PTRACE_SETREGS, redirect->pid, NULL, &registers) != 0)
-        return fail("its registers cannot be set: %m"), detach_tracee(redirect, 0, REDIRECT_FAILED);
+        return fail("cannot set the registers: %m"), detach_tracee(redirect, 0, REDIRECT_FAILED);
     redirect->step = STEP_AWAIT_KRGRUN_CALL;
     return continue_to_syscall(redirect, 0);
 }
@@ -163,7 +164,7 @@ static enum redirect_result roll_back_redirect(const struct redirect *redirect) 
     struct user_regs_struct registers;
     long error = ptrace(PTRACE_GETREGS, redirect->pid, NULL, &registers) == 0 ? -(long)registers.rax : EIO;
     ptrace(PTRACE_SETREGS, redirect->pid, NULL, &redirect->registers);
-    fail("krgrun cannot be executed: %s", strerror((int)error));
+    fail("cannot execute krgrun: %s", strerror((int)error));
     return detach_tracee(redirect, 0, REDIRECT_FAILED);
 }
 
@@ -185,7 +186,7 @@ static enum redirect_result handle_exec_stop(struct redirect *redirect) {
 
 enum redirect_result advance_redirect(struct redirect *redirect, int status, const char *krgrun) {
     if (!WIFSTOPPED(status)) {
-        fail("process %d ended", redirect->pid);
+        fail("process %d exited", redirect->pid);
         return REDIRECT_FAILED;
     }
     int signal_number = WSTOPSIG(status);
@@ -194,7 +195,7 @@ enum redirect_result advance_redirect(struct redirect *redirect, int status, con
         return handle_syscall_stop(redirect, krgrun);
     bool is_signal = !is_event(status, PTRACE_EVENT_STOP);
     if (redirect->step == STEP_AWAIT_EXEC) {
-        fail("process %d did not execute it", redirect->pid);
+        fail("process %d did not execute krgrun", redirect->pid);
         return detach_tracee(redirect, is_signal ? signal_number : 0, REDIRECT_FAILED);
     }
     if (is_stop_signal(signal_number)) redirect->stop_signal = signal_number;

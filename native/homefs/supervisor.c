@@ -74,7 +74,7 @@ bool supervise_worker(void) {
 void *allocate_shared(size_t size, bool survives_reset) {
     void *memory =
         mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
-    if (memory == MAP_FAILED || region_count == MAX_REGIONS) die(EXIT_REFUSED, "no memory");
+    if (memory == MAP_FAILED || region_count == MAX_REGIONS) die(EXIT_REFUSED, "out of memory");
     if (!survives_reset) regions[region_count++] = (struct region){memory, size};
     return memory;
 }

@@ -40,12 +40,12 @@ static const long MIN_PID_RANGE = 4096;
 
 static void parse_range(char *text, struct init_options *options) {
     char *colon = strchr(text, ':');
-    if (colon == NULL) die(EXIT_USAGE, "--pids %s: wanted LOW:HIGH", text);
+    if (colon == NULL) die(EXIT_USAGE, "--pids %s: expected LOW:HIGH", text);
     *colon = '\0';
     if (!parse_number(text, 1, PID_LIMIT, &options->pid_low) ||
         !parse_number(colon + 1, 1, PID_LIMIT, &options->pid_high) ||
         options->pid_high - options->pid_low <= MIN_PID_RANGE)
-        die(EXIT_USAGE, "--pids %s:%s: wanted LOW:HIGH with LOW + %ld < HIGH <= %ld", text, colon + 1,
+        die(EXIT_USAGE, "--pids %s:%s: expected LOW:HIGH with LOW + %ld < HIGH <= %ld", text, colon + 1,
             MIN_PID_RANGE, PID_LIMIT);
 }
 
@@ -64,16 +64,16 @@ static void parse_options(int argc, char **argv, struct init_options *options) {
         case 'p': parse_range(optarg, options); break;
         case 'F':
             if (!parse_number(optarg, 1, PID_LIMIT, &options->pid_first))
-                die(EXIT_USAGE, "--first-pid %s: wanted a number", optarg);
+                die(EXIT_USAGE, "--first-pid %s: expected a number", optarg);
             break;
         case 'm':
             if (!parse_number(optarg, 301, PID_LIMIT, &options->pid_max))
-                die(EXIT_USAGE, "--pid-max %s: wanted a number from 301 to %ld", optarg, PID_LIMIT);
+                die(EXIT_USAGE, "--pid-max %s: expected a number from 301 to %ld", optarg, PID_LIMIT);
             break;
         case 'f': options->pid_file = optarg; break;
         case 'r':
             if (!parse_number(optarg, 0, 1 << 20, &number))
-                die(EXIT_USAGE, "--ready %s: wanted a descriptor number", optarg);
+                die(EXIT_USAGE, "--ready %s: expected a descriptor number", optarg);
             options->ready_fd = (int)number;
             break;
         case 'M': options->mount_proc = true; break;
@@ -82,7 +82,8 @@ static void parse_options(int argc, char **argv, struct init_options *options) {
         }
     }
     if (argv[optind] != NULL) options->command = argv + optind;
-    if (options->respawn && options->command == NULL) die(EXIT_USAGE, "--respawn wants a command after --");
+    if (options->respawn && options->command == NULL)
+        die(EXIT_USAGE, "--respawn requires a command after --");
 }
 
 static const char *CURSOR_FILE = "/proc/sys/kernel/ns_last_pid";
@@ -122,9 +123,9 @@ static void write_pid_file(const char *path) {
  * Slave: what the outside mounts later is seen here, never the other way round.
  */
 static void mount_private_proc(void) {
-    if (unshare(CLONE_NEWNS) != 0) die(EXIT_REFUSED, "cannot take a mount namespace: %m");
+    if (unshare(CLONE_NEWNS) != 0) die(EXIT_REFUSED, "cannot create a mount namespace: %m");
     if (mount("none", "/", NULL, MS_SLAVE | MS_REC, NULL) != 0)
-        die(EXIT_REFUSED, "cannot shield the mounts outside: %m");
+        die(EXIT_REFUSED, "cannot disable mount propagation to the parent namespace: %m");
     if (mount("proc", "/proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC, NULL) != 0)
         die(EXIT_REFUSED, "cannot mount /proc: %m");
 }
@@ -207,7 +208,7 @@ static void reap_all(struct init *init) {
         init->child = 0;
         /* whoever is killed can say nothing itself */
         if (WIFSIGNALED(status))
-            warn("%s was ended by signal %d", init->options.command[0], WTERMSIG(status));
+            warn("%s was killed by signal %d", init->options.command[0], WTERMSIG(status));
     }
 }
 
@@ -262,7 +263,7 @@ static void open_signalfd(struct init *init) {
     sigaddset(&handled, SIGTERM);
     sigaddset(&handled, SIGHUP);
     init->signals = signalfd(-1, &handled, SFD_CLOEXEC | SFD_NONBLOCK);
-    if (init->signals < 0) die(EXIT_REFUSED, "cannot make a signalfd: %m");
+    if (init->signals < 0) die(EXIT_REFUSED, "cannot create a signalfd: %m");
 }
 
 int main(int argc, char **argv) {

@@ -45,7 +45,7 @@ static void parse_options(int argc, char **argv, struct inject_options *options)
         switch (option) {
         case 'p':
             if (!parse_number(optarg, 2, 4194304, &number))
-                die(EXIT_USAGE, "--pid %s: wanted a process number", optarg);
+                die(EXIT_USAGE, "--pid %s: expected a PID", optarg);
             options->pid = (pid_t)number;
             break;
         case 'g': options->run_cgroup_procs = optarg; break;
@@ -55,18 +55,19 @@ static void parse_options(int argc, char **argv, struct inject_options *options)
         case 'w': options->wake = true; break;
         case 's': options->was_stopped = true; break;
         case 'e':
-            if (strchr(optarg, '=') == NULL) die(EXIT_USAGE, "--env %s: wanted NAME=VALUE", optarg);
-            if (variables == MAX_VARIABLES) die(EXIT_USAGE, "--env: at most %d of them", MAX_VARIABLES);
+            if (strchr(optarg, '=') == NULL) die(EXIT_USAGE, "--env %s: expected NAME=VALUE", optarg);
+            if (variables == MAX_VARIABLES)
+                die(EXIT_USAGE, "too many --env options (limit %d)", MAX_VARIABLES);
             options->environment[variables++] = optarg;
             break;
         default: exit(EXIT_USAGE);
         }
     }
-    if (options->pid == 0) die(EXIT_USAGE, "--pid is missing");
-    if (options->path == NULL) die(EXIT_USAGE, "--exec is missing: wanted the path of the program");
+    if (options->pid == 0) die(EXIT_USAGE, "--pid is required");
+    if (options->path == NULL) die(EXIT_USAGE, "--exec is required: specify the path of the program");
     if (options->run_cgroup_procs == NULL)
-        die(EXIT_USAGE, "--procs is missing: wanted the cgroup.procs file of a cgroup that is not frozen");
-    if (argv[optind] == NULL) die(EXIT_USAGE, "the program's arguments are missing after --");
+        die(EXIT_USAGE, "--procs is required: specify the cgroup.procs file of a cgroup that is not frozen");
+    if (argv[optind] == NULL) die(EXIT_USAGE, "missing program arguments after --");
     options->arguments = argv + optind;
 }
 
@@ -150,7 +151,7 @@ static void add_variable(struct inject_options *options, char *variable) {
 static bool inject(struct injection *injection) {
     pid_t pid = injection->options.pid;
     if (read_proc(pid, "cgroup", injection->cgroups, sizeof injection->cgroups) <= 0)
-        return fail("there is no process %d", pid);
+        return fail("process %d does not exist", pid);
     if (!seize_all(&injection->tracee, pid)) return false;
     injection->memory = open_memory(pid);
     if (injection->memory < 0) return false;

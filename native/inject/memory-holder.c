@@ -14,14 +14,15 @@
 
 enum stop { STOP_CLONED, STOP_IDLE, STOP_EXITED, STOP_LOST };
 
-static const char TIMED_OUT[] = "too late";
+static const char TIMED_OUT[] = "timed out";
 
 /* Lets one thread run the stub until it has made a process, has come to pause(2) or has ended. */
 static enum stop run_stub(pid_t tid, int *status, bool *stop_pending) {
     for (;;) {
         struct user_regs_struct registers;
         if (ptrace(PTRACE_SYSCALL, tid, NULL, NULL) != 0 || waitpid(tid, status, __WALL) != tid) {
-            fail("thread %d got stuck: %s", tid, errno == EINTR ? TIMED_OUT : strerror(errno));
+            fail("thread %d did not finish the injected code: %s", tid,
+                 errno == EINTR ? TIMED_OUT : strerror(errno));
             return STOP_LOST;
         }
         if (!WIFSTOPPED(*status)) return STOP_EXITED;
@@ -49,7 +50,8 @@ static bool freeze_holder(pid_t holder, const char *cgroup_procs) {
     if (write_text(cgroup_procs, text) != 0)
         return fail("cannot move process %d to %s: %m", holder, cgroup_procs);
     /* It is stopped, so it wakes up frozen. */
-    return ptrace(PTRACE_DETACH, holder, NULL, NULL) == 0 || fail("cannot let go of process %d: %m", holder);
+    return ptrace(PTRACE_DETACH, holder, NULL, NULL) == 0 ||
+           fail("cannot detach from process %d: %m", holder);
 }
 
 void kill_memory_holder(pid_t holder) {
@@ -68,13 +70,13 @@ static pid_t create_via_intermediate(pid_t intermediate, const char *cgroup_proc
     if (stop == STOP_CLONED) {
         holder = attach_new_child(intermediate);
         if (holder < 0 || !freeze_holder(holder, cgroup_procs)) {
-            fail("the process that keeps the memory is gone");
+            fail("the memory holder process exited");
             kill_memory_holder(holder);
             holder = -1;
         }
         stop = run_stub(intermediate, &status, &ignored);
     } else if (stop == STOP_EXITED) {
-        fail("cannot make a process that keeps the memory: %s",
+        fail("cannot create the memory holder process: %s",
              WIFEXITED(status) ? strerror(WEXITSTATUS(status)) : "killed");
     }
     if (stop == STOP_EXITED) return holder;
@@ -99,14 +101,14 @@ pid_t create_memory_holder(const struct tracee *tracee, const struct payload *pa
     if (stop == STOP_CLONED) {
         pid_t intermediate = attach_new_child(pid);
         if (intermediate > 0) holder = create_via_intermediate(intermediate, cgroup_procs);
-        else fail("the process that was made is gone");
+        else fail("the cloned process exited unexpectedly");
         stop = run_stub(pid, &status, stop_pending);
     } else if (stop == STOP_IDLE && ptrace(PTRACE_GETREGS, pid, NULL, &after) == 0) {
-        fail("cannot make a process that keeps the memory: %s", strerror(stub_error(&after)));
+        fail("cannot create the memory holder process: %s", strerror(stub_error(&after)));
     }
     if (stop == STOP_IDLE && set_trace_options(pid, 0) && stop_again(pid, pid)) return holder;
     kill_memory_holder(holder);
-    return fail("process %d got lost", pid), -1;
+    return fail("lost ptrace control of process %d", pid), -1;
 }
 
 bool clear_exit_futexes(const struct tracee *tracee, const struct payload *payload, bool *stop_pending) {
@@ -117,7 +119,7 @@ bool clear_exit_futexes(const struct tracee *tracee, const struct payload *paylo
             entry_registers(&thread->registers, &payload->call, stub_entry_offset(stub_forget));
         if (!set_registers(thread->tid, &registers)) return false;
         if (run_stub(thread->tid, &status, stop_pending) != STOP_IDLE)
-            return fail("thread %d ended", thread->tid);
+            return fail("thread %d exited", thread->tid);
         if (!stop_again(tracee->pid, thread->tid)) return false;
     }
     return true;

@@ -64,7 +64,7 @@ static bool install_data(struct payload *payload, const struct inject_options *o
                   1 + strings;
     if (!reserve_data_patch(memory, options->pid, size, &payload->data)) return false;
     unsigned char *block = calloc(1, size);
-    if (block == NULL) return fail("no memory");
+    if (block == NULL) return fail("out of memory");
     unsigned long *pointers = (unsigned long *)(void *)block;
     size_t at = pointer_bytes;
     unsigned long base = payload->data.address;

@@ -31,11 +31,11 @@ static int connect_to_job(const char *path) {
     if (strlen(path) >= sizeof address.sun_path) die(EXIT_USAGE, "%s is too long", path);
     strcpy(address.sun_path, path);
     if (fd >= 0 && connect(fd, (struct sockaddr *)&address, sizeof address) == 0) return fd;
-    if (errno == EACCES) die(EXIT_REFUSED, "this job is not yours");
+    if (errno == EACCES) die(EXIT_REFUSED, "permission denied: the job belongs to another user");
     if (errno == ENOENT || errno == ECONNREFUSED)
         die(EXIT_REFUSED,
-            "its streams are not here: only what runs, and was begun again after a start of the machine, can be attached to");
-    die(EXIT_REFUSED, "cannot reach the job: %m");
+            "the job has no streams to attach to: you can attach only to a running job that was restarted after a reboot");
+    die(EXIT_REFUSED, "cannot connect to the job: %m");
 }
 
 static void send_packet(int job, char type, const void *bytes, size_t size) {
@@ -93,11 +93,11 @@ static void receive_packet(int job) {
     int status;
     ssize_t size = recv(job, packet, sizeof packet, 0);
     if (size < 0 && errno == EINTR) return;
-    if (size <= 0) die(EXIT_REFUSED, "somebody else is attached to it now, or it is gone");
+    if (size <= 0) die(EXIT_REFUSED, "detached: another client attached to the job, or the job exited");
     switch (packet[0]) {
     case PACKET_TERMINAL:
         enter_raw_mode(job);
-        if (is_raw) dprintf(2, "(Ctrl-] leaves it running)\r\n");
+        if (is_raw) dprintf(2, "(press Ctrl-] to detach)\r\n");
         break;
     case PACKET_STDOUT: write_all(1, packet + 1, (size_t)size - 1); break;
     case PACKET_STDERR: write_all(2, packet + 1, (size_t)size - 1); break;

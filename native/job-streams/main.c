@@ -41,10 +41,10 @@ static void read_plan(struct plan *plan, char **next) {
         else if ((value = value_of(*next, "streams")) == NULL ||
                  sscanf(value, "%7[a-z],%7[a-z],%7[a-z]", plan->kinds[0], plan->kinds[1], plan->kinds[2]) !=
                      STREAM_COUNT)
-            die(EXIT_USAGE, "%s is not understood; the agent starts this program", *next);
+            die(EXIT_USAGE, "unknown argument %s; this program is internal to krgd", *next);
     }
     if (*next == NULL || next[1] == NULL || plan->socket == NULL || plan->kinds[0][0] == '\0')
-        die(EXIT_USAGE, "the agent starts this program");
+        die(EXIT_USAGE, "missing arguments; this program is internal to krgd");
     plan->command = next + 1;
 }
 
@@ -58,7 +58,7 @@ static int listen_for_user(const struct plan *plan) {
     mode_t old_umask = umask(0177);
     if (fd < 0 || bind(fd, (struct sockaddr *)&address, sizeof address) != 0 || listen(fd, 4) != 0 ||
         chown(plan->socket, (uid_t)plan->uid, (gid_t)-1) != 0)
-        die(EXIT_REFUSED, "cannot listen at %s: %m", plan->socket);
+        die(EXIT_REFUSED, "cannot listen on %s: %m", plan->socket);
     umask(old_umask);
     return fd;
 }
@@ -71,7 +71,7 @@ static void open_terminal(uid_t uid, int *master, int *slave) {
     if (*master < 0 || ioctl(*master, TIOCSPTLCK, &locked) != 0 ||
         (*slave = ioctl(*master, TIOCGPTPEER, O_RDWR | O_NOCTTY | O_CLOEXEC)) < 0 ||
         fchown(*slave, uid, (gid_t)-1) != 0)
-        die(EXIT_REFUSED, "cannot make a terminal: %m");
+        die(EXIT_REFUSED, "cannot create a terminal: %m");
     ioctl(*slave, TIOCSWINSZ, &default_size);
 }
 
@@ -79,7 +79,7 @@ static void open_pair(const char *kind, int stream, int *holder_ends, int *child
     int pair[2];
     if (strcmp(kind, "sock") == 0 ? socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) != 0
                                   : pipe2(pair, O_CLOEXEC) != 0)
-        die(EXIT_REFUSED, "cannot make a pipe: %m");
+        die(EXIT_REFUSED, "cannot create a pipe: %m");
     *holder_ends = pair[stream == 0];
     *child_ends = pair[stream != 0];
 }

@@ -15,10 +15,10 @@ static int open_file(const char *path) {
 
 int main(int argc, char **argv) {
     program_name = "krg-kexec";
-    if (argc != 4) die(EXIT_USAGE, "wanted a kernel, its initramfs and its command line");
+    if (argc != 4) die(EXIT_USAGE, "usage: krg-kexec KERNEL INITRAMFS COMMAND_LINE");
     const char *command_line = argv[3];
     if (syscall(SYS_kexec_file_load, open_file(argv[1]), open_file(argv[2]), strlen(command_line) + 1,
                 command_line, 0UL) != 0)
-        die(EXIT_REFUSED, "the kernel does not take %s: %m", argv[1]);
+        die(EXIT_REFUSED, "cannot load kernel %s: %m", argv[1]);
     return 0;
 }

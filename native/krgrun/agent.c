@@ -35,12 +35,12 @@ bool open_agent_client(struct agent_client *client) {
     strcpy(address.sun_path, SOCKET_PATH);
     client->length = 0;
     client->fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    if (client->fd < 0) return fail("cannot make a socket: %m");
+    if (client->fd < 0) return fail("cannot create a socket: %m");
     set_timeout(client, REPLY_TIMEOUT_S);
     if (connect(client->fd, (struct sockaddr *)&address, sizeof address) == 0) return true;
     if (errno == ENOENT || errno == ECONNREFUSED)
-        return fail("no krg agent runs on this node (%s)", SOCKET_PATH);
-    return fail("cannot reach the agent at %s: %m", SOCKET_PATH);
+        return fail("krgd is not running on this node (%s)", SOCKET_PATH);
+    return fail("cannot connect to the agent at %s: %m", SOCKET_PATH);
 }
 
 void close_agent_client(struct agent_client *client) {
@@ -63,10 +63,10 @@ bool send_to_agent(const struct agent_client *client, const void *bytes, size_t 
 bool receive_line(struct agent_client *client, char line[LINE_BYTES]) {
     char *end;
     while ((end = memchr(client->input, '\n', client->length)) == NULL) {
-        if (client->length == LINE_BYTES) return fail("the agent's answer is too long");
+        if (client->length == LINE_BYTES) return fail("the agent's reply is too long");
         ssize_t count = read(client->fd, client->input + client->length, LINE_BYTES - client->length);
         if (count < 0 && errno == EINTR) continue;
-        if (count < 0 && errno == EAGAIN) return fail("the agent did not answer: too late");
+        if (count < 0 && errno == EAGAIN) return fail("timed out waiting for the agent's reply");
         if (count <= 0) return false;
         client->length += (size_t)count;
     }
@@ -102,12 +102,14 @@ static bool receive_deputy_config(struct agent_client *client, struct deputy_con
                     deputy_config->address != NULL && deputy_config->channels != NULL &&
                     deputy_config->kept_fds != NULL;
     return (complete && access(deputy_config->deputy, X_OK) == 0) ||
-           fail("cannot become a deputy: %s", complete ? deputy_config->deputy : "the agent did not say how");
+           fail("cannot execute the deputy: %s",
+                complete ? deputy_config->deputy : "the agent sent incomplete settings");
 }
 
 static char *format_variable(const char *name, const char *value) {
     char *text = NULL;
-    if (asprintf(&text, "%s=%s", name, value) < 0) die(EXIT_REFUSED, "no memory for the deputy");
+    if (asprintf(&text, "%s=%s", name, value) < 0)
+        die(EXIT_REFUSED, "cannot execute the deputy: out of memory");
     return text;
 }
 
@@ -123,7 +125,7 @@ void become_deputy(const struct deputy_config *deputy_config, char *const *comma
                            format_variable("KRG_COMM", slash == NULL ? name : slash + 1),
                            NULL};
     execve(deputy_config->deputy, command, environment);
-    die(EXIT_REFUSED, "cannot become a deputy: %s: %m", deputy_config->deputy);
+    die(EXIT_REFUSED, "cannot execute the deputy %s: %m", deputy_config->deputy);
 }
 
 static bool send_launch_state(const struct agent_client *client, char *const *command,

@@ -43,7 +43,7 @@ struct options {
 
 static void set_placement(struct options *options, const char *placement) {
     if (strcmp(options->placement, "auto") != 0 && strcmp(options->placement, placement) != 0)
-        die(EXIT_USAGE, "--%s and --%s exclude each other: wanted one place to begin", options->placement,
+        die(EXIT_USAGE, "--%s and --%s are mutually exclusive: choose one placement", options->placement,
             placement);
     options->placement = placement;
 }
@@ -51,14 +51,15 @@ static void set_placement(struct options *options, const char *placement) {
 /* What goes into one word of a line to the agent. */
 static const char *parse_nodes_argument(char **next, const char *expected) {
     if (next[1] == NULL || next[1][0] == '\0' || next[1][strcspn(next[1], " \t\r\n=")] != '\0')
-        die(EXIT_USAGE, "%s wants %s", *next, expected);
-    if (strlen(next[1]) > MAX_NODES_BYTES) die(EXIT_USAGE, "%s: that is too long", *next);
+        die(EXIT_USAGE, "%s requires %s", *next, expected);
+    if (strlen(next[1]) > MAX_NODES_BYTES) die(EXIT_USAGE, "%s: the value is too long", *next);
     return next[1];
 }
 
 static const char *parse_home_or_node(char **next) {
     if (next[1] == NULL || (strcmp(next[1], "home") != 0 && strcmp(next[1], "node") != 0))
-        die(EXIT_USAGE, "%s wants home or node: whose %s the command has", *next, *next + strlen("--"));
+        die(EXIT_USAGE, "%s requires home or node, to select whose %s the command uses", *next,
+            *next + strlen("--"));
     return next[1];
 }
 
@@ -67,15 +68,15 @@ static bool parse_option_with_value(char **next, struct options *options) {
     if (strcmp(*next, "--files") == 0) options->files = parse_home_or_node(next);
     else if (strcmp(*next, "--network") == 0) options->network = parse_home_or_node(next);
     else if (strcmp(*next, "--allow") == 0)
-        options->allow = parse_nodes_argument(next, "nodes such as n2,n3, or all");
+        options->allow = parse_nodes_argument(next, "a list of nodes such as n2,n3, or all");
     else if (strcmp(*next, "--deny") == 0)
-        options->deny = parse_nodes_argument(next, "nodes such as n2,n3, or none");
+        options->deny = parse_nodes_argument(next, "a list of nodes such as n2,n3, or none");
     else if (strcmp(*next, "--distant") == 0 && next[1] != NULL) {
         options->file = next[1];
         set_placement(options, "distant");
     } else if (strcmp(*next, "--node") != 0) return false;
     else {
-        options->node = parse_nodes_argument(next, "the name or number of a node");
+        options->node = parse_nodes_argument(next, "a node name or ID");
         set_placement(options, "node");
     }
     return true;
@@ -121,11 +122,11 @@ static void parse_options(char **argv, struct options *options) {
         int consumed = parse_option(next, options);
         if (consumed == 0)
             die(EXIT_USAGE,
-                "%s is no option: wanted --node NODE, --best, --home, --files home|node, --network home|node, --allow NODES, --deny NODES, --lock, --survive, --output=held, --io-uring, --no-io-uring or --ipc",
+                "unknown option %s: expected --node NODE, --best, --home, --files home|node, --network home|node, --allow NODES, --deny NODES, --lock, --survive, --output=held, --io-uring, --no-io-uring or --ipc",
                 *next);
         next += consumed;
     }
-    if (*next == NULL) die(EXIT_USAGE, "a command is missing: %s", USAGE);
+    if (*next == NULL) die(EXIT_USAGE, "missing command; usage: %s", USAGE);
     options->command = next;
 }
 
@@ -134,9 +135,10 @@ static void check_files_and_network(struct options *options) {
     if (options->network == NULL) options->network = options->files;
     bool node_network = strcmp(options->network, "node") == 0;
     if (node_files && !node_network)
-        die(EXIT_USAGE, "--network home wants --files home: what sees the files of a node has its network");
+        die(EXIT_USAGE,
+            "--network home requires --files home: a command that uses a node's files also uses that node's network");
     if (node_network && strcmp(options->placement, "node") != 0)
-        die(EXIT_USAGE, "--%s node is about a node: name it with --node", node_files ? "files" : "network");
+        die(EXIT_USAGE, "--%s node requires --node NODE", node_files ? "files" : "network");
 }
 
 /* Where the command begins. */
@@ -169,7 +171,7 @@ static enum launch_outcome start_without_agent(void) {
     char reason[256];
     snprintf(reason, sizeof reason, "%s", failure());
     clear_failure();
-    if (choice != NULL) fail("%s needs the agent of this node: %s", choice, reason);
+    if (choice != NULL) fail("%s requires the local agent: %s", choice, reason);
     is_unregistered = choice == NULL;
     return is_unregistered ? LAUNCH_LOCAL : LAUNCH_REFUSED;
 }
@@ -177,7 +179,7 @@ static enum launch_outcome start_without_agent(void) {
 /* Sends a line and puts the answer in its place. */
 static bool call_agent(struct agent_client *client, char text[LINE_BYTES]) {
     return (send_to_agent(client, text, strlen(text)) && receive_line(client, text)) ||
-           fail("the agent closed the connection without an answer");
+           fail("the agent closed the connection without replying");
 }
 
 /* The agent freezes this very process, moves it, and says so by SIGUSR1, or by SIGUSR2 that it could not.
@@ -195,7 +197,7 @@ static enum launch_outcome wait_for_migration(struct agent_client *client) {
         received_signal = sigtimedwait(&signals, NULL, &second);
     if (received_signal == SIGUSR1) return LAUNCH_LOCAL;
     if (received_signal < 0)
-        fail("the agent did not move this process within %d s", MIGRATION_TIMEOUT_MS / 1000);
+        fail("the agent did not migrate this process within %d s", MIGRATION_TIMEOUT_MS / 1000);
     snprintf(text, sizeof text, "why pid=%d\n", getpid());
     return received_signal < 0 || !open_agent_client(client) || !call_agent(client, text) ? LAUNCH_REFUSED
                                                                                           : refuse(text);
@@ -221,7 +223,7 @@ static enum launch_outcome request_placement(bool filtered, struct launch_origin
         change_signal_mask(origin->mask | reply_signals, SIG_SETMASK);
         if (*failure() != '\0') return LAUNCH_REFUSED;
         if (text[0] == '\0') {
-            fail("it ended before the command began");
+            fail("the agent exited before the command started");
             return start_without_agent();
         }
     }
@@ -245,9 +247,9 @@ int main(int argc, char **argv) {
     parse_options(argv, &options);
     check_files_and_network(&options);
     if (options.ipc && unshare(CLONE_NEWIPC) != 0)
-        die(EXIT_REFUSED, "--ipc: cannot make an IPC namespace: %m");
+        die(EXIT_REFUSED, "--ipc: cannot create an IPC namespace: %m");
     if (options.io_uring && options.no_io_uring)
-        die(EXIT_USAGE, "--io-uring and --no-io-uring exclude each other");
+        die(EXIT_USAGE, "--io-uring and --no-io-uring are mutually exclusive");
     /* Before the agent is asked: it has to know that there is exactly this filter. */
     bool filter = !options.io_uring && options.file == NULL && (options.no_io_uring || geteuid() == 0);
     if (filter && geteuid() != 0) prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);

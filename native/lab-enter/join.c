@@ -73,7 +73,7 @@ void open_node_handles(struct node_handles *node_handles, long pid, const char *
     node_handles->root = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (node_handles->root < 0)
         die(EXIT_REFUSED, "cannot enter process %ld: %s", pid,
-            errno == ENOENT ? "there is none" : strerror(errno));
+            errno == ENOENT ? "no such process" : strerror(errno));
     for (size_t i = 0; i < sizeof NAMESPACES / sizeof *NAMESPACES; i++)
         open_namespace(node_handles, pid, NAMESPACES[i]);
     open_cgroups(node_handles, pid, cgroup);
@@ -83,7 +83,7 @@ void join_namespaces(const struct node_handles *node_handles) {
     for (int i = 0; i < node_handles->namespace_count; i++)
         if (setns(node_handles->namespaces[i], 0) != 0) die(EXIT_REFUSED, "cannot join a namespace: %m");
     if (fchdir(node_handles->root) != 0 || chroot(".") != 0)
-        die(EXIT_REFUSED, "cannot take the root directory: %m");
+        die(EXIT_REFUSED, "cannot change to the node's root directory: %m");
 }
 
 void join_cgroups(const struct node_handles *node_handles, pid_t pid) {

@@ -43,17 +43,17 @@ static void parse_cpus(const char *list, struct enter_options *options) {
         }
         bool separated = *end == '\0' || (*end == ',' && end[1] != '\0');
         if (end == at || !separated || first < 0 || last < first || last >= CPU_SETSIZE)
-            die(EXIT_USAGE, "--cpus %s: wanted a list such as 0,2-3", list);
+            die(EXIT_USAGE, "--cpus %s: expected a list such as 0,2-3", list);
         for (long cpu = first; cpu <= last; cpu++) CPU_SET((size_t)cpu, &options->cpus);
         at = *end == ',' ? end + 1 : end;
     }
-    if (CPU_COUNT(&options->cpus) == 0) die(EXIT_USAGE, "--cpus: wanted a list such as 0,2-3");
+    if (CPU_COUNT(&options->cpus) == 0) die(EXIT_USAGE, "--cpus: expected a list such as 0,2-3");
     options->pinned = true;
 }
 
 static void parse_environment(char *pair) {
     char *equals = strchr(pair, '=');
-    if (equals == NULL || equals == pair) die(EXIT_USAGE, "--env %s: wanted NAME=VALUE", pair);
+    if (equals == NULL || equals == pair) die(EXIT_USAGE, "--env %s: expected NAME=VALUE", pair);
     if (putenv(pair) != 0) die(EXIT_REFUSED, "cannot set %s: %m", pair);
 }
 
@@ -73,7 +73,7 @@ static void parse_options(int argc, char **argv, struct enter_options *options) 
         switch (option) {
         case 'p':
             if (!parse_number(optarg, 1, 4194304, &options->pid))
-                die(EXIT_USAGE, "--pid %s: wanted a process number", optarg);
+                die(EXIT_USAGE, "--pid %s: expected a PID", optarg);
             break;
         case 'e': parse_environment(optarg); break;
         case 'd': options->cwd = optarg; break;
@@ -83,8 +83,8 @@ static void parse_options(int argc, char **argv, struct enter_options *options) 
         default: exit(EXIT_USAGE);
         }
     }
-    if (options->pid == 0) die(EXIT_USAGE, "--pid is missing: wanted the process number of the node's init");
-    if (argv[optind] == NULL) die(EXIT_USAGE, "a command is missing after --");
+    if (options->pid == 0) die(EXIT_USAGE, "--pid is required: specify the PID of the node's init");
+    if (argv[optind] == NULL) die(EXIT_USAGE, "missing command after --");
     options->command = argv + optind;
 }
 
@@ -105,7 +105,7 @@ struct ends {
 };
 
 static void make_pipe(int ends[2]) {
-    if (pipe2(ends, O_CLOEXEC) != 0) die(EXIT_REFUSED, "cannot make a pipe: %m");
+    if (pipe2(ends, O_CLOEXEC) != 0) die(EXIT_REFUSED, "cannot create a pipe: %m");
 }
 
 static void make_ends(struct ends *ends, bool forced) {
@@ -132,10 +132,11 @@ static void attach_streams(const struct ends *ends) {
     setsid();
     if (ends->master >= 0) {
         int slave = ends->on_pty[0] ? ends->inner[0] : -1;
-        if (slave >= 0 && ioctl(slave, TIOCSCTTY, 0) != 0) die(EXIT_REFUSED, "cannot take the terminal: %m");
+        if (slave >= 0 && ioctl(slave, TIOCSCTTY, 0) != 0)
+            die(EXIT_REFUSED, "cannot set the controlling terminal: %m");
     }
     for (int fd = 0; fd <= 2; fd++)
-        if (dup2(ends->inner[fd], fd) < 0) die(EXIT_REFUSED, "cannot place the streams: %m");
+        if (dup2(ends->inner[fd], fd) < 0) die(EXIT_REFUSED, "cannot redirect the standard streams: %m");
 }
 
 _Noreturn static void exec_command(const struct ends *ends, const struct enter_options *options,
@@ -145,7 +146,7 @@ _Noreturn static void exec_command(const struct ends *ends, const struct enter_o
     /* End of file instead of the byte: the cgroups could not be joined. */
     if (read(ends->start_read_fd, &byte, 1) != 1) _exit(EXIT_REFUSED);
     if (options->pinned && sched_setaffinity(0, sizeof options->cpus, &options->cpus) != 0)
-        die(EXIT_REFUSED, "cannot use those CPUs: %m");
+        die(EXIT_REFUSED, "cannot set the CPU affinity: %m");
     attach_streams(ends);
     if (options->cwd != NULL && chdir(options->cwd) != 0)
         die(EXIT_REFUSED, "cannot change to %s: %m", options->cwd);
@@ -229,7 +230,7 @@ int main(int argc, char **argv) {
     sigset_t mask;
     program_name = "krg-lab-enter";
     parse_options(argc, argv, &options);
-    if (geteuid() != 0) die(EXIT_REFUSED, "entering a node takes root");
+    if (geteuid() != 0) die(EXIT_REFUSED, "only root can enter a node");
     relay.signals = open_signalfd(&mask);
     open_outside(outside);
     open_node_handles(&node_handles, options.pid, options.cgroup);

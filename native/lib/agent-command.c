@@ -32,7 +32,7 @@ _Noreturn static void exec_standalone(const char *name, char **arguments) {
     size_t count = 0;
     while (arguments[count] != NULL) count++;
     char **args = calloc(count + 2, sizeof *args);
-    if (args == NULL) die(EXIT_REFUSED, "no memory: %m");
+    if (args == NULL) die(EXIT_REFUSED, "cannot allocate a buffer: %m");
     args[0] = (char *)(uintptr_t)name;
     memcpy(args + 1, arguments, count * sizeof *args);
     exec_package_script("dist/cli/standalone/main.js", args);
@@ -92,6 +92,6 @@ void run_command_in_agent(const char *name, char **arguments) {
         if (*message == REPLY_STDOUT || *message == REPLY_STDERR)
             print(*message == REPLY_STDOUT ? STDOUT_FILENO : STDERR_FILENO, message + 1, size - 1);
     }
-    if (errno == EAGAIN) die(EXIT_REFUSED, "the agent of this node does not answer");
-    die(EXIT_REFUSED, "lost the agent before it answered; krgadm log may say what became of it");
+    if (errno == EAGAIN) die(EXIT_REFUSED, "the agent on this node is not responding");
+    die(EXIT_REFUSED, "lost the connection to the agent before it replied; check krgadm log for the outcome");
 }

@@ -21,7 +21,7 @@ void agent_prepare(struct agent *agent) {
     agent->listener = listen_at_env_address();
     if (agent->listener < 0)
         die(EXIT_REFUSED, "cannot listen: %s",
-            errno == EADDRINUSE ? "there is one already" : strerror(errno));
+            errno == EADDRINUSE ? "another instance is already running" : strerror(errno));
     daemonize(agent->listener);
     raise_descriptor_limit(); /* poll(2) takes no more at once, and each forked process has one */
     signal(SIGPIPE, SIG_IGN);

@@ -40,7 +40,7 @@ void exec_or_die(char **command) {
 void package_file_path(char *path, size_t size, const char *name) {
     char self[4096];
     ssize_t length = readlink("/proc/self/exe", self, sizeof self - 1);
-    if (length <= 0) die(EXIT_REFUSED, "cannot find where krg is installed: %m");
+    if (length <= 0) die(EXIT_REFUSED, "cannot locate the krg installation: %m");
     self[length] = '\0';
     snprintf(path, size, "%s/%s", dirname(dirname(dirname(self))), name);
 }
@@ -52,7 +52,7 @@ void exec_package_script(const char *name, char **arguments) {
     size_t count = 0;
     while (arguments[count] != NULL) count++;
     char **command = calloc(count + 3, sizeof *command);
-    if (command == NULL) die(EXIT_REFUSED, "no memory: %m");
+    if (command == NULL) die(EXIT_REFUSED, "cannot allocate a buffer: %m");
     package_file_path(script, sizeof script, name);
     package_file_path(bundled_node, sizeof bundled_node, "node");
     command[0] = access(bundled_node, X_OK) == 0 ? bundled_node : "node";

@@ -46,13 +46,14 @@ static char **collect_values(const struct launch_spec *program, const char *key)
 
 bool parse_launch_spec(struct launch_spec *program, const char *text, size_t size) {
     *program = (struct launch_spec){.size = size, .text = malloc(size + 1)};
-    if (program->text == NULL) return fail("no memory for the program");
+    if (program->text == NULL) return fail("out of memory for the launch specification");
     memcpy(program->text, text, size);
     program->text[size] = '\0';
     program->arguments = collect_values(program, "arg");
     program->environment = collect_values(program, "env");
     program->leadership = next_value(program, "leads", NULL);
-    if (program->arguments == NULL || program->environment == NULL) return fail("no memory for the program");
+    if (program->arguments == NULL || program->environment == NULL)
+        return fail("out of memory for the launch specification");
     return (program->arguments[0] != NULL && program->leadership != NULL) ||
            fail("PROGRAM: arg= or leads= is missing");
 }
@@ -71,7 +72,7 @@ static bool apply_limits(const struct launch_spec *program) {
         int number;
         unsigned long long soft, hard;
         if (sscanf(at, "%d:%llu:%llu", &number, &soft, &hard) != 3)
-            return fail("limit=%s: wanted <number>:<now>:<most>", at);
+            return fail("limit=%s: expected <resource>:<soft>:<hard>", at);
         struct rlimit limit = {.rlim_cur = soft, .rlim_max = hard};
         if (setrlimit(number, &limit) != 0) return fail("cannot set limit %d: %s", number, strerror(errno));
     }
@@ -161,7 +162,7 @@ static bool apply_supplementary_groups(const struct launch_spec *program) {
     size_t count = 0, capacity = 0;
     for (const char *at = NULL; (at = next_value(program, "group", at)) != NULL;) capacity++;
     gid_t *groups = calloc(capacity + 1, sizeof *groups);
-    if (groups == NULL) return fail("no memory for the groups");
+    if (groups == NULL) return fail("out of memory for the group list");
     for (const char *at = NULL; (at = next_value(program, "group", at)) != NULL;)
         groups[count++] = (gid_t)strtoul(at, NULL, 10);
     bool ok = syscall(SYS_setgroups, count, groups) == 0;
@@ -202,7 +203,7 @@ bool end_user_file_access(void) {
         return fail("cannot read the capabilities: %s", strerror(errno));
     for (int half = 0; half < 2; half++) data[half].effective = data[half].permitted;
     return syscall(SYS_capset, &header, data) == 0 ||
-           fail("cannot get the capabilities back: %s", strerror(errno));
+           fail("cannot regain the capabilities: %s", strerror(errno));
 }
 
 static bool apply_user(const struct launch_spec *program, int securebits) {
@@ -250,7 +251,7 @@ bool apply_credentials(const struct launch_spec *program) {
     if (bits == NULL || sscanf(bits, "%d:%d", &securebits, &no_new_privs) != 2)
         return fail("PROGRAM: secure= is missing");
     if (filter != NULL && strcmp(filter, "1") == 0 && !install_seccomp_filter())
-        return fail("cannot keep io_uring away: %s", strerror(errno));
+        return fail("cannot install the seccomp filter that blocks io_uring: %s", strerror(errno));
     drop_bounding_set(&sets);
     if (!apply_groups(program) || !apply_user(program, securebits) || !apply_capabilities(&sets))
         return false;

@@ -31,4 +31,4 @@ struct krg_page_scan {
 };
 
 #define KRG_PAGEMAP_SCAN 0xc0606610UL /* _IOWR('f', 16, struct pm_scan_arg) */
-_Static_assert(sizeof(struct krg_page_scan) == 0x60, "the number above holds the size");
+_Static_assert(sizeof(struct krg_page_scan) == 0x60, "the ioctl number encodes the struct size");

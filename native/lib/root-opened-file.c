@@ -62,7 +62,7 @@ static int fetch_locked_file(const char *address, unsigned long lock_id, int fla
     struct lock_copy lock = {.id = (uint32_t)lock_id};
     int fd = -1, homefs_fd = connect_to_root(address);
     if (homefs_fd < 0 || request_lock_copy(homefs_fd, &lock, &fd) != 0 || fd < 0)
-        fail("its home has lost a lock on a file");
+        fail("the home node lost one of the process's file locks");
     if (homefs_fd >= 0) close(homefs_fd);
     if (fd < 0) return -1;
     fcntl(fd, F_SETFL, flags);
@@ -79,7 +79,7 @@ int reopen_root_opened(const char *text, int *target_fd) {
     bool root_controlled;
     if (sscanf(text, "%d:%o:%lld:%lu:%lu:%n", target_fd, &flags, &offset, &device, &inode, &used) != 5 ||
         used == 0) {
-        fail("root-opened=%s: wanted <fd>:<flags>:<offset>:<device>:<inode>:<path>", text);
+        fail("root-opened=%s: expected <fd>:<flags>:<offset>:<device>:<inode>:<path>", text);
         return -1;
     }
     const char *path = text + used;
@@ -88,7 +88,7 @@ int reopen_root_opened(const char *text, int *target_fd) {
     int path_fd = root < 0 ? -1 : resolve_as_root(root, path, &root_controlled);
     if (path_fd < 0 || fstat(path_fd, &file_stat) != 0) fail("cannot open %s: %s", path, strerror(errno));
     else if (!root_controlled || file_stat.st_dev != device || file_stat.st_ino != inode)
-        fail("%s is another file than a moment ago", path);
+        fail("%s was replaced by a different file", path);
     else if ((fd = reopen_path_fd(path_fd, (int)flags, offset)) < 0)
         fail("cannot open %s: %s", path, strerror(errno));
     if (path_fd >= 0) close(path_fd);

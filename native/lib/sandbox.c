@@ -27,5 +27,5 @@ bool enter_sandbox(const char *pid) {
     bool ok = open_sandbox_namespaces(pid, namespace_fds);
     for (int i = SANDBOX_NS_COUNT - 1; ok && i >= 0; i--)
         ok = setns(namespace_fds[i], 0) == 0 && close(namespace_fds[i]) == 0;
-    return ok || fail("cannot enter the room of its home's files: %s", strerror(errno));
+    return ok || fail("cannot enter the sandbox: %s", strerror(errno));
 }

@@ -38,7 +38,8 @@ static void copy_window_size(int master) {
 
 void open_pty(int *master, int *slave) {
     struct termios settings;
-    if (openpty(master, slave, NULL, NULL, NULL) != 0) die(EXIT_REFUSED, "there is no usable /dev/pts: %m");
+    if (openpty(master, slave, NULL, NULL, NULL) != 0)
+        die(EXIT_REFUSED, "cannot allocate a terminal in /dev/pts: %m");
     for (int fd = 0; fd <= 2; fd++) {
         if (tcgetattr(fd, &settings) != 0) continue;
         tcsetattr(*slave, TCSANOW, &settings);

@@ -51,8 +51,8 @@ static bool wait_for_stop(pid_t pid, pid_t tid, uint64_t *mask, bool *stopped) {
     for (;;) {
         int status;
         if (waitpid(tid, &status, __WALL) < 0)
-            return fail("thread %d did not stop: %s", tid, errno == EINTR ? "too late" : strerror(errno));
-        if (!WIFSTOPPED(status)) return fail("thread %d ended", tid);
+            return fail("thread %d did not stop: %s", tid, errno == EINTR ? "timed out" : strerror(errno));
+        if (!WIFSTOPPED(status)) return fail("thread %d exited", tid);
         if (mask != NULL && trace(PTRACE_GETSIGMASK, tid, sizeof *mask, mask) != 0)
             return fail("cannot read the signal mask of thread %d: %m", tid);
         mask = NULL;
@@ -89,7 +89,7 @@ static bool attach(pid_t tid) {
 static bool seize_thread(struct tracee *tracee, pid_t tid) {
     if (!attach(tid)) return fail("cannot trace thread %d of process %d: %m", tid, tracee->pid);
     struct thread *thread = add_thread(tracee, tid);
-    if (thread == NULL) return fail("no memory");
+    if (thread == NULL) return fail("out of memory");
     if (trace(PTRACE_INTERRUPT, tid, 0, NULL) != 0) return fail("cannot stop thread %d: %m", tid);
     if (!wait_for_stop(tracee->pid, tid, &thread->mask, &tracee->stopped)) return false;
     if (trace(PTRACE_GETREGS, tid, 0, &thread->registers) != 0)
@@ -109,7 +109,7 @@ static bool seize_pass(struct tracee *tracee, int *new_threads) {
     char path[64];
     snprintf(path, sizeof path, "/proc/%d/task", tracee->pid);
     DIR *tasks = opendir(path);
-    if (tasks == NULL) return fail("there is no process %d", tracee->pid);
+    if (tasks == NULL) return fail("process %d does not exist", tracee->pid);
     bool ok = true;
     for (struct dirent *entry; ok && (entry = readdir(tasks)) != NULL;) {
         pid_t tid = atoi(entry->d_name);
@@ -170,18 +170,19 @@ enum outcome run_leader(const struct tracee *tracee, bool *stop_pending) {
     for (;;) {
         int status;
         if (trace(PTRACE_SYSCALL, pid, 0, NULL) != 0) {
-            fail("process %d is gone: %m", pid);
+            fail("process %d no longer exists: %m", pid);
             return OUTCOME_LOST;
         }
         pid_t reported;
         do reported = waitpid(-1, &status, __WALL);
         while (reported >= 0 && reported != pid);
         if (reported < 0) {
-            fail("process %d got stuck: %s", pid, errno == EINTR ? "too late" : strerror(errno));
+            fail("process %d did not finish the injected code: %s", pid,
+                 errno == EINTR ? "timed out" : strerror(errno));
             return OUTCOME_LOST;
         }
         if (!WIFSTOPPED(status)) {
-            fail("process %d ended", pid);
+            fail("process %d exited", pid);
             return OUTCOME_LOST;
         }
         if (is_event(status, PTRACE_EVENT_EXEC)) return OUTCOME_EXECUTED;
@@ -296,14 +297,14 @@ bool patch_code(int memory, pid_t pid, const unsigned char *code, size_t size, s
     static mapping_filter *const preferred[] = {is_file_code, is_code, is_any_code};
     for (size_t i = 0; i < sizeof preferred / sizeof *preferred; i++)
         if (patch_first_mapping(memory, pid, preferred[i], code, size, patch)) return true;
-    return fail("process %d has no private code to borrow", pid);
+    return fail("process %d has no private executable mapping for code injection", pid);
 }
 
 bool reserve_data_patch(int memory, pid_t pid, size_t size, struct memory_patch *patch) {
     static mapping_filter *const preferred[] = {is_stack, is_heap, is_anonymous, is_writable};
     for (size_t i = 0; i < sizeof preferred / sizeof *preferred; i++)
         if (patch_first_mapping(memory, pid, preferred[i], NULL, size, patch)) return true;
-    return fail("process %d has no %zu bytes of writable memory in one piece", pid, size);
+    return fail("process %d has no writable mapping of at least %zu bytes", pid, size);
 }
 
 bool write_patch(int memory, const struct memory_patch *patch, const void *data) {

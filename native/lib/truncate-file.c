@@ -42,19 +42,19 @@ static bool is_changed_after(const struct stat *file_stat, int64_t since_ms) {
 
 static const char *truncate_open_file(int file, uint64_t inode, off_t size, int64_t since_ms) {
     struct stat file_stat;
-    if (fstat(file, &file_stat) != 0) return "it cannot be looked at";
+    if (fstat(file, &file_stat) != 0) return "cannot stat the file";
     errno = 0;
-    if (!is_expected_file(&file_stat, inode)) return "it is another file by now";
+    if (!is_expected_file(&file_stat, inode)) return "the file was replaced";
     if (file_stat.st_size <= size) return NULL;
-    if (is_changed_after(&file_stat, since_ms)) return "others have changed it since";
-    return ftruncate(file, size) == 0 ? NULL : "it cannot be cut";
+    if (is_changed_after(&file_stat, since_ms)) return "another process has modified the file";
+    return ftruncate(file, size) == 0 ? NULL : "cannot truncate the file";
 }
 
 const char *truncate_if_unchanged(const char *path, uint64_t inode, off_t size, int64_t since_ms) {
     struct open_how how = {.flags = O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC,
                            .resolve = RESOLVE_NO_SYMLINKS};
     int file = (int)syscall(SYS_openat2, AT_FDCWD, path, &how, sizeof how);
-    if (file < 0) return "it cannot be opened";
+    if (file < 0) return "cannot open the file";
     const char *reason = truncate_open_file(file, inode, size, since_ms);
     int error = errno;
     close(file);

@@ -158,7 +158,7 @@ static bool export_sandbox_fds(const char *pid) {
 /* What root does before it takes the rights of a user. */
 static const char *prepare_user(const struct criu_context *criu) {
     if (criu->clock_offsets != NULL && !set_clock_offsets(criu->clock_offsets))
-        return "cannot set its clocks";
+        return "cannot set the clock offsets";
     set_criu_environment();
     write_text("/proc/self/loginuid", "4294967295"); /* a user can set it once; there may be none */
     raise_hard_limits();
@@ -170,13 +170,14 @@ static const char *prepare_user(const struct criu_context *criu) {
 const char *enter_criu_context(const struct criu_context *criu) {
     static struct user_credentials credentials;
     if (criu->user != NULL && !parse_user_credentials(criu->user, &credentials))
-        return "there is no such user";
-    if (criu->images_dir == NULL || chdir(criu->images_dir) != 0) return "cannot go to the images";
-    if (criu->sandbox_pid != NULL && !export_sandbox_fds(criu->sandbox_pid)) return "cannot find its room";
+        return "invalid user credentials";
+    if (criu->images_dir == NULL || chdir(criu->images_dir) != 0)
+        return "cannot change to the image directory";
+    if (criu->sandbox_pid != NULL && !export_sandbox_fds(criu->sandbox_pid)) return "cannot find the sandbox";
     if (criu->user == NULL) return NULL;
     const char *problem = prepare_user(criu);
     if (problem != NULL) return problem;
     return switch_to_criu_user(&credentials, criu->sandbox_pid != NULL)
                ? NULL
-               : "cannot take the rights of its user";
+               : "cannot switch to the user's credentials";
 }

@@ -31,14 +31,14 @@ struct listener {
 
 static int listen_public(const char *path) {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
-    if (strlen(path) >= sizeof address.sun_path) die(EXIT_USAGE, "%s: that is too long for a socket", path);
+    if (strlen(path) >= sizeof address.sun_path) die(EXIT_USAGE, "%s: socket path is too long", path);
     strcpy(address.sun_path, path);
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    if (fd < 0) die(EXIT_REFUSED, "cannot make a socket: %m");
-    if (unlink(path) != 0 && errno != ENOENT) die(EXIT_REFUSED, "cannot take the place of %s: %m", path);
+    if (fd < 0) die(EXIT_REFUSED, "cannot create a socket: %m");
+    if (unlink(path) != 0 && errno != ENOENT) die(EXIT_REFUSED, "cannot replace %s: %m", path);
     if (bind(fd, (struct sockaddr *)&address, sizeof address) != 0 || chmod(path, 0666) != 0 ||
         listen(fd, LISTEN_BACKLOG) != 0)
-        die(EXIT_REFUSED, "cannot listen at %s: %m", path);
+        die(EXIT_REFUSED, "cannot listen on %s: %m", path);
     return fd;
 }
 
@@ -148,7 +148,7 @@ int main(int argc, char **argv) {
     program_name = "krg-listener";
     const char *channel = getenv("NODE_CHANNEL_FD");
     if (argc > 1 + MAX_SOCKETS || channel == NULL)
-        die(EXIT_USAGE, "the agent starts this program: krg-listener [SOCKET...]");
+        die(EXIT_USAGE, "usage: krg-listener [SOCKET...] (internal to krgd)");
     listener.pollfds[0] = (struct pollfd){.fd = atoi(channel), .events = POLLIN};
     fcntl(listener.pollfds[0].fd, F_SETFL, 0); /* it waits where there is no room */
     for (int i = 1; i < argc; i++)

@@ -58,7 +58,7 @@ int create_loop(message_handler *message, frame_handler *frame) {
     handle_frame = frame;
     agent_handler.handle = handle_agent_event;
     epoll_fd = epoll_create1(EPOLL_CLOEXEC);
-    if (epoll_fd < 0) die(EXIT_REFUSED, "no epoll: %m");
+    if (epoll_fd < 0) die(EXIT_REFUSED, "cannot create an epoll instance: %m");
     return epoll_fd;
 }
 
@@ -69,7 +69,7 @@ static void service_link(void) {
     is_link_ready = false;
     if (!link_transfer(&peer, is_ready, handle_message)) {
         epoll_ctl(epoll_fd, EPOLL_CTL_DEL, fd, NULL); /* it may be open still */
-        report_status_text(FRAME_DISCONNECTED, "the connection broke");
+        report_status_text(FRAME_DISCONNECTED, "connection lost");
     }
     if (peer.fd < 0 || peer.events == watched_events) return;
     struct epoll_event event = {.events = (uint32_t)peer.events, .data.ptr = &link_handler};

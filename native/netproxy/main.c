@@ -11,5 +11,5 @@ int main(int argc, char **argv) {
     program_name = "krg-netproxy";
     if (argc == 3 && strcmp(argv[1], "home") == 0) run_home();
     if (argc == 3 && strcmp(argv[1], "remote") == 0) run_remote();
-    die(EXIT_USAGE, "wanted: krg-netproxy home ID, or krg-netproxy remote ID");
+    die(EXIT_USAGE, "usage: krg-netproxy home|remote ID");
 }

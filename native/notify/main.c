@@ -18,14 +18,14 @@ static int connect_notify_socket(const char *path) {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     size_t length = strlen(path);
     if ((path[0] != '/' && path[0] != '@') || length < 2 || length >= sizeof address.sun_path)
-        die(EXIT_USAGE, "NOTIFY_SOCKET is %s, wanted a path or @ and a name", path);
+        die(EXIT_USAGE, "invalid NOTIFY_SOCKET %s: expected a path or @NAME", path);
     memcpy(address.sun_path, path, length);
     if (path[0] == '@') address.sun_path[0] = '\0';
     int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    if (fd < 0) die(EXIT_REFUSED, "cannot make a socket: %m");
+    if (fd < 0) die(EXIT_REFUSED, "cannot create a socket: %m");
     socklen_t size = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + length);
     if (connect(fd, (struct sockaddr *)&address, size) != 0)
-        die(EXIT_REFUSED, "cannot reach the service manager at %s: %m", path);
+        die(EXIT_REFUSED, "cannot connect to the service manager at %s: %m", path);
     return fd;
 }
 
@@ -33,21 +33,21 @@ static void send_notification(int fd, char *line, size_t length) {
     for (size_t at = 0; at < length; at++)
         if (line[at] == '\t') line[at] = '\n';
     while (send(fd, line, length, MSG_NOSIGNAL) < 0) /* The agent starts another one. */
-        if (errno != EINTR) die(EXIT_REFUSED, "cannot tell the service manager: %m");
+        if (errno != EINTR) die(EXIT_REFUSED, "cannot notify the service manager: %m");
 }
 
 int main(int argc, char **argv) {
     program_name = "krg-notify";
     const char *path = getenv("NOTIFY_SOCKET");
-    if (argc > 1) die(EXIT_USAGE, "%s: there are no arguments", argv[1]);
+    if (argc > 1) die(EXIT_USAGE, "unexpected argument %s", argv[1]);
     if (path == NULL)
-        die(EXIT_USAGE, "NOTIFY_SOCKET is not set: only a service manager that wants to be told sets it");
+        die(EXIT_USAGE, "NOTIFY_SOCKET is not set: run this program from a systemd service with Type=notify");
     int fd = connect_notify_socket(path);
     char line[MAX_LINE_BYTES];
     while (fgets(line, sizeof line, stdin) != NULL) {
         size_t length = strcspn(line, "\n");
         if (line[length] != '\n')
-            die(EXIT_USAGE, "a line is longer than %d bytes, or has no end", MAX_LINE_BYTES - 2);
+            die(EXIT_USAGE, "input line is longer than %d bytes or lacks a newline", MAX_LINE_BYTES - 2);
         if (length > 0) send_notification(fd, line, length);
     }
     return 0;

@@ -26,11 +26,11 @@ int main(int argc, char **argv) {
     int status;
     program_name = "krg-nsenter";
     if (argc < 3 || !parse_number(argv[1], 1, 4194304, &pid))
-        die(EXIT_USAGE, "wanted: a process number and a command");
+        die(EXIT_USAGE, "usage: krg-nsenter PID COMMAND ARGS...");
     int pid_namespace = open_namespace(pid, "pid"),
         mount_namespace = open_namespace(pid, "mnt"); /* before /proc is another */
     if (setns(pid_namespace, CLONE_NEWPID) != 0 || setns(mount_namespace, CLONE_NEWNS) != 0)
-        die(EXIT_REFUSED, "cannot join process %ld: %m", pid);
+        die(EXIT_REFUSED, "cannot enter the namespaces of process %ld: %m", pid);
     pid_t child = fork(); /* only children are in the PID namespace */
     if (child < 0) die(EXIT_REFUSED, "cannot fork: %m");
     if (child == 0) exec_or_die(argv + 2);

@@ -21,7 +21,7 @@ static bool listen_on(struct acceptor *acceptor, const struct sockaddr *address,
     struct sockaddr_in6 bound;
     socklen_t bound_size = sizeof bound;
     acceptor->listener = socket(address->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (acceptor->listener < 0) return fail("cannot make a socket: %m");
+    if (acceptor->listener < 0) return fail("cannot create a socket: %m");
     setsockopt(acceptor->listener, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof yes);
     if (setsockopt(acceptor->listener, SOL_SOCKET, SO_RCVBUFFORCE, &BUFFER_BYTES, sizeof BUFFER_BYTES) != 0)
         setsockopt(acceptor->listener, SOL_SOCKET, SO_RCVBUF, &BUFFER_BYTES, sizeof BUFFER_BYTES);
@@ -44,7 +44,7 @@ bool acceptor_open(struct acceptor *acceptor, const struct endpoint *endpoint) {
         return listen_on(acceptor, (struct sockaddr *)&ipv4, sizeof ipv4);
     if (inet_pton(AF_INET6, endpoint->host, &ipv6.sin6_addr) == 1)
         return listen_on(acceptor, (struct sockaddr *)&ipv6, sizeof ipv6);
-    return fail("address=%.64s is not numeric", endpoint->host);
+    return fail("address=%.64s: expected a numeric IP address", endpoint->host);
 }
 
 /* A free place, or that of whoever has been silent for longest; NULL while all have shown the right

@@ -212,8 +212,7 @@ bool install_pages(struct spaces *spaces, uint32_t image_pid, uint64_t source, c
             if (space->missing.bytes != missing_before) stalled_since_ms = 0;
             else if (stalled_since_ms == 0) stalled_since_ms = now_ms();
             else if (now_ms() - stalled_since_ms > FILL_TIMEOUT_MS)
-                return fail("the kernel does not let memory at %llx be filled",
-                            (unsigned long long)piece.start);
+                return fail("userfaultfd cannot fill the memory at %llx", (unsigned long long)piece.start);
         }
     }
     return true;

@@ -26,7 +26,7 @@ bool criu_listen(struct criu_socket *criu, int directory) {
     criu->listener = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (criu->listener < 0 || bind(criu->listener, (struct sockaddr *)&address, sizeof address) != 0 ||
         listen(criu->listener, 2) != 0)
-        return fail("cannot listen at %s: %m", SOCKET_NAME);
+        return fail("cannot listen on %s: %m", SOCKET_NAME);
     /* CRIU may have the rights of a user. Nobody else comes to the directory. */
     fchmodat(directory, SOCKET_NAME, 0666, 0);
     return true;

@@ -13,10 +13,10 @@ bool parse_endpoint(struct endpoint *endpoint, const char *key, const char *valu
     if (strcmp(key, "peer") == 0) endpoint->credentials.peer = value;
     if (strcmp(key, "host") == 0 || strcmp(key, "address") == 0) endpoint->host = value;
     if (strcmp(key, "port") == 0 && !parse_number(value, 0, 65535, &endpoint->port))
-        return fail("port=%.20s is no port", value);
+        return fail("port=%.20s: invalid port number", value);
     if (strcmp(key, "token") == 0) {
         endpoint->has_token = parse_hex(value, endpoint->token, TOKEN_BYTES);
-        if (!endpoint->has_token) return fail("token= wants %d hexadecimal digits", TOKEN_BYTES * 2);
+        if (!endpoint->has_token) return fail("token=: expected %d hexadecimal digits", TOKEN_BYTES * 2);
     }
     return true;
 }
@@ -26,5 +26,5 @@ bool is_endpoint_complete(const struct endpoint *endpoint) {
     if (credentials->ca != NULL && credentials->cert != NULL && credentials->key != NULL &&
         credentials->peer != NULL && endpoint->has_token)
         return true;
-    return fail("ca=, cert=, key=, peer= and token= must be given");
+    return fail("ca=, cert=, key=, peer= and token= are required");
 }

@@ -69,7 +69,7 @@ static void handle_new_link(struct fetch *fetch) {
 }
 
 static void handle_link_lost(struct fetch *fetch) {
-    if (fetch->store.quota_bytes != 0 && !fetch->complete) fetch_abort(fetch, "the connection broke");
+    if (fetch->store.quota_bytes != 0 && !fetch->complete) fetch_abort(fetch, "connection lost");
     if (!fetch->complete) agent_queue_text(&fetch->agent, FRAME_DISCONNECTED, fetch->link.close_reason);
 }
 
@@ -106,7 +106,7 @@ static void check_complete(struct fetch *fetch) {
     for (int i = 0; i < fetch->spaces.count; i++) {
         struct space *space = fetch->spaces.items[i];
         if (space->missing.bytes > 0 && space->uffd < 0)
-            fetch_abort(fetch, "criu gave no access to memory that is expected");
+            fetch_abort(fetch, "CRIU provided no userfaultfd for a process with missing pages");
         if (space->missing.bytes > 0) return;
         alive += !space->exited;
     }
@@ -207,7 +207,7 @@ static void handle_listen(struct fetch *fetch, const struct frame *frame) {
         if (strcmp(key, "quota") == 0) fetch->store.quota_bytes = strtoull(value, NULL, 10);
         if (!parse_endpoint(&endpoint, key, value)) fetch_abort(fetch, failure());
     }
-    if (directory == NULL) fetch_abort(fetch, "directory= must be given");
+    if (directory == NULL) fetch_abort(fetch, "directory= is required");
     if (!store_open(&fetch->store, directory) ||
         (fetch->store.quota_bytes == 0 && !criu_listen(&fetch->criu, fetch->store.directory)) ||
         !acceptor_open(&fetch->acceptor, &endpoint))
@@ -229,7 +229,7 @@ static void handle_expect(struct fetch *fetch, const struct frame *frame) {
         if (strcmp(key, "range") != 0) continue;
         if (sscanf(value, "%u:%llx-%llx", &image_pid, &start, &end) != 3 ||
             (start | end) % KRG_PAGE_BYTES != 0 || start >= end)
-            fetch_abort(fetch, "range= wants PID:START-END");
+            fetch_abort(fetch, "range=: expected PID:START-END");
         ranges_add(&spaces_find_or_add(&fetch->spaces, image_pid)->missing, start, end);
     }
     free_pairs(&pairs);

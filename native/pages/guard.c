@@ -49,7 +49,7 @@ static void disable_oom_kill(void) {
 struct guard *guard_prepare(void) {
     struct guard *guard =
         mmap(NULL, sizeof *guard, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    if (guard == MAP_FAILED) die(EXIT_REFUSED, "no memory");
+    if (guard == MAP_FAILED) die(EXIT_REFUSED, "out of memory");
     guard->cgroup = -1;
     disable_oom_kill();
     /* As fork, but with one table of descriptors for both. */

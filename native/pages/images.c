@@ -81,7 +81,7 @@ static ssize_t read_block(struct images *images, const struct image *image, unsi
         image->size - image->sent < BLOCK_BYTES ? (size_t)(image->size - image->sent) : BLOCK_BYTES;
     ssize_t count = fd >= 0 ? pread(fd, into, block_size, (off_t)image->sent) : -1;
     if (count != (ssize_t)block_size) {
-        fail("cannot read %s: %s", path, count < 0 ? strerror(errno) : "it became shorter");
+        fail("cannot read %s: %s", path, count < 0 ? strerror(errno) : "unexpected end of file");
         count = -1;
     }
     if (fd >= 0) close(fd);
@@ -168,9 +168,9 @@ bool store_write(struct store *store, const struct message *message, const unsig
     if (message->size >= sizeof length) memcpy(&length, payload, sizeof length);
     const char *name = (const char *)payload + sizeof length;
     if (message->size < sizeof length + (size_t)length || !is_safe_name(name, length))
-        return fail("an image has a name that cannot be");
-    if (!charge_quota(store, message)) return fail("it is larger than there is room for");
-    if (!has_disk_reserve(store->directory)) return fail("its images would fill the disk");
+        return fail("invalid image file name");
+    if (!charge_quota(store, message)) return fail("EDQUOT: the images exceed the size limit");
+    if (!has_disk_reserve(store->directory)) return fail("not enough disk space for the images");
     if (!switch_file(store, name, length, message->address == 0)) return false;
     const unsigned char *bytes = payload + sizeof length + length;
     size_t size = message->size - sizeof length - length;

@@ -14,7 +14,7 @@ enum { LOW_WATER_BYTES = 1 << 16 };
 static const long long PING_INTERVAL_MS = 2000, IDLE_TIMEOUT_MS = 8000;
 
 void link_open(struct link *link, SSL *session, int fd) {
-    link_close(link, "there is a new one");
+    link_close(link, "replaced by a new connection");
     link->session = session;
     link->fd = fd;
     link->last_received_ms = link->last_sent_ms = now_ms();
@@ -132,7 +132,7 @@ int link_receive(struct link *link, const struct link_handlers *handlers, void *
         link->into = (char *)link->into + count;
         link->remaining -= (size_t)count;
         if (link->remaining > 0 || advance_receive(link, handlers, context, &message_done)) continue;
-        link_close(link, "the other side sent what makes no sense");
+        link_close(link, "invalid message from the peer");
         return -1;
     }
     return is_linked(link) ? 1 : -1;
@@ -156,7 +156,7 @@ short link_events(const struct link *link) {
 bool link_tick(struct link *link, long long now) {
     if (!is_linked(link)) return true;
     if (now - link->last_received_ms > IDLE_TIMEOUT_MS) {
-        link_close(link, "the other side has been silent for too long");
+        link_close(link, "timed out waiting for the peer");
         return false;
     }
     if (now - link->last_sent_ms >= PING_INTERVAL_MS && link->control.length == 0) {

@@ -11,5 +11,5 @@ int main(int argc, char **argv) {
     program_name = "krg-pages";
     if (argc == 3 && strcmp(argv[1], "serve") == 0) serve_run();
     if (argc == 3 && strcmp(argv[1], "fetch") == 0) fetch_run();
-    die(EXIT_USAGE, "wanted: krg-pages serve ID, or krg-pages fetch ID");
+    die(EXIT_USAGE, "usage: krg-pages serve|fetch ID");
 }

@@ -31,7 +31,7 @@ struct message {
     uint32_t index;
     uint64_t address, length;
 };
-_Static_assert(sizeof(struct message) == 32, "it goes over the wire as it is");
+_Static_assert(sizeof(struct message) == 32, "struct message is the 32-byte wire format");
 
 enum { CHUNK_PAGES = 64, URGENT_PAGES = 16, WINDOW_PAGES = 4096 };
 

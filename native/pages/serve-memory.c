@@ -76,7 +76,7 @@ static int read_entries(const struct memory *memory, uint64_t address, int pages
     if (pread(memory->pagemap, entries, (size_t)byte_count, (off_t)(address / KRG_PAGE_BYTES * 8)) !=
         byte_count) {
         fail("cannot read the page table of %u: %s", memory->image_pid,
-             errno != 0 ? strerror(errno) : "it is gone");
+             errno != 0 ? strerror(errno) : "the process exited");
         return -1;
     }
     for (int i = 0; i < pages; i++) {
@@ -145,7 +145,7 @@ bool memory_read(struct memory *memory, uint64_t address, void *into, size_t siz
         else if (count == 0 || errno != EINTR)
             return fail("cannot read the memory of %u at %llx: %s", memory->image_pid,
                         (unsigned long long)(address + done),
-                        count < 0 ? strerror(errno) : "nobody holds it any more");
+                        count < 0 ? strerror(errno) : "the address space no longer exists");
     }
     return true;
 }

@@ -73,8 +73,9 @@ static void handle_memory(struct serve *serve, const struct frame *frame) {
     while (next_pair(&pairs, &key, &value)) {
         unsigned image_pid;
         long pid;
-        if (strcmp(key, "member") != 0) continue;
-        if (sscanf(value, "%u:%ld", &image_pid, &pid) != 2) fail("member=%.40s is not PID:HOSTPID", value);
+        if (strcmp(key, "process") != 0) continue;
+        if (sscanf(value, "%u:%ld", &image_pid, &pid) != 2)
+            fail("process=%.40s: expected PID:OUTER_PID", value);
         else if (memory_open(source_memory(&serve->source, image_pid), pid)) continue;
         exit_with_error(serve);
     }
@@ -247,7 +248,7 @@ bool dial_prepare(struct dial *dial, const struct endpoint *endpoint) {
     union address address;
     if (!is_endpoint_complete(endpoint)) return false;
     if (endpoint->host == NULL || endpoint->port == 0 || make_address(endpoint, &address) == 0)
-        return fail("host= wants a numeric address, port= a port");
+        return fail("host= must be a numeric IP address and port= a port number");
     SSL_CTX *context = tls_context(&endpoint->credentials, false);
     if (context == NULL) return false;
     if (dial->context != NULL) SSL_CTX_free(dial->context);
@@ -313,7 +314,7 @@ static bool advance_handshake(struct dial *dial, struct link *link, long long no
 bool dial_work(struct dial *dial, struct link *link, long long now) {
     if (dial->context == NULL || is_linked(link)) return false;
     if (dial->fd < 0 && (now < dial->next_ms || !start_connect(dial, now))) return false;
-    if (now > dial->deadline_ms) return abort_attempt(dial, "no answer", now);
+    if (now > dial->deadline_ms) return abort_attempt(dial, "connection timed out", now);
     if (check_connected(dial, now) <= 0) return false;
     return advance_handshake(dial, link, now);
 }

@@ -10,7 +10,7 @@
 int main(int argc, char **argv) {
     sigset_t old_mask;
     program_name = "krg-parent";
-    if (argc < 2) die(EXIT_USAGE, "wanted: krg-parent COMMAND ARGS...");
+    if (argc < 2) die(EXIT_USAGE, "usage: krg-parent COMMAND ARGS...");
     sigprocmask(SIG_SETMASK, NULL, &old_mask);
     block_forwarded_signals();
     pid_t child = fork();

@@ -96,7 +96,7 @@ static bool copy_from_file(struct output *output, int file, uint64_t file_offset
     for (uint64_t at = entry->start; at < entry->end;) {
         size_t size = entry->end - at < CHUNK_BYTES ? (size_t)(entry->end - at) : CHUNK_BYTES;
         ssize_t count = pread(file, buffer, size, (off_t)file_offset);
-        if (count != (ssize_t)size) return fail("cannot read memory that was copied: %m");
+        if (count != (ssize_t)size) return fail("cannot read pre-copied memory: %m");
         if (!write_changed_pages(output, buffer, at, size, entry->flags)) return false;
         file_offset += size;
         at += size;
@@ -134,7 +134,7 @@ static bool copy_all(struct output *output, const struct pagemap *merged) {
 
 static bool close_hashes(FILE *hashes) {
     bool ok = ferror(hashes) == 0;
-    return (fclose(hashes) == 0 && ok) || fail("cannot write the hashes of memory: %m");
+    return (fclose(hashes) == 0 && ok) || fail("cannot write the page hashes: %m");
 }
 
 bool images_merge(const struct tracked_process *process, int dir_fd, uint64_t *parent_bytes) {

@@ -44,7 +44,7 @@ static bool add_process(const char *args) {
     int outer_pid, tid;
     long asleep_ms;
     if (sscanf(args, "%u %d %d %ld", &pid, &outer_pid, &tid, &asleep_ms) != 4)
-        return fail("member %.60s", args);
+        return fail("invalid process description: %.60s", args);
     processes = realloc(processes, (size_t)(process_count + 1) * sizeof *processes);
     if (processes == NULL) kill_self();
     struct tracked_process *process = &processes[process_count++];
@@ -58,7 +58,7 @@ static bool add_process(const char *args) {
 static bool copy_round(uint64_t *bytes) {
     char name[16];
     snprintf(name, sizeof name, "%d", ++round_count);
-    if (mkdirat(dir_fd, name, 0700) != 0) return fail("cannot make directory %s: %m", name);
+    if (mkdirat(dir_fd, name, 0700) != 0) return fail("cannot create directory %s: %m", name);
     for (int i = 0; i < process_count;) {
         struct tracked_process *process = &processes[i];
         bool ok = process->tracker < 0 || round_copy(process, dir_fd, round_count);
@@ -128,7 +128,7 @@ static bool merge_rounds(const char *args, uint64_t *parent_bytes) {
     for (int i = 0; i < process_count; i++) {
         struct tracked_process *process = &processes[i];
         if (process->precopied.count == 0) continue;
-        process->keeps_first_round = first_round == 1 && strcmp(args, "apart") == 0 &&
+        process->keeps_first_round = first_round == 1 && strcmp(args, "separate-base") == 0 &&
                                      process->rounds[0].bytes >= MIN_SEPARATE_BASE_BYTES;
         if (!images_merge(process, dir_fd, parent_bytes)) return false;
     }
@@ -138,13 +138,13 @@ static bool merge_rounds(const char *args, uint64_t *parent_bytes) {
 
 static bool run_command(char *line, uint64_t *result) {
     const char *command = strsep(&line, " "), *args = line == NULL ? "" : line;
-    if (strcmp(command, "member") == 0) return add_process(args);
+    if (strcmp(command, "process") == 0) return add_process(args);
     if (strcmp(command, "round") == 0) return copy_round(result);
-    if (strcmp(command, "look") == 0) return snapshot_all_smaps();
+    if (strcmp(command, "smaps") == 0) return snapshot_all_smaps();
     if (strcmp(command, "frozen") == 0) return finish_rounds(args, result);
-    if (strcmp(command, "refer") == 0) return link_parents();
+    if (strcmp(command, "link-parents") == 0) return link_parents();
     if (strcmp(command, "complete") == 0) return merge_rounds(args, result);
-    return fail("there is no order %.20s", command);
+    return fail("unknown command %.20s", command);
 }
 
 int main(int argc, char **argv) {
@@ -155,7 +155,7 @@ int main(int argc, char **argv) {
         return 0;
     }
     if (argc != 3 && argc != 4)
-        die(EXIT_USAGE, "wanted: krg-precopy DIRECTORY SKIPFILE [BEFORE], or krg-precopy check");
+        die(EXIT_USAGE, "usage: krg-precopy DIRECTORY SKIPFILE [PREVIOUS_ROUNDS], or krg-precopy check");
     dir_fd = open(argv[1], O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (dir_fd < 0) die(EXIT_REFUSED, "cannot open %s: %m", argv[1]);
     skip_file = argv[2];

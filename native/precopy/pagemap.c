@@ -86,7 +86,7 @@ bool pagemap_read(struct pagemap *pagemap, int dir_fd, const char *name) {
         pagemap_add(pagemap, fields[ENTRY_START], fields[ENTRY_START] + pages * KRG_PAGE_BYTES, flags);
     }
     fclose(file);
-    return found == 0 || fail("%s is no pagemap of CRIU's", name);
+    return found == 0 || fail("%s is not a CRIU pagemap image", name);
 }
 
 static unsigned char *write_varint_field(unsigned char *at, unsigned field, uint64_t value) {

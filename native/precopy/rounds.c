@@ -246,7 +246,7 @@ static struct round *add_round(struct tracked_process *process, int dir_fd, int 
     struct round *round = &process->rounds[process->count++];
     snprintf(name, sizeof name, "%d/pages-%u.img", number, process->pid);
     *round = (struct round){.pages = openat(dir_fd, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600)};
-    if (round->pages < 0) fail("cannot make %s: %m", name);
+    if (round->pages < 0) fail("cannot create %s: %m", name);
     return round;
 }
 

@@ -95,8 +95,9 @@ static void on_alarm(int number) {
 
 static bool wait_for_stop(const struct seized_thread *seized, int *status) {
     if (waitpid(seized->tid, status, __WALL) < 0)
-        return fail("thread %d did not stop: %s", seized->tid, errno == EINTR ? "too late" : strerror(errno));
-    return WIFSTOPPED(*status) || fail("thread %d ended", seized->tid);
+        return fail("thread %d did not stop: %s", seized->tid,
+                    errno == EINTR ? "timed out" : strerror(errno));
+    return WIFSTOPPED(*status) || fail("thread %d exited", seized->tid);
 }
 
 /* Until the stop that PTRACE_INTERRUPT asks for; signals go their way meanwhile. */
@@ -182,7 +183,7 @@ static bool find_stub_address(struct seized_thread *seized, size_t size) {
         if (parse_mapping(line, &mapping) && mapping.inode != 0 && strcmp(mapping.permissions, "r-xp") == 0)
             seized->code = find_padding(seized->memory, &mapping, size);
     if (maps != NULL) fclose(maps);
-    return seized->code != 0 || fail("the code of process %d has no room for ours", seized->pid);
+    return seized->code != 0 || fail("process %d has no space for code injection", seized->pid);
 }
 
 /* Stops behind the next call of the thread. */
@@ -226,8 +227,8 @@ static int run_stub(struct seized_thread *seized, size_t size) {
     int pidfd = pidfd_open(seized->pid);
     int local_fd = target_fd < 0 ? -1 : pidfd_getfd(pidfd, (int)target_fd);
     if (target_fd < 0)
-        fail("process %d cannot have a userfaultfd: %s", seized->pid, strerror((int)-target_fd));
-    else if (local_fd < 0) fail("cannot take the userfaultfd of process %d: %m", seized->pid);
+        fail("cannot create a userfaultfd in process %d: %s", seized->pid, strerror((int)-target_fd));
+    else if (local_fd < 0) fail("cannot get the userfaultfd of process %d: %m", seized->pid);
     close(pidfd);
     bool ok = true;
     for (int call = 1; call < STUB_SYSCALLS && ok; call++) ok = run_syscall(seized, &ignored);
@@ -242,12 +243,12 @@ static int run_stub(struct seized_thread *seized, size_t size) {
 static bool enable_async_wp(int tracker) {
     struct uffd_api api = {0xAA, WP_ASYNC | WP_UNPOPULATED, 0};
     return ioctl(tracker, (int)UFFDIO_API, &api) == 0 ||
-           fail("the kernel does not tell which pages are written to");
+           fail("the kernel does not support dirty page tracking");
 }
 
 bool tracker_check(void) {
     int tracker = (int)syscall(SYS_userfaultfd, 0x80801);
-    return tracker < 0 ? fail("there is no userfaultfd: %m") : enable_async_wp(tracker);
+    return tracker < 0 ? fail("userfaultfd is unavailable: %m") : enable_async_wp(tracker);
 }
 
 int tracker_open(pid_t pid, pid_t tid, long asleep_ms) {

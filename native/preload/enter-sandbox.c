@@ -53,7 +53,7 @@ ssize_t recv(int fd, void *buffer, size_t size, int flags) {
     const char *fd_list = checked ? NULL : preload_getenv("KRG_SANDBOX=");
     checked = true;
     if (fd_list != NULL && !enter_sandbox(fd_list)) {
-        static const char ERROR_TEXT[] = "Error (krg): it cannot enter the room of its home's files\n";
+        static const char ERROR_TEXT[] = "Error (krg): cannot enter the sandbox\n";
         preload_syscall(SYS_write, 2, (long)ERROR_TEXT, sizeof ERROR_TEXT - 1, 0);
         preload_syscall(SYS_exit_group, EXIT_REFUSED, 0, 0, 0);
     }

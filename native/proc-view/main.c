@@ -28,7 +28,7 @@ static const struct tool TOOLS[] = {
 static const struct tool *find_tool(const char *name) {
     for (const struct tool *tool = TOOLS; tool->name != NULL; tool++)
         if (strcmp(tool->name, name) == 0) return tool;
-    die(EXIT_USAGE, "this program is called as krgps, krgtop, krgpstree or krgpgrep, not as %s", name);
+    die(EXIT_USAGE, "this program must be invoked as krgps, krgtop, krgpstree or krgpgrep, not as %s", name);
 }
 
 /* Whether this process has the capability, as the name of its cgroup says (proto/capability-cgroup.ts). */
@@ -47,13 +47,13 @@ static void fetch_view(struct view *view, const char *request) {
     size_t size;
     int agent = view_connect();
     if (agent < 0 && (errno == ENOENT || errno == ECONNREFUSED))
-        die(EXIT_REFUSED, "no krg agent runs on this node");
-    if (agent < 0) die(EXIT_REFUSED, "cannot reach this node's agent: %m");
+        die(EXIT_REFUSED, "krgd is not running on this node");
+    if (agent < 0) die(EXIT_REFUSED, "cannot connect to the agent on this node: %m");
     char *response = view_request(agent, request, &size);
-    if (response == NULL) die(EXIT_REFUSED, "this node's agent did not answer: %m");
+    if (response == NULL) die(EXIT_REFUSED, "the agent on this node did not respond: %m");
     close(agent);
     if (!view_parse(view, response, size))
-        die(EXIT_REFUSED, "this node's agent is of another version; restart it");
+        die(EXIT_REFUSED, "the agent on this node runs a different version of krg; restart krgd");
 }
 
 /* An agent without root has no view, but a list of tasks. Where it is cli/standalone/connection.ts looks as
@@ -72,7 +72,8 @@ static bool uses_rootless_agent(void) {
 static void warn_unresponsive(const struct view *view) {
     for (size_t i = 0; i < view->node_count; i++)
         if (view->nodes[i].unresponsive)
-            warn("node %s did not answer; what it said last is marked", view->nodes[i].name);
+            warn("node %s did not respond; its last known processes are marked as stale",
+                 view->nodes[i].name);
 }
 
 /* What the agent is asked for. */
@@ -96,7 +97,7 @@ _Noreturn static void run_with_snapshot(char **command, struct needs needs) {
     if (write_tree(directory, &view, &self,
                    (struct tree_options){.local = local, .memory = needs.memory, .threads = needs.threads}) !=
         0)
-        die(EXIT_REFUSED, "cannot write the view down: %m");
+        die(EXIT_REFUSED, "cannot write the /proc snapshot: %m");
     warn_unresponsive(&view);
     exec_or_die(command);
 }
@@ -147,7 +148,7 @@ static char **add_root_argument(char **command) {
 }
 
 int main(int argc, char **argv) {
-    if (argc < 1) die(EXIT_USAGE, "this program has to be called by its name");
+    if (argc < 1) die(EXIT_USAGE, "argv[0] is missing: it must be the name of a krg command");
     const struct tool *tool = find_tool(basename(argv[0]));
     program_name = tool->name;
     char **command = argv;

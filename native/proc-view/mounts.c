@@ -29,7 +29,7 @@ static const char *const LOCAL_FILES[] = {"stat", "meminfo", "loadavg", "cpuinfo
 
 static int clone_mount(const char *path, unsigned flags) {
     int fd = (int)syscall(SYS_open_tree, AT_FDCWD, path, OPEN_TREE_CLONE | O_CLOEXEC | flags);
-    if (fd < 0) die(EXIT_REFUSED, "cannot take %s along: %m", path);
+    if (fd < 0) die(EXIT_REFUSED, "cannot bind-mount %s into the view: %m", path);
     return fd;
 }
 
@@ -49,22 +49,24 @@ static void request_id_mapping(void) {
     uint32_t error;
     int agent = view_connect();
     char *response = agent < 0 ? NULL : view_request(agent, "map", &size);
-    if (response == NULL || size < sizeof error) die(EXIT_REFUSED, "this node's agent did not answer: %m");
+    if (response == NULL || size < sizeof error)
+        die(EXIT_REFUSED, "the agent on this node did not respond: %m");
     memcpy(&error, response, sizeof error);
     close(agent);
     if (error != 0)
-        die(EXIT_REFUSED, "this node's agent cannot map the users of a namespace: %s", strerror((int)error));
+        die(EXIT_REFUSED, "the agent cannot set up the user namespace's ID mapping: %s",
+            strerror((int)error));
 }
 
 static void unshare_mounts(void) {
     bool root = is_root();
     if (!root && unshare(CLONE_NEWUSER | CLONE_NEWNS) != 0)
         die(EXIT_REFUSED,
-            "only root can see the cluster's /proc on this node, which gives users no namespaces (user.max_user_namespaces, kernel.unprivileged_userns_clone, AppArmor): %m");
+            "only root can see the cluster's /proc on this node, because unprivileged user namespaces are disabled (check user.max_user_namespaces, kernel.unprivileged_userns_clone and AppArmor): %m");
     if (!root) request_id_mapping();
-    if (root && unshare(CLONE_NEWNS) != 0) die(EXIT_REFUSED, "cannot take a mount namespace: %m");
+    if (root && unshare(CLONE_NEWNS) != 0) die(EXIT_REFUSED, "cannot create a mount namespace: %m");
     if (mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0)
-        die(EXIT_REFUSED, "cannot shield the mounts outside: %m");
+        die(EXIT_REFUSED, "cannot disable mount propagation to the parent namespace: %m");
 }
 
 /* What is mounted below it a user must not take away. */
@@ -78,7 +80,7 @@ int enter_empty_view(void) {
     if (mount("krg", "/proc", "tmpfs", MS_NOSUID | MS_NODEV | MS_NOEXEC | MS_NOATIME, "mode=555") != 0)
         die(EXIT_REFUSED, "cannot mount over /proc: %m");
     if (mkdir("/proc/.krg", 0555) != 0 || mkdir(REAL_PROC, 0555) != 0)
-        die(EXIT_REFUSED, "cannot make %s: %m", REAL_PROC);
+        die(EXIT_REFUSED, "cannot create %s: %m", REAL_PROC);
     attach_mount(real, REAL_PROC);
     int directory = open("/proc", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) die(EXIT_REFUSED, "cannot open the view: %m");
@@ -88,7 +90,8 @@ int enter_empty_view(void) {
 void enter_live_view(int local) {
     struct statfs file_system;
     if (is_root() && (statfs(LIVE_VIEW, &file_system) != 0 || file_system.f_type != FUSE_SUPER_MAGIC))
-        die(EXIT_REFUSED, "the cluster's /proc is not mounted at %s; krgadm log may say why", LIVE_VIEW);
+        die(EXIT_REFUSED, "the cluster's /proc is not mounted at %s; check krgadm log for the cause",
+            LIVE_VIEW);
     unshare_mounts();
     int real = clone_real_proc();
     if (is_root()) attach_mount(clone_mount(LIVE_VIEW, 0), "/proc");

@@ -87,7 +87,7 @@ static const char USAGE[] =
 static long parse_argument(const char *text, long low, long high) {
     long value;
     if (!parse_number(text, low, high, &value))
-        die(EXIT_USAGE, "%s: wanted a number of %ld..%ld: %s", text, low, high, USAGE);
+        die(EXIT_USAGE, "%s: expected a number from %ld to %ld; usage: %s", text, low, high, USAGE);
     return value;
 }
 
@@ -97,7 +97,7 @@ static void become_user(const char *user, const char *group) {
     gid_t gid = (gid_t)parse_argument(group, 0, UINT_MAX - 1);
     if (uid == 0) return;
     if (setgroups(0, NULL) != 0 || setresgid(gid, gid, gid) != 0 || setresuid(uid, uid, uid) != 0)
-        die(EXIT_REFUSED, "cannot act as user %s: %m", user);
+        die(EXIT_REFUSED, "cannot switch to user %s: %m", user);
 }
 
 /* To one process, which is told who sent it: the kernel lets that be said as sigqueue(3) says it, and of a

@@ -203,7 +203,7 @@ static void dispatch_request(int device, const struct fuse_in_header *request, c
 /* What an earlier one has left there goes; who has its view in use keeps it. */
 static void detach_old_mounts(const char *directory) {
     while (umount2(directory, MNT_DETACH) == 0) continue;
-    if (mkdir(directory, 0555) != 0 && errno != EEXIST) die(EXIT_REFUSED, "cannot make %s: %m", directory);
+    if (mkdir(directory, 0555) != 0 && errno != EEXIST) die(EXIT_REFUSED, "cannot create %s: %m", directory);
 }
 
 static int mount_view(const char *directory) {
@@ -232,8 +232,7 @@ int main(int argc, char **argv) {
     long device;
     bool mounted = argc == 3 && strcmp(argv[1], "--serve") == 0 && parse_number(argv[2], 0, 1 << 20, &device);
     if (!mounted && (argc != 2 || argv[1][0] != '/'))
-        die(EXIT_USAGE,
-            "wanted: krg-procfs DIRECTORY, with a full path, or --serve DESCRIPTOR of one that is mounted");
+        die(EXIT_USAGE, "usage: krg-procfs ABSOLUTE_DIRECTORY, or krg-procfs --serve FUSE_DESCRIPTOR");
     signal(SIGPIPE, SIG_IGN);
     serve(mounted ? (int)device : mount_view(argv[1]));
     return 0;

@@ -33,7 +33,7 @@ union streams_message {
 
 static int open_signalfd(const sigset_t *set) {
     int fd = signalfd(-1, set, SFD_CLOEXEC | SFD_NONBLOCK);
-    if (fd < 0) die(EXIT_REFUSED, "cannot hear of signals: %m");
+    if (fd < 0) die(EXIT_REFUSED, "cannot create a signalfd: %m");
     return fd;
 }
 
@@ -63,7 +63,7 @@ static void read_line(int agent, char line[LINE_BYTES]) {
     while (length < LINE_BYTES - 1) {
         ssize_t count = read(agent, line + length, 1);
         if (count < 0 && errno == EINTR) continue;
-        if (count <= 0) die(EXIT_REFUSED, "the agent closed the connection without an answer");
+        if (count <= 0) die(EXIT_REFUSED, "the agent closed the connection without replying");
         if (line[length++] == '\n') break;
     }
     line[length] = '\0';
@@ -75,9 +75,10 @@ static int request_restart(const char *pid, const char *version) {
     int code = EXIT_REFUSED, used = 0, agent = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
     strcpy(address.sun_path, SOCKET_PATH);
     if (agent < 0 || connect(agent, (struct sockaddr *)&address, sizeof address) != 0)
-        die(EXIT_REFUSED, "cannot reach the agent at %s: %m", SOCKET_PATH);
+        die(EXIT_REFUSED, "cannot connect to the agent at %s: %m", SOCKET_PATH);
     snprintf(line, sizeof line, "restart pid=%.20s version=%.20s\n", pid, version);
-    if (send(agent, line, strlen(line), MSG_NOSIGNAL) < 0) die(EXIT_REFUSED, "cannot ask the agent: %m");
+    if (send(agent, line, strlen(line), MSG_NOSIGNAL) < 0)
+        die(EXIT_REFUSED, "cannot send the request to the agent: %m");
     read_line(agent, line);
     if (strcmp(line, READY_LINE) == 0) return agent;
     line[strcspn(line, "\n")] = '\0';

@@ -97,7 +97,7 @@ struct plan {
 static void read_request(struct plan *plan, const char *hex) {
     plan->request_size = strlen(hex) / 2;
     if (plan->request_size > sizeof plan->request || !parse_hex(hex, plan->request, plan->request_size))
-        die(EXIT_USAGE, "request= wants hexadecimal digits, at most %zu bytes", sizeof plan->request);
+        die(EXIT_USAGE, "request=: expected at most %zu bytes in hexadecimal", sizeof plan->request);
 }
 
 static void read_stream(struct plan *plan, const char *text) {
@@ -105,42 +105,44 @@ static void read_stream(struct plan *plan, const char *text) {
     if (plan->stream_count == MAX_STREAMS ||
         sscanf(text, "%d:%7[a-z]:%7[a-z]:%d", &stream->target_fd, stream->kind, stream->direction,
                &stream->original_fd) != 4)
-        die(EXIT_USAGE, "stream=%s is none", text);
+        die(EXIT_USAGE, "stream=%s: invalid stream", text);
     plan->stream_count++;
 }
 
 static void read_root_opened(struct plan *plan, const char *text) {
     if (plan->root_opened_count == MAX_ROOT_OPENED)
-        die(EXIT_USAGE, "more than %d files that its user may not open", MAX_ROOT_OPENED);
+        die(EXIT_USAGE, "too many restricted files (limit %d)", MAX_ROOT_OPENED);
     plan->root_opened[plan->root_opened_count++].text = text;
 }
 
 static void read_sched_attributes(struct plan *plan, const char *text) {
     if (plan->sched_attribute_count == MAX_SCHED_ATTRIBUTES)
-        die(EXIT_USAGE, "sched= is said more than %d times", MAX_SCHED_ATTRIBUTES);
+        die(EXIT_USAGE, "too many sched= arguments (limit %d)", MAX_SCHED_ATTRIBUTES);
     plan->sched_attributes[plan->sched_attribute_count++] = text;
 }
 
 static void read_lost_socket(struct plan *plan, const char *text) {
     if (plan->lost_socket_count == MAX_LOST_SOCKETS)
-        die(EXIT_USAGE, "lost= is said more than %d times", MAX_LOST_SOCKETS);
+        die(EXIT_USAGE, "too many lost= arguments (limit %d)", MAX_LOST_SOCKETS);
     plan->lost_sockets[plan->lost_socket_count++] = text;
 }
 
 static void read_truncation(struct plan *plan, const char *text) {
     if (plan->truncation_count < MAX_TRUNCATIONS) plan->truncations[plan->truncation_count++] = text;
-    else warn("more than %d files that it appended to: the others are left as they are", MAX_TRUNCATIONS);
+    else
+        warn("the program appended to more than %d files: the remaining files are not truncated",
+             MAX_TRUNCATIONS);
 }
 
 static void read_rollback(struct plan *plan, const char *text) {
     if (plan->rollback_count == MAX_ROLLBACK_FILES)
-        die(EXIT_USAGE, "rollback= is said more than %d times", MAX_ROLLBACK_FILES);
+        die(EXIT_USAGE, "too many rollback= arguments (limit %d)", MAX_ROLLBACK_FILES);
     plan->rollbacks[plan->rollback_count++] = text;
 }
 
 static void read_pids(struct plan *plan, const char *text) {
     if (sscanf(text, "%ld:%ld", &plan->pid_limit, &plan->normal_pid_limit) != 2)
-        die(EXIT_USAGE, "pids=%s is not HIGHEST:USUAL", text);
+        die(EXIT_USAGE, "pids=%s: expected RAISED_PID_MAX:NORMAL_PID_MAX", text);
     plan->pid_limit++;
 }
 
@@ -165,16 +167,16 @@ static void read_plan(struct plan *plan, char **next) {
         else if ((value = value_of(*next, "report")) != NULL) parse_number(value, 3, INT_MAX, &plan->report);
         else if ((value = value_of(*next, "truncate")) != NULL) read_truncation(plan, value);
         else if ((value = value_of(*next, "copies")) != NULL) plan->copies_dir = value;
-        else if ((value = value_of(*next, "booted")) != NULL)
+        else if ((value = value_of(*next, "changed-since")) != NULL)
             parse_number(value, 0, LONG_MAX, &plan->booted_ms);
         else if ((value = value_of(*next, "rollback")) != NULL) read_rollback(plan, value);
         else if ((value = value_of(*next, "pids")) != NULL) read_pids(plan, value);
         else if ((value = value_of(*next, "lost")) != NULL) read_lost_socket(plan, value);
         else if ((value = value_of(*next, "request")) != NULL) read_request(plan, value);
-        else die(EXIT_USAGE, "%s is not understood; this program is started by restart", *next);
+        else die(EXIT_USAGE, "unknown argument %s; this program is internal to the restart command", *next);
     }
     if (*next == NULL || next[1] == NULL || plan->pid == 0 || plan->images == NULL || plan->request_size == 0)
-        die(EXIT_USAGE, "this program is started by restart");
+        die(EXIT_USAGE, "missing arguments; this program is internal to the restart command");
     plan->user.images_dir = plan->images;
     plan->criu = next + 1;
 }
@@ -222,13 +224,14 @@ static void check_terminal(const struct plan *plan) {
     if (plan->leader && plan->caller > 0 && terminal >= 0 && tcgetsid(terminal) != getsid(0)) {
         remove_images(plan->images);
         die(EXIT_REFUSED,
-            "%ld led the session of its terminal: restart it in the foreground of one, not in a pipe",
+            "process %ld was the session leader of its terminal: restart it in the foreground of a terminal, not in a pipeline",
             plan->pid);
     }
     for (int i = 0; i < plan->stream_count; i++)
         if (strcmp(plan->streams[i].kind, "tty") == 0 && terminal < 0) {
             remove_images(plan->images);
-            die(EXIT_REFUSED, "%ld had a terminal: restart it at one, or with one from script(1)", plan->pid);
+            die(EXIT_REFUSED, "process %ld had a terminal: restart it from a terminal, or under script(1)",
+                plan->pid);
         }
 }
 
@@ -237,7 +240,7 @@ static void open_files(struct plan *plan) {
         struct root_opened *file = &plan->root_opened[i];
         if ((file->fd = reopen_root_opened(file->text, &file->target_fd)) >= 0) continue;
         remove_images(plan->images);
-        die(EXIT_REFUSED, "%ld could not be started again: %s", plan->pid, failure());
+        die(EXIT_REFUSED, "cannot restart process %ld: %s", plan->pid, failure());
     }
 }
 
@@ -276,13 +279,13 @@ static const char *enter_criu_credentials(const struct plan *plan) {
 
 static pid_t start_criu(const struct plan *plan, int *parent_end) {
     int child_end;
-    if (!swrk_pair(parent_end, &child_end)) die(EXIT_REFUSED, "cannot make a socket: %m");
+    if (!swrk_pair(parent_end, &child_end)) die(EXIT_REFUSED, "cannot create a socket: %m");
     pid_t criu = plan->directory > 0 ? fork_sharing_cwd() : fork();
     if (criu < 0) die(EXIT_REFUSED, "cannot fork: %m");
     if (criu == 0) {
         /* What the program may do, and where, its cgroup says. */
         if (plan->cgroup != NULL && join_cgroup(plan->cgroup) != 0)
-            warn("it has not the capabilities it had: cannot join %s: %m", plan->cgroup);
+            warn("the process's capabilities were not restored: cannot join %s: %m", plan->cgroup);
         umask(022);
         join_new_keyring();
         const char *problem = enter_criu_credentials(plan);
@@ -301,14 +304,14 @@ static pid_t start_criu(const struct plan *plan, int *parent_end) {
 static void enter_directory(const struct plan *plan) {
     for (int i = 0; i < plan->root_opened_count; i++)
         if (plan->root_opened[i].target_fd == plan->directory && fchdir(plan->root_opened[i].fd) != 0)
-            warn("cannot enter its working directory: %m");
+            warn("cannot enter the process's working directory: %m");
 }
 
 /* From here on the kernel says what the program's user may do to it. */
 static void switch_to_program_user(const struct plan *plan) {
     static struct user_credentials credentials;
     if (!parse_user_credentials(plan->user.user, &credentials) || !switch_to_user(&credentials))
-        die(EXIT_REFUSED, "cannot take the rights of its user: %m");
+        die(EXIT_REFUSED, "cannot switch to the user's credentials: %m");
 }
 
 /* In a process of his own. */
@@ -324,7 +327,7 @@ static void roll_back_files(const struct plan *plan) {
     }
     int status = -1;
     while (child > 0 && waitpid(child, &status, 0) < 0 && errno == EINTR) continue;
-    if (status != 0) warn("putting its files back did not come to an end: they may be damaged");
+    if (status != 0) warn("the file rollback did not finish: the program's files may be corrupt");
 }
 
 /* Whether CRIU says that the program runs. */
@@ -348,7 +351,8 @@ static bool drive_criu(int socket, const struct plan *plan) {
             for (int i = 0; i < plan->lost_socket_count; i++) reset_process_socket(plan->lost_sockets[i]);
             give_terminal_to((pid_t)plan->pid);
             /* CRIU too: it would leave a file with its statistics there. */
-            if (plan->directory > 0 && chdir("/") != 0) warn("cannot leave its working directory: %m");
+            if (plan->directory > 0 && chdir("/") != 0)
+                warn("cannot leave the process's working directory: %m");
         }
         swrk_ack_notify(socket, true);
     }
@@ -359,7 +363,7 @@ static void read_error(const char *images, char text[ERROR_BYTES]) {
     char line[1024];
     snprintf(line, sizeof line, "%s/restore.log", images);
     FILE *log = fopen(line, "re");
-    snprintf(text, ERROR_BYTES, "it does not say why");
+    snprintf(text, ERROR_BYTES, "CRIU logged no error");
     while (log != NULL && fgets(line, sizeof line, log) != NULL) {
         const char *error = strstr(line, "Error (");
         const char *message = error == NULL ? NULL : strstr(error, "): ");
@@ -374,8 +378,7 @@ static void read_error(const char *images, char text[ERROR_BYTES]) {
 static void set_pid_max(long limit) {
     char text[24];
     snprintf(text, sizeof text, "%ld", limit);
-    if (limit > 0 && write_text("/proc/sys/kernel/pid_max", text) != 0)
-        warn("cannot set the largest PID: %m");
+    if (limit > 0 && write_text("/proc/sys/kernel/pid_max", text) != 0) warn("cannot set pid_max: %m");
 }
 
 static void restore(const struct plan *plan) {
@@ -393,7 +396,7 @@ static void restore(const struct plan *plan) {
     if (has_size) ioctl(terminal, TIOCSWINSZ, &size); /* CRIU makes it as large as the one the program had */
     if (!is_running) read_error(plan->images, error);
     remove_images(plan->images);
-    if (!is_running) die(EXIT_REFUSED, "%ld could not be started again: %s", plan->pid, error);
+    if (!is_running) die(EXIT_REFUSED, "cannot restart process %ld: %s", plan->pid, error);
 }
 
 static void begin_report(const struct plan *plan) {

@@ -33,7 +33,7 @@ void open_checkpoint_copies(const char *directory, const char *const *texts, int
         struct file *file = &files[count];
         int number, used = 0;
         if (sscanf(texts[count], "%d:%u:%n", &number, &file->mode, &used) != 2 || used == 0)
-            die(EXIT_USAGE, "rollback=%s is not COPY:MODE:FILE", texts[count]);
+            die(EXIT_USAGE, "rollback=%s: expected COPY:MODE:FILE", texts[count]);
         file->path = texts[count] + used;
         snprintf(copy, sizeof copy, "%s/open-%d", directory, number);
         file->checkpoint_fd = number < 0 ? -1 : open(copy, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
@@ -61,15 +61,16 @@ static bool is_changed_after(const struct stat *current_stat, int64_t since_ms) 
 static bool inspect_file(struct file *file, int64_t since_ms) {
     const struct stat *current_stat = &file->current_stat;
     file->current_fd = open_expected_file(file->path, O_RDWR, 0, &file->current_stat);
-    if (file->current_fd < 0 && errno != ENOENT) return fail("%s cannot be opened: %m", file->path);
+    if (file->current_fd < 0 && errno != ENOENT) return fail("cannot open %s: %m", file->path);
     if (file->current_fd >= 0 && !lock_whole_file(file->current_fd, F_WRLCK))
-        return fail("others use %s", file->path);
+        return fail("%s is locked by another process", file->path);
     file->differs = !have_same_content(file->checkpoint_fd, file->current_fd);
     if (!file->differs || file->current_fd < 0) return true;
     /* What other users have written they would lose, and one who has taken its name would read the copy. */
     if (current_stat->st_uid != geteuid() || (current_stat->st_mode & (S_IWGRP | S_IWOTH)) != 0)
-        return fail("other users may write to %s", file->path);
-    if (is_changed_after(current_stat, since_ms)) return fail("others have changed %s since", file->path);
+        return fail("%s is writable by other users", file->path);
+    if (is_changed_after(current_stat, since_ms))
+        return fail("%s was modified by another process", file->path);
     return true;
 }
 
@@ -114,15 +115,14 @@ static bool back_up_file(struct file *file, int64_t since_ms) {
     struct stat created;
     char *path;
     const char *name = base_name(file->path);
-    if (file->current_stat.st_size > MAX_BACKUP_BYTES)
-        return fail("%s has grown too large to be kept beside", file->path);
+    if (file->current_stat.st_size > MAX_BACKUP_BYTES) return fail("%s is too large to back up", file->path);
     if (asprintf(&path, "%.*s.krg-%lld-%d-%s", (int)(name - file->path), file->path,
                  (long long)(since_ms / 1000), getpid(), name) < 0)
-        return fail("there is no memory");
+        return fail("out of memory");
     int copy = open_expected_file(path, O_WRONLY | O_CREAT | O_EXCL, 0600, &created);
     if (copy >= 0) file->backup_path = path;
     if (copy < 0 || !overwrite_file(copy, file->current_fd) || !sync_directory_of(path))
-        return fail("%s cannot be kept beside: %m", file->path);
+        return fail("cannot back up %s: %m", file->path);
     close(copy);
     return true;
 }
@@ -142,13 +142,13 @@ static bool reserve_space(const struct file *file) {
     struct stat checkpoint_stat;
     if (!file->differs || file->checkpoint_fd < 0 || file->current_fd < 0) return true;
     if (!is_unchanged_since_stat(file->current_fd, &file->current_stat))
-        return fail("others have changed %s since", file->path);
+        return fail("%s was modified by another process", file->path);
     if (fstat(file->checkpoint_fd, &checkpoint_stat) == 0 &&
         (checkpoint_stat.st_size == 0 ||
          fallocate(file->current_fd, FALLOC_FL_KEEP_SIZE, 0, checkpoint_stat.st_size) == 0 ||
          errno == EOPNOTSUPP))
         return true;
-    return fail("there is no room for %s as it was: %m", file->path);
+    return fail("cannot reserve space to roll back %s: %m", file->path);
 }
 
 static bool prepare_rollback(int64_t since_ms) {
@@ -166,16 +166,16 @@ void roll_back_overwritten_files(int64_t since_ms) {
     if (!prepare_rollback(since_ms)) {
         for (struct file *file = files; file < files + count; file++)
             if (file->backup_path != NULL) unlink(file->backup_path);
-        warn("what it has written over is left as it is: %s", failure());
+        warn("overwritten files were not rolled back: %s", failure());
         return;
     }
     for (struct file *file = files; file < files + count; file++) {
         if (!file->differs) continue;
         if (!roll_back_file(file))
-            warn("%s could not be put back, and may be damaged: %m; what was there is in %s", file->path,
-                 file->backup_path == NULL ? "no file" : base_name(file->backup_path));
+            warn("cannot roll back %s, which may now be corrupt: %m; backup: %s", file->path,
+                 file->backup_path == NULL ? "none" : base_name(file->backup_path));
         else if (file->backup_path != NULL)
-            warn("%s is %s, what was there is kept as %s", file->path,
-                 file->checkpoint_fd < 0 ? "taken away" : "put back", base_name(file->backup_path));
+            warn("%s was %s; its previous content is in %s", file->path,
+                 file->checkpoint_fd < 0 ? "removed" : "rolled back", base_name(file->backup_path));
     }
 }

@@ -15,6 +15,6 @@ void truncate_appended_file(const char *text) {
     if (sscanf(text, "%llu:%lld:%lld:%n", &inode, &size, &since_ms, &used) != 3 || used == 0) return;
     const char *path = text + used, *reason = truncate_if_unchanged(path, inode, size, since_ms);
     if (reason != NULL)
-        warn("%s has some of its lines twice: %s%s%s", path, reason, errno == 0 ? "" : ": ",
+        warn("%s may contain duplicate output: %s%s%s", path, reason, errno == 0 ? "" : ": ",
              errno == 0 ? "" : strerror(errno));
 }

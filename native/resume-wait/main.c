@@ -56,7 +56,7 @@ int main(int argc, char **argv) {
     long pid;
     program_name = "krg-resume-wait";
     if (argc != 2 || !parse_number(argv[1], 2, 4194304, &pid))
-        die(EXIT_USAGE, "wanted: krg-resume-wait PID < LINES");
+        die(EXIT_USAGE, "usage: krg-resume-wait PID < LINES");
     sigaction(SIGALRM, &alarm_action, NULL);
     alarm(TIMEOUT_S);
     bool ok = seize_all(&tracee, (pid_t)pid);

@@ -26,7 +26,8 @@ int main(int argc, char **argv) {
     int separator_index = 1;
     program_name = "krg-run-as";
     while (separator_index < argc && strcmp(argv[separator_index], "--") != 0) separator_index++;
-    if (separator_index == 1 || separator_index + 1 >= argc) die(EXIT_USAGE, "the agent starts this program");
+    if (separator_index == 1 || separator_index + 1 >= argc)
+        die(EXIT_USAGE, "missing arguments; this program is internal to krgd");
     /* The kernel lays arguments one behind the other. */
     const struct launch_spec spec = {.text = argv[1], .size = (size_t)(argv[separator_index] - argv[1])};
     enter_cgroup(&spec);

@@ -19,7 +19,7 @@
 static int make_pipe(struct channel *channel) {
     int pair[2];
     if (pipe2(pair, O_CLOEXEC) != 0) {
-        fail("cannot make a pipe: %s", strerror(errno));
+        fail("cannot create a pipe: %s", strerror(errno));
         return -1;
     }
     bool reads = channel->directions == DIRECTION_IN;
@@ -29,7 +29,7 @@ static int make_pipe(struct channel *channel) {
 
 static int make_terminal(struct ends *ends, struct channel *channel, const struct planned_channel *planned) {
     if (ends->pty.channel != NULL) {
-        fail("a unit has one terminal at most");
+        fail("a process tree can have at most one terminal");
         return -1;
     }
     if (planned->has_terminal) return pty_create(&ends->pty, channel, &planned->size, &planned->settings);
@@ -41,7 +41,7 @@ static int make_end(struct ends *ends, struct channel *channel, const struct pla
     switch (planned->kind) {
     case KIND_PIPE:
         if (planned->directions != (DIRECTION_IN | DIRECTION_OUT)) return make_pipe(channel);
-        fail("chan=%u: a pipe goes one way", planned->id);
+        fail("chan=%u: a pipe cannot be bidirectional", planned->id);
         return -1;
     case KIND_SOCK: return make_socket(channel, sandbox_pid);
     default: return make_terminal(ends, channel, planned);
@@ -317,7 +317,7 @@ static bool apply_entry(struct streams *streams, struct reader *reader) {
     uint64_t base = read_u64(reader);
     uint32_t out_size = read_u32(reader);
     const unsigned char *out = read_bytes(reader, out_size);
-    if (!reader->ok) return fail("STATE is cut short");
+    if (!reader->ok) return fail("STATE is truncated");
     struct channel *channel = find_or_add(streams, id);
     if (channel == NULL) return fail("STATE has too many channels");
     apply_input(&channel->receiver, received, in, in_size, flags);
@@ -341,7 +341,7 @@ static bool apply_frame(struct streams *streams, struct reader *reader) {
     else if (!apply_signal_counts(streams, reader)) return false;
     for (unsigned remaining = read_u16(reader); remaining > 0; remaining--)
         if (!apply_entry(streams, reader)) return false;
-    return reader->ok || fail("STATE is cut short");
+    return reader->ok || fail("STATE is truncated");
 }
 
 bool apply_state(struct saved_state *saved, struct streams *streams) {

@@ -36,13 +36,13 @@ static bool enter_cgroup(const struct plan *plan) {
 static bool apply_leadership(const struct launch_spec *program, const struct ends *ends) {
     if (strcmp(program->leadership, "none") == 0) return true;
     if (strcmp(program->leadership, "group") == 0)
-        return setpgid(0, 0) == 0 || fail("cannot lead a process group: %s", strerror(errno));
-    if (setsid() < 0) return fail("cannot lead a session: %s", strerror(errno));
+        return setpgid(0, 0) == 0 || fail("cannot create a process group: %s", strerror(errno));
+    if (setsid() < 0) return fail("cannot create a session: %s", strerror(errno));
     if (strcmp(program->leadership, "terminal") != 0 || ends->pty.channel == NULL) return true;
     for (int i = 0; i < ends->count; i++)
         if (ends->guest_ends[i].fd >= 0 && isatty(ends->guest_ends[i].fd))
             return ioctl(ends->guest_ends[i].fd, TIOCSCTTY, 1) == 0 ||
-                   fail("cannot take the terminal: %s", strerror(errno));
+                   fail("cannot set the controlling terminal: %s", strerror(errno));
     return true;
 }
 
@@ -89,7 +89,7 @@ int start_launch(const struct plan *plan, struct ends *ends) {
     const struct launch_spec spec = {.text = plan->program, .size = plan->program_size};
     int shim_end, child_end, status = 0;
     if (!swrk_pair(&shim_end, &child_end)) {
-        fail("cannot make a socket: %s", strerror(errno));
+        fail("cannot create a socket: %s", strerror(errno));
         return -1;
     }
     /* Who reads as soon as it runs must be stopped then. */
@@ -100,7 +100,7 @@ int start_launch(const struct plan *plan, struct ends *ends) {
     close(child_end);
     close_guest_ends(ends);
     if (helper > 0 && status == 0) return shim_end;
-    fail("cannot make process %u: %s", plan->root,
+    fail("cannot create process %u: %s", plan->root,
          strerror(helper < 0          ? errno
                   : WIFEXITED(status) ? WEXITSTATUS(status)
                                       : EAGAIN));
@@ -127,7 +127,7 @@ struct placement {
 
 static bool stage_fd(struct placement *placement, int target_fd, int fd) {
     int temp_fd = fcntl(fd, F_DUPFD_CLOEXEC, placement->first_free_fd);
-    if (temp_fd < 0) return fail("cannot copy descriptor %d: %s", target_fd, strerror(errno));
+    if (temp_fd < 0) return fail("cannot duplicate descriptor %d: %s", target_fd, strerror(errno));
     if (placement->count == MAX_LAUNCH_DESCRIPTORS)
         return fail("more than %d descriptors", MAX_LAUNCH_DESCRIPTORS);
     placement->descriptors[placement->count++] =
@@ -146,9 +146,9 @@ static bool add_channel_end(struct placement *placement, const struct plan *plan
     int target_fd, flags;
     unsigned id;
     if (sscanf(value, "%d:%u:%o", &target_fd, &id, (unsigned *)&flags) != 3)
-        return fail("as=%s: wanted <fd>:<channel>:<flags>", value);
+        return fail("as=%s: expected <fd>:<channel>:<flags>", value);
     int fd = guest_end_fd(plan, ends, id);
-    if (fd < 0) return fail("as=%s: there is no such channel", value);
+    if (fd < 0) return fail("as=%s: no such channel", value);
     if (fcntl(fd, F_SETFL, flags & SETTABLE_FLAGS) != 0)
         return fail("cannot set the flags of descriptor %d: %s", target_fd, strerror(errno));
     return stage_fd(placement, target_fd, fd);
@@ -158,7 +158,7 @@ static bool add_file(struct placement *placement, const char *value) {
     int target_fd, flags, used = 0;
     long long offset;
     if (sscanf(value, "%d:%o:%lld:%n", &target_fd, (unsigned *)&flags, &offset, &used) != 3 || used == 0)
-        return fail("open=%s: wanted <fd>:<flags>:<offset>:<path>", value);
+        return fail("open=%s: expected <fd>:<flags>:<offset>:<path>", value);
     int fd = open(value + used, (flags & ~CREATION_FLAGS) | O_NOCTTY | O_CLOEXEC);
     if (fd < 0) return fail("cannot open %s: %s", value + used, strerror(errno));
     if (offset > 0) lseek(fd, (off_t)offset, SEEK_SET); /* a device has none */
@@ -169,11 +169,11 @@ static bool add_file(struct placement *placement, const char *value) {
 
 static bool add_duplicate(struct placement *placement, const char *value) {
     int target_fd, source_fd;
-    if (sscanf(value, "%d:%d", &target_fd, &source_fd) != 2) return fail("dup=%s: wanted <fd>:<fd>", value);
+    if (sscanf(value, "%d:%d", &target_fd, &source_fd) != 2) return fail("dup=%s: expected <fd>:<fd>", value);
     for (int i = 0; i < placement->count; i++)
         if (placement->descriptors[i].target_fd == source_fd)
             return stage_fd(placement, target_fd, placement->descriptors[i].temp_fd);
-    return fail("dup=%s: there is no such descriptor", value);
+    return fail("dup=%s: no such descriptor", value);
 }
 
 /* The first number above all that are wanted. The limit of the program itself comes later. */
@@ -201,7 +201,7 @@ bool place_descriptors(const struct launch_spec *program, const struct plan *pla
     placement.first_free_fd = find_first_free_fd(program);
     raise_limit(placement.first_free_fd);
     int moved_fd = fcntl(*keep_fd, F_DUPFD_CLOEXEC, placement.first_free_fd);
-    if (moved_fd < 0) return fail("cannot copy a descriptor: %s", strerror(errno));
+    if (moved_fd < 0) return fail("cannot duplicate a descriptor: %s", strerror(errno));
     *keep_fd = moved_fd;
     for (const char *at = NULL; (at = next_value(program, "as", at)) != NULL;)
         if (!add_channel_end(&placement, plan, ends, at)) return false;
@@ -212,7 +212,7 @@ bool place_descriptors(const struct launch_spec *program, const struct plan *pla
     close_at_exec_from(0);
     for (int i = 0; i < placement.count; i++)
         if (dup2(placement.descriptors[i].temp_fd, placement.descriptors[i].target_fd) < 0)
-            return fail("cannot place descriptor %d: %s", placement.descriptors[i].target_fd,
+            return fail("cannot install descriptor %d: %s", placement.descriptors[i].target_fd,
                         strerror(errno));
     return true;
 }

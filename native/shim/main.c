@@ -175,7 +175,7 @@ static int listen_or_die(void) {
     int fd = listen_at_env_address();
     if (fd < 0)
         die(EXIT_REFUSED, "cannot listen: %s",
-            errno == EADDRINUSE ? "there is a shim already" : strerror(errno));
+            errno == EADDRINUSE ? "a shim is already running" : strerror(errno));
     return fd;
 }
 
@@ -186,7 +186,7 @@ int main(int argc, char **argv) {
     if (argc < 3 || argc > 4 || !parse_number(argv[1], 2, 4194304, &pid) ||
         !parse_number(argv[2], 0, INT32_MAX, &generation) ||
         (argc == 4 && !parse_number(argv[3], 0, 4194304, &shim_pid)))
-        die(EXIT_USAGE, "wanted: krg-shim PID INCARNATION [ITS_OWN_PID]");
+        die(EXIT_USAGE, "usage: krg-shim PID GENERATION [SHIM_PID]");
     int listener = listen_or_die();
     daemonize_with_pid(listener, (pid_t)shim_pid);
     open_child_signalfd(&shim);
@@ -387,7 +387,7 @@ static void handle_criu_exit(struct shim *shim, int status) {
         abort_restore(&shim->restore); /* nothing is left to ask */
     } else if (status == 0) {
         /* The body may run though nobody said so. */
-        report_criu_failure(shim, code, "criu ended without asking");
+        report_criu_failure(shim, code, "criu exited without waiting for permission to resume");
     } else {
         report_criu_failure(shim, code, WIFEXITED(status) ? "criu failed" : "criu was killed");
     }
@@ -398,7 +398,7 @@ static void handle_criu_exit(struct shim *shim, int status) {
 static void handle_launch_exit(struct shim *shim) {
     if (shim->phase == PHASE_ABORTED) exit(0);
     if (shim->phase == PHASE_RESTORING || shim->phase == PHASE_PAUSED)
-        fail_restore(shim, -1, "it was killed before it could begin");
+        fail_restore(shim, -1, "the process was killed before it started");
 }
 
 /* CRIU would wait for ever for a root that was killed before it ran, if it were told to go on. */

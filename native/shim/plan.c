@@ -19,7 +19,7 @@ static struct planned_channel *find_planned(struct plan *plan, unsigned id) {
 
 static bool parse_root(struct plan *plan, char *value) {
     long pid;
-    if (!parse_number(value, 2, PID_LIMIT, &pid)) return fail("root=%s: wanted a process number", value);
+    if (!parse_number(value, 2, PID_LIMIT, &pid)) return fail("root=%s: expected a PID", value);
     plan->root = (uint32_t)pid;
     return true;
 }
@@ -28,7 +28,7 @@ static bool parse_pids(struct plan *plan, char *value) {
     long pid;
     while (value != NULL && *value != '\0') {
         char *item = strsep(&value, ",");
-        if (!parse_number(item, 2, PID_LIMIT, &pid)) return fail("pids: %s is no process number", item);
+        if (!parse_number(item, 2, PID_LIMIT, &pid)) return fail("pids: invalid PID %s", item);
         if (plan->pid_count == MAX_TREE_PROCESSES)
             return fail("pids: more than %d processes", MAX_TREE_PROCESSES);
         plan->pids[plan->pid_count++] = (uint32_t)pid;
@@ -44,9 +44,9 @@ static bool parse_channel(struct plan *plan, char *value) {
         !parse_shared(value + used, &channel.shared) || channel.id >= MAX_CHANNELS ||
         (channel.fd < 3 && channel.fd != CLOSED_BY_GUEST) || !parse_kind(kind, &channel.kind) ||
         !parse_directions(directions, &channel.directions))
-        return fail("chan=%s: wanted <id>:<kind>:<dir>:<fd>[:s]", value);
+        return fail("chan=%s: expected <id>:<kind>:<dir>:<fd>[:s]", value);
     if (plan->channel_count == MAX_CHANNELS || find_planned(plan, channel.id) != NULL)
-        return fail("chan=%s: too many or twice", value);
+        return fail("chan=%s: too many channels, or duplicate ID", value);
     plan->channels[plan->channel_count++] = channel;
     return true;
 }
@@ -56,9 +56,9 @@ static bool parse_file(struct plan *plan, char *value) {
     uint32_t holder;
     int holder_fd;
     if (sscanf(value, "%u:%u:%d", &id, &holder, &holder_fd) != 3)
-        return fail("file=%s: wanted <id>:<pid>:<fd>", value);
+        return fail("file=%s: expected <id>:<pid>:<fd>", value);
     struct planned_channel *channel = find_planned(plan, id);
-    if (channel == NULL) return fail("file=%s: there is no such channel", value);
+    if (channel == NULL) return fail("file=%s: no such channel", value);
     channel->holder = holder;
     channel->holder_fd = holder_fd;
     return true;
@@ -75,7 +75,7 @@ static bool parse_terminal(struct plan *plan, char *value) {
         channel = find_planned(plan, id);
     if (channel == NULL ||
         !parse_hex(value + used, (unsigned char *)&channel->settings, sizeof channel->settings))
-        return fail("tty=%s: wanted <id>:<rows>:<cols>:<xpixel>:<ypixel>:<termios in hex> of a channel",
+        return fail("tty=%s: expected <id>:<rows>:<cols>:<xpixel>:<ypixel>:<termios in hex> of a channel",
                     value);
     channel->size = size;
     channel->has_terminal = true;
@@ -86,9 +86,9 @@ static bool parse_internal_pty(struct plan *plan, char *value) {
     struct internal_pty pty = {.index = -1};
     int used = 0;
     if (sscanf(value, "%d:%n", &pty.index, &used) != 1 || used == 0 || pty.index < 0 || value[used] != '/')
-        return fail("own=%s: wanted <index>:<path of the master>", value);
+        return fail("pty=%s: expected <index>:<path of the master>", value);
     if (plan->internal_pty_count == MAX_INTERNAL_PTYS)
-        return fail("own: more than %d terminals", MAX_INTERNAL_PTYS);
+        return fail("pty: more than %d terminals", MAX_INTERNAL_PTYS);
     pty.path = value + used;
     plan->internal_ptys[plan->internal_pty_count++] = pty;
     return true;
@@ -99,7 +99,7 @@ static bool parse_internal_pty_size(struct plan *plan, const char *value) {
     struct winsize size;
     if (sscanf(value, "%d:%hu:%hu:%hu:%hu", &index, &size.ws_row, &size.ws_col, &size.ws_xpixel,
                &size.ws_ypixel) != 5)
-        return fail("size=%s: wanted <index>:<rows>:<cols>:<xpixel>:<ypixel>", value);
+        return fail("size=%s: expected <index>:<rows>:<cols>:<xpixel>:<ypixel>", value);
     for (int i = 0; i < plan->internal_pty_count; i++)
         if (plan->internal_ptys[i].index == index) plan->internal_ptys[i].size = size;
     return true;
@@ -108,7 +108,7 @@ static bool parse_internal_pty_size(struct plan *plan, const char *value) {
 static bool parse_relation(struct pty_relation *relations, int *count, int max_count, const char *value) {
     struct pty_relation relation;
     if (sscanf(value, "%u:%d", &relation.pid, &relation.index) != 2 || relation.pid < 2)
-        return fail("%s: wanted <pid>:<index>", value);
+        return fail("%s: expected <pid>:<index>", value);
     if (*count == max_count) return fail("more than %d processes have terminals", max_count);
     relations[(*count)++] = relation;
     return true;
@@ -128,14 +128,15 @@ static bool parse_socket(struct plan *plan, char *value) {
 
 static bool parse_root_opened(struct plan *plan, char *value) {
     if (plan->root_opened_count == MAX_ROOT_OPENED)
-        return fail("it has more than %d files open that its user may not open there", MAX_ROOT_OPENED);
+        return fail("the process tree has more than %d open files that its user cannot open on the target",
+                    MAX_ROOT_OPENED);
     plan->root_opened[plan->root_opened_count++] = value;
     return true;
 }
 
 static bool parse_sched_attributes(struct plan *plan, char *value) {
     if (plan->sched_attribute_count == MAX_SCHED_ATTRIBUTES)
-        return fail("rank: more than %d", MAX_SCHED_ATTRIBUTES);
+        return fail("sched: more than %d", MAX_SCHED_ATTRIBUTES);
     plan->sched_attributes[plan->sched_attribute_count++] = value;
     return true;
 }
@@ -144,7 +145,8 @@ static bool parse_request(struct plan *plan, const char *value) {
     plan->request_size = strlen(value) / 2;
     plan->request = malloc(plan->request_size + 1);
     if (plan->request == NULL) kill_self();
-    return parse_hex(value, plan->request, plan->request_size) || fail("request: wanted hexadecimal digits");
+    return parse_hex(value, plan->request, plan->request_size) ||
+           fail("request: expected hexadecimal digits");
 }
 
 static bool parse_pair(struct plan *plan, char *name, char *value) {
@@ -158,14 +160,14 @@ static bool parse_pair(struct plan *plan, char *name, char *value) {
     if (strcmp(name, "root-opened") == 0) return parse_root_opened(plan, value);
     if (strcmp(name, "directory") == 0)
         return parse_number(value, 3, INT32_MAX, &plan->directory) ||
-               fail("directory=%s: wanted a descriptor", value);
+               fail("directory=%s: expected a descriptor", value);
     if (strcmp(name, "sched") == 0) return parse_sched_attributes(plan, value);
     if (strcmp(name, "request") == 0) return parse_request(plan, value);
-    if (strcmp(name, "own") == 0) return parse_internal_pty(plan, value);
+    if (strcmp(name, "pty") == 0) return parse_internal_pty(plan, value);
     if (strcmp(name, "size") == 0) return parse_internal_pty_size(plan, value);
     if (strcmp(name, "leader") == 0)
         return parse_relation(plan->leaders, &plan->leader_count, MAX_INTERNAL_PTYS, value);
-    if (strcmp(name, "holds") == 0)
+    if (strcmp(name, "pty-holder") == 0)
         return parse_relation(plan->master_holders, &plan->master_holder_count, MAX_MASTER_HOLDERS, value);
     if (strcmp(name, "detached") == 0) plan->detached = value;
     if (strcmp(name, "preload") == 0) plan->preload = value;
@@ -173,7 +175,7 @@ static bool parse_pair(struct plan *plan, char *name, char *value) {
     if (strcmp(name, "cgroup") == 0) plan->cgroup = value;
     if (strcmp(name, "log") == 0) plan->log = value;
     if (strcmp(name, "user") == 0) plan->criu.user = value;
-    if (strcmp(name, "place") == 0) plan->criu.images_dir = value;
+    if (strcmp(name, "images") == 0) plan->criu.images_dir = value;
     if (strcmp(name, "clocks") == 0) plan->criu.clock_offsets = value;
     if (strcmp(name, "filter") == 0) plan->criu.seccomp_filter = true;
     if (strcmp(name, "sandbox") == 0) plan->criu.sandbox_pid = value;
@@ -207,6 +209,6 @@ bool validate_plan(const struct plan *plan) {
 
 bool validate_start(const struct plan *plan) {
     if (plan->root == 0) return fail("START: root= is missing");
-    if (plan->is_launch) return plan->program_size > 0 || fail("START: there was no PROGRAM");
+    if (plan->is_launch) return plan->program_size > 0 || fail("START: no PROGRAM frame was received");
     return plan->request_size > 0 || fail("START: request= is missing");
 }

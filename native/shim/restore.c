@@ -64,9 +64,10 @@ static bool create_internal_pty(struct internal_ptys *ptys, const struct plan *p
                                 const struct internal_pty *spec) {
     int unlocked = 0, slave = -1;
     int master = open_master(spec->path, spec->index);
-    if (master < 0 && errno == EEXIST) return fail("its terminal /dev/pts/%d is in use there", spec->index);
+    if (master < 0 && errno == EEXIST)
+        return fail("terminal /dev/pts/%d is already in use on the target", spec->index);
     if (master < 0)
-        return fail("its terminal /dev/pts/%d cannot be made there: %s", spec->index, strerror(errno));
+        return fail("cannot create terminal /dev/pts/%d on the target: %s", spec->index, strerror(errno));
     ptys->masters[ptys->count] = master;
     ptys->slaves[ptys->count++] = -1;
     /* Never opened, a slave is not the same as closed: whoever reads from the master would be told. */
@@ -75,7 +76,7 @@ static bool create_internal_pty(struct internal_ptys *ptys, const struct plan *p
         slave = ioctl(master, TIOCGPTPEER, O_RDWR | O_NOCTTY | O_CLOEXEC | O_NONBLOCK);
     ptys->slaves[ptys->count - 1] = slave;
     return slave >= 0 ||
-           fail("its terminal /dev/pts/%d cannot be opened there: %s", spec->index, strerror(errno));
+           fail("cannot open terminal /dev/pts/%d on the target: %s", spec->index, strerror(errno));
 }
 
 bool internal_ptys_create(struct internal_ptys *ptys, struct plan *plan) {
@@ -180,8 +181,8 @@ static const char *prepare_criu(const struct plan *plan, const struct ends *ends
     if (plan->cgroup != NULL && join_cgroup(plan->cgroup) != 0) return "cannot join the cgroup";
     pid_t holder = ptys->holder > 0 ? ptys->holder : getppid();
     if (!internal_ptys_export(ptys, plan, holder, ends->pty.channel == NULL ? -1 : ends->pty.channel->io.fd))
-        return "cannot tell of the terminals";
-    if (!place_ends(ends)) return "cannot place the descriptors";
+        return "cannot pass the terminals to CRIU";
+    if (!place_ends(ends)) return "cannot install the descriptors";
     keep_guest_ends(ends);
     reset_signals();
     if (plan->criu.user == NULL && plan->criu.sandbox_pid == NULL) return NULL;
@@ -222,7 +223,7 @@ bool start_criu(struct restore *restore, const struct plan *plan, struct ends *e
                 struct internal_ptys *ptys) {
     int child_end;
     if (plan->criu.user != NULL && !prepare_user_criu(plan, ends, ptys)) return false;
-    if (!swrk_pair(&restore->socket, &child_end)) return fail("cannot make a socket: %s", strerror(errno));
+    if (!swrk_pair(&restore->socket, &child_end)) return fail("cannot create a socket: %s", strerror(errno));
     restore->directory = restricted_cwd_fd(plan, ends);
     restore->criu = restore->directory > 0 ? fork_sharing_cwd() : fork();
     if (restore->criu < 0) return fail("cannot fork: %s", strerror(errno));
@@ -236,7 +237,7 @@ bool start_criu(struct restore *restore, const struct plan *plan, struct ends *e
 
 bool request_restore(struct restore *restore, const struct plan *plan) {
     if (swrk_send(restore->socket, plan->request, plan->request_size)) return true;
-    return fail("CRIU does not take its request: %s", strerror(errno));
+    return fail("cannot send the request to CRIU: %s", strerror(errno));
 }
 
 bool begin_launch(struct restore *restore, const struct plan *plan, struct ends *ends) {

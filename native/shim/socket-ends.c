@@ -60,7 +60,7 @@ int make_socket(struct channel *channel, const char *sandbox_pid) {
     bool ok = make_pair(sandbox_pid, pair);
     int error = errno;
     if (!ok) {
-        fail("cannot make a socket: %s", strerror(error));
+        fail("cannot create a socket: %s", strerror(error));
         return -1;
     }
     channel->io = (struct fdio){.fd = pair[0], .private_fd = -1, .socket = true};

@@ -26,7 +26,7 @@ int pty_create(struct pty *pty, struct channel *channel, const struct winsize *s
     if (master >= 0 && ioctl(master, TIOCSPTLCK, &unlocked) == 0)
         slave = ioctl(master, TIOCGPTPEER, O_RDWR | O_NOCTTY); /* F_GETFL would show O_CLOEXEC for ever */
     if (slave < 0) {
-        fail("cannot make a terminal: %s", strerror(errno));
+        fail("cannot create a terminal: %s", strerror(errno));
         return -1;
     }
     fcntl(slave, F_SETFD, FD_CLOEXEC);

@@ -57,7 +57,7 @@ bool prepare_user_criu(const struct plan *plan, const struct ends *ends, struct 
     static struct user_credentials credentials;
     char path[32];
     if (!parse_user_credentials(plan->criu.user, &credentials))
-        return fail("user=%s: there is none", plan->criu.user);
+        return fail("user=%s: invalid credentials", plan->criu.user);
     release_terminal(plan, ends);
     if (ptys->count == 0) return true;
     for (int i = 0; i < ptys->count; i++) {
@@ -65,7 +65,7 @@ bool prepare_user_criu(const struct plan *plan, const struct ends *ends, struct 
         snprintf(path, sizeof path, "/dev/pts/%d", plan->internal_ptys[i].index);
         ioctl(ptys->masters[i], TIOCSPTLCK, &unlocked);
         if (chown(path, credentials.uid, (gid_t)-1) != 0)
-            return fail("cannot give %s to its user: %s", path, strerror(errno));
+            return fail("cannot change the owner of %s: %s", path, strerror(errno));
     }
     ptys->holder = fork();
     if (ptys->holder == 0) hold_masters(ptys, &credentials);

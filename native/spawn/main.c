@@ -157,12 +157,13 @@ int main(void) {
     struct signalfd_siginfo info;
     sigset_t watched;
     program_name = "krg-spawn";
-    if (fcntl(AGENT_FD, F_SETFD, FD_CLOEXEC) != 0) die(EXIT_USAGE, "the agent starts this program");
+    if (fcntl(AGENT_FD, F_SETFD, FD_CLOEXEC) != 0)
+        die(EXIT_USAGE, "missing arguments; this program is internal to krgd");
     sigemptyset(&watched);
     sigaddset(&watched, SIGCHLD);
     sigprocmask(SIG_BLOCK, &watched, NULL);
     int signal_fd = signalfd(-1, &watched, SFD_CLOEXEC | SFD_NONBLOCK);
-    if (signal_fd < 0) die(EXIT_REFUSED, "cannot hear of programs that end: %m");
+    if (signal_fd < 0) die(EXIT_REFUSED, "cannot create a signalfd for SIGCHLD: %m");
     connection_open(&spawner.agent, AGENT_FD);
     for (;;) {
         short events = spawner.agent.output.length > 0 ? POLLIN | POLLOUT : POLLIN;

@@ -54,11 +54,11 @@ static bool fail_context(SSL_CTX *context, const char *operation, const char *fi
 static bool load_credentials(SSL_CTX *context, const struct credentials *credentials) {
     errno = 0;
     if (SSL_CTX_use_certificate_chain_file(context, credentials->cert) != 1)
-        return fail_context(context, "cannot use the certificate", credentials->cert);
+        return fail_context(context, "cannot load the certificate", credentials->cert);
     if (SSL_CTX_use_PrivateKey_file(context, credentials->key, SSL_FILETYPE_PEM) != 1)
-        return fail_context(context, "cannot use the key", credentials->key);
+        return fail_context(context, "cannot load the private key", credentials->key);
     if (SSL_CTX_load_verify_locations(context, credentials->ca, NULL) != 1)
-        return fail_context(context, "cannot use the authority", credentials->ca);
+        return fail_context(context, "cannot load the CA certificate", credentials->ca);
     return true;
 }
 
@@ -145,7 +145,7 @@ static bool verify_peer(SSL *session, const char *expected_name) {
     int length = X509_NAME_get_text_by_NID(subject, NID_commonName, name, sizeof name);
     X509_free(certificate);
     if (length == (int)strlen(expected_name) && strcmp(name, expected_name) == 0) return true;
-    snprintf(reason, sizeof reason, "the other side is %.100s, not %.100s", name, expected_name);
+    snprintf(reason, sizeof reason, "the peer's certificate is for %.100s, not %.100s", name, expected_name);
     return false;
 }
 
@@ -162,7 +162,7 @@ enum tls_result tls_handshake(SSL *session, const char *peer, short *events) {
     int error = SSL_get_error(session, result);
     *events = error == SSL_ERROR_WANT_WRITE ? POLLOUT : POLLIN;
     if (error == SSL_ERROR_WANT_READ || error == SSL_ERROR_WANT_WRITE) return TLS_AGAIN;
-    record_error("no handshake");
+    record_error("TLS handshake failed");
     return TLS_BROKEN;
 }
 
@@ -170,7 +170,7 @@ static ssize_t io_result(SSL *session, int result) {
     if (result > 0) return result;
     int error = SSL_get_error(session, result);
     if (error == SSL_ERROR_WANT_READ || error == SSL_ERROR_WANT_WRITE) return 0;
-    record_error("the connection broke");
+    record_error("connection lost");
     return -1;
 }
 
@@ -190,6 +190,6 @@ int tls_flush(SSL *session) {
     errno = 0;
     if (BIO_wpending(SSL_get_wbio(session)) == 0 || BIO_flush(SSL_get_wbio(session)) == 1) return 1;
     if (BIO_should_retry(SSL_get_wbio(session))) return 0;
-    record_error("the connection broke");
+    record_error("connection lost");
     return -1;
 }

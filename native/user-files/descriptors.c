@@ -58,7 +58,7 @@ static bool announce_mount(const struct mount_set *unresponsive, struct mount_se
     if (contains_mount(unresponsive, mount)) return false;
     if (contains_mount(announced, mount)) return true;
     add_mount(announced, mount);
-    printf("asking %ld", mount);
+    printf("checking %ld", mount);
     putchar('\0');
     return fflush(stdout) == 0;
 }
@@ -209,7 +209,7 @@ void query_descriptors(void) {
     const char *arg = next_arg();
     free(processes);
     if (arg == NULL || (processes = strdup(arg)) == NULL)
-        die(EXIT_USAGE, "wanted: how many descriptors at most, and process numbers");
+        die(EXIT_USAGE, "expected a descriptor limit and PIDs");
     while ((arg = next_arg()) != NULL) add_mount(&unresponsive, strtol(arg, NULL, 10));
     char *first, *at;
     long pid, left = strtol(processes, &first, 10) + 1;

@@ -59,7 +59,7 @@ void back_up_files(char *user, const char *directory, char *const *files) {
             die(EXIT_REFUSED, "cannot write to %s: %m", directory);
         if (file >= 0) close(file);
     }
-    if (missing_path != NULL) die(EXIT_REFUSED, "%s was there for a moment only", missing_path);
+    if (missing_path != NULL) die(EXIT_REFUSED, "%s disappeared before it could be copied", missing_path);
 }
 
 /* A copy of what somebody is writing to is torn: all are locked, and looked at again when the last is copied.
@@ -76,13 +76,13 @@ void snapshot_files(char *user, const char *directory, char *const *files) {
     for (size_t i = 0; files[i] != NULL; i++) {
         char *at;
         off_t size = (off_t)strtoll(files[i], &at, 10);
-        if (*at != ':' || size < 0) die(EXIT_USAGE, "%s is not SIZE:FILE", files[i]);
+        if (*at != ':' || size < 0) die(EXIT_USAGE, "%s: expected SIZE:FILE", files[i]);
         if (copies[i] < 0) die(EXIT_REFUSED, "cannot write to %s", directory);
         sources[i].path = at + 1;
         sources[i].fd = open_expected_file(sources[i].path, O_RDONLY, 0, &sources[i].file_stat);
         if (sources[i].fd < 0) die(EXIT_REFUSED, "%s: %m", sources[i].path);
         if (!lock_whole_file(sources[i].fd, F_RDLCK) || sources[i].file_stat.st_size != size)
-            die(EXIT_REFUSED, "others write to %s", sources[i].path);
+            die(EXIT_REFUSED, "another process is writing to %s", sources[i].path);
     }
     for (size_t i = 0; files[i] != NULL; i++) {
         ssize_t count = 0;
@@ -93,7 +93,7 @@ void snapshot_files(char *user, const char *directory, char *const *files) {
     }
     for (size_t i = 0; files[i] != NULL; i++)
         if (!is_unchanged_since_stat(sources[i].fd, &sources[i].file_stat))
-            die(EXIT_REFUSED, "others write to %s", sources[i].path);
+            die(EXIT_REFUSED, "another process is writing to %s", sources[i].path);
 }
 
 void recreate_files(char *user, const char *directory, char *const *files) {
@@ -106,11 +106,11 @@ void recreate_files(char *user, const char *directory, char *const *files) {
         struct stat backup_stat, created_stat;
         mode_t mode = (mode_t)strtoul(files[i], &at, 10) & 0777;
         off_t min_size = *at == ':' ? (off_t)strtoll(at + 1, &at, 10) : -1;
-        if (*at != ':' || min_size < 0) die(EXIT_USAGE, "%s is not MODE:SIZE:FILE", files[i]);
+        if (*at != ':' || min_size < 0) die(EXIT_USAGE, "%s: expected MODE:SIZE:FILE", files[i]);
         if (copies[i] < 0 || fstat(copies[i], &backup_stat) != 0 || backup_stat.st_size < min_size) continue;
         int file = open_expected_file(at + 1, O_WRONLY | O_CREAT | O_EXCL, mode,
                                       &created_stat); /* not if it is there */
-        if (file >= 0 && !copy_contents(copies[i], file)) warn("%s could not be made again: %m", at + 1);
+        if (file >= 0 && !copy_contents(copies[i], file)) warn("cannot recreate %s: %m", at + 1);
         if (file >= 0) close(file);
     }
 }

@@ -109,7 +109,7 @@ static void search_file(int fd) {
     struct stat file;
     if (fstat(fd, &file) != 0 || !S_ISREG(file.st_mode) || file.st_size == 0) return;
     char *text = mmap(NULL, (size_t)file.st_size, PROT_READ, MAP_PRIVATE, fd, 0), *end = text + file.st_size;
-    if (text == MAP_FAILED) die(EXIT_REFUSED, "cannot read its images: %m");
+    if (text == MAP_FAILED) die(EXIT_REFUSED, "cannot read the checkpoint images: %m");
     for (const char *at = text; (at = memchr(at, '/', (size_t)(end - at))) != NULL; at++)
         for (const struct text *wanted = directories; wanted < directories + directory_count; wanted++)
             if ((size_t)(end - at) > wanted->length && memcmp(at, wanted->at, wanted->length) == 0)
@@ -125,7 +125,7 @@ static void search_directory(int images, bool is_subdirectory) {
         bool is_image = suffix != NULL && strcmp(suffix, ".img") == 0;
         if (!is_image && (at->d_name[0] == '.' || is_subdirectory)) continue;
         int fd = openat(images, at->d_name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC | (is_image ? 0 : O_DIRECTORY));
-        if (fd < 0 && is_image) die(EXIT_REFUSED, "cannot read its images: %m");
+        if (fd < 0 && is_image) die(EXIT_REFUSED, "cannot read the checkpoint images: %m");
         if (fd >= 0 && !is_image) search_directory(fd, true);
         if (!is_image) continue;
         search_file(fd);

@@ -58,7 +58,7 @@ static bool inject_fcntl(const struct tracee *tracee, int memory, const struct l
     ok = ok && set_registers(descriptor->outer_pid, &registers) &&
          run_leader(tracee, &ignored) == OUTCOME_IDLE &&
          ptrace(PTRACE_GETREGS, descriptor->outer_pid, NULL, &registers) == 0 &&
-         (registers.rbx == 0 || fail("its lock cannot be changed: %s", strerror((int)-registers.rbx)));
+         (registers.rbx == 0 || fail("cannot change the database lock: %s", strerror((int)-registers.rbx)));
     revert_patch(memory, &data);
     revert_patch(memory, &code);
     return ok;
@@ -95,7 +95,7 @@ static void lock_exclusively(const struct lmdb_descriptor *descriptors, int coun
     for (int i = 0; i < count; i++) ok = ok && set_process_lock(&descriptors[i], F_UNLCK, 0);
     if (!ok || !set_ofd_lock(descriptors, F_WRLCK, 0)) {
         restore_shared_locks(descriptors, count);
-        die(EXIT_REFUSED, "%s", ok ? "others have it open" : failure());
+        die(EXIT_REFUSED, "%s", ok ? "another process has the database open" : failure());
     }
     for (int i = 0; i < count; i++) {
         set_ofd_lock(&descriptors[i], F_RDLCK, OPEN_MARKER_OFFSET);
@@ -113,9 +113,9 @@ void set_lmdb_exclusive(bool exclusive, char *const *args) {
     for (; *args != NULL && count < MAX_ENVIRONMENTS; args++, count++) {
         struct lmdb_descriptor *descriptor = &descriptors[count];
         if (sscanf(*args, "%d:%d:%d", &descriptor->pid, &descriptor->outer_pid, &descriptor->number) != 3)
-            die(EXIT_USAGE, "%s is no descriptor", *args);
+            die(EXIT_USAGE, "%s: expected PID:OUTER_PID:FD", *args);
         descriptor->fd = copy_descriptor(descriptor->outer_pid, descriptor->number);
-        if (descriptor->fd < 0) die(EXIT_REFUSED, "its lock file is closed");
+        if (descriptor->fd < 0) die(EXIT_REFUSED, "the database's lock file is closed");
     }
     /* Nothing may end this half-way, and nothing hold it for ever. */
     sigfillset(&blocked);

@@ -27,7 +27,7 @@ void query_lock_numbers(void) {
 
 static int connect_file_server(const char *address) {
     int server = connect_to_root(address);
-    if (server < 0) die(EXIT_REFUSED, "the home's files are not served: %m");
+    if (server < 0) die(EXIT_REFUSED, "cannot connect to the file server: %m");
     return server;
 }
 
@@ -42,9 +42,10 @@ static void downgrade_database_locks(const char *from, char *const *locks) {
     struct flock range = {.l_type = F_RDLCK, .l_whence = SEEK_SET, .l_start = SQLITE_DMS_OFFSET, .l_len = 1};
     for (int source = connect_file_server(from); *locks != NULL; locks++) {
         struct lock_copy lock = {0};
-        if (sscanf(*locks, "%u:%u", &lock.pid, &lock.id) != 2) die(EXIT_USAGE, "%s is no lock", *locks);
+        if (sscanf(*locks, "%u:%u", &lock.pid, &lock.id) != 2) die(EXIT_USAGE, "invalid lock %s", *locks);
         int fd = fetch_lock_copy(source, &lock);
-        if (fd >= 0 && fcntl(fd, F_OFD_SETLK, &range) != 0) die(EXIT_REFUSED, "cannot lend a lock: %m");
+        if (fd >= 0 && fcntl(fd, F_OFD_SETLK, &range) != 0)
+            die(EXIT_REFUSED, "cannot send a lock to the file server: %m");
         if (fd >= 0) close(fd);
     }
 }
@@ -59,7 +60,7 @@ void hand_over_locks(const char *to, const char *from, char *const *locks) {
         struct lock_copy lock = {0};
         long holder = 0, number = 0;
         int fields = sscanf(*locks, "%u:%ld:%ld:%u", &lock.pid, &number, &holder, &lock.kind);
-        if (fields != (source < 0 ? 4 : 2)) die(EXIT_USAGE, "%s is no lock", *locks);
+        if (fields != (source < 0 ? 4 : 2)) die(EXIT_USAGE, "invalid lock %s", *locks);
         uint32_t pid = lock.pid;
         lock.id = (uint32_t)number;
         int fd = source < 0 ? copy_descriptor(holder, number) : fetch_lock_copy(source, &lock);

@@ -32,9 +32,10 @@
 static int copy_descriptor_or_die(const char *pid_text, const char *number_text) {
     long pid, number;
     if (!parse_number(pid_text, 1, 4194304, &pid) || !parse_number(number_text, 0, INT32_MAX, &number))
-        die(EXIT_USAGE, "wanted: a process number and a descriptor");
+        die(EXIT_USAGE, "expected a PID and a descriptor");
     int fd = copy_descriptor(pid, number);
-    if (fd < 0) die(EXIT_REFUSED, "cannot get descriptor %ld of %ld: %s", number, pid, strerror(errno));
+    if (fd < 0)
+        die(EXIT_REFUSED, "cannot get descriptor %ld of process %ld: %s", number, pid, strerror(errno));
     return fd;
 }
 
@@ -42,7 +43,7 @@ static void force_append_mode(const char *pid, const char *number) {
     char byte;
     int fd = copy_descriptor_or_die(pid, number);
     if (!set_append(fd, true)) die(EXIT_REFUSED, "cannot change the file's flags: %s", strerror(errno));
-    if (puts("appending") < 0 || fflush(stdout) != 0) die(EXIT_REFUSED, "nobody listens");
+    if (puts("appending") < 0 || fflush(stdout) != 0) die(EXIT_REFUSED, "cannot write to stdout");
     /* An agent that has died cannot say whether a deputy needs it. */
     if (read(STDIN_FILENO, &byte, 1) == 1) set_append(fd, false);
 }
@@ -51,32 +52,33 @@ static void run_prefetch(char *const *numbers) {
     long pid, uid, gid;
     if (!parse_number(numbers[0], 1, 4194304, &pid) || !parse_number(numbers[1], 0, UINT32_MAX, &uid) ||
         !parse_number(numbers[2], 0, UINT32_MAX, &gid))
-        die(EXIT_USAGE, "wanted: a process number, a user and a group");
+        die(EXIT_USAGE, "expected a PID, a UID and a GID");
     prefetch_files(pid, (unsigned)uid, (unsigned)gid);
 }
 
 static uint32_t parse_tree_pid(const char *text) {
     long tree_pid;
-    if (!parse_number(text, 1, UINT32_MAX, &tree_pid)) die(EXIT_USAGE, "%s is no unit", text);
+    if (!parse_number(text, 1, UINT32_MAX, &tree_pid)) die(EXIT_USAGE, "invalid root PID %s", text);
     return (uint32_t)tree_pid;
 }
 
 void run_command(int argc, char **argv) {
-    if (argc == 2 && strcmp(argv[1], "answer") == 0) {
+    if (argc == 2 && strcmp(argv[1], "serve") == 0) {
         serve_queries();
     } else if (argc == 4 && strcmp(argv[1], "append") == 0) {
         force_append_mode(argv[2], argv[3]);
     } else if (argc > 4 && strcmp(argv[1], "locks") == 0) {
         hand_over_locks(argv[2], argv[3], argv + 4);
-    } else if (argc > 2 && (strcmp(argv[1], "take") == 0 || strcmp(argv[1], "share") == 0)) {
-        set_lmdb_exclusive(strcmp(argv[1], "take") == 0, argv + 2);
-    } else if (argc > 2 && strcmp(argv[1], "forget") == 0) {
+    } else if (argc > 2 && (strcmp(argv[1], "lock-exclusive") == 0 || strcmp(argv[1], "lock-shared") == 0)) {
+        set_lmdb_exclusive(strcmp(argv[1], "lock-exclusive") == 0, argv + 2);
+    } else if (argc > 2 && strcmp(argv[1], "clear-robust-lists") == 0) {
         clear_robust_lists(argv + 2);
-    } else if (argc > 4 && strcmp(argv[1], "lend") == 0) {
+    } else if (argc > 4 && strcmp(argv[1], "hand-over-local") == 0) {
         hand_over_sockets(argv[2], parse_tree_pid(argv[3]), argv + 4, false);
-    } else if (argc > 4 && (strcmp(argv[1], "leave") == 0 || strcmp(argv[1], "bring") == 0)) {
+    } else if (argc > 4 &&
+               (strcmp(argv[1], "hand-over-remote") == 0 || strcmp(argv[1], "hand-over-services") == 0)) {
         hand_over_sockets(argv[2], parse_tree_pid(argv[3]), argv + 4, true);
-    } else if (argc == 5 && strcmp(argv[1], "pass") == 0) {
+    } else if (argc == 5 && strcmp(argv[1], "forward") == 0) {
         forward_sockets(argv[2], argv[3], parse_tree_pid(argv[4]));
     } else if (argc > 2 && strcmp(argv[1], "disconnect") == 0) {
         disconnect_sockets(argv + 2);
@@ -84,23 +86,23 @@ void run_command(int argc, char **argv) {
         reconnect_sockets(argv + 2, (size_t)argc - 2);
     } else if (argc > 3 && strcmp(argv[1], "options") == 0) {
         set_socket_options(argv + 2, (size_t)argc - 2);
-    } else if (argc > 3 && strcmp(argv[1], "cut") == 0) {
+    } else if (argc > 3 && strcmp(argv[1], "truncate") == 0) {
         truncate_files(argv[2], argv + 3);
-    } else if (argc > 4 && strcmp(argv[1], "keep") == 0) {
+    } else if (argc > 4 && strcmp(argv[1], "backup") == 0) {
         back_up_files(argv[2], argv[3], argv + 4);
-    } else if (argc > 4 && strcmp(argv[1], "copy") == 0) {
+    } else if (argc > 4 && strcmp(argv[1], "snapshot") == 0) {
         snapshot_files(argv[2], argv[3], argv + 4);
-    } else if (argc > 4 && strcmp(argv[1], "make") == 0) {
+    } else if (argc > 4 && strcmp(argv[1], "recreate") == 0) {
         recreate_files(argv[2], argv[3], argv + 4);
     } else if (argc > 5 && strcmp(argv[1], "save-temporary") == 0) {
         archive_temp_files(argv[2], argv[3], atoll(argv[4]), argv + 5);
     } else if (argc == 5 && strcmp(argv[1], "restore-temporary") == 0) {
         restore_temp_files(argv[2], argv[3], argv[4]);
-    } else if (argc == 5 && strcmp(argv[1], "fetch") == 0) {
+    } else if (argc == 5 && strcmp(argv[1], "prefetch") == 0) {
         run_prefetch(argv + 2);
     } else {
         die(EXIT_USAGE,
-            "wanted: krg-user-files answer, append, locks, take, share, forget, lend, leave, pass, bring, connect, options, disconnect, cut, keep, copy, make, save-temporary, restore-temporary or fetch, with what belongs to it");
+            "usage: krg-user-files COMMAND ARGS..., where COMMAND is serve, append, locks, lock-exclusive, lock-shared, clear-robust-lists, hand-over-local, hand-over-remote, hand-over-services, forward, connect, options, disconnect, truncate, backup, snapshot, recreate, save-temporary, restore-temporary or prefetch");
     }
 }
 

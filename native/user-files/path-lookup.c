@@ -34,7 +34,7 @@ struct user {
 static void parse_user(struct user *user, const char *text) {
     int used;
     if (text == NULL || sscanf(text, "%u %u%n", &user->uid, &user->gid, &used) != 2)
-        die(EXIT_USAGE, "wanted: a user, a group and other groups");
+        die(EXIT_USAGE, "expected a UID, a GID and supplementary groups");
     user->group_count = 0;
     for (text += used; user->group_count < MAX_GROUPS; text += used)
         if (sscanf(text, "%u%n", &user->groups[user->group_count++], &used) != 1) break;
@@ -115,11 +115,12 @@ static void print_files(int root, char *const *names, size_t count, bool for_roo
 static void print_files_as_user(const struct user *user, int root, char *const *names, size_t count) {
     int status;
     if (fork_and_wait(&status)) {
-        if (!become_user(user)) die(EXIT_REFUSED, "cannot look as user %u: %m", user->uid);
+        if (!become_user(user))
+            die(EXIT_REFUSED, "cannot switch to user %u for the path lookup: %m", user->uid);
         print_files(root, names, count, false);
         exit(0);
     }
-    if (status != 0) die(EXIT_REFUSED, "could not look as user %u", user->uid);
+    if (status != 0) die(EXIT_REFUSED, "path lookup as user %u failed", user->uid);
 }
 
 static void query_paths(bool for_root) {

@@ -62,7 +62,7 @@ void prefetch_files(long sandbox_pid, unsigned uid, unsigned gid) {
     if (root_fd < 0) die(EXIT_REFUSED, "cannot open %s: %m", root);
     /* A room answers nobody who has another user or group in any way. */
     if (setgroups(0, NULL) != 0 || setresgid(gid, gid, gid) != 0 || setresuid(uid, uid, uid) != 0)
-        die(EXIT_REFUSED, "cannot become user %u: %m", uid);
+        die(EXIT_REFUSED, "cannot switch to user %u: %m", uid);
     while (count < READERS && pthread_create(&readers[count], NULL, run_prefetch_thread, NULL) == 0) count++;
     while (count > 0) pthread_join(readers[--count], NULL);
 }

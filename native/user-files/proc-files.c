@@ -56,7 +56,7 @@ void query_proc_files(void) {
     size_t max_bytes = 0;
     const char *arg = next_arg();
     if (arg == NULL || sscanf(arg, "%15s %zu", name, &max_bytes) != 2)
-        die(EXIT_USAGE, "wanted: the name of a file and how much of it");
+        die(EXIT_USAGE, "expected a file name and a size limit");
     bool shared = strcmp(name, "shared") == 0;
     for (; (arg = next_arg()) != NULL; putchar('\0')) {
         snprintf(path, sizeof path, "/proc/%ld/%s", strtol(arg, NULL, 10), shared ? "maps" : name);

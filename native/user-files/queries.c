@@ -19,14 +19,14 @@ static const struct {
     const char *name;
     void (*handle_query)(void);
 } QUERIES[] = {
-    {"same", query_same_files},
+    {"same-files", query_same_files},
     {"descriptors", query_descriptors},
     {"files", query_files},
-    {"entrusted", query_root_opened_files},
-    {"kernel", query_boot_id},
-    {"texts", query_proc_files},
+    {"root-opened", query_root_opened_files},
+    {"boot-id", query_boot_id},
+    {"proc-files", query_proc_files},
     {"terminals", query_terminals},
-    {"times", query_timespecs},
+    {"timespecs", query_timespecs},
     {"locks", query_lock_numbers},
     {"sockets", query_socket_files},
     {"resident", query_resident_ranges},
@@ -49,7 +49,7 @@ char **read_args(size_t *count) {
         args[(*count)++] = strdup(arg);
         args = reallocarray(args, *count + 1, sizeof *args);
     }
-    if (args == NULL) die(EXIT_REFUSED, "no memory");
+    if (args == NULL) die(EXIT_REFUSED, "out of memory");
     return args;
 }
 
@@ -86,7 +86,7 @@ static void query_run_command(void) {
 static void handle_query(const char *name) {
     for (size_t i = 0; i < sizeof QUERIES / sizeof *QUERIES; i++)
         if (strcmp(name, QUERIES[i].name) == 0) return QUERIES[i].handle_query();
-    die(EXIT_USAGE, "there is no question %s", name);
+    die(EXIT_USAGE, "unknown query %s", name);
 }
 
 void serve_queries(void) {

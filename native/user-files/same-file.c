@@ -38,7 +38,7 @@ static int compare_for_sort(const void *left, const void *right) {
 
 static void print_first_matches(struct descriptor *descriptors, int count) {
     int *first = calloc((size_t)count + 1, sizeof *first);
-    if (first == NULL) die(EXIT_REFUSED, "no memory for %d descriptors", count);
+    if (first == NULL) die(EXIT_REFUSED, "out of memory for %d descriptors", count);
     for (int i = 0; i < count; i++)
         descriptors[i].is_open = compare_open_files(&descriptors[i], &descriptors[i]) == SAME;
     qsort(descriptors, (size_t)count, sizeof *descriptors, compare_for_sort);
@@ -61,7 +61,7 @@ void query_same_files(void) {
             if (count == capacity)
                 descriptors =
                     realloc(descriptors, (size_t)(capacity = 2 * capacity + 64) * sizeof *descriptors);
-            if (descriptors == NULL) die(EXIT_REFUSED, "no memory for %d descriptors", capacity);
+            if (descriptors == NULL) die(EXIT_REFUSED, "out of memory for %d descriptors", capacity);
             descriptors[count] = (struct descriptor){.index = count};
             if (sscanf(at, "%ld %lu%n", &descriptors[count].pid, &descriptors[count].number, &used) != 2)
                 break;

@@ -25,7 +25,7 @@ enum { BUFFER_LOCKS = 72 }; /* socket(7)'s SO_BUF_LOCK, which musl does not know
 
 static int connect_proxy(const char *address) {
     int fd = connect_to_root(address);
-    if (fd < 0) die(EXIT_REFUSED, "its home's network is not served: %m");
+    if (fd < 0) die(EXIT_REFUSED, "cannot connect to the network proxy: %m");
     return fd;
 }
 
@@ -40,7 +40,7 @@ static int copy_socket(const char *text) {
 static void reject_urgent_data(int fd) {
     struct pollfd state = {.fd = fd, .events = POLLPRI};
     if (poll(&state, 1, 0) == 1 && (state.revents & POLLPRI) != 0)
-        die(EXIT_REFUSED, "urgent data has come over a connection of its, and it has not read that");
+        die(EXIT_REFUSED, "a TCP connection has unread urgent (out-of-band) data");
 }
 
 /* Which programs of this node are members of, with the devices by which they are. */
@@ -49,7 +49,7 @@ static size_t group_count;
 
 static void add_multicast_group(unsigned device, const struct sockaddr_storage *group) {
     struct group_filter *resized = reallocarray(groups, group_count + 1, sizeof *groups);
-    if (resized == NULL) die(EXIT_REFUSED, "no memory");
+    if (resized == NULL) die(EXIT_REFUSED, "out of memory");
     groups = resized;
     groups[group_count++] = (struct group_filter){.gf_interface = device, .gf_group = *group};
 }
@@ -103,7 +103,8 @@ static void reject_multicast(int fd) {
     }
     for (size_t i = 0; i < group_count; i++)
         if (is_group_member(fd, &groups[i]))
-            die(EXIT_REFUSED, "it is a member of a multicast group, which is heard on this node alone");
+            die(EXIT_REFUSED,
+                "a socket has joined a multicast group, which is reachable only from this node");
 }
 
 static void await_reply(int proxy, const char *subject) {
@@ -114,7 +115,8 @@ static void await_reply(int proxy, const char *subject) {
     if (error == 0) return;
     if (error > 0) errno = error;
     if (errno == ENOTCONN)
-        die(EXIT_REFUSED, "%s is not connected any more, or to a program beside it", subject);
+        die(EXIT_REFUSED, "cannot hand over %s: disconnected, or connected to another process on this node",
+            subject);
     die(EXIT_REFUSED, "cannot hand over %s: %m", subject);
 }
 
@@ -132,14 +134,16 @@ void hand_over_sockets(const char *to, uint32_t tree_pid, char *const *sockets, 
         sscanf(*sockets, "%*d:%*d:%" SCNu32, &header.peer);
         reject_urgent_data(fd);
         if (!waits_for_home) reject_multicast(fd);
-        if (send_migrated_socket(proxy, &header, fd, NULL) != 0) die(EXIT_REFUSED, "cannot hand it over: %m");
+        if (send_migrated_socket(proxy, &header, fd, NULL) != 0)
+            die(EXIT_REFUSED, "cannot hand over a socket: %m");
         close(fd);
         if (++outstanding > MAX_OUTSTANDING) drain_replies(proxy, &outstanding, MAX_OUTSTANDING / 2);
     }
     drain_replies(proxy, &outstanding, 0);
     if (!waits_for_home) return;
-    if (send_migrated_socket(proxy, &header, -1, NULL) != 0) die(EXIT_REFUSED, "cannot hand them over: %m");
-    await_reply(proxy, "its connections");
+    if (send_migrated_socket(proxy, &header, -1, NULL) != 0)
+        die(EXIT_REFUSED, "cannot finish the socket handover: %m");
+    await_reply(proxy, "the connections");
 }
 
 void forward_sockets(const char *from, const char *to, uint32_t tree_pid) {
@@ -147,16 +151,16 @@ void forward_sockets(const char *from, const char *to, uint32_t tree_pid) {
     int source = connect_proxy(from), target = connect_proxy(to), fd, outstanding = 0;
     unsigned char *bytes;
     if (send_migrated_socket(source, &header, -1, NULL) != 0)
-        die(EXIT_REFUSED, "cannot ask for its sockets: %m");
+        die(EXIT_REFUSED, "cannot request the sockets from the network proxy: %m");
     while (receive_migrated_socket(source, &header, &fd, &bytes) == 0) {
         if (fd < 0) return drain_replies(target, &outstanding, 0);
         if (send_migrated_socket(target, &header, fd, bytes) != 0)
-            die(EXIT_REFUSED, "cannot pass a socket on: %m");
+            die(EXIT_REFUSED, "cannot forward a socket: %m");
         close(fd);
         free(bytes);
         if (++outstanding > MAX_OUTSTANDING) drain_replies(target, &outstanding, MAX_OUTSTANDING / 2);
     }
-    die(EXIT_REFUSED, "cannot get its sockets: %m");
+    die(EXIT_REFUSED, "cannot receive the sockets from the network proxy: %m");
 }
 
 void disconnect_sockets(char *const *sockets) {
@@ -164,7 +168,7 @@ void disconnect_sockets(char *const *sockets) {
     for (; *sockets != NULL; sockets++) {
         int fd = copy_socket(*sockets);
         if (connect(fd, &UNSPECIFIED_ADDRESS, sizeof UNSPECIFIED_ADDRESS) != 0)
-            die(EXIT_REFUSED, "cannot cut its way to the log: %m");
+            die(EXIT_REFUSED, "cannot disconnect a syslog socket: %m");
         close(fd);
     }
 }
@@ -185,7 +189,8 @@ static socklen_t parse_address(char *text, struct sockaddr_storage *socket_addre
     long port;
     memset(socket_address, 0, sizeof *socket_address);
     if (*text == '\0') return 0;
-    if (colon == NULL || !parse_number(colon + 1, 0, 65535, &port)) die(EXIT_USAGE, "%s is no address", text);
+    if (colon == NULL || !parse_number(colon + 1, 0, 65535, &port))
+        die(EXIT_USAGE, "invalid address %s", text);
     *colon = '\0';
     if (*text != '[') {
         *ipv4 = (struct sockaddr_in){.sin_family = AF_INET, .sin_port = htons((uint16_t)port)};
@@ -195,7 +200,7 @@ static socklen_t parse_address(char *text, struct sockaddr_storage *socket_addre
         *ipv6 = (struct sockaddr_in6){.sin6_family = AF_INET6, .sin6_port = htons((uint16_t)port)};
         if (inet_pton(AF_INET6, text + 1, &ipv6->sin6_addr) == 1) return sizeof *ipv6;
     }
-    die(EXIT_USAGE, "%s is no address", text);
+    die(EXIT_USAGE, "invalid address %s", text);
 }
 
 /* Other sockets may have the same address, as those do that a server has accepted. */
@@ -227,7 +232,7 @@ static void restore_ping(char *const *args) {
     bind(fd, (void *)&socket_address, size);
     size = parse_address(args[2], &socket_address);
     if (size > 0 && connect(fd, (void *)&socket_address, size) != 0)
-        die(EXIT_REFUSED, "its ping socket cannot be had there: %m");
+        die(EXIT_REFUSED, "cannot restore a ping socket on the target: %m");
     close(fd);
 }
 
@@ -244,9 +249,9 @@ static struct connection start_connection(char *const *args) {
     socklen_t size = parse_address(args[1], &local);
     socklen_t remote_size = parse_address(args[2], &remote);
     if (!bind_in_repair_mode(connection.fd, &local, size))
-        die(EXIT_REFUSED, "its address %s cannot be had there: %m", args[1]);
+        die(EXIT_REFUSED, "cannot bind to %s on the target: %m", args[1]);
     if (connect(connection.fd, (void *)&remote, remote_size) != 0 && errno != EINPROGRESS)
-        die(EXIT_REFUSED, "its connection to %s cannot be had there: %m", args[2]);
+        die(EXIT_REFUSED, "cannot reconnect to %s on the target: %m", args[2]);
     return connection;
 }
 
@@ -262,7 +267,7 @@ static void finish_connection(const struct connection *connection, long long dea
         if (ready == 0) error = ETIMEDOUT;
         if (ready == 1) getsockopt(connection->fd, SOL_SOCKET, SO_ERROR, &error, &size);
         errno = error;
-        if (error != 0) die(EXIT_REFUSED, "a connection of its cannot be had there: %m");
+        if (error != 0) die(EXIT_REFUSED, "cannot restore a connection on the target: %m");
         if (connection->is_write_closed) shutdown(connection->fd, SHUT_WR);
     }
     fcntl(connection->fd, F_SETFL, connection->flags);
@@ -273,7 +278,7 @@ void reconnect_sockets(char *const *args, size_t count) {
     struct connection *connections = calloc(count / 3 + 1, sizeof *connections);
     long long deadline_ms = now_ms() + HANDOVER_TIMEOUT_MS;
     size_t connecting = 0;
-    if (connections == NULL) die(EXIT_REFUSED, "no memory");
+    if (connections == NULL) die(EXIT_REFUSED, "out of memory");
     for (; count >= 3; args += 3, count -= 3) {
         if (strstr(args[0], ":p") != NULL) restore_ping(args);
         else if (strstr(args[0], ":r") != NULL) reset_process_socket(args[0]);

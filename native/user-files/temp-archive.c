@@ -86,7 +86,7 @@ static void scan_directory(DIR *directory, const char *directory_path, int64_t s
                 (struct candidate){.path = path, .directory_fd = dirfd(directory), .file = file};
     }
     if (scan_budget < 0)
-        warn("%s has too many names for all its temporary files to be copied", directory_path);
+        warn("%s has too many entries: some temporary files were not copied", directory_path);
 }
 
 /* What copying it costs; more than MOST_BYTES: it cannot be. */
@@ -109,7 +109,8 @@ static int compare_by_cost(const void *left, const void *right) {
 }
 
 static void append_to_archive(const void *bytes, size_t size) {
-    if (write(archive, bytes, size) != (ssize_t)size) die(EXIT_REFUSED, "there is no room for copies");
+    if (write(archive, bytes, size) != (ssize_t)size)
+        die(EXIT_REFUSED, "not enough space to copy the temporary files");
 }
 
 static off_t end_of_archive(void) {
@@ -188,7 +189,7 @@ static void archive_candidates(void) {
         too_large++;
     }
     if (too_large > 0)
-        warn("%d temporary files or directories of its user's are too large to be copied", too_large);
+        warn("%d of the user's temporary files or directories are too large to copy", too_large);
 }
 
 /* $TMPDIR, without slashes behind; NULL: it has none. */
@@ -207,7 +208,7 @@ static void scan_tmpdir(const char *directory_path, int64_t since_ms, char *cons
     struct stat file;
     struct open_how how = {.flags = O_RDONLY | O_DIRECTORY | O_CLOEXEC, .resolve = RESOLVE_NO_SYMLINKS};
     int fd = (int)syscall(SYS_openat2, AT_FDCWD, directory_path, &how, sizeof how);
-    if (fd < 0 && errno == ELOOP) warn("what is in its $TMPDIR is not copied: there is a link on the way");
+    if (fd < 0 && errno == ELOOP) warn("$TMPDIR was not copied: its path contains a symbolic link");
     if (fd < 0 || fstat(fd, &file) != 0) return;
     scan_directory(fdopendir(fd), directory_path, since_ms, environment);
     /* Also without anything in it: the job goes on making files there. */

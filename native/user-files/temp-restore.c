@@ -45,7 +45,7 @@ static bool next_file(struct span *span, struct file *file) {
     const char *name = span->at + sizeof file->entry;
     if (name_bytes >= PATH_MAX || name_bytes > left || file->entry.bytes > left - name_bytes ||
         (file->name = strndup(name, name_bytes)) == NULL) /* of a process that is about to end */
-        die(EXIT_REFUSED, "the copies of its temporary files are damaged");
+        die(EXIT_REFUSED, "the archive of temporary files is corrupt");
     file->contents = (struct span){name + name_bytes, name + name_bytes + file->entry.bytes};
     span->at = file->contents.end;
     return true;
@@ -74,12 +74,12 @@ bool extract_temp_file(int archive, const char *path, int to) {
 }
 
 static _Noreturn void die_cannot_create(void) {
-    die(EXIT_REFUSED, "%s, a temporary file of its, cannot be made again: %m", top_level_path);
+    die(EXIT_REFUSED, "cannot recreate temporary file %s: %m", top_level_path);
 }
 
 /* Anybody can take a name in /tmp when a machine has started, and would read what the job writes there. */
 static _Noreturn void die_name_taken(void) {
-    die(EXIT_REFUSED, "%s, a temporary file of its, is another user's by now", top_level_path);
+    die(EXIT_REFUSED, "temporary file %s now belongs to another user", top_level_path);
 }
 
 /* The directory that this path is in, which is made if it is gone. */
@@ -130,7 +130,7 @@ static bool create_entry(int directory, const char *name, const struct file *fil
     if (S_ISLNK(file->entry.mode))
         return symlinkat(strndup(file->contents.at, file->entry.bytes), directory, name) == 0;
     die(EXIT_REFUSED,
-        "%s is gone, a temporary file of which there is no copy: it goes on when something has that name",
+        "temporary file %s is missing and has no backup: create a file with that name so that the job can restart",
         top_level_path);
 }
 
@@ -232,7 +232,7 @@ void restore_temp_files(char *user, const char *path, const char *images) {
     size_t count = 0;
     int archive = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
     int directory = open(images, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (archive < 0 || directory < 0) die(EXIT_REFUSED, "cannot open the copies of its temporary files: %m");
+    if (archive < 0 || directory < 0) die(EXIT_REFUSED, "cannot open the archive of temporary files: %m");
     setpriority(PRIO_PROCESS, 0, NICE_LEVEL); /* its user says how long the search takes */
     drop_to_user(user);
     for (struct span span = map_archive(archive);
@@ -243,12 +243,12 @@ void restore_temp_files(char *user, const char *path, const char *images) {
     for (int journals = 1; journals >= 0; journals--)
         for (const struct file *file = missing; file < missing + count; file++)
             if ((database_name_length(file->name) > 0) == journals) restore_top_level(file);
-    if (counts.restored > 0)
-        warn("%d of its temporary files were gone, and are there again", counts.restored);
+    if (counts.restored > 0) warn("restored %d of the job's temporary files", counts.restored);
     if (counts.unreferenced > 0)
-        warn("%d temporary files of its user's are gone that it is not seen to know", counts.unreferenced);
+        warn("did not restore %d of the user's temporary files, which the job does not appear to reference",
+             counts.unreferenced);
     if (counts.skipped_directories > 0)
         warn(
-            "%d of its temporary directories were too large to be copied: what it has removed there since stays away",
+            "%d of the job's temporary directories were too large to copy: files deleted there since the checkpoint were not restored",
             counts.skipped_directories);
 }

@@ -19,12 +19,13 @@ void drop_to_user(char *text) {
     gid_t gid = *at == ':' ? (gid_t)strtoul(at + 1, &at, 10) : (gid_t)-1;
     while ((*at == ':' || *at == ',') && at[1] != '\0' && count < MAX_GROUPS)
         groups[count++] = (gid_t)strtoul(at + 1, &at, 10);
-    if (gid == (gid_t)-1 || (*at != '\0' && at[1] != '\0')) die(EXIT_USAGE, "%s is no user", text);
+    if (gid == (gid_t)-1 || (*at != '\0' && at[1] != '\0'))
+        die(EXIT_USAGE, "invalid user credentials %s", text);
     int death_signal = 0;
     pid_t parent = getppid();
     prctl(PR_GET_PDEATHSIG, &death_signal);
     if (setgroups(count, groups) != 0 || setresgid(gid, gid, gid) != 0 || setresuid(uid, uid, uid) != 0)
-        die(EXIT_REFUSED, "cannot become user %u: %m", uid);
+        die(EXIT_REFUSED, "cannot switch to user %u: %m", uid);
     /* Which the kernel forgets with other rights (answer_apart). */
     if (death_signal != 0 && prctl(PR_SET_PDEATHSIG, death_signal) == 0 && getppid() != parent)
         exit(EXIT_REFUSED);
@@ -37,12 +38,12 @@ void truncate_files(char *user, char *const *files) {
         char *at;
         uint64_t inode = strtoull(*files, &at, 10);
         off_t size = *at == ':' ? (off_t)strtoll(at + 1, &at, 10) : -1;
-        if (*at != ':' || size < 0) die(EXIT_USAGE, "%s is not INODE:SIZE:FILE", *files);
+        if (*at != ':' || size < 0) die(EXIT_USAGE, "%s: expected INODE:SIZE:FILE", *files);
         const char *reason = truncate_if_unchanged(at + 1, inode, size, 0);
         if (reason == NULL) continue;
         failed_path = at + 1;
         failed_reason = reason;
     }
     if (failed_path != NULL)
-        die(EXIT_REFUSED, "%s has some of its lines twice: %s", failed_path, failed_reason);
+        die(EXIT_REFUSED, "%s may contain duplicate output: %s", failed_path, failed_reason);
 }

@@ -57,9 +57,9 @@ static int change_socket_file(char action, int directory, const char *name) {
     char parked_name[NAME_MAX + 1];
     if (snprintf(parked_name, sizeof parked_name, "%s.krg-moving", name) >= (int)sizeof parked_name)
         return ENAMETOOLONG;
-    if (!is_socket(directory, action == 'a' ? name : parked_name)) return action == 'a' ? ENOENT : 0;
-    int result = action == 'a'   ? renameat(directory, name, directory, parked_name)
-                 : action == 'b' ? renameat(directory, parked_name, directory, name)
+    if (!is_socket(directory, action == 'p' ? name : parked_name)) return action == 'p' ? ENOENT : 0;
+    int result = action == 'p'   ? renameat(directory, name, directory, parked_name)
+                 : action == 'r' ? renameat(directory, parked_name, directory, name)
                                  : unlinkat(directory, parked_name, 0);
     return result == 0 ? 0 : errno;
 }
@@ -69,10 +69,10 @@ static long long run_socket_action(long pid, char action, char *path) {
     struct stat process;
     snprintf(proc_path, sizeof proc_path, "/proc/%ld", pid);
     if (name == NULL || stat(proc_path, &process) != 0 || !become_owner(&process))
-        return action == 'l' ? 0 : ESRCH;
+        return action == 'i' ? 0 : ESRCH;
     *name++ = '\0';
     int directory = open_directory(pid, *path == '\0' ? "/" : path);
-    if (action == 'l')
+    if (action == 'i')
         return directory >= 0 && is_socket(directory, name)
                    ? private_directory_btime_ms(directory, process.st_uid)
                    : 0;
@@ -88,7 +88,7 @@ void query_socket_files(void) {
         int status, at = 0;
         long pid;
         if (sscanf(arg, "%ld %c%*s %n", &pid, &action, &at) != 2 || at == 0)
-            die(EXIT_USAGE, "%s is no socket", arg);
+            die(EXIT_USAGE, "invalid socket file request %s", arg);
         snprintf(path, sizeof path, "%s", arg + at); /* it may have line breaks */
         if (fork_and_wait(&status)) {
             printf("%lld", run_socket_action(pid, action, path));
@@ -130,5 +130,5 @@ void query_unix_sockets(void) {
         if (network < 0) exit(0); /* it has ended */
         exit(setns(network, CLONE_NEWNET) != 0 || !list_unix_sockets(print_socket, NULL));
     }
-    if (status != 0) die(EXIT_REFUSED, "the kernel does not tell of its Unix sockets");
+    if (status != 0) die(EXIT_REFUSED, "cannot list Unix sockets with sock_diag");
 }

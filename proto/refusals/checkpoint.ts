@@ -40,4 +40,291 @@ export const CHECKPOINT_REFUSALS = {
     summary: 'The tree owns a pseudo-terminal.',
     remedy: 'Checkpoint the program that runs inside the terminal instead.',
   },
+  'savepoint-not-expected': {
+    kind: 'not-found',
+    message: () => 'the home node has no checkpoint in progress for the process',
+    summary: 'A node requested a savepoint for a checkpoint that is not in progress.',
+    remedy: 'Try the checkpoint again.',
+  },
+  'open-file-backup-failed': {
+    kind: 'busy',
+    message: ({ error }: { error: string }) => `the open files could not be backed up: ${error}`,
+    summary: 'A file that the process has open could not be added to the checkpoint.',
+    remedy: 'Retry the checkpoint.',
+  },
+  'job-account-removed': {
+    kind: 'not-permitted',
+    message: ({ name }: { name: string }) => `the account ${name} no longer exists`,
+    summary: "The job's user account was removed.",
+    remedy: 'Restore the account.',
+  },
+  'job-account-changed': {
+    kind: 'not-permitted',
+    message: ({ uid, recordedName, name }: { uid: number; recordedName: string; name: string }) =>
+      `UID ${uid} belonged to ${recordedName} and now belongs to ${name}`,
+    summary: "The job's UID belongs to a different account.",
+    remedy: 'Restore the original account.',
+  },
+  'job-account-invalid': {
+    kind: 'not-permitted',
+    message: ({ name, error }: { name: string; error: string }) =>
+      `the account ${name} is not valid: ${error}`,
+    summary: "PAM rejects the job's user account.",
+    remedy: 'Unlock or renew the account.',
+  },
+  'job-group-removed': {
+    kind: 'not-permitted',
+    message: ({ name, gid }: { name: string; gid: number }) =>
+      `${name} is no longer in group ${gid}, the job's primary group`,
+    summary: 'The user has left the group that the job ran in.',
+    remedy: 'Add the user to the group again.',
+  },
+  'job-needs-root': {
+    kind: 'not-permitted',
+    message: ({}: { directory: string }) =>
+      `a job that runs as root or as several users is not restarted automatically`,
+    advice: ({ directory }: { directory: string }) => `As root, run \`restart ${directory}\`.`,
+    summary: 'The job has the credentials of root or of several users.',
+    remedy: 'Restart the job as root with `restart`.',
+  },
+  'job-has-write-ahead-log': {
+    kind: 'cannot-move',
+    message: ({ obstacle }: { obstacle: string; directory: string }) => obstacle,
+    advice: ({ directory }: { directory: string }) =>
+      `To restart the job anyway, run \`restart ${directory}\` as root.`,
+    summary: 'The job uses a SQLite database in WAL mode, whose locks were lost.',
+    remedy: 'Restart the job as root with `restart`.',
+  },
+  'job-restart-stalled': {
+    kind: 'busy',
+    message: () =>
+      'the restart is still in progress: files are not available yet, or a disk is not responding',
+    summary: "The restart is waiting for the job's files.",
+    remedy: 'Check that the file systems are mounted.',
+  },
+  'job-restart-failed': {
+    kind: 'failed',
+    message: ({ error }: { error: string }) => error,
+    summary: '`krg-restart` could not restore the job.',
+    remedy: 'Fix the cause; krg retries automatically.',
+  },
+  'restricted-file-replaced': {
+    kind: 'failed',
+    message: ({ path }: { path: string }) =>
+      `the restricted file ${path} has changed since the checkpoint, and the user may not open it`,
+    summary: 'A file that root must open for the restart was replaced or changed.',
+    remedy: 'Put the original file back.',
+  },
+  'restart-in-container': {
+    kind: 'not-permitted',
+    message: () => 'a checkpoint cannot be restarted from inside a container',
+    summary: "The caller is not in the agent's namespaces.",
+    remedy: 'Run `restart` outside the container, or ask root.',
+  },
+  'checkpoint-not-owned': {
+    kind: 'not-permitted',
+    message: ({ pid, comm }: { pid: number; comm: string }) =>
+      `the checkpoint of ${pid} (${comm}) does not belong to you`,
+    summary: 'The checkpoint has other credentials than the caller.',
+    remedy: 'Ask root to restart the checkpoint.',
+  },
+  'restart-needs-privilege': {
+    kind: 'not-permitted',
+    message: ({ pid, comm, privilege }: { pid: number; comm: string; privilege: string }) =>
+      `${pid} (${comm}) ran with ${privilege}, which you do not have`,
+    summary: 'The process had a group or capability that the caller lacks.',
+    remedy: 'Ask root to restart the checkpoint.',
+  },
+  'restart-caller-confined': {
+    kind: 'not-permitted',
+    message: ({ pid, comm }: { pid: number; comm: string }) =>
+      `you run under a seccomp filter or no_new_privs, which a restart of ${pid} (${comm}) would escape`,
+    summary: 'The caller is confined by seccomp or `no_new_privs`.',
+    remedy: 'Ask root to restart the checkpoint.',
+  },
+  'restart-restricted-file': {
+    kind: 'not-permitted',
+    message: ({ pid, comm, path }: { pid: number; comm: string; path: string }) =>
+      `${pid} (${comm}) had ${path} open, which you may not open`,
+    summary: 'The process had a restricted file open.',
+    remedy: 'Ask root to restart the checkpoint.',
+  },
+  'restart-in-progress': {
+    kind: 'busy',
+    message: () => 'another restart of yours is in progress',
+    summary: 'A user can run only one restart at a time.',
+    remedy: 'Retry after that restart completes.',
+  },
+  'checkpoint-from-newer-criu': {
+    kind: 'failed',
+    message: ({
+      checkpointVersion,
+      node,
+      installedVersion,
+    }: {
+      checkpointVersion: string;
+      node: string;
+      installedVersion: string;
+    }) =>
+      `the checkpoint was written by CRIU ${checkpointVersion}, but ${node} has the older version ${installedVersion}`,
+    summary: 'CRIU on this node is older than the CRIU that wrote the checkpoint.',
+    remedy: 'Upgrade CRIU, or restart on another node.',
+  },
+  'restart-pid-in-use': {
+    kind: 'busy',
+    message: ({
+      pid,
+      comm,
+      takenPid,
+      holder,
+      node,
+    }: {
+      pid: number;
+      comm: string;
+      takenPid: number;
+      holder: string;
+      node: string;
+    }) => `cannot restart ${pid} (${comm}): PID ${takenPid} is in use by ${holder} on ${node}`,
+    summary: 'Another process has a PID that the checkpoint needs.',
+    remedy: 'Kill that process or wait for it to exit.',
+  },
+  'restart-on-wrong-node': {
+    kind: 'not-permitted',
+    message: ({ pid, comm, node, state }: { pid: number; comm: string; node: string; state: string }) =>
+      `the PIDs of ${pid} (${comm}) belong to ${node}, which is ${state}`,
+    summary: "Another node can restart a checkpoint only while the checkpoint's home node is down.",
+    remedy: 'Run `restart` on that node.',
+  },
+  'no-own-checkpoint': {
+    kind: 'not-found',
+    message: ({ name }: { name: string }) => `you have no checkpoint of ${name} on this node`,
+    summary: 'The caller owns no such checkpoint on this node.',
+    remedy: 'List the checkpoints with `restart --list`.',
+  },
+  'checkpoint-not-found': {
+    kind: 'not-found',
+    message: ({ name, base }: { name: string; base: string }) =>
+      `there is no checkpoint of ${name} in ${base}`,
+    summary: 'The directory has no checkpoint of the process.',
+    remedy: 'List the checkpoints with `restart --list`.',
+  },
+  'checkpoint-version-not-found': {
+    kind: 'not-found',
+    message: ({
+      version,
+      name,
+      base,
+      versions,
+    }: {
+      version: number;
+      name: string;
+      base: string;
+      versions: string;
+    }) => `there is no version ${version} of ${name} in ${base} (available: ${versions})`,
+    summary: 'The checkpoint version does not exist.',
+    remedy: 'List the checkpoints with `restart --list`.',
+  },
+  'checkpoint-format-unsupported': {
+    kind: 'failed',
+    message: ({ directory }: { directory: string }) =>
+      `${directory} was written by an incompatible version of krg`,
+    summary: 'The manifest has an unknown format.',
+    remedy: 'Use the version of krg that wrote the checkpoint.',
+  },
+  'checkpoint-manifest-unreadable': {
+    kind: 'not-found',
+    message: ({ directory, file }: { directory: string; file: string }) =>
+      `${directory} is not a checkpoint: ${file} is missing or unreadable`,
+    summary: 'The directory has no readable manifest.',
+    remedy: 'List the checkpoints with `restart --list`.',
+  },
+  'checkpoint-without-savepoint': {
+    kind: 'failed',
+    message: ({ node }: { node: string }) =>
+      `${node} requested no savepoint during the checkpoint, so later file changes could not be rolled back`,
+    summary: 'The remote node did not report when it froze the process.',
+    remedy: 'Check that all nodes run the same version of krg.',
+  },
+  'checkpoint-identity-mismatch': {
+    kind: 'not-permitted',
+    message: ({ pid }: { pid: number }) =>
+      `the received checkpoint does not have the PID or credentials of process ${pid}`,
+    summary: "The remote node's checkpoint contradicts the home node's record.",
+    remedy: "Check the agent's log on the remote node.",
+  },
+  'checkpoint-privileged-priority': {
+    kind: 'not-permitted',
+    message: () => 'the checkpoint from an untrusted node has scheduling attributes that only root can set',
+    summary: 'An untrusted node sent a checkpoint with a privileged priority.',
+    remedy: 'Migrate the process to a trusted node first.',
+  },
+  'checkpoint-transfer-over-quota': {
+    kind: 'no-room',
+    message: ({ quota }: { quota: string }) =>
+      `the received checkpoint exceeds the available space: ${quota}`,
+    summary: 'The checkpoint outgrew the available space or the quota during the transfer.',
+    remedy: 'Free some space or raise the quota.',
+  },
+  'not-checkpointable': {
+    kind: 'not-permitted',
+    message: ({ label, deniedPid }: { label: string; deniedPid: number }) =>
+      `${label} cannot be checkpointed: CHECKPOINTABLE was dropped from the permitted set of process ${deniedPid}`,
+    summary: 'A process of the tree lacks the `CHECKPOINTABLE` capability.',
+    remedy: 'Start the program again with that capability.',
+  },
+  'checkpoint-directory-unsafe': {
+    kind: 'not-permitted',
+    message: ({ path }: { path: string }) =>
+      `${path} is not a directory that only root can write, so its contents cannot be trusted`,
+    summary: 'Another user could change the checkpoint directory or one of its parents.',
+    remedy: 'Use a directory that only root can write.',
+  },
+  'temporary-files-failed': {
+    kind: 'cannot-move',
+    message: ({ error }: { error: string }) => error,
+    summary: "`krg-user-files` could not copy a job's temporary files.",
+    remedy: "Check the job's temporary files.",
+  },
+  'checkpoint-process-not-found': {
+    kind: 'not-found',
+    message: ({ pid }: { pid: number }) => `there is no process ${pid} in this cluster`,
+    summary: 'The process to checkpoint does not exist.',
+    remedy: 'Check the PID with `krgps`.',
+  },
+  'checkpoint-process-busy': {
+    kind: 'busy',
+    message: ({ pid }: { pid: number }) => `process ${pid} is already being migrated or checkpointed`,
+    summary: 'A migration or another checkpoint of the process is in progress.',
+    remedy: 'Retry after that operation completes.',
+  },
+  'checkpoint-pid-missing': {
+    kind: 'bad-input',
+    message: () => 'no process was specified',
+    summary: '`checkpoint` was run without a PID.',
+    remedy: 'Give a PID, or use `--list`.',
+  },
+  'checkpoint-version-unexpected': {
+    kind: 'bad-input',
+    message: ({ text }: { text: string }) => `unexpected version argument ${text}`,
+    summary: 'A version was given without `--remove`.',
+    remedy: 'Give a version only with `--remove`.',
+  },
+  'invalid-checkpoint-version': {
+    kind: 'bad-input',
+    message: ({ text }: { text: string }) => `invalid checkpoint version ${text}`,
+    summary: 'The version is not a number.',
+    remedy: 'Give a number that `restart --list` shows.',
+  },
+  'restart-argument-missing': {
+    kind: 'bad-input',
+    message: () => 'no checkpoint was specified',
+    summary: '`restart` was run without a PID or directory.',
+    remedy: 'Give a PID or a checkpoint directory, or use `--list`.',
+  },
+  'checkpoint-damaged': {
+    kind: 'failed',
+    message: ({ damage }: { damage: string }) => damage,
+    summary: 'A file of the checkpoint does not match its checksum.',
+    remedy: 'Use an earlier version of the checkpoint.',
+  },
 } satisfies RefusalDefinitions;

@@ -41,3 +41,22 @@ export interface RefusalDefinition<Values> {
 
 /** Definitions by kebab-case code. */
 export type RefusalDefinitions = Readonly<Record<string, RefusalDefinition<never>>>;
+
+/** The values that a `message` or an `advice` declares. A function without parameters declares none. */
+type ValuesOf<Format> = Format extends (...values: infer List) => string
+  ? List extends []
+    ? object
+    : NonNullable<List[0]>
+  : never;
+
+/**
+ * Requires every `advice` of a table to read only values that its `message` declares, because callers supply
+ * only those. An entry that breaks the rule gets a compile error that names the undeclared keys.
+ */
+export type WithDeclaredAdvice<Table> = {
+  [Code in keyof Table]: Table[Code] extends { message: infer Message; advice: infer Advice }
+    ? keyof ValuesOf<Advice> extends keyof ValuesOf<Message>
+      ? { advice: (values: ValuesOf<Message>) => string }
+      : { undeclaredAdviceKeys: Exclude<keyof ValuesOf<Advice>, keyof ValuesOf<Message>> }
+    : unknown;
+};

@@ -482,10 +482,23 @@ export const MIGRATION_REFUSALS = {
     summary: "The target's load rose after it was chosen.",
     remedy: 'Retry later, or choose another node.',
   },
+  'unexpected-error': {
+    kind: 'failed',
+    message: ({ operation, error }: { operation: string; error: string }) => `${operation}: ${error}`,
+    summary: 'An operation failed with an error that has no code of its own.',
+    remedy: "If the failure persists, check the agent's log.",
+  },
   'page-transfer-failed': {
     kind: 'failed',
     message: ({ error }: { error: string }) => `the memory pages could not be transferred: ${error}`,
     summary: 'The connection for memory pages failed.',
     remedy: 'Check the network, then retry.',
+  },
+  'source-pages-released': {
+    kind: 'not-found',
+    message: ({ node, pid }: { node: string; pid: number }) =>
+      `${node} no longer has the memory pages of process ${pid}`,
+    summary: 'The source node released the memory before post-copy finished.',
+    remedy: 'Check `krgadm log`, and start the program again.',
   },
 } satisfies RefusalDefinitions;

@@ -411,6 +411,12 @@ export const PROCESS_STATE_REFUSALS = {
     summary: 'A process has extra Linux capabilities.',
     remedy: 'Start the program without the capabilities.',
   },
+  'securebits-unverifiable': {
+    kind: 'cannot-move',
+    message: () => 'the process has securebits set, which the agent cannot verify',
+    summary: 'The process has securebits, which the kernel reports only to the process itself.',
+    remedy: 'Start the program without securebits.',
+  },
   'inspection-failed': {
     kind: 'cannot-move',
     message: ({ error }: { error: string }) =>
@@ -429,6 +435,12 @@ export const PROCESS_STATE_REFUSALS = {
     message: ({ path }: { path: string }) => `the file system of ${path} does not respond`,
     summary: 'A file system does not respond.',
     remedy: 'Check the mount and its server, then retry.',
+  },
+  'file-query-timeout': {
+    kind: 'failed',
+    message: () => 'a file system that the process uses does not respond',
+    summary: 'A query about the files or memory of a process timed out.',
+    remedy: 'Check the mounts and their servers, then retry.',
   },
   'file-stat-failed': {
     kind: 'cannot-move',

@@ -6,16 +6,18 @@ import { CLUSTER_REFUSALS } from './cluster';
 import { MIGRATION_REFUSALS } from './migration';
 import { PROCESS_STATE_REFUSALS } from './process-state';
 import { REMOTE_EXEC_REFUSALS } from './remote-exec';
+import { SCHEDULING_REFUSALS } from './scheduling';
 import { TASKS_REFUSALS } from './tasks';
 import { USAGE_REFUSALS } from './usage';
 import { WEB_LAB_REFUSALS } from './web-lab';
-import type { RefusalDefinitions } from './definition';
+import type { RefusalDefinitions, WithDeclaredAdvice } from './definition';
 
 /** The parts of the table, by their heading in the documentation. */
 export const REFUSALS_BY_SUBJECT: Readonly<Record<string, RefusalDefinitions>> = {
   'Process state': PROCESS_STATE_REFUSALS,
   'Target node and migration': MIGRATION_REFUSALS,
   'Remote exec': REMOTE_EXEC_REFUSALS,
+  'Scheduling and draining': SCHEDULING_REFUSALS,
   'Checkpoints and jobs': CHECKPOINT_REFUSALS,
   Tasks: TASKS_REFUSALS,
   'Membership, cluster and network boot': CLUSTER_REFUSALS,
@@ -25,17 +27,23 @@ export const REFUSALS_BY_SUBJECT: Readonly<Record<string, RefusalDefinitions>> =
 };
 
 /** Every refusal by its code. Codes are a public interface: never rename or reuse one. */
-export const REFUSALS = {
+export const REFUSALS = checkAdviceKeys({
   ...PROCESS_STATE_REFUSALS,
   ...MIGRATION_REFUSALS,
   ...REMOTE_EXEC_REFUSALS,
+  ...SCHEDULING_REFUSALS,
   ...CHECKPOINT_REFUSALS,
   ...TASKS_REFUSALS,
   ...CLUSTER_REFUSALS,
   ...AUTHORIZATION_REFUSALS,
   ...USAGE_REFUSALS,
   ...WEB_LAB_REFUSALS,
-};
+});
+
+/** Returns the table unchanged. Fails to compile if an `advice` reads a value that its `message` lacks. */
+function checkAdviceKeys<Table>(table: Table & WithDeclaredAdvice<Table>): Table {
+  return table;
+}
 
 export type RefusalCode = keyof typeof REFUSALS;
 

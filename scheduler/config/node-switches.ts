@@ -20,10 +20,10 @@ export const ALL_OFF: NodeSwitches = { stay: false, lstay: false, block: false, 
 
 /** What each does when it is on, for people. */
 export const SWITCH_DESCRIPTIONS: Readonly<Record<SwitchName, string>> = {
-  stay: 'no process leaves the node by itself',
-  lstay: 'no process that was born on the node leaves it by itself; guests may',
-  block: 'the node takes in no guests, whoever sends them; its own come home',
-  quiet: 'the node tells others nothing of its load, so that nothing is sent to it by itself',
+  stay: 'no process migrates off the node automatically',
+  lstay: 'local processes do not migrate off the node automatically; guests still do',
+  block: 'the node rejects all guests; its own processes can still return home',
+  quiet: 'the node does not report its load, so no process migrates to it automatically',
 };
 
 export const SWITCH_NAMES = Object.keys(ALL_OFF) as readonly SwitchName[];

@@ -1,6 +1,6 @@
 // The constants that an administrator may set (`krgadm scheduler set`), with their bounds. What only
 // measurements take out, or what would break a promise, is not among them.
-import { ok, legacyRefuse, type Result } from '../../proto/errors';
+import { ok, refuse, type Result } from '../../proto/errors';
 import {
   AUTOMATIC,
   AUTOMATIC_MODE_DESCRIPTIONS,
@@ -32,6 +32,7 @@ interface Tunable {
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
+const MAX_SPEED = 1000;
 
 // `low` and `high` are where a value stops making sense, not where it stops being good.
 const NUMERIC_TUNABLES: readonly Tunable[] = [
@@ -40,134 +41,156 @@ const NUMERIC_TUNABLES: readonly Tunable[] = [
     min: 0,
     max: 1000,
     reason:
-      'a node sheds from so many runnable threads above its CPUs on; with one CPU this is the 1.5 of MOSIX',
+      'runnable threads above the CPU count at which a node sheds load (with one CPU, the 1.5 of MOSIX)',
   },
   {
     key: 'stabilityMargin',
     min: 1,
     max: 100,
     reason:
-      'mosix: processes a target is judged with; all: how much faster a node must be to count as faster; 130 % as in Kerrighed',
+      'mosix: load added to a target before comparing; all: speed ratio at which a node counts as faster (130 % as in Kerrighed)',
   },
   {
     key: 'noiseRunnable',
     min: 0,
     max: 1000,
-    reason: 'balance: what daemons make the figures of two equal nodes differ by',
+    reason: 'balance: load difference between nodes that is ignored as background noise',
   },
   {
     key: 'nearTieRunnable',
     min: 0,
     max: 1000,
-    reason: 'targets that differ by no more are equals, of which chance chooses one',
+    reason: 'load difference within which targets tie; ties are broken at random',
   },
   {
     key: 'minIntervalMs',
     min: 0,
     max: HOUR_MS,
-    reason: 'mosix: the effect of one move must show before the next; 2 s as in Kerrighed',
+    reason: 'mosix: minimum time between migrations, so that the load can settle (2 s as in Kerrighed)',
   },
   {
     key: 'maxReportAgeMs',
     min: 100,
     max: MINUTE_MS,
-    reason: 'older news is no ground for a move: ten times the gossip interval',
+    reason: 'maximum age of a load report used for a migration (ten gossip intervals)',
   },
-  { key: 'minResidencyMs', min: 0, max: HOUR_MS, reason: 'mosix: a move must have time to pay' },
+  {
+    key: 'minResidencyMs',
+    min: 0,
+    max: HOUR_MS,
+    reason: 'mosix: minimum time on a node before a process migrates again',
+  },
   {
     key: 'costFactor',
     min: 1,
     max: 10_000,
     reason:
-      'balance: where programs are started through the scheduler a move must save so many times what it costs: it holds a CPU they could have',
+      'balance: minimum ratio of time saved to migration cost while new programs are being placed and compete for free CPUs',
   },
   {
     key: 'residencyFactor',
     min: 0,
     max: 10_000,
-    reason: 'balance: after m moves a process stays so many times 2^(m-1) as long as a move costs it',
+    reason: 'balance: after m migrations, a process stays for this factor * 2^(m-1) * its migration cost',
   },
-  { key: 'maxResidencyMs', min: 0, max: 24 * HOUR_MS, reason: 'balance: then past moves are forgotten' },
+  {
+    key: 'maxResidencyMs',
+    min: 0,
+    max: 24 * HOUR_MS,
+    reason: 'balance: upper limit of the time that a process must stay on a node',
+  },
   {
     key: 'minAgeMs',
     min: 0,
     max: HOUR_MS,
-    reason: 'younger processes are left alone: most end within their first second',
+    reason: 'minimum age of a process before it migrates; most processes exit within a second',
   },
   {
     key: 'minFairShare',
     min: 0,
     max: 1,
-    reason: 'the part of a fair share of a CPU a process must use; an idle shell is no load',
+    reason: 'fraction of its fair CPU share that a process must use to migrate; excludes idle processes',
   },
   {
     key: 'memoryMargin',
     min: 1,
     max: 10,
-    reason: 'memory a target must have, in units of the process: page tables, and images on their way',
+    reason:
+      'free memory that a target needs, as a multiple of the process size; covers page tables and images',
   },
-  { key: 'minFreeShare', min: 0, max: 0.99, reason: 'memory is short with a smaller part of it free' },
+  {
+    key: 'minFreeShare',
+    min: 0,
+    max: 0.99,
+    reason: 'a node is short of memory below this fraction of free memory',
+  },
   {
     key: 'minFreeBytes',
     min: 0,
     max: 2 ** 50,
     isInteger: true,
-    reason: 'memory is short with fewer bytes free',
+    reason: 'a node is short of memory below this number of free bytes',
   },
   {
     key: 'maxMemoryPressure',
     min: 0,
     max: 100,
-    reason: 'memory is short when tasks waited for it in a larger part of the last ten seconds, in percent',
+    reason: 'a node is short of memory above this memory pressure (percent of the last 10 s spent stalled)',
   },
   {
     key: 'interactiveFactor',
     min: 1,
     max: 100,
-    reason: 'a node where somebody sits counts as so many times slower; 1: people are no reason',
+    reason: 'a node with an interactive user counts as this many times slower; 1 ignores users',
   },
   {
     key: 'maxOutbound',
     min: 1,
     max: 64,
     isInteger: true,
-    reason: 'moves out of a node at once: two big ones fill a network',
+    reason: 'maximum concurrent outgoing migrations; two large ones saturate a network link',
   },
   {
     key: 'maxInbound',
     min: 1,
     max: 64,
     isInteger: true,
-    reason: 'moves into a node at once: two fill a network',
+    reason: 'maximum concurrent incoming migrations; two large ones saturate a network link',
   },
-  { key: 'reservationMs', min: 1000, max: MINUTE_MS, reason: 'how long room is held for who asked for it' },
-  { key: 'migrationAttempts', min: 1, max: 16, isInteger: true, reason: 'nodes asked in a row for one move' },
+  { key: 'reservationMs', min: 1000, max: MINUTE_MS, reason: 'time until an unused reservation expires' },
+  {
+    key: 'migrationAttempts',
+    min: 1,
+    max: 16,
+    isInteger: true,
+    reason: 'maximum number of nodes tried for one migration',
+  },
   {
     key: 'placementAttempts',
     min: 1,
     max: 16,
     isInteger: true,
-    reason: 'nodes asked in a row for one birth: somebody waits for it',
+    reason: 'maximum number of nodes tried for one placement; each attempt delays the launch',
   },
   {
     key: 'pullIntervalMs',
     min: 100,
     max: MINUTE_MS,
-    reason: 'an idle node asks for work this often, less often after refusals',
+    reason: 'interval between the work-stealing requests of an idle node; grows after refusals',
   },
-  { key: 'maxPullIntervalMs', min: 100, max: HOUR_MS, reason: 'but at least this often' },
+  { key: 'maxPullIntervalMs', min: 100, max: HOUR_MS, reason: 'upper limit of the work-stealing interval' },
   {
     key: 'initialBackoffMs',
     min: 0,
     max: HOUR_MS,
-    reason: 'the pause after a refused move, which doubles each time',
+    reason: 'delay after a refused migration; doubles with each refusal',
   },
-  { key: 'maxBackoffMs', min: 0, max: HOUR_MS, reason: 'but is never longer' },
+  { key: 'maxBackoffMs', min: 0, max: HOUR_MS, reason: 'upper limit of the delay after a refused migration' },
 ];
 
 const BOOLEAN_TUNABLES: readonly Pick<Tunable, 'key' | 'reason'>[] = [
-  { key: 'reserve', reason: 'balance: a node is asked for room before anything goes there' },
-  { key: 'pull', reason: 'balance: a node with nothing to do asks for work' },
+  { key: 'reserve', reason: 'balance: reserve capacity on the target before a migration or launch' },
+  { key: 'pull', reason: 'balance: idle nodes request work from busy nodes (work stealing)' },
 ];
 
 /** What was set by hand; everything else is as it comes. */
@@ -229,11 +252,7 @@ export function withSetting(settings: Settings, name: string, text: string): Res
   if (isAutomaticName(name)) return withAutoMode(settings, name, text);
   const numeric = NUMERIC_TUNABLES.find(({ key }) => toSettingName(key) === name);
   const key = numeric?.key ?? BOOLEAN_TUNABLES.find((tunable) => toSettingName(tunable.key) === name)?.key;
-  if (key === undefined)
-    return legacyRefuse(
-      'bad-input',
-      `there is no knob ${JSON.stringify(name)}; krgadm scheduler show lists them`,
-    );
+  if (key === undefined) return refuse('unknown-scheduler-setting', { name });
   const { [key]: _old, ...rest } = settings.options;
   if (text === 'default') return ok({ ...settings, options: rest });
   const value = numeric === undefined ? parseOnOff(name, text) : parseTunable(numeric, text);
@@ -277,22 +296,16 @@ function withPolicy({ policy: _old, ...rest }: Settings, text: string): Result<S
   if (text === 'default') return ok(rest);
   const policy = POLICY_NAMES.find((candidate) => candidate === text);
   if (policy === undefined)
-    return legacyRefuse(
-      'bad-input',
-      `there is no policy ${JSON.stringify(text)}; wanted ${POLICY_NAMES.slice(0, -1).join(', ')} or ${POLICY_NAMES[POLICY_NAMES.length - 1] ?? ''}`,
-    );
+    return refuse('invalid-scheduler-choice', { name: 'policy', text, choices: POLICY_NAMES });
   return ok({ ...rest, policy });
 }
 
 function withSpeed({ speed: _old, ...rest }: Settings, text: string): Result<Settings> {
   if (text === 'default') return ok(rest);
   const speed = parseDecimal(text);
-  return speed > 0 && speed <= 1000
+  return speed > 0 && speed <= MAX_SPEED
     ? ok({ ...rest, speed })
-    : legacyRefuse(
-        'bad-input',
-        `speed is ${JSON.stringify(text)}; wanted a number above 0 and up to 1000, 1 being the standard node, or default`,
-      );
+    : refuse('invalid-node-speed', { text, max: MAX_SPEED });
 }
 
 function withNodeSwitch(settings: Settings, name: SwitchName, text: string): Result<Settings> {
@@ -307,25 +320,19 @@ function withAutoMode(settings: Settings, name: string, text: string): Result<Se
   if (text === 'default') return ok({ ...settings, automatic: rest });
   const mode = AUTOMATIC_MODES.find((candidate) => candidate === text);
   return mode === undefined
-    ? legacyRefuse(
-        'bad-input',
-        `${name} is ${JSON.stringify(text)}; wanted ${AUTOMATIC_MODES.join(', ')} or default`,
-      )
+    ? refuse('invalid-scheduler-choice', { name, text, choices: AUTOMATIC_MODES })
     : ok({ ...settings, automatic: { ...rest, [name]: mode } });
 }
 
-function parseTunable({ key, min, max, isInteger }: Tunable, text: string): Result<number> {
+function parseTunable({ key, min, max, isInteger = false }: Tunable, text: string): Result<number> {
   const value = parseDecimal(text);
-  if (value >= min && value <= max && (isInteger !== true || Number.isInteger(value))) return ok(value);
-  return legacyRefuse(
-    'bad-input',
-    `${toSettingName(key)} is ${JSON.stringify(text)}; wanted a ${isInteger === true ? 'whole ' : ''}number from ${min} to ${max}, or default`,
-  );
+  if (value >= min && value <= max && (!isInteger || Number.isInteger(value))) return ok(value);
+  return refuse('invalid-scheduler-number', { name: toSettingName(key), text, min, max, isInteger });
 }
 
 function parseOnOff(name: string, text: string): Result<boolean> {
   if (text === 'on' || text === 'off') return ok(text === 'on');
-  return legacyRefuse('bad-input', `${name} is ${JSON.stringify(text)}; wanted on, off or default`);
+  return refuse('invalid-scheduler-choice', { name, text, choices: ['on', 'off'] });
 }
 
 // Number() takes empty text for 0 and reads hexadecimal; people mean neither.

@@ -92,17 +92,17 @@ export function ineligibleReason(
     case undefined:
       return undefined;
     case 'not-migratable':
-      return process.blockedReason ?? 'cannot be moved';
+      return process.blockedReason ?? 'cannot migrate';
     case 'leaving':
-      return 'is leaving';
+      return 'is already migrating';
     case 'idle':
-      return 'uses hardly any CPU';
+      return 'uses almost no CPU';
     case 'resident':
-      return `came less than ${formatSeconds(residencyMs)} s ago`;
+      return `arrived less than ${formatSeconds(residencyMs)} s ago`;
     case 'young':
       return `is younger than ${formatSeconds(config.minAgeMs)} s`;
     case 'backoff':
-      return 'was refused a short while ago';
+      return 'had a migration refused recently';
   }
 }
 

@@ -17,7 +17,7 @@ export const MOSIX: Policy = {
   chooseMigration,
   choosePlacement: () => ({
     kind: 'home',
-    reason: 'the policy is mosix, by which programs are born at home',
+    reason: 'the policy is mosix, which launches programs on their home node',
   }),
   placesRemotely: false,
   reservesFirst: false,

@@ -44,9 +44,9 @@ export function choosePlacement(
     reason: `${placementReason(view)}${detail}`,
   });
   if (spec.mode === 'auto' && mayRunOn(spec, view.nodeId) && hasFreeCpu(view, config))
-    return atHome(', so a CPU is free: born here');
+    return atHome(', so a CPU is free: launching locally');
   if (triedNodes.length >= config.placementAttempts)
-    return atHome(`, and ${triedNodes.length} nodes that were asked did not take it: born here`);
+    return atHome(`, and ${triedNodes.length} nodes rejected the program: launching locally`);
   const targets = balanceTargets(view, now, config).filter(
     ({ entry }) =>
       !triedNodes.includes(entry.nodeId) &&
@@ -55,17 +55,17 @@ export function choosePlacement(
   );
   const target = leastLoaded(targets, config, rng);
   if (target === undefined)
-    return atHome(', but no other node that could take it has been heard of lately: born here');
+    return atHome(', but no suitable node has reported its load recently: launching locally');
   const remoteStretch = targetStretch(target, 1, config);
   const { entry, runnable } = target;
   const comparison = `, ${entry.name} would have ${((runnable + 1) / entry.cpus).toFixed(1)}${entry.speed === view.node.speed ? '' : ` at speed ${entry.speed.toFixed(1)}`}`;
   if (remoteStretch >= homeStretch * (1 - EPSILON))
-    return atHome(`${comparison}, which is no better: born here`);
+    return atHome(`${comparison}, which is no better: launching locally`);
   return {
     kind: 'remote',
     target: entry.nodeId,
     limitRunnable: runnableLimitFor(entry, 1, homeStretch, config),
-    reason: `${placementReason(view)}${comparison}: born on ${entry.name}`,
+    reason: `${placementReason(view)}${comparison}: launching on ${entry.name}`,
   };
 }
 

@@ -29,7 +29,7 @@ export function migrationReason(
   const speed = (value: number): string => (speedsDiffer ? ` at speed ${formatNumber(value)}` : '');
   const localText = `${describeLocalLoad(view)}${speed(view.node.speed)}`;
   const targetText = `${entry.name} would have ${formatNumber(perCpu(estimatedRunnable, entry))}${speed(entry.speed)}`;
-  return `${localText}, ${targetText}: moving ${process.pid} (${process.name}), the ${ORDINALS[rank - 1] ?? `${rank}th busiest`}`;
+  return `${localText}, ${targetText}: migrating ${process.pid} (${process.name}), the ${ORDINALS[rank - 1] ?? `${rank}th busiest`}`;
 }
 
 /** Why nothing moves; `why` adds the one fact that explains it most. */
@@ -55,11 +55,11 @@ export function describeBusiestBlocked(
 }
 
 const EXPLANATIONS: Readonly<Record<StayCause, string>> = {
-  'not-loaded': ', too few to move any',
-  'nothing-migratable': ', but no process can move now',
-  'no-fresh-reports': ', but no open node has been heard of lately',
+  'not-loaded': ', below the migration threshold',
+  'nothing-migratable': ', but no process can migrate now',
+  'no-fresh-reports': ', but no available node has reported its load recently',
   'no-better-node': ', and no other node would be better',
-  'policy-none': ', but the policy is none, so nothing moves',
+  'policy-none': ', but the policy is none, so no process migrates',
 };
 
 // The smoothed figure is the one compared; the latest is added when it differs, for it is what top shows.
@@ -80,7 +80,7 @@ export function gainReason(view: LocalSummary, { candidate, offer, gainMs }: Sco
     view.node.speed === entry.speed ? '' : ` at speed ${formatNumber(value)}`;
   const targetText = `${entry.name} would have ${formatNumber(perCpu(runnable + demand, entry))}${speed(entry.speed)}`;
   const gainText = `which would save ${formatMs(gainMs + process.migrationCostMs)} for a cost of ${formatMs(process.migrationCostMs)}`;
-  return `${describeLocalLoad(view)}${speed(view.node.speed)}, ${targetText}: moving ${process.pid} (${process.name}), ${gainText}`;
+  return `${describeLocalLoad(view)}${speed(view.node.speed)}, ${targetText}: migrating ${process.pid} (${process.name}), ${gainText}`;
 }
 
 /** Why no move gains: the least loaded node and what it would have. */
@@ -91,7 +91,7 @@ export function noGainReason(view: LocalSummary, targets: readonly Target[], con
   const { entry, runnable } = bestTarget;
   const speed = (value: number): string =>
     view.node.speed === entry.speed ? '' : ` at speed ${formatNumber(value)}`;
-  return `${describeLocalLoad(view)}${speed(view.node.speed)}, and ${entry.name}, the best other node, would have ${formatNumber(perCpu(runnable + 1, entry))}${speed(entry.speed)}: no move would gain more than it costs`;
+  return `${describeLocalLoad(view)}${speed(view.node.speed)}, and ${entry.name}, the best other node, would have ${formatNumber(perCpu(runnable + 1, entry))}${speed(entry.speed)}: no migration would gain more than it costs`;
 }
 
 /** What a birth is decided by, for example `n1 has 3.0 runnable on 2 CPUs`. */

@@ -14,7 +14,10 @@ const NONE: Policy = {
     cause: 'policy-none',
     reason: stayReason('policy-none', view),
   }),
-  choosePlacement: () => ({ kind: 'home', reason: 'the policy is none, by which programs are born at home' }),
+  choosePlacement: () => ({
+    kind: 'home',
+    reason: 'the policy is none, which launches programs on their home node',
+  }),
   placesRemotely: false,
   reservesFirst: false,
   stealsWork: false,

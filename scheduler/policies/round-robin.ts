@@ -40,7 +40,7 @@ function chooseMigration(view: ClusterView, now: number, config: PolicyConfig): 
     );
     if (candidate === undefined) continue;
     const { process, demand } = candidate;
-    const reason = `${view.nodeName} has ${(view.sustainedRunnable / view.node.cpus).toFixed(1)} runnable per CPU, and it is the turn of ${entry.name}: moving ${process.pid} (${process.name})`;
+    const reason = `${view.nodeName} has ${(view.sustainedRunnable / view.node.cpus).toFixed(1)} runnable per CPU, and ${entry.name} is next in round-robin order: migrating ${process.pid} (${process.name})`;
     return {
       kind: 'move',
       candidate,
@@ -61,11 +61,11 @@ function choosePlacement(
   now: number,
   config: PolicyConfig,
 ): PlacementChoice {
-  const homeReason = `it is the turn of ${view.nodeName}: born here`;
+  const homeReason = `${view.nodeName} is next in round-robin order: launching locally`;
   if (triedNodes.length >= config.placementAttempts)
     return {
       kind: 'home',
-      reason: `${triedNodes.length} nodes whose turn it was did not take it: born here`,
+      reason: `${triedNodes.length} nodes in round-robin order rejected the program: launching locally`,
     };
   const eligible = balanceTargets(view, now, config).filter(
     ({ entry }) => mayRunOn(spec, entry.nodeId) && hasMemoryFor(entry, spec.rssBytes, config),
@@ -84,7 +84,7 @@ function choosePlacement(
     kind: 'remote',
     target: next.entry.nodeId,
     limitRunnable: Infinity,
-    reason: `it is the turn of ${next.entry.name}: born there`,
+    reason: `${next.entry.name} is next in round-robin order: launching there`,
   };
 }
 

@@ -46,11 +46,11 @@ export function handleReserveRequest(state: SchedulerState, event: ReserveReques
   const rejection = findRejection(state, event, runnable, state.config.policy);
   const reply = { kind: 'reserve-reply', to: from, id, runnable } as const;
   if (rejection !== undefined) {
-    const code = rejection.kind === 'no-room' ? 'no-room' : 'busy';
+    const refusalKind = rejection.kind === 'no-room' ? 'no-room' : 'busy';
     const reason = formatRefusal(rejection);
     return {
       state,
-      decisions: [{ ...reply, granted: false, code, reason, hints: hintsFor(state, from, now) }],
+      decisions: [{ ...reply, granted: false, refusalKind, reason, hints: hintsFor(state, from, now) }],
     };
   }
   const expiresAtMs = now + state.config.policy.reservationMs;
@@ -63,7 +63,7 @@ export function handleReserveRequest(state: SchedulerState, event: ReserveReques
     rssBytes,
     expiresAtMs,
   });
-  const reason = `${state.config.nodeName} has ${runnable.toFixed(1)} runnable and holds room for ${state.config.policy.reservationMs / 1000} s`;
+  const reason = `${state.config.nodeName} has ${runnable.toFixed(1)} runnable and reserves capacity for ${state.config.policy.reservationMs / 1000} s`;
   const next = withChanges(state, { reservations, localLoad: withNextSeq(state.localLoad) });
   return { state: next, decisions: [{ ...reply, granted: true, reason, hints: hintsFor(next, from, now) }] };
 }

@@ -47,7 +47,7 @@ export interface AutoMigrationVerdict {
 
 export function classifyProgram(traits: ProgramTraits, mode: AutomaticMode): AutoMigrationVerdict {
   const blocker =
-    (mode === 'opt-in' ? 'it has not CAN_MIGRATE' : undefined) ??
+    (mode === 'opt-in' ? 'it lacks CAN_MIGRATE' : undefined) ??
     systemProcessReason(traits) ??
     (mode === 'sessions' ? outsideSessionReason(traits) : undefined) ??
     interactiveReason(traits);
@@ -57,17 +57,17 @@ export function classifyProgram(traits: ProgramTraits, mode: AutomaticMode): Aut
 function systemProcessReason({ uid, cgroup, hasLoginUid, hasTerminal }: ProgramTraits): string | undefined {
   const service = USER_MANAGER.test(cgroup) || hasLoginUid ? undefined : SERVICE.exec(cgroup)?.[1];
   if (service !== undefined) return `it belongs to the system service ${service}`;
-  if (uid > 0 && uid < FIRST_REGULAR_UID) return `it runs as the system's user ${uid}`;
-  return uid === 0 && !hasTerminal ? "it is root's and has no terminal, as system services" : undefined;
+  if (uid > 0 && uid < FIRST_REGULAR_UID) return `it runs as system user ${uid}`;
+  return uid === 0 && !hasTerminal ? 'it runs as root without a terminal, like a system service' : undefined;
 }
 
 // An upgrade that root has typed runs for minutes, and asks what this machine is: grub and initramfs would be another's.
 function outsideSessionReason({ uid, cgroup, hasLoginUid, hasTerminal }: ProgramTraits): string | undefined {
-  if (uid === 0) return "it is root's, and may look after this machine";
-  if (USER_MANAGER.test(cgroup) && !hasTerminal) return "it belongs to its user's desktop or services";
+  if (uid === 0) return 'it runs as root and may be administering this machine';
+  if (USER_MANAGER.test(cgroup) && !hasTerminal) return 'it belongs to a desktop session or a user service';
   return hasLoginUid || LOGIN_SCOPE.test(cgroup) || USER_MANAGER.test(cgroup)
     ? undefined
-    : 'it was not started in a login session, nor by cron or at';
+    : 'it was not started by a login session, `cron` or `at`';
 }
 
 function shellOrSecretReason({
@@ -75,8 +75,8 @@ function shellOrSecretReason({
   isSessionLeader,
   isNonDumpable,
 }: InteractiveTraits): string | undefined {
-  if (isSessionLeader && SHELL.test(comm)) return 'is the shell of a terminal';
-  return isNonDumpable ? 'guards its memory, as what holds keys or passwords' : undefined;
+  if (isSessionLeader && SHELL.test(comm)) return 'is an interactive shell';
+  return isNonDumpable ? 'is non-dumpable and may hold keys or passwords' : undefined;
 }
 
 // Editors, shells and desktops wait for somebody most of the time.
@@ -85,9 +85,7 @@ function interactiveReason(traits: ProgramTraits): string | undefined {
   const rootReason = shellOrSecretReason(traits);
   if (rootReason !== undefined) return `it ${rootReason}`;
   const child = traits.descendants.find((descendant) => shellOrSecretReason(descendant) !== undefined);
-  if (child !== undefined) return `what it has started (${child.comm}) ${shellOrSecretReason(child) ?? ''}`;
-  if (cpuMs < MIN_CPU_MS) return `it has used only ${formatMs(cpuMs)} of CPU yet`;
-  return busyMs < MIN_BUSY_SHARE * ageMs
-    ? 'it has waited more than computed, as what somebody sits at'
-    : undefined;
+  if (child !== undefined) return `its descendant (${child.comm}) ${shellOrSecretReason(child) ?? ''}`;
+  if (cpuMs < MIN_CPU_MS) return `it has used only ${formatMs(cpuMs)} of CPU so far`;
+  return busyMs < MIN_BUSY_SHARE * ageMs ? 'it is mostly idle, like an interactive program' : undefined;
 }

@@ -70,6 +70,6 @@ function applyStaySwitches(
     const name = pinningSwitch(switches, nodeId, process.pid);
     return name === undefined
       ? process
-      : { ...process, migratable: false, blockedReason: `${nodeName} keeps it (${name})` };
+      : { ...process, migratable: false, blockedReason: `pinned to ${nodeName} (${name})` };
   });
 }

@@ -40,7 +40,7 @@ const MAX_MIGRATIONS = 16;
 const MAX_TARGETS_PER_TREE = 3;
 /** A sleeping unit weighs this many runnable tasks, so that sleepers spread over equal nodes. */
 const MIN_DEMAND = 0.1;
-const NO_TARGET_MESSAGE = 'no other node takes processes now';
+const NO_TARGET_MESSAGE = 'no other node is accepting processes';
 
 /** Nothing found and nothing begun yet. */
 export const INITIAL_DRAIN_STATE: DrainState = {

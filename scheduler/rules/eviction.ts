@@ -39,7 +39,7 @@ export function evictDisallowed(state: SchedulerState, now: number, rng: Rng): S
       rssBytes: process.rssBytes,
       limitRunnable: Infinity,
     } as const;
-    const reason = `${process.pid} (${process.name}) may not run on ${view.nodeName} by its node sets, ${target.entry.name} takes it`;
+    const reason = `${process.pid} (${process.name}) may not run on ${view.nodeName} because of its node sets, so it migrates to ${target.entry.name}`;
     return requestReservation(
       state,
       { to: target.entry.nodeId, resources, cause: 'node-set', triedNodes: [], reason },

@@ -40,7 +40,7 @@ function requestReturnHome(
   const load = loadOf(process, view);
   const demand = estimateDemand(process, load, view.node);
   const resources = { purpose: 'move', pid, demand, rssBytes, limitRunnable: Infinity } as const;
-  const reason = `${pid} (${name}) waits for its home's files for ${formatPercent(fileWaitShare)} of its time on ${view.nodeName} and computes for ${formatPercent(load)}, so it goes home`;
+  const reason = `${pid} (${name}) spends ${formatPercent(fileWaitShare)} of its time on ${view.nodeName} waiting for its home node's files and ${formatPercent(load)} computing, so it migrates home`;
   const runnable = view.loadTable.get(home)?.runnable ?? 0;
   return requestReservation(
     state,

@@ -22,7 +22,7 @@ export function shedLoad(state: SchedulerState, now: number, rng: Rng): Step {
     return logCauseOnce(
       state,
       'balance-off',
-      () => `balancing is off on ${state.config.nodeName}, so nothing moves`,
+      () => `balancing is off on ${state.config.nodeName}, so no process migrates`,
     );
   let step = shedOne(state, [], now, rng);
   while (startsMigration(step)) {

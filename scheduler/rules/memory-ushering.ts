@@ -95,8 +95,8 @@ function reserveForMemory(
   const { freeMemoryBytes, memoryPressure = 0 } = view.node;
   const demand = estimateDemand(process, view.smoothedLoads.get(process.pid) ?? 0, view.node);
   const reason =
-    `${view.nodeName} is short of memory (${formatBytes(freeMemoryBytes)} free, ${memoryPressure.toFixed(0)} % of the time waiting for it), ${entry.name} has ${formatBytes(entry.freeMemoryBytes)} free: ` +
-    `moving ${process.pid} (${process.name}) with ${formatBytes(process.rssBytes)}`;
+    `${view.nodeName} is short of memory (${formatBytes(freeMemoryBytes)} free, ${memoryPressure.toFixed(0)} % memory pressure), ${entry.name} has ${formatBytes(entry.freeMemoryBytes)} free: ` +
+    `migrating ${process.pid} (${process.name}) with ${formatBytes(process.rssBytes)}`;
   const resources = {
     purpose: 'move',
     pid: process.pid,

@@ -7,12 +7,12 @@ import { withReducedMean, withDepartureDecided, withoutProcess } from '../load/l
 import type { ProcessSample } from '../load/samples';
 
 /** Refusals that tell more about the target than about the process. */
-const NODE_BACKOFF_CODES: ReadonlySet<string> = new Set(['unreachable', 'busy', 'no-room']);
+const NODE_BACKOFF_KINDS: ReadonlySet<string> = new Set(['unreachable', 'busy', 'no-room']);
 /**
  * Refusals after which this process might fare well elsewhere. Not `busy`: a target that is full says how
  * full, so it was the process that was busy, and tried again it would keep others waiting.
  */
-const NO_PROCESS_BACKOFF_CODES: ReadonlySet<string> = new Set(['unreachable']);
+const NO_PROCESS_BACKOFF_KINDS: ReadonlySet<string> = new Set(['unreachable']);
 
 /** What was decided: who goes where, with which demand, and what the target has then. */
 export interface Departure {
@@ -119,12 +119,12 @@ export function withRefusal(
   {
     pid,
     target,
-    code,
+    refusalKind,
     targetRunnable,
   }: {
     readonly pid: number;
     readonly target: number;
-    readonly code: string;
+    readonly refusalKind: string;
     readonly targetRunnable?: number | undefined;
   },
   now: number,
@@ -134,10 +134,10 @@ export function withRefusal(
   return withChanges(state, {
     assumedLoads: cancelArrival(state.assumedLoads, target),
     processBackoffs:
-      NO_PROCESS_BACKOFF_CODES.has(code) || pid === 0
+      NO_PROCESS_BACKOFF_KINDS.has(refusalKind) || pid === 0
         ? state.processBackoffs
         : afterRefusal(state.processBackoffs, pid, target, now, policy),
-    nodeBackoffs: NODE_BACKOFF_CODES.has(code)
+    nodeBackoffs: NODE_BACKOFF_KINDS.has(refusalKind)
       ? afterRefusal(state.nodeBackoffs, target, target, now, policy)
       : state.nodeBackoffs,
   });
@@ -164,12 +164,12 @@ function findProcess({ processes }: SchedulerState, pid: number): ProcessSample 
 // Nothing was moved, so there is no effect to wait for: the next sample may try another target.
 function withMigrationFailed(
   state: SchedulerState,
-  { pid, target, code = 'failed', targetRunnable }: MigrationFinishedEvent,
+  { pid, target, refusalKind = 'failed', targetRunnable }: MigrationFinishedEvent,
   now: number,
 ): SchedulerState {
   return withRefusal(
     withChanges(state, { lastMigrationAtMs: -Infinity }),
-    { pid, target, code, targetRunnable },
+    { pid, target, refusalKind, targetRunnable },
     now,
   );
 }

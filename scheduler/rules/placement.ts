@@ -40,17 +40,18 @@ export function handlePlacementReply(
   rng: Rng,
 ): Step {
   const { placement, resources, to, id, triedNodes, reason } = request;
-  if (placement === undefined) throw new Error('a birth is asked for by a place event');
+  if (placement === undefined) throw new Error('a launch reservation has no placement request');
   const rest = withoutPendingRequest(state, request);
   if (!reply.granted) {
     const refused = withReservationRefused(rest, request, reply, now);
     // Whoever starts the program has waited for a silence long enough; a no takes a moment.
-    const isUnreachable = reply.code === 'unreachable' && mayRunOn(placement.spec, state.config.nodeId);
+    const isUnreachable =
+      reply.refusalKind === 'unreachable' && mayRunOn(placement.spec, state.config.nodeId);
     if (isUnreachable)
       return placeAtHome(
         refused,
         placement,
-        `${state.loadTable.get(to)?.name ?? `node ${to}`} was asked and did not answer: born here`,
+        `${state.loadTable.get(to)?.name ?? `node ${to}`} did not answer the reservation request: launching locally`,
         now,
       );
     return tryNextNode(refused, placement, [...triedNodes, to], now, rng);
@@ -85,14 +86,14 @@ function tryNextNode(
     return placeAtHome(
       state,
       placement,
-      `${state.config.nodeName} does not know its own load yet: born here`,
+      `${state.config.nodeName} does not know its own load yet: launching locally`,
       now,
     );
   const pinnedReason = spec.mode === 'best' ? undefined : localOnlyReason(state); // who asks for it moves it by hand
   const choice =
     pinnedReason === undefined
       ? policy.choosePlacement(view, spec, triedNodes, now, state.config.policy, rng)
-      : ({ kind: 'home', reason: `${pinnedReason}: born here` } as const);
+      : ({ kind: 'home', reason: `${pinnedReason}: launching locally` } as const);
   if (choice.kind === 'home') return placeAtHome(state, placement, choice.reason, now);
   const { target, limitRunnable, reason } = choice;
   const expectedRunnable = assumedRunnableOf(view, target) + 1;
@@ -119,7 +120,7 @@ function tryNextNode(
 function localOnlyReason({ balance, switches, config: { nodeName } }: SchedulerState): string | undefined {
   if (!balance) return `balancing is off on ${nodeName}`;
   return switches.stay || switches.lstay
-    ? `${nodeName} keeps its processes (${switches.stay ? 'stay' : 'lstay'})`
+    ? `${nodeName} pins its processes (${switches.stay ? 'stay' : 'lstay'})`
     : undefined;
 }
 

@@ -57,13 +57,13 @@ export function withReservationRefused(
   reply: ReserveReplyEvent,
   now: number,
 ): SchedulerState {
-  const { code = 'busy', runnable } = reply;
+  const { refusalKind = 'busy', runnable } = reply;
   const targetRunnable =
-    code === 'busy' ? Math.max(runnable, resources.limitRunnable + MIN_EXCESS) : undefined;
+    refusalKind === 'busy' ? Math.max(runnable, resources.limitRunnable + MIN_EXCESS) : undefined;
   const pid = resources.purpose === 'launch' ? 0 : resources.pid;
   return withRefusal(
     withChanges(state, { lastMigrationAtMs: -Infinity }),
-    { pid, target: to, code, targetRunnable },
+    { pid, target: to, refusalKind, targetRunnable },
     now,
   );
 }

@@ -111,10 +111,12 @@ export function handleStealRequest(
     config: { policy: config, nodeName },
   } = state;
   const view = buildClusterView(state);
-  if (view === undefined || !mayDonateWork(state)) return deny(`${nodeName} gives nothing away by itself`);
-  if (statusOf(state, from) !== 'alive') return deny(`${nodeName} has no good news of the node that asks`);
+  if (view === undefined || !mayDonateWork(state))
+    return deny(`${nodeName} does not allow work stealing now`);
+  if (statusOf(state, from) !== 'alive')
+    return deny(`${nodeName} does not consider the requesting node alive`);
   if (outboundCount(state) >= config.maxOutbound)
-    return deny(`${nodeName} has ${outboundCount(state)} moves under way, the most at once`);
+    return deny(`${nodeName} has ${outboundCount(state)} outgoing migrations, which is the limit`);
   const target = requesterAsTarget(from, state.loadTable.get(from), report, now);
   const currentStretch = localStretch(view, config) * (1 - EPSILON);
   const best = findBestCandidate(
@@ -127,10 +129,10 @@ export function handleStealRequest(
   );
   if (best === undefined)
     return deny(
-      `${nodeName} has ${view.sustainedRunnable.toFixed(1)} runnable on ${formatCpus(view.node.cpus)} and nothing that would gain by going`,
+      `${nodeName} has ${view.sustainedRunnable.toFixed(1)} runnable on ${formatCpus(view.node.cpus)} and no process that would gain by migrating`,
     );
   const { process, demand } = best.candidate;
-  const reason = `${gainReason({ ...view, meanRunnable: view.sustainedRunnable }, best)}, as ${target.entry.name} asked for work`;
+  const reason = `${gainReason({ ...view, meanRunnable: view.sustainedRunnable }, best)}, because ${target.entry.name} requested work`;
   const decided = withMigrationDecided(
     state,
     { pid: process.pid, target: from, demand, expectedRunnable: report.runnable + demand },
@@ -158,7 +160,7 @@ export function expireStealRequest(state: SchedulerState, now: number): Schedule
   if (pending === undefined || now - pending.sentAtMs < state.config.policy.replyTimeoutMs) return state;
   return withStealReply(
     state,
-    { kind: 'steal-response', from: pending.to, id: pending.id, pid: 0, reason: 'no answer' },
+    { kind: 'steal-response', from: pending.to, id: pending.id, pid: 0, reason: 'the request timed out' },
     now,
   );
 }
@@ -175,7 +177,7 @@ export function withEarlyStolenArrival(
     return state;
   return withStealReply(
     state,
-    { kind: 'steal-response', from, id: pending.id, pid, reason: 'it comes' },
+    { kind: 'steal-response', from, id: pending.id, pid, reason: 'the process is arriving' },
     now,
   );
 }

@@ -50,7 +50,7 @@ export interface ReserveReplyDecision {
   readonly granted: boolean;
   readonly runnable: number;
   /** Of a refusal: `busy` or `no-room`. */
-  readonly code?: 'busy' | 'no-room' | undefined;
+  readonly refusalKind?: 'busy' | 'no-room' | undefined;
   readonly reason: string;
   /**
    * Our present load, and nodes that have room as far as we know: what the asker should know for its next

@@ -80,7 +80,7 @@ export interface MigrationFinishedEvent {
    * Why it failed. `unreachable` and `busy` are held against the target, `no-room` against both, all others
    * against the process.
    */
-  readonly code?: RefusalKind | undefined;
+  readonly refusalKind?: RefusalKind | undefined;
   /** The fact `runnable` of a target that declined because it was too loaded by then; held against nobody. */
   readonly targetRunnable?: number | undefined;
 }
@@ -141,7 +141,7 @@ export interface ReserveReplyEvent {
   readonly granted: boolean;
   /** What it has at the moment, promised ones included, this one not. */
   readonly runnable: number;
-  readonly code?: RefusalKind | undefined;
+  readonly refusalKind?: RefusalKind | undefined;
   readonly reason: string;
   /** What it told besides: its load, and nodes that it thinks have room. */
   readonly hints?: readonly WireEntry[] | undefined;

@@ -22,7 +22,7 @@ const runKrglab = (args) => {
       stdio: ['ignore', 'pipe', 'ignore'],
     });
   } catch (error) {
-    return `(not to be had: ${error.message.split('\n')[0]})\n`;
+    return `(unavailable: ${error.message.split('\n')[0]})\n`;
   }
 };
 
@@ -47,7 +47,7 @@ const describeNode = (folder, node) => {
     ? agentLog
     : execOnNode('journalctl', '-o', 'cat', '-n', String(LOG_TAIL_LINES)); // it boots systemd
   const userProcesses = programs.filter((line) => !/dist\/agent|krg-init|\bps -eo\b/.test(line));
-  return `  ${folder} ${node}\n${formatLines(userProcesses)}\n   its log ends:\n${formatLines(log)}`;
+  return `  ${folder} ${node}\n${formatLines(userProcesses)}\n   last log lines:\n${formatLines(log)}`;
 };
 
 const isNode = (name) => /^n\d+$/.test(name);
@@ -72,7 +72,7 @@ class ClusterEnvironment extends TestEnvironment {
     const labs = readdirSync(RUN_DIR).filter((name) => name.startsWith(`krglab-krgt${process.pid}-`));
     for (const lab of labs)
       process.stderr.write(
-        `${event.test?.name ?? event.hook.type}: what runs in the lab\n${describeLab(lab)}\n`,
+        `${event.test?.name ?? event.hook.type}: processes in the lab\n${describeLab(lab)}\n`,
       );
   }
 }

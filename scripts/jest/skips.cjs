@@ -32,7 +32,7 @@ class SkipReporter {
   onRunComplete() {
     if (!process.env.CI || process.env.CI === 'false' || this.unexplained.length === 0) return;
     this.error = new Error(
-      `In CI a test may be skipped only when it says ${SKIP_MARKER} and why; these did not: ` +
+      `In CI, a skipped test must print ${SKIP_MARKER} and a reason. These tests did not: ` +
         `${this.unexplained.join('; ')}.`,
     );
     process.stderr.write(`${this.error.message}\n`);

@@ -78,12 +78,12 @@ update_lists() {
   apt_get -c "$work/apt/configuration" update >"$work/output" 2>&1
   if grep -qE 'NO_PUBKEY|is not signed|Missing key|No public key|couldn.t be verified|verification failed' "$work/output"; then
     finish failed
-    fail "The keys in debian-archive-keyring are too old to verify Debian $criu_suite, where CRIU $wanted_criu is: upgrade that package (apt-get install --only-upgrade debian-archive-keyring) and run this again."
+    fail "The keys in debian-archive-keyring are too old to verify Debian $criu_suite, which provides CRIU $wanted_criu: upgrade that package (apt-get install --only-upgrade debian-archive-keyring) and run this again."
   fi
   ls "$work"/apt/lists/*_Packages* >/dev/null 2>&1 && return
   finish failed
   tail -n 10 "$work/output" >&2
-  fail "The Debian mirror of this machine does not deliver the suite $criu_suite, where CRIU $wanted_criu is: see above."
+  fail "The configured Debian mirror does not serve the suite $criu_suite, which provides CRIU $wanted_criu: see above."
 }
 
 # unpack_criu: fills $prefix/criu.tmp from the downloaded packages and writes the command that starts it.
@@ -92,7 +92,7 @@ unpack_criu() {
   rm -rf "$target"
   mkdir -p "$target"
   for package in "$work"/apt/cache/archives/*.deb; do
-    quietly "Could not unpack ${package##*/}: see above; is there room in $prefix?" dpkg -x "$package" "$target"
+    quietly "Could not unpack ${package##*/}: see above; check the free space in $prefix." dpkg -x "$package" "$target"
   done
   cat >"$target/criu" <<END
 #!/bin/sh
@@ -104,7 +104,7 @@ END
   criu_works "$target/$libraries/ld-linux-x86-64.so.2" --library-path "$target/$libraries" "$target/usr/sbin/criu" && return
   finish failed
   tail -n 10 "$work/criu-check" >&2
-  fail "The CRIU of Debian $criu_suite does not work on this kernel: see above for what its check says."
+  fail "CRIU from Debian $criu_suite does not work on this kernel: see the output of criu check above."
 }
 
 make_private_criu() {
@@ -114,9 +114,9 @@ make_private_criu() {
     apt_get update >"$work/output" 2>&1
     mirror=$(debian_mirror)
   fi
-  [ -n "$mirror" ] || fail 'apt finds no Debian archive in /etc/apt/sources.list and sources.list.d, and CRIU comes from there: add one, or see what apt-get update says.'
-  keyring=$(debian_keyring) || fail 'The package debian-archive-keyring, which verifies what is fetched, is not installed: apt-get install debian-archive-keyring.'
-  begin criu "fetching CRIU $wanted_criu or newer of Debian $criu_suite into $prefix/criu"
+  [ -n "$mirror" ] || fail 'Cannot download CRIU: /etc/apt/sources.list and sources.list.d name no usable Debian archive. Add one, or check the output of apt-get update.'
+  keyring=$(debian_keyring) || fail 'The package debian-archive-keyring, which is needed to verify downloads, is not installed: apt-get install debian-archive-keyring.'
+  begin criu "fetching CRIU $wanted_criu or newer from Debian $criu_suite into $prefix/criu"
   write_apt_configuration "$mirror" "$keyring"
   update_lists
   quietly "Could not fetch CRIU from Debian $criu_suite: see above." \
@@ -132,7 +132,7 @@ make_private_criu() {
 # provide_criu: sets $criu to a working one, and makes one where there is none.
 provide_criu() {
   find_criu || make_private_criu
-  find_criu || fail "The CRIU in $prefix/criu does not work where it is now; remove $prefix/criu and run this again."
+  find_criu || fail "The CRIU in $prefix/criu does not run from that location; remove $prefix/criu and run this again."
 }
 
 # install_criu: makes sure there is a working one and notes its path in dist/criu-command.

@@ -38,13 +38,13 @@ check_machine() {
   [ "$(id -u)" = 0 ] || fail 'krg needs root to set up a machine: run this again as root (sudo npm run setup).'
   [ "$(uname -sm)" = 'Linux x86_64' ] || fail "krg runs on Linux x86_64 only, and this machine is $(uname -sm)."
   distribution=$(debian_name) && command -v apt-get >/dev/null \
-    || fail 'krg sets itself up on Debian 12 and 13 only, and this machine is not Debian: use one of these.'
+    || fail 'The setup script supports only Debian 12 and 13, and this machine does not run Debian.'
   command -v node >/dev/null || fail 'Node is not installed: install Node 20 or newer, with npm.'
   major=$(node -p 'process.versions.node.split(".")[0]')
   [ "$major" -ge 20 ] || fail "krg needs Node 20 or newer, and this machine has $(node -v): install a newer Node."
-  command -v npm >/dev/null || fail 'npm is not installed: install the npm that belongs to your Node.'
-  can_checkpoint || fail 'This kernel was built without CONFIG_CHECKPOINT_RESTORE, which CRIU needs: boot a kernel that has it (those of Debian do).'
+  command -v npm >/dev/null || fail 'npm is not installed: install the npm version that matches your Node.'
+  can_checkpoint || fail 'This kernel was built without CONFIG_CHECKPOINT_RESTORE, which CRIU needs: boot a kernel that has it (Debian kernels do).'
   groups=$(cgroup2_mount)
-  [ -n "$groups" ] || fail 'cgroup v2 is not mounted, and krg freezes processes with it: mount it (mount -t cgroup2 none /sys/fs/cgroup/unified) or boot with systemd.unified_cgroup_hierarchy=1.'
+  [ -n "$groups" ] || fail 'cgroup v2 is not mounted, and krg needs it to freeze processes: mount it (mount -t cgroup2 none /sys/fs/cgroup/unified) or boot with systemd.unified_cgroup_hierarchy=1.'
   ok machine "$distribution, kernel $(uname -r), Node $major, cgroup v2 at $groups"
 }

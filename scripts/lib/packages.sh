@@ -32,7 +32,7 @@ install_packages() {
   fi
   begin packages "installing ${missing% }"
   # shellcheck disable=SC2086 # a list of words
-  quietly "apt-get could not install ${missing% }: see above; does this machine reach its Debian mirror?" \
+  quietly "apt-get could not install ${missing% }: see above; check that the Debian mirror is reachable." \
     fetch_packages $missing
   finish 'done'
 }

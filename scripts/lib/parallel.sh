@@ -10,7 +10,7 @@ find_parallel() {
   else return 1; fi
   mkdir -p dist
   printf '%s\n' "$root" >dist/parallel-root
-  ok parallel "to measure against, at ${root/#-/the installed one}"
+  ok parallel "benchmark baseline, in ${root/#-/the system directories}"
 }
 
 # download_parallel: the package alone; what it needs, a Perl, every Debian has. apt verifies it as always.
@@ -30,13 +30,13 @@ unpack_parallel() {
 
 # fetch_parallel: fails, and says so, where it cannot be fetched.
 fetch_parallel() {
-  begin parallel "fetching Debian's GNU parallel, to measure against, into $parallel_root"
+  begin parallel "fetching Debian's GNU parallel (a benchmark baseline) into $parallel_root"
   if { download_parallel || { apt_get update && download_parallel; }; } >"$work/output" 2>&1 && unpack_parallel >>"$work/output" 2>&1 && find_parallel >/dev/null; then
     finish 'done'
     return
   fi
   rm -rf "$parallel_root.tmp"
-  finish 'failed; the bench does without'
+  finish 'failed; the benchmarks will skip it'
   tail -n 5 "$work/output" >&2
   return 1
 }

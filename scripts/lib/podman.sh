@@ -10,7 +10,7 @@ find_podman() {
   else return 1; fi
   mkdir -p dist
   printf '%s\n' "$root" >dist/podman-root
-  ok podman "to measure against, at ${root/#-/the installed one}"
+  ok podman "benchmark baseline, in ${root/#-/the system directories}"
 }
 
 # download_podman: the packages that the machine lacks for it, without their recommendations; apt verifies them as always.
@@ -31,13 +31,13 @@ unpack_podman() {
 
 # fetch_podman: fails, and says so, where it cannot be fetched.
 fetch_podman() {
-  begin podman "fetching Debian's podman, to measure against, into $podman_root"
+  begin podman "fetching Debian's podman (a benchmark baseline) into $podman_root"
   if { download_podman || { apt_get update && download_podman; }; } >"$work/output" 2>&1 && unpack_podman >>"$work/output" 2>&1 && find_podman >/dev/null; then
     finish 'done'
     return
   fi
   rm -rf "$podman_root.tmp"
-  finish 'failed; the bench does without'
+  finish 'failed; the benchmarks will skip it'
   tail -n 5 "$work/output" >&2
   return 1
 }

@@ -15,7 +15,7 @@ npm_ci() {
   local try
   for try in 1 2 3; do
     npm ci --ignore-scripts --no-audit --no-fund --loglevel=error && return 0
-    printf 'npm ci failed, try %s of 3\n' "$try"
+    printf 'npm ci failed, attempt %s of 3\n' "$try"
   done
   return 1
 }
@@ -23,16 +23,16 @@ npm_ci() {
 install_modules() {
   # npm ci writes this file last.
   if ! newer_than node_modules/.package-lock.json package-lock.json; then
-    ok npm 'node_modules is what package-lock.json says'
+    ok npm 'node_modules matches package-lock.json'
     return
   fi
   # npm ci would empty the folder that the link leads to, which is somebody else's.
   if [ -L node_modules ]; then
-    ok npm "node_modules is a link to $(readlink node_modules) and is used as it is"
+    ok npm "node_modules is a link to $(readlink node_modules); not modified"
     return
   fi
-  begin npm 'installing the packages of package-lock.json'
-  quietly 'npm ci failed three times: see above; does this machine reach its npm registry?' npm_ci
+  begin npm 'installing the packages in package-lock.json'
+  quietly 'npm ci failed three times: see above; check that the npm registry is reachable.' npm_ci
   touch node_modules/.package-lock.json
   finish 'done'
 }
@@ -55,9 +55,9 @@ build_typescript() {
   touch "$work/looked"
   quietly 'The TypeScript sources do not compile: see above.' node_modules/.bin/tsc -p tsconfig.build.json
   remove_stale_output
-  quietly 'dist/cli/standalone/client.js cannot be made one file: see above.' node_modules/.bin/esbuild dist/cli/standalone/client.js --bundle --platform=node --log-level=warning --outfile=dist/cli/standalone/client-bundle.js
-  quietly 'dist/agent/krgd.js cannot be made one file: see above.' node scripts/bundle-agent.cjs
-  quietly 'web/page/ cannot be made one file: see above.' build_page
+  quietly 'Cannot bundle dist/cli/standalone/client.js: see above.' node_modules/.bin/esbuild dist/cli/standalone/client.js --bundle --platform=node --log-level=warning --outfile=dist/cli/standalone/client-bundle.js
+  quietly 'Cannot bundle dist/agent/krgd.js: see above.' node scripts/bundle-agent.cjs
+  quietly 'Cannot bundle web/page/: see above.' build_page
   touch -r "$work/looked" dist/.stamp
   finish 'done'
 }
@@ -79,7 +79,7 @@ build_native() {
 
 build_when_stale() {
   # shellcheck disable=SC2086 # a list of paths
-  if newer_than dist/.stamp $typescript_sources; then build_typescript; else ok build 'dist/ is newer than its sources'; fi
+  if newer_than dist/.stamp $typescript_sources; then build_typescript; else ok build 'dist/ is up to date'; fi
   if [ ! -d native/build ] || newer_than dist/.stamp-native native; then build_native
-  else ok native 'native/build/ is newer than its sources'; fi
+  else ok native 'native/build/ is up to date'; fi
 }

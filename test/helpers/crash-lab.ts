@@ -161,7 +161,7 @@ export class CrashLab {
   /** Lines of the cluster's log that say that a program was ended from outside. */
   async terminationLogLines(from = 'n1'): Promise<string[]> {
     const log = await this.shell(from).run('krgadm log');
-    return log.split('\n').filter((line) => /is lost on|was killed at home/.test(line));
+    return log.split('\n').filter((line) => /was lost on|was killed on its home node/.test(line));
   }
 
   /** What is left of any unit on any node, a line each; waits for it to become nothing. */

@@ -127,7 +127,7 @@ export async function startConnected(address = '127.0.0.1'): Promise<ConnectedPr
 /** Its socket `it` stays at home for it when it goes there. */
 export const lendSocket = async (program: Program, network: ProxiedNetwork): Promise<unknown> =>
   runUserFiles(
-    'lend',
+    'hand-over-local',
     network.homeSockets,
     String(TREE_PID),
     `${program.pid}:${await program.evaluate('it.fileno()')}`,
@@ -139,8 +139,8 @@ export const detachSocket = async (
   to?: ProxiedNetwork,
 ): Promise<void> => {
   const socket = `${program.pid}:${await program.evaluate('it.fileno()')}`;
-  await runUserFiles('leave', from.remoteSockets, String(TREE_PID), socket);
-  if (to !== undefined) await runUserFiles('pass', from.homeSockets, to.homeSockets, String(TREE_PID));
+  await runUserFiles('hand-over-remote', from.remoteSockets, String(TREE_PID), socket);
+  if (to !== undefined) await runUserFiles('forward', from.homeSockets, to.homeSockets, String(TREE_PID));
 };
 
 /** A new program has the connection `it` of the last one, in that place. */

@@ -235,7 +235,7 @@ export class Transfer {
       )
       .map(([, start = '', end = '']) => `${start}-${end}`);
     writeFileSync(join(this.directory, 'skip'), ranges.map((range) => `${this.pid} ${range}\n`).join(''));
-    this.serve.send(PAGES.memory, `member=${this.pid}:${this.pid}`);
+    this.serve.send(PAGES.memory, `process=${this.pid}:${this.pid}`);
     await this.serve.waitForFrame(PAGES.opened);
     this.serve.send(PAGES.images, `directory=${this.images}`, 'phase=begin');
     const status = await this.source.run(

@@ -36,7 +36,7 @@ export async function refusalOf(lab: Lab, pid: number): Promise<string> {
 /** The same where the target refuses, which krgps cannot know. */
 export async function targetRefusalOf(lab: Lab, pid: number): Promise<string> {
   const { migrateOutput, psReason } = await collectRefusal(lab, pid);
-  expect(psReason).toBe('not by itself: it has not CAN_MIGRATE');
+  expect(psReason).toBe('manual only: it lacks CAN_MIGRATE');
   return migrateOutput.replace(`migrate: n2 cannot accept ${pid}: `, '');
 }
 

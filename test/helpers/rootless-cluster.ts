@@ -48,7 +48,7 @@ export class RootlessNode {
   async start(): Promise<void> {
     this.agent = this.spawn('krgd', '--user');
     const end = performance.now() + START_TIMEOUT_MS;
-    while (!this.agent.stderr.includes('is up and hosts tasks')) {
+    while (!this.agent.stderr.includes('is up and runs only tasks')) {
       if (this.agent.hasEnded || performance.now() > end)
         throw new Error(`krgd --user did not start on ${this.name}: ${this.agent.stderr}`);
       await new Promise((resolve) => {

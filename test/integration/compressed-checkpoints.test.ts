@@ -31,7 +31,7 @@ test('copies that are made at once leave some of the disk to others', async () =
   const [refused, ...otherErrors] = copies.flatMap((copy) =>
     copy.status === 'rejected' ? [String(copy.reason)] : [],
   );
-  expect(refused).toMatch(/pages-1.img.zst cannot be unpacked: the disk has no room for it/);
+  expect(refused).toMatch(/pages-1.img.zst could not be decompressed: not enough disk space/);
   expect(otherErrors).toEqual([]);
   expect(readdirSync(disk)).toHaveLength(3);
 });

@@ -183,7 +183,7 @@ test.each<[string, string, RegExp]>([
   [
     'asks nothing before it has ended',
     'hear > request; stage pre-restore; hear > first; exit 0',
-    /^criu ended without asking/,
+    /^criu exited without waiting for permission to resume/,
   ],
   ['is killed', 'hear > request; kill -9 $$', /^criu was killed/],
 ])('a shim whose CRIU %s says so', async (_what, script, message) => {
@@ -217,7 +217,7 @@ test("a file that root opens for a user's program stays root's, whatever number 
     ...Array.from({ length: 20 }, (_, id) => `chan=${id}:pipe:in:${200 + id}`),
     ...[30, 31].map((fd) => `root-opened=${fd}:1:0:${dev}:${ino}:${log}`), // a pipe has one of these in the shim
     'user=1000:1000:0:',
-    `place=${scratch.path}`,
+    `images=${scratch.path}`,
   ]);
   const failed = shim.expect([FRAME.failed], TIMEOUT_MS);
   shim.send(FRAME.start, START);

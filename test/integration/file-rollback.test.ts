@@ -37,37 +37,37 @@ function runScript(script: string): string {
 const FUTURE_CHECKPOINT = 'since=99999999999999';
 
 test('one that nobody else has touched is put back', () => {
-  expect(runScript('back')).toMatch(/base is put back, .*\nthen$/);
+  expect(runScript('back')).toMatch(/base was rolled back; .*\nthen$/);
 });
 
 test.each([
-  ['is locked', 'back locked', 'others use'],
-  ['others may write to', `chmod g+w base; ${FUTURE_CHECKPOINT}; back`, 'other users may write to'],
+  ['is locked', 'back locked', '.* is locked by another process'],
+  ['others may write to', `chmod g+w base; ${FUTURE_CHECKPOINT}; back`, '.* is writable by other users'],
   [
     'is an old one in its place',
     'echo now > old; touch -d 2020-01-01 old; mv old base; back',
-    'others have changed',
+    '.* was modified by another process',
   ],
-  ['finds no room', 'yes then | head -c 160k > copies/open-0; back', 'there is no room for'],
+  ['finds no room', 'yes then | head -c 160k > copies/open-0; back', 'cannot reserve space to roll back .*'],
 ])('one that %s is left', (_name, script, reason) => {
-  expect(runScript(script)).toMatch(new RegExp(`left as it is: ${reason} .*\nnow\n$`));
+  expect(runScript(script)).toMatch(new RegExp(`not rolled back: ${reason}\nnow\n$`));
 });
 
 test('one that somebody is writing to under a lock is not copied', () => {
-  const copy = `${REPO_ROOT}/native/build/krg-user-files copy 0:0: new 4:$PWD/base`;
+  const copy = `${REPO_ROOT}/native/build/krg-user-files snapshot 0:0: new 4:$PWD/base`;
   expect(runScript(`mkdir new; locked ${copy}; rm new/*; ${copy} && cat new/open-0`)).toMatch(
-    /^krg-user-files: others write to \S+\nnow\n$/,
+    /^krg-user-files: another process is writing to \S+\nnow\n$/,
   );
 });
 
 test('nor one that somebody writes to without a lock meanwhile', () => {
   const delayPrefix = 'strace -o /dev/null -e inject=sendfile:delay_exit=1s';
-  const copy = `${REPO_ROOT}/native/build/krg-user-files copy 0:0: new 4:$PWD/base`;
+  const copy = `${REPO_ROOT}/native/build/krg-user-files snapshot 0:0: new 4:$PWD/base`;
   expect(
     runScript(
       `mkdir new; ${delayPrefix} ${copy} & while kill -0 $! 2> /dev/null; do echo new 1<> base; sleep 0.02; done`,
     ),
-  ).toMatch(/^krg-user-files: others write to \S+\n$/);
+  ).toMatch(/^krg-user-files: another process is writing to \S+\n$/);
 });
 
 test.each([1, 2, 3, 4])(

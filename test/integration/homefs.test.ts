@@ -459,7 +459,7 @@ test('with its home a room ends', async () => {
   const program = collectOutput(started);
   await once(started.stdout ?? started, 'data');
   const ended = expect(temporarySandbox.remote.receive(FRAME.connected)).rejects.toThrow(
-    'its home has ended it',
+    'the home node closed the session',
   );
   await temporarySandbox.home.end();
   await ended;

@@ -37,7 +37,7 @@ describe('what somebody adds to it', () => {
   test('a file that not everybody may read is refused, also behind a link or in a folder that is closed', () => {
     const secret = writeFile('wifi.conf', 0o600);
     const expectedMessage =
-      'may not be read by everybody here, and everybody in the network can read what is in the image.\n';
+      'is not world-readable. Add only public files, because anyone on the network can read the image.\n';
     expect(expectRejection(secret)).toBe(`${secret} ${expectedMessage}`);
     const link = join(folder.path, 'link');
     symlinkSync(secret, link);
@@ -47,9 +47,9 @@ describe('what somebody adds to it', () => {
   });
 
   test('what is neither a file nor the name of a package is said before anything is fetched', () => {
-    expect(expectRejection(`${folder.path}/nothing`)).toBe(`${folder.path}/nothing is no file.\n`);
+    expect(expectRejection(`${folder.path}/nothing`)).toBe(`${folder.path}/nothing is not a regular file.\n`);
     expect(expectRejection('--allow-anything')).toMatch(
-      /wanted a package of Debian, or a file with its path/,
+      /expected a Debian package, or a file path with a slash/,
     );
   });
 });

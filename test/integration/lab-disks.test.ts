@@ -6,6 +6,7 @@ import { spawnKrglab, startLab, type Lab } from '../helpers/lab';
 import { leftoversOf } from '../helpers/lab-leftovers';
 import { scratchDirectory } from '../helpers/scratch';
 import { makeSmallRoot } from '../helpers/small-root';
+import { refusalStderr } from '../helpers/refusal-matchers';
 
 let lab: Lab;
 let minimalRoot: string;
@@ -66,11 +67,11 @@ test('a tree without what a node needs is refused with what is missing', async (
   const start = ['start', '--name', `${lab.name}e`, '--nodes', '1', '--root', `n1=${empty}`];
   expect(await spawnKrglab(start, { stdin: '' }).result()).toMatchObject({
     code: 1,
-    stderr: expect.stringContaining(`${empty} lacks what a node needs: sh`) as string,
+    stderr: expect.stringContaining(`${empty} lacks programs that a node needs: sh`) as string,
   });
   rmSync(empty, { recursive: true });
   expect(await spawnKrglab([...start.slice(0, -2), '--systemd'], { stdin: '' }).result()).toMatchObject({
     code: 2,
-    stderr: 'krglab: --systemd: say what n1 boots, by --root n1=/srv/debian\n',
+    stderr: expect.stringMatching(refusalStderr('krglab', 'lab-root-required', 'n1')) as string,
   });
 });

@@ -4,6 +4,7 @@ import { eventually } from '../helpers/eventually';
 import { startLab, type Lab } from '../helpers/lab';
 import { hasArrived, canConnect, sendTo, serve } from '../helpers/lab-network';
 import { cgroupsOf } from '../helpers/lab-leftovers';
+import { refusalStderr, refusalText } from '../helpers/refusal-matchers';
 
 let lab: Lab;
 
@@ -26,15 +27,15 @@ describe('krglab kill and boot', () => {
     expect(await lab.status()).toMatch(/^n2 .* down/m);
     await expect(lab.exec('n2', ['true'])).resolves.toMatchObject({
       code: 1,
-      stderr: expect.stringMatching(/^krglab: n2 is down; .*\n$/) as string,
+      stderr: expect.stringMatching(refusalStderr('krglab', 'lab-node-down', 'n2')) as string,
     });
-    await expect(lab.kill('n2')).rejects.toThrow('n2 is down');
+    await expect(lab.kill('n2')).rejects.toThrow(refusalText('lab-node-down', 'n2'));
 
     await lab.boot('n2');
     expect(await lab.output('n2', ['sh', '-c', 'ls /run/before 2>/dev/null; ps -e -o comm='])).toBe(
       'krg-init\nsh\nps',
     );
-    await expect(lab.boot('n2')).rejects.toThrow('n2 is running already');
+    await expect(lab.boot('n2')).rejects.toThrow(refusalText('lab-node-already-running', 'n2'));
     const server = await serve(lab, 'n2');
     expect(await canConnect(lab, 'n1', 'n2')).toBe(true);
     server.kill();
@@ -83,7 +84,7 @@ describe('krglab partition and heal', () => {
     ]);
     expect(reachable).toEqual([false, false, true, true]);
     expect(await lab.status()).toMatch(
-      /^partition: what n1 sends to n2 is lost\npartition: what n2 sends to n1 is lost$/m,
+      /^partition: packets from n1 to n2 are dropped\npartition: packets from n2 to n1 are dropped$/m,
     );
     await lab.heal('n2', 'n1');
     expect(await Promise.all([canConnect(lab, 'n1', 'n2'), canConnect(lab, 'n2', 'n1')])).toEqual([

@@ -12,6 +12,7 @@ import { freshLabName, spawnKrglab, startLab, withLab } from '../helpers/lab';
 import { canConnect, serve } from '../helpers/lab-network';
 import { hostLinks, leftoversOf } from '../helpers/lab-leftovers';
 import { TestProcess, type CommandResult } from '../helpers/running';
+import { refusalStderr, refusalText } from '../helpers/refusal-matchers';
 
 const krglab = async (...args: string[]): Promise<CommandResult> => spawnKrglab(args, { stdin: '' }).result();
 
@@ -109,7 +110,9 @@ test('stop ends a lab whose start was killed half-way', async () => {
   while (!existsSync(join('/run', `krglab-${name}`, 'n1/init.json'))) await new Promise(setImmediate);
   start.kill('SIGKILL');
   await start.result();
-  expect((await krglab('--name', name, 'start', '--no-agent')).stderr).toMatch(/already running/);
+  expect((await krglab('--name', name, 'start', '--no-agent')).stderr).toMatch(
+    refusalText('lab-already-running', name),
+  );
   expect(await krglab('stop', '--name', name)).toMatchObject({ code: 0, stderr: '' });
   expect(leftoversOf(name)).toEqual([]);
 });
@@ -126,7 +129,7 @@ test('a node that cannot start takes the lab back, says why and what its log say
     }).result();
     expect(result).toMatchObject({ code: 1, stdout: '' });
     expect(result.stderr).toMatch(
-      /^krglab: n\d did not start; the end of its log:\n {2}no mounting today\n$/,
+      /^krglab: n\d failed to start.*\n {2}no mounting today \[lab-node-start-failed\]\n$/,
     );
     expect(leftoversOf(name)).toEqual([]);
   } finally {
@@ -146,24 +149,28 @@ test('logs are kept where KRGLAB_KEEP_LOGS says', async () => {
 
 describe('what cannot be is one sentence', () => {
   test.each([
-    [2, [], 'say what to do: start, exec, status, stop, kill, boot, cut or heal'],
-    [2, ['dance'], "unknown command 'dance'; krglab --help shows what there is"],
-    [2, ['start', '--nodes', '0'], 'a lab has 1 to 255 nodes, not 0'],
-    [2, ['start', '--nodes', 'many'], '--nodes many: wanted a number'],
-    [2, ['start', '--cpus', '0,99999'], /^CPU 99999 is not one krglab may use; those are [\d, ]+$/],
-    [2, ['start', '--cpus', '3-1'], '"3-1" is not a list of CPUs; write something like 0,1 or 0-3'],
-    [2, ['start', '--balance', 'sometimes'], '--balance sometimes: wanted on or off'],
-    [2, ['start', '--disks', 'mine'], '--disks mine: wanted own or shared'],
-    [2, ['start', '--root', 'n4=/'], '--root n4=/: wanted a node and a directory, such as n3=/srv/debian'],
-    [2, ['start', '--root', 'n1=/none'], '--root n1=/none: there is no directory /none'],
-    [2, ['--name', '../x', 'stop'], '"../x" is no name for a lab; use up to 32 letters, digits, - and _'],
-    [2, ['exec', 'n1'], 'what to run is missing; write exec NODE -- COMMAND'],
-    [2, ['kill'], "missing required argument 'node'; krglab --help shows what there is"],
-    [1, ['stop', '--name', 'krgtnone'], 'no lab called krgtnone is running'],
+    [2, [], 'missing subcommand; use start, exec, status, stop, kill, boot, partition or heal'],
+    [2, ['dance'], "unknown command 'dance'; see krglab --help"],
+    [2, ['start', '--nodes', '0'], refusalText('lab-invalid-node-count', 0, 255)],
+    [2, ['start', '--nodes', 'many'], refusalText('lab-invalid-option', 'many', '--nodes', 'a number')],
+    [2, ['start', '--cpus', '0,99999'], refusalText('lab-cpu-unavailable', 99_999, /CPUs [\d, ]+/)],
+    [2, ['start', '--cpus', '3-1'], refusalText('lab-invalid-cpu-list', '"3-1"')],
+    [
+      2,
+      ['start', '--balance', 'sometimes'],
+      refusalText('lab-invalid-option', 'sometimes', '--balance', 'on or off'),
+    ],
+    [2, ['start', '--disks', 'mine'], refusalText('lab-invalid-option', 'mine', '--disks', 'own or shared')],
+    [2, ['start', '--root', 'n4=/'], refusalText('lab-invalid-option', 'n4=/', '--root', 'n3=/srv/debian')],
+    [2, ['start', '--root', 'n1=/none'], refusalText('lab-directory-missing', '/none', '--root')],
+    [2, ['--name', '../x', 'stop'], refusalText('lab-invalid-name', '"../x"')],
+    [2, ['exec', 'n1'], refusalText('lab-command-missing')],
+    [2, ['kill'], "missing required argument 'node'; see krglab --help"],
+    [1, ['stop', '--name', 'krgtnone'], refusalText('lab-not-running', 'krgtnone')],
     [
       1,
       ['--name', 'krgtnone', 'status'],
-      'no lab called krgtnone is running; "krglab --name krgtnone start" starts one',
+      refusalText('lab-not-running', 'krgtnone', 'krglab --name krgtnone start'),
     ],
   ] as const)('%i: %j', async (code, args, message) => {
     const result = await krglab(...args);
@@ -176,15 +183,17 @@ describe('what cannot be is one sentence', () => {
     await withLab({ agent: false, nodes: 2 }, async (lab) => {
       expect(await krglab('--name', lab.name, 'start')).toMatchObject({
         code: 1,
-        stderr: expect.stringContaining('is already running') as string,
+        stderr: expect.stringMatching(refusalStderr('krglab', 'lab-already-running')) as string,
       });
       expect(await krglab('exec', '--name', lab.name, 'n9', '--', 'true')).toMatchObject({
         code: 1,
-        stderr: 'krglab: there is no node called "n9"; the nodes are 1 (n1), 2 (n2)\n',
+        stderr: expect.stringMatching(
+          refusalStderr('krglab', 'unknown-node-name', '"n9"', '1 (n1), 2 (n2)'),
+        ) as string,
       });
       expect(await krglab('partition', 'n1', '1', '--name', lab.name)).toMatchObject({
         code: 2,
-        stderr: 'krglab: n1 has no cable to itself; name two nodes\n',
+        stderr: expect.stringMatching(refusalStderr('krglab', 'lab-same-node', 'n1')) as string,
       });
       expect(await krglab('heal', 'n1', '--name', lab.name)).toMatchObject({ code: 2 });
     });

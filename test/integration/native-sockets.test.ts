@@ -46,7 +46,7 @@ const nextReceived = async (squatter: ChildProcess): Promise<string> =>
 test('a user at the address of a program of root gets no word, and root does', async () => {
   const user = await squat(sockets.address('shim', '1'), ATTACKER);
   const userReceived = nextReceived(user);
-  await expect(sockets.open('shim', '1', { tries: 1 })).rejects.toThrow('krg-shim of 1 does not listen');
+  await expect(sockets.open('shim', '1', { tries: 1 })).rejects.toThrow('krg-shim for 1 is not listening');
   expect(await userReceived).toBe("b''");
   const root = await squat(sockets.address('shim', '2'), 0);
   const rootReceived = nextReceived(root);

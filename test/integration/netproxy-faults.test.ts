@@ -151,16 +151,16 @@ withTun('a server that hears by several sockets loses nobody', async () => {
   const first = await Program.start();
   const sockets = await listen(first, '0');
   const port = await first.evaluate('all[0].getsockname()[1]');
-  await runUserFiles('lend', firstNode.homeSockets, String(TREE_PID), ...sockets);
+  await runUserFiles('hand-over-local', firstNode.homeSockets, String(TREE_PID), ...sockets);
   const second = await Program.start(firstNode);
   const later = await listen(second, port);
   firstNode.settle(true);
   first.end();
-  await runUserFiles('leave', firstNode.remoteSockets, String(TREE_PID), ...later);
+  await runUserFiles('hand-over-remote', firstNode.remoteSockets, String(TREE_PID), ...later);
   const callers = Array.from({ length: 20 }, () => connect(Number(port), '127.0.0.1'));
   const answers = callers.map(async (caller) => String((await once(caller, 'data'))[0]));
   await Promise.all(callers.map((caller) => once(caller, 'connect')));
-  await runUserFiles('pass', firstNode.homeSockets, secondNode.homeSockets, String(TREE_PID));
+  await runUserFiles('forward', firstNode.homeSockets, secondNode.homeSockets, String(TREE_PID));
   const third = await Program.start(secondNode);
   await listen(third, port);
   secondNode.settle(true);
@@ -225,12 +225,12 @@ withTun('a program that is refused half-way goes on at once', async () => {
   await second.evaluate('strange = socket.socket()');
   const sockets = [await second.evaluate('it.fileno()'), await second.evaluate('strange.fileno()')];
   const leaving = runUserFiles(
-    'leave',
+    'hand-over-remote',
     firstNode.remoteSockets,
     String(TREE_PID),
     ...sockets.map((fd) => `${second.pid}:${fd}`),
   );
-  await expect(leaving).rejects.toThrow('not connected any more');
+  await expect(leaving).rejects.toThrow('disconnected, or connected to another process');
   const received = once(peerSocket, 'data');
   await second.evaluate("it.sendall(b'still here')");
   expect(String((await received)[0])).toBe('still here');
@@ -400,8 +400,8 @@ describe('a host that means ill', () => {
       2,
       Buffer.concat([encodeUint64(0), Buffer.from(Uint32Array.of(TREE_PID, 0).buffer)]),
     );
-    await expect(runUserFiles('pass', sockets, nodes[0].homeSockets, String(TREE_PID))).rejects.toThrow(
-      'cannot get its sockets',
+    await expect(runUserFiles('forward', sockets, nodes[0].homeSockets, String(TREE_PID))).rejects.toThrow(
+      'cannot receive the sockets',
     );
   });
 });

@@ -166,7 +166,7 @@ withTun('a member of a multicast group stays', async () => {
   ]) {
     await program.evaluate(`it = socket.socket(socket.${family}, socket.SOCK_DGRAM); it.bind(('', 0))`);
     await program.evaluate(`it.setsockopt(socket.${group})`);
-    await expect(handOver()).rejects.toThrow('it is a member of a multicast group');
+    await expect(handOver()).rejects.toThrow('a socket has joined a multicast group');
   }
   program.end();
 });

@@ -28,7 +28,7 @@ beforeAll(async () => {
   holder = spawn('unshare', ['--net', 'sh', '-c', 'echo ready; exec sleep infinity']);
   await once(holder.stdout ?? holder, 'data');
   remote = await SandboxEndpoint.start('remote', 'krg-netproxy');
-  const sandboxArgs = [`sandbox=${holder.pid}`, `own=${HOME_ADDRESS}`, 'own=fd00::7'];
+  const sandboxArgs = [`sandbox=${holder.pid}`, `home-address=${HOME_ADDRESS}`, 'home-address=fd00::7'];
   const linked = remote.receive(FRAME.connected);
   await remote.request(
     FRAME.connect,

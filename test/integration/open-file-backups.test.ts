@@ -39,13 +39,13 @@ beforeAll(() => {
 afterAll(() => scratch.remove());
 
 test('they are made again with what was in them, and what is there stays as it is', () => {
-  expect(runUserFiles('keep', renamed, removed, modified)).toBe('');
+  expect(runUserFiles('backup', renamed, removed, modified)).toBe('');
   renameSync(renamed, join(userDir, 'another'));
   unlinkSync(removed);
   writeFileSync(modified, 'changed');
-  expect(runUserFiles('make', ...[renamed, removed, modified].map((path) => `${0o100640}:5:${path}`))).toBe(
-    '',
-  );
+  expect(
+    runUserFiles('recreate', ...[renamed, removed, modified].map((path) => `${0o100640}:5:${path}`)),
+  ).toBe('');
   for (const path of [renamed, removed]) {
     expect(readFileSync(path, 'utf8')).toBe(`of ${path}`);
     expect(statSync(path)).toMatchObject({ uid: USER, mode: 0o100640 });
@@ -54,11 +54,11 @@ test('they are made again with what was in them, and what is there stays as it i
 });
 
 test('a save is of no use when one is gone before it is copied, and root has no say', () => {
-  expect(runUserFiles('keep', join(userDir, 'gone'))).toMatch(/gone was there for a moment only/);
+  expect(runUserFiles('backup', join(userDir, 'gone'))).toMatch(/gone disappeared before it could be copied/);
   const rootFile = join(scratch.path, 'roots');
   writeFileSync(rootFile, 'secret', { mode: 0o600 });
-  expect(runUserFiles('keep', rootFile)).toBe('');
+  expect(runUserFiles('backup', rootFile)).toBe('');
   expect(readFileSync(join(checkpointDir, 'open-0'), 'utf8')).toBe('');
-  runUserFiles('make', `${0o100644}:0:${join(scratch.path, 'new')}`);
+  runUserFiles('recreate', `${0o100644}:0:${join(scratch.path, 'new')}`);
   expect(() => statSync(join(scratch.path, 'new'))).toThrow('ENOENT');
 });

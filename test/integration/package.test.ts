@@ -15,6 +15,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { startRootlessCluster, writeReadableFile } from '../helpers/rootless-cluster';
+import { refusalStderr, refusalText } from '../helpers/refusal-matchers';
 
 const ROOT = join(__dirname, '../..');
 const SUM_TASK = join(__dirname, '../fixtures/tasks/sum.ts');
@@ -74,7 +75,7 @@ test('every command of the tree is there, finds its parts and says its version',
     status: 2,
     stderr: expect.stringContaining('nonsense') as string,
   }); // krg-proc-view, and from it dist/
-  expect(run(commandPath('krgrun'), '--nonsense').stderr).toMatch(/^krgrun: --nonsense is no option/);
+  expect(run(commandPath('krgrun'), '--nonsense').stderr).toMatch(/^krgrun: unknown option --nonsense/);
   expect(run(commandPath('krgd'), '--config', join(folder, 'none.toml')).stderr).toContain('none.toml');
   expect(
     run('node', join(prefix, 'lib/node_modules/krg/dist/cli/standalone/shell/exec-plan-main.js'), 'mtop')
@@ -139,7 +140,7 @@ test('krgadm install puts units, pages, completion and CRIU in place, again and 
   rmSync(join(root, 'usr'), { recursive: true });
   expect(run(commandPath('krgadm'), 'uninstall', '--root', root)).toMatchObject({
     status: 1,
-    stderr: `krgadm: nothing was installed below ${root} by krgadm install\n`,
+    stderr: expect.stringMatching(refusalStderr('krgadm', 'not-installed', root)) as string,
   });
 });
 
@@ -155,7 +156,7 @@ test('on a machine that reaches no archive of Debian it says where else a CRIU i
     root,
   );
   expect(stderr).toMatch(
-    /^apt finds no Debian archive [^]*\nkrgadm: .* krgadm install --criu-from DIRECTORY\n$/,
+    /^apt finds no Debian archive [^]*\nkrgadm: .* krgadm install --criu-from DIRECTORY`\. \[criu-install-failed\]\n$/,
   );
   expect(status).toBe(1);
   rmSync(root, { recursive: true });
@@ -167,7 +168,7 @@ test('what somebody else put there stays, and programs that need krg keep it', (
   writeFileSync(join(root, 'usr/local/lib/sysctl.d/60-krg.conf'), 'mine\n');
   expect(run(commandPath('krgadm'), 'install', '--root', root, '--no-criu')).toMatchObject({
     status: 1,
-    stderr: expect.stringContaining('60-krg.conf is there and was not put there by krgadm install') as string,
+    stderr: expect.stringMatching(refusalText('install-file-exists', '60-krg.conf')) as string,
   });
   expect(listFiles(root).sort()).toEqual([
     'usr',
@@ -182,13 +183,15 @@ test('what somebody else put there stays, and programs that need krg keep it', (
   writeFileSync(join(root, 'run/krg/state/homes/65602.json'), '{}');
   expect(run(commandPath('krgadm'), 'uninstall', '--root', root)).toMatchObject({
     status: 1,
-    stderr: expect.stringContaining('programs need krg here: 65602 is away') as string,
+    stderr: expect.stringMatching(
+      refusalText('uninstall-processes-remain', ': 65602 runs on another node'),
+    ) as string,
   });
   mkdirSync(join(root, 'run/krg/state/guests'));
   for (const record of ['homes/65603', 'guests/65603', 'guests/131072'])
     writeFileSync(join(root, `run/krg/state/${record}.json`), '{"pid":1,"comm":"awk"}');
   expect(run(commandPath('krgadm'), 'uninstall', '--root', root).stderr).toMatch(
-    /: 65602 is away, 65603 \(awk\) was away and is home again, and needs krg until it ends, 131072 \(awk\) is a guest; /,
+    /: 65602 runs on another node, 65603 \(awk\) has returned home and needs krg until it exits, 131072 \(awk\) is a guest\. /,
   );
   rmSync(join(root, 'run/krg/state'), { recursive: true });
   expect(run(commandPath('krgadm'), 'uninstall', '--root', root, '--purge').status).toBe(0);

@@ -34,7 +34,7 @@ test.each(Object.entries(PROGRAMS))('one in %s', async (_, program) => {
         stdio: ['pipe', 'pipe', 'ignore'],
       });
       const ended = once(precopy, 'exit');
-      precopy.stdin.write(`member ${pid} ${pid} ${pid} 0\n`);
+      precopy.stdin.write(`process ${pid} ${pid} ${pid} 0\n`);
       if (kill === KILLS) expect(String(await once(precopy.stdout, 'data'))).toBe('ok 0\n');
       else for (const startMs = performance.now(); performance.now() < startMs + kill * STEP_MS;);
       precopy.kill('SIGKILL');

@@ -3,6 +3,7 @@ import { readdirSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expectAllLines } from '../helpers/task-lines';
 import { startRootlessCluster, writeReadableFile, type RootlessNode } from '../helpers/rootless-cluster';
+import { refusalStderr } from '../helpers/refusal-matchers';
 
 const LINES = join(__dirname, '../fixtures/lines.mjs');
 const HEAVY = join(__dirname, '../fixtures/tasks/heavy.ts');
@@ -101,7 +102,7 @@ test('the scheduler is asked and set as anywhere', async () => {
   await task.waitForOutput(/line 3\n/);
   const pid = (await n2!.output('krgps', '-o', 'pid=')).trim();
   await eventually('its node has looked at it twice', async () =>
-    /\(lines\.mjs\) was born on n\d .* ago/.test(await n2!.output('krgadm', 'why', pid)),
+    /\(lines\.mjs\) started on n\d .* ago/.test(await n2!.output('krgadm', 'why', pid)),
   );
   await n2!.output('krgadm', 'scheduler', 'set', 'policy=none');
   expect(await n1!.output('krgadm', 'scheduler', 'show')).toMatch(/policy +none/);
@@ -113,7 +114,9 @@ test('the scheduler is asked and set as anywhere', async () => {
 test('what is wrong is said in a sentence', async () => {
   expect(await n1!.run('krgrun', '--task', 'nothing.ts')).toMatchObject({
     code: 2,
-    stderr: 'krgrun: there is no file nothing.ts\n',
+    stderr: expect.stringMatching(
+      refusalStderr('krgrun', 'task-bundle-failed', 'nothing.ts: no such file'),
+    ) as string,
   });
   expect(await n1!.run('krgrun', '--node', 'n7', '--task', LINES)).toMatchObject({
     code: 2,
@@ -121,10 +124,10 @@ test('what is wrong is said in a sentence', async () => {
   });
   expect(await n1!.run('migrate', '4242', 'n2')).toMatchObject({
     code: 1,
-    stderr: 'migrate: there is no task 4242\n',
+    stderr: expect.stringMatching(refusalStderr('migrate', 'task-not-found', 4242)) as string,
   });
   expect(await n1!.run('krgcapset', '--show')).toMatchObject({
     code: 1,
-    stderr: expect.stringContaining('runs without root (krgd --user)') as string,
+    stderr: expect.stringContaining('is rootless (krgd --user)') as string,
   });
 });

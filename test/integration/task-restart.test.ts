@@ -3,6 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestProcess } from '../helpers/running';
 import { startRootlessCluster, writeReadableFile } from '../helpers/rootless-cluster';
+import { refusalText } from '../helpers/refusal-matchers';
 
 const LINES = join(__dirname, '../fixtures/lines.mjs');
 
@@ -39,14 +40,14 @@ test('a task goes on from disk when krgrun and all agents were killed', async ()
 
   expect(await start().result()).toMatchObject({
     code: 2,
-    stderr: expect.stringContaining('go on from it with --restart') as string,
+    stderr: expect.stringMatching(refusalText('task-checkpoint-exists', '--restart')) as string,
   });
   const key = readFileSync(join(checkpointDir, 'key'));
   writeFileSync(join(checkpointDir, 'key'), Buffer.alloc(key.length));
   expect(await start('--restart').result()).toMatchObject({
     code: 1,
     stdout: '',
-    stderr: expect.stringContaining('was not written by this cluster') as string,
+    stderr: expect.stringContaining('was modified or signed with another key') as string,
   });
   writeFileSync(join(checkpointDir, 'key'), key);
 

@@ -113,7 +113,7 @@ describe('manners', () => {
     process.kill(running.runner.pid ?? 0, signal);
     expect(await failed).toMatchObject({
       signal,
-      message: expect.stringMatching(/aborted|ended by/) as string,
+      message: expect.stringMatching(/aborted/) as string,
     });
     expect(await running.exit).toEqual([null, signal]);
     expect(await running.stderr).toBe(behavior === 'waiting' ? "waits { for: 'ever' }\n" : '');
@@ -134,7 +134,7 @@ describe('manners', () => {
       1,
       /^StateError: state\.queue\[1\]\.parser is an instance of Parser: give it a toState\/fromState pair\n[^]*behaviors\.ts:20:/,
     ],
-    ['stuck', 1, /run\(\) waits for something that cannot come any more/],
+    ['stuck', 1, /run\(\) awaits a promise that can never settle/],
     ['leaving', 3, /^$/],
   ] as const)('one that is %s fails with status %i and says why', async (behavior, status, said) => {
     const running = startTask(bundle, [behavior]);
@@ -156,8 +156,8 @@ describe('manners', () => {
     forged[sealed.length - 1] = (forged[sealed.length - 1] ?? 0) ^ 1;
     const other = await bundleTask(fixturePath('count.ts'));
     for (const [program, state, reason] of [
-      [bundle, forged, 'damaged'],
-      [other, sealed, 'another program'],
+      [bundle, forged, 'corrupt'],
+      [other, sealed, 'a different program'],
     ] as const) {
       const running = startTask(program, [], state);
       expect(await nextEvent(running.runner, 'failed')).toMatchObject({

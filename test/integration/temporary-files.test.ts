@@ -53,7 +53,9 @@ test("what the job does not know, was handed or is older than it, and other user
       anna ': > old'; sleep 0.05; since=$(date +%s%3N); sleep 0.05
       anna ': > own; : > lock; : > ow; : > ticket; echo changed > old'; bob ': > bobs'
       known old own bobs ticket; save KRB5CCNAME=FILE:$PWD/ticket A=/var$PWD/own B=$PWD/own-old; rm *; restore; ls`),
-  ).toMatch(/^krg-user-files: 1 of its temporary files .*\nkrg-user-files: 2 .* not seen to know\nown\n$/);
+  ).toMatch(
+    /^krg-user-files: restored 1 of the job's temporary files\nkrg-user-files: did not restore 2 .* does not appear to reference\nown\n$/,
+  );
 });
 
 test.each(['part-7.txt', 'part-*.txt', 'part-'])('of a series it has all where it knows %s', (knownName) => {
@@ -84,7 +86,7 @@ test('a job neither gets nor waits for the files of other runs of its script', (
 
 test('it is told of a directory that was too large, and is there', () => {
   expect(runScript(`anna 'mkdir own; truncate -s 17M own/a'; known own; save; rm own/a; restore`)).toMatch(
-    /^krg-user-files: 1 .* too large to be copied\nkrg-user-files: 1 .* what it has removed there since stays away\n$/,
+    /^krg-user-files: 1 .* too large to copy\nkrg-user-files: 1 .* files deleted there since the checkpoint were not restored\n$/,
   );
 });
 
@@ -109,7 +111,7 @@ test.each(['mkdir -m 777 a', 'mkdir -m 777 his; ln -s his a'])(
   'not where another user says: %s',
   (attackerScript) => {
     expect(runScript(`${IN_TMPDIR}; bob '${attackerScript}'; restore; grep -r secret .`)).toMatch(
-      /^krg-user-files: .* is another user's by now\n$/,
+      /^krg-user-files: .* now belongs to another user\n$/,
     );
   },
 );
@@ -119,7 +121,7 @@ test('a $TMPDIR that is a link leads to nothing', () => {
     runScript(`
       anna 'mkdir hidden; ln -s hidden link'; sleep 0.05; since=$(date +%s%3N); sleep 0.05
       anna 'echo secret > hidden/own'; save TMPDIR=$PWD/link; grep -r secret $top/saved`),
-  ).toMatch(/^krg-user-files: .* there is a link on the way\n$/);
+  ).toMatch(/^krg-user-files: .* its path contains a symbolic link\n$/);
 });
 
 test('a job never goes on with a name that another user takes and drops', () => {
@@ -134,7 +136,9 @@ test('a job never goes on with a name that another user takes and drops', () => 
 });
 
 test('it is told when there are too many names to look at', () => {
-  expect(runScript(`bob 'seq 9000 | xargs touch'; save`)).toMatch(/^krg-user-files: TMP has too many names/);
+  expect(runScript(`bob 'seq 9000 | xargs touch'; save`)).toMatch(
+    /^krg-user-files: TMP has too many entries/,
+  );
 });
 
 test("another program's large file does not take the room of the job's", () => {
@@ -154,7 +158,7 @@ test.each([
     runScript(
       `anna '${jobScript}'; known own; save; rm -r *; bob '${attackerScript}'; restore; grep -r secret .`,
     ),
-  ).toBe("krg-user-files: TMP/own, a temporary file of its, is another user's by now\n");
+  ).toBe('krg-user-files: temporary file TMP/own now belongs to another user\n');
 });
 
 test('of a directory that is too large it has nothing, and waits for it', () => {
@@ -162,16 +166,18 @@ test('of a directory that is too large it has nothing, and waits for it', () => 
     runScript(`
       anna 'echo small > small; sleep 0.02; mkdir large; : > large/a; truncate -s 17M large/b'; known small large
       save 2> /dev/null; rm -r *; restore; anna 'mkdir large'; again; find . -type f`),
-  ).toMatch(/^krg-user-files: TMP\/large is gone, .* it goes on when something has that name\n\.\/small\n$/);
+  ).toMatch(
+    /^krg-user-files: temporary file TMP\/large is missing and has no backup: create a file .*\n\.\/small\n$/,
+  );
 });
 
 test('a save is of use though a temporary file that was open is gone before it is copied', () => {
-  const keep = `${KRG_FILES} keep 51000:51000: $top/saved`;
+  const keep = `${KRG_FILES} backup 51000:51000: $top/saved`;
   expect(
     runScript(`
       anna 'mkdir cc; echo one > cc.s; echo two > cc/cc.s'; save; rm -r *
       ${keep} $PWD/cc.s $PWD/cc/cc.s; cat $top/saved/open-*; ${keep} $PWD/cc/cc`),
-  ).toBe('one\ntwo\nkrg-user-files: TMP/cc/cc was there for a moment only\n');
+  ).toBe('one\ntwo\nkrg-user-files: TMP/cc/cc disappeared before it could be copied\n');
 });
 
 test('a full disk leaves no half of a file', () => {
@@ -179,7 +185,7 @@ test('a full disk leaves no half of a file', () => {
     runScript(`
       anna 'head -c 10M /dev/zero > own'; known own; save; rm own; head -c 35M /dev/zero > full
       restore; ls -A; rm full; again; wc -c own`),
-  ).toMatch(/cannot be made again: No space left on device\nfull\n10485760 own\n$/);
+  ).toMatch(/cannot recreate temporary file \S+: No space left on device\nfull\n10485760 own\n$/);
 });
 
 test('no link is followed, no FIFO opened and no mount entered', () => {

@@ -178,7 +178,7 @@ describeWith('an image', BUILD_TOOLS, () => {
           code: 0,
           stdout: expect.stringMatching(/^krg-990001 is back/m) as string,
         });
-        expect(await krgadm('netboot', 'update')).toMatch(/^no machine that is there runs an older image/);
+        expect(await krgadm('netboot', 'update')).toMatch(/^no online node needs an update/);
         expect((await krgadm('nodes')).trim()).toBe('1:online\n2:online');
         machine.kill();
       },

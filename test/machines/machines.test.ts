@@ -84,7 +84,7 @@ describeOnMachines(`two machines${skipReason === undefined ? '' : ` (krg-skip-ok
     await Promise.all(NODES.map((node) => run(node, `apt-get -qq install ${files.path}/krg_*.deb`)));
     const output = await run('n1', 'krgadm init');
     const line = /^ +(krgadm join \S+ --token \S+)$/m.exec(output)?.[1] ?? '';
-    expect(await run('n2', line)).toContain('n2 sees 2 of 2 nodes.');
+    expect(await run('n2', line)).toContain('n2 is connected: 2 of 2 nodes are online.');
     expect(await run('n1', 'krgsh -a systemctl is-enabled krgd')).toBe('enabled\nenabled');
   });
 
@@ -163,7 +163,7 @@ describeOnMachines(`two machines${skipReason === undefined ? '' : ` (krg-skip-ok
     const counter = await count('rebooted');
     await run('n1', `migrate ${counter.pid} n2`, 'alice');
     expect(await run('n1', 'krgadm nodes reboot n2')).toMatch(
-      /^n2 is back after \d+ s\n\d+ \(sh\) runs on n2$/m,
+      /^n2 is back after \d+ s\n\d+ \(sh\) migrated back to n2$/m,
     );
     await waitForBoot(lab, 'n2');
     await expectCompleteCount(counter, 'rebooted');

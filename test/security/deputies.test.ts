@@ -64,7 +64,9 @@ test('who has a deputy of his own speaks for that process alone: not for one of 
   await expectOnlyOwnInput(run);
   expect(await locateProcess(lab, root)).toBe('n2');
   const log = await callAgent(lab, 'n1', (agent) => agent.log({ last: 0 }));
-  expect(JSON.stringify(log)).toContain(`the deputy of ${child} spoke for others of ${pid} (bash)`);
+  expect(JSON.stringify(log)).toContain(
+    `the deputy of ${child} sent frames for other processes of the tree ${pid} (bash)`,
+  );
 });
 
 test('who says that a file of root is appended to has no say in how it is written afterwards', async () => {

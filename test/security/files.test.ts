@@ -31,8 +31,7 @@ async function startPython(script: string): Promise<{ run: TestProcess; pid: num
   return { run, pid: Number((await run.waitForOutput(/^(\d+)$/m))[1]) };
 }
 
-// The timeout has no code yet when it is thrown as an exception (agent/platform/native/user-files.ts).
-const FILE_SYSTEM_TIMEOUT = /\[file-system-timeout\]$|file system of .* does not answer$/;
+const FILE_SYSTEM_TIMEOUT = /\[file-(system|query)-timeout\]$/;
 
 async function migrationRefusal(pid: number): Promise<string> {
   const result = await tryMigrate(lab, pid, 'n2');

@@ -5,6 +5,7 @@ import { ATTACKER, asUser, setprivFor, startAsUser } from '../helpers/attacker';
 import type { Lab } from '../helpers/lab';
 import { eventually } from '../helpers/migration';
 import { sharedLab } from '../helpers/shared-lab';
+import { refusalStderr } from '../helpers/refusal-matchers';
 
 const CTRL_Z = '\x1a';
 const SIGTSTP_PENDING = /^ShdPnd:\t[0-9a-f]*[89a-f][0-9a-f]{4}$/m; // SIGTSTP, the 20th
@@ -38,8 +39,8 @@ test('he has one copy on the disk at a time, and stops nothing that he cannot ha
     async () => (await lab.output('n1', ['cat', pidFile])).trim(),
     (text) => text !== '',
   );
-  expect((await asUser(lab, 'n1', `restart ${pid}`)).stderr).toBe(
-    'restart: another program of yours is just being started again\n',
+  expect((await asUser(lab, 'n1', `restart ${pid}`)).stderr).toMatch(
+    refusalStderr('restart', 'restart-in-progress'),
   );
   expect((await copies()).trim().split('\n')).toHaveLength(1);
   const status = (): Promise<string> => lab.output('n1', ['cat', `/proc/${stoppedPid}/status`]);

@@ -81,11 +81,11 @@ test('no task ends the agent, whatever is said of it or by it', async () => {
     { start, body: "await new Promise((resolve) => setTimeout(resolve, 300)); return 'first'", again: true },
   ]);
   expect(results).toMatchObject([
-    { end: 'error', text: 'Launch: start.environment has a zero in it' },
+    { end: 'error', text: 'Launch: start.environment contains a NUL character' },
     { end: 'refused', text: expect.stringContaining('E2BIG') as string },
     { end: 'done', output: '/\n' },
     { end: expect.stringMatching(/^(failed|refused)$/) as string }, // as it has begun by then or not
-    { end: 'refused', text: expect.stringMatching(/^\d+ has a task already$/) as string },
+    { end: 'refused', text: expect.stringMatching(/^process \d+ already runs a task\./) as string },
     { end: 'done', output: 'first\n' },
   ]);
   expect(await agentPid()).toBe(pid);

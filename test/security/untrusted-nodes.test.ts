@@ -156,9 +156,7 @@ test('its key opens what is about itself and its guests, and nothing of anybody 
   expect(refused).toEqual([...CALLS, 'Host'].filter((name) => !ALLOWED_CALLS.includes(name)).sort());
   expect(await lab.exec('n2', ['krgkill', String(pid)])).toMatchObject({
     code: 1,
-    stderr: expect.stringContaining(
-      'node 2 is a host, which computes for others and has no say in this',
-    ) as string,
+    stderr: expect.stringContaining('node 2 is untrusted and may not make this call') as string,
   });
   run.stdin.write('on\n');
   await run.waitForOutput(/^heard on$/m);

@@ -94,6 +94,6 @@ test('every move gives its reason with both loads', () => {
   sim.addTasks(1, 6, ENDLESS);
   sim.runUntil(20_000);
   expect(sim.migrations.map(({ reason }) => reason)[2]).toBe(
-    'n1 has 4.0 runnable per CPU (5.0 in the last second), n2 would have 3.0: moving 65604 (awk), which would save 321 ms for a cost of 300 ms',
+    'n1 has 4.0 runnable per CPU (5.0 in the last second), n2 would have 3.0: migrating 65604 (awk), which would save 321 ms for a cost of 300 ms',
   );
 });

@@ -18,19 +18,19 @@ test.each(names)('%s', (name) => {
   const { verdicts } = runScenario(scenario);
   expect(verdicts.length).toBeGreaterThan(0);
   expect(
-    verdicts.filter(({ ok }) => !ok).map(({ line, text, found }) => `line ${line}: ${text}; it was ${found}`),
+    verdicts.filter(({ ok }) => !ok).map(({ line, text, found }) => `line ${line}: ${text}; found ${found}`),
   ).toEqual([]);
 });
 
 test('a sentence that is not understood is named with its line', () => {
   expect(() => parseScenario('nodes 3\nat 1 s node 2 explodes\n', 'x.txt')).toThrow(
-    'x.txt, line 2: "at 1 s node 2 explodes" is not understood',
+    'x.txt, line 2: cannot parse "at 1 s node 2 explodes"',
   );
   expect(() => runScenario(parseScenario('nodes 3\nexpect peace\n', 'x.txt'))).toThrow(
-    'line 2: nobody knows how to expect "peace"',
+    'line 2: unknown expectation "peace"',
   );
   expect(() => runScenario(parseScenario('nodes 3\nseconds 1\nexpect peace = 1\n', 'x.txt'))).toThrow(
-    'nothing is called "peace"',
+    'unknown counter "peace"',
   );
 });
 

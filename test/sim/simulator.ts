@@ -226,7 +226,7 @@ export class Simulator {
             id,
             granted: false,
             runnable: 0,
-            code: 'unreachable',
+            refusalKind: 'unreachable',
             reason: '',
           } as const)
         : ({ kind: 'steal-response', from: to, id, pid: 0, reason: '' } as const);
@@ -252,11 +252,13 @@ export class Simulator {
     const task = this.node(source).tasks.get(pid);
     const answer = { kind: 'migration-finished', pid, target } as const;
     if (task === undefined) {
-      return this.after(LATENCY_MS, () => this.send(source, { ...answer, ok: false, code: 'not-found' }));
+      return this.after(LATENCY_MS, () =>
+        this.send(source, { ...answer, ok: false, refusalKind: 'not-found' }),
+      );
     }
     if (this.silent.has(target)) {
       return this.after(UNREACHABLE_AFTER_MS, () =>
-        this.send(source, { ...answer, ok: false, code: 'unreachable' }),
+        this.send(source, { ...answer, ok: false, refusalKind: 'unreachable' }),
       );
     }
     this.after(LATENCY_MS, () => this.prepareMigration(task, source, target, limitRunnable, reservation));
@@ -282,14 +284,14 @@ export class Simulator {
       );
     }
     this.declined += 1;
-    const { kind: code, facts } = accepted.error;
+    const { kind: refusalKind, facts } = accepted.error;
     const targetRunnable = facts === undefined ? undefined : Number(facts['runnable']);
     const answer = {
       kind: 'migration-finished',
       pid: task.pid,
       target,
       ok: false,
-      code,
+      refusalKind,
       targetRunnable,
     } as const;
     this.after(LATENCY_MS, () => this.send(source, answer));

@@ -5,7 +5,9 @@ import { chromium, type Browser } from 'playwright-core';
 const CHROMIUM = '/usr/bin/chromium';
 
 /** Why there is no browser; undefined: there is one. */
-export const skipReason = existsSync(CHROMIUM) ? undefined : 'there is no chromium: apt-get install chromium';
+export const skipReason = existsSync(CHROMIUM)
+  ? undefined
+  : 'Chromium is not installed: apt-get install chromium';
 
 export function openBrowser(): Promise<Browser> {
   const args = ['--no-sandbox', '--force-color-profile=srgb', '--disable-gpu'];

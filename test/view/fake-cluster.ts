@@ -7,7 +7,7 @@ import type {
   HistorySpan__Output,
   Process__Output,
 } from '../../proto';
-import { ok, legacyRefuse, type Result } from '../../proto/errors';
+import { ok, refusal, refuse, refused, type Refusal, type Refused, type Result } from '../../proto/errors';
 import type { ViewAgent } from '../../web/view-agent';
 
 export interface FakeClusterOptions {
@@ -122,13 +122,12 @@ export class FakeCluster implements ViewAgent {
 
   destinations(pid: number): ReturnType<ViewAgent['destinations']> {
     const process = this.#programs.get(pid)?.process;
-    if (process === undefined)
-      return Promise.resolve(legacyRefuse('not-found', `there is no process ${pid}`));
+    if (process === undefined) return Promise.resolve(refuse('pid-not-found', { pid }));
     const others = this.#nodes.filter(({ id }) => id !== process.node);
     return Promise.resolve(
       ok({
         cantmove: process.cantmove,
-        nodes: others.map((node) => ({ node: node.id, message: refusalOf(node, process) })),
+        nodes: others.map((node) => ({ node: node.id, message: refusalOf(node, process)?.message ?? '' })),
       }),
     );
   }
@@ -168,28 +167,26 @@ export class FakeCluster implements ViewAgent {
 
   why(pid: number): ReturnType<ViewAgent['why']> {
     const program = this.#programs.get(pid);
-    if (program === undefined)
-      return Promise.resolve(legacyRefuse('not-found', `there is no process ${pid}`));
+    if (program === undefined) return Promise.resolve(refuse('pid-not-found', { pid }));
     const { comm, node, nmigs, load, rssBytes } = program.process;
     const { name = '', load: all = 0, cpus = 1 } = this.#nodes.find(({ id }) => id === node) ?? {};
     const minutes = Math.round((this.nowMs - program.arrivedMs) / 60_000);
-    const verb = nmigs === 0 ? 'was born on' : 'came to';
+    const verb = nmigs === 0 ? 'started on' : 'migrated to';
     const reasons = [
       `${pid} (${comm}) ${verb} ${name} ${minutes} min ago`,
-      `${name} has ${all.toFixed(1)} runnable on ${cpus} CPUs of speed 1.0; it uses ${load.toFixed(1)} CPUs, and a move would cost it about 110 ms (${Math.round(rssBytes / MIB)} MiB)`,
-      `The best other node is no better; it would go once one has fewer than ${((all / cpus) * 0.8).toFixed(1)} runnable per CPU`,
+      `${name} has ${all.toFixed(1)} runnable on ${cpus} CPUs of speed 1.0. The process uses ${load.toFixed(1)} CPUs, and a migration would cost about 110 ms (${Math.round(rssBytes / MIB)} MiB)`,
+      `No other node is less loaded. The process will migrate when a node has fewer than ${((all / cpus) * 0.8).toFixed(1)} runnable per CPU`,
     ];
     return Promise.resolve(ok({ reasons, refusal: null }));
   }
 
   migrate({ pid = 0, target = '' }: Parameters<ViewAgent['migrate']>[0]): ReturnType<ViewAgent['migrate']> {
     const program = this.#programs.get(pid);
-    if (program === undefined)
-      return Promise.resolve(legacyRefuse('not-found', `there is no process ${pid}`));
+    if (program === undefined) return Promise.resolve(refuse('pid-not-found', { pid }));
     const to = this.#target(program.process, target);
-    if (to === undefined) return Promise.resolve(legacyRefuse('not-found', `there is no node ${target}`));
-    const refusal = refusalOf(to, program.process);
-    if (refusal !== '') return Promise.resolve(legacyRefuse('busy', refusal));
+    if (to === undefined) return Promise.resolve(this.#unknownNode(target));
+    const rejection = refusalOf(to, program.process);
+    if (rejection !== undefined) return Promise.resolve(refused(rejection));
     const downtimeMs = this.#move(program, to, 'requested in krgview');
     for (const notify of this.#listeners) notify();
     const rest = { refusal: null, note: '', steps: [], mode: 'copy', modeReason: '' };
@@ -223,18 +220,22 @@ export class FakeCluster implements ViewAgent {
     ...[{ node: name }, onEvent, stop]: Parameters<ViewAgent['drain']>
   ): Promise<Result<undefined>> {
     const from = this.#nodes.find((node) => node.name === name);
-    if (from === undefined) return legacyRefuse('not-found', `there is no node ${name}`);
+    if (from === undefined) return this.#unknownNode(name ?? '');
     const leaving = [...this.#programs.values()].filter(({ process }) => process.node === from.id);
     for (const program of leaving) {
       if (stop.aborted) break;
       await new Promise((resolve) => setTimeout(resolve, 250));
       const to = this.#freest(from.id);
-      this.#move(program, to, `${name} is being emptied`);
+      this.#move(program, to, `draining ${name}`);
       const { pid, comm } = program.process;
       const rest = { refusal: null, reason: '', migratable: false, done: false };
       onEvent({ ...rest, nodeName: from.name, treeCount: leaving.length, pid, comm, target: to.name });
     }
     return ok(undefined);
+  }
+
+  #unknownNode(name: string): Refused {
+    return refuse('unknown-node-name', { name, known: this.#nodes.map((node) => node.name).join(', ') });
   }
 
   #random(): number {
@@ -368,7 +369,7 @@ export class FakeCluster implements ViewAgent {
     to.load += process.demand;
     const from = this.#nodes.find(({ id }) => id === source);
     if (from !== undefined) from.load -= process.demand;
-    this.#say('migration', `${pid} (${comm}) moved to ${to.name} (${reason})`, {
+    this.#say('migration', `${pid} (${comm}) migrated to ${to.name} (${reason})`, {
       pid,
       migration: { pid, comm, source, target: to.id, downtimeMs, reason },
     });
@@ -400,11 +401,11 @@ export class FakeCluster implements ViewAgent {
       this.#nodes[Math.floor(this.#nodes.length * share)] as NodeStatus__Output;
     const [dead, silent, draining, blocked] = [at(0.62), at(0.35), at(0.8), at(0.5)];
     for (const [pid, { process }] of this.#programs) if (process.node === dead.id) this.#end(pid);
-    this.#say('node', `${dead.name} is dead: not heard of for 60 s`);
-    this.#say('node', `${silent.name} does not answer`);
+    this.#say('node', `${dead.name} is dead: no response for 60 s`);
+    this.#say('node', `${silent.name} is not responding`);
     this.#say(
       'refused',
-      `awk was not moved to ${blocked.name}: ${blocked.name} is blocked and takes no guests`,
+      `awk was not migrated to ${blocked.name}: ${blocked.name} is blocked and accepts no guests`,
     );
     Object.assign(dead, { state: 'dead', ageMs: 184_000 });
     Object.assign(silent, { state: 'suspect', ageMs: 4_200 });
@@ -418,12 +419,15 @@ function perCpu({ load, cpus }: NodeStatus__Output): number {
   return load / cpus;
 }
 
-function refusalOf({ id, name, state, admission }: NodeStatus__Output, { home }: Process__Output): string {
-  if (state !== 'online') return `${name} is ${state === 'suspect' ? 'silent' : state}`;
-  if (id === home || admission === 'open') return '';
+function refusalOf(
+  { id, name, state, admission }: NodeStatus__Output,
+  { home }: Process__Output,
+): Refusal | undefined {
+  if (state !== 'online') return refusal('target-not-accepting', { node: name, state });
+  if (id === home || admission === 'open') return undefined;
   return admission === 'blocked'
-    ? `${name} is blocked and takes no guests: krgadm node noblock ${name} lets them in`
-    : `${name} is being emptied`;
+    ? refusal('target-blocked', { node: name })
+    : refusal('target-not-accepting', { node: name, state: 'draining' });
 }
 
 function fakeNode(index: number, nodes: number): NodeStatus__Output {

@@ -38,7 +38,7 @@ async function openMenu(page: Page): Promise<void> {
 async function drag(page: Page, target = 1): Promise<void> {
   const from = await page.locator('.brick').first().boundingBox();
   const to = await page.locator('.plate').nth(target).boundingBox();
-  if (from === null || to === null) throw new Error('there is nothing to drag');
+  if (from === null || to === null) throw new Error('the page has no process to drag or no target node');
   await page.mouse.move(from.x + 8, from.y + from.height / 2);
   await page.mouse.down();
   await page.mouse.move(from.x + 30, from.y, { steps: 3 });
@@ -48,7 +48,7 @@ async function drag(page: Page, target = 1): Promise<void> {
 
 async function seek(page: Page): Promise<void> {
   const chart = await page.locator('.u-over').boundingBox();
-  if (chart === null) throw new Error('there is no hour');
+  if (chart === null) throw new Error('the page has no history chart');
   await page.mouse.click(chart.x + chart.width * 0.62, chart.y + chart.height / 2);
 }
 

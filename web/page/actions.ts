@@ -61,10 +61,10 @@ export class Actions {
     const { node, downtimeMs } = first.answer;
     const name = first.process?.comm ?? String(pids[0]);
     const wasAlreadyThere = first.process?.node === node;
-    if (migrated.length > 1) this.notify(`${migrated.length} processes have moved`, ['Undo', undo]);
-    else if (wasAlreadyThere) this.notify(`${name} stays on ${this.cluster.name(node)}`);
+    if (migrated.length > 1) this.notify(`${migrated.length} processes migrated`, ['Undo', undo]);
+    else if (wasAlreadyThere) this.notify(`${name} is already on ${this.cluster.name(node)}`);
     else
-      this.notify(`${name} runs on ${this.cluster.name(node)}, frozen for ${Math.round(downtimeMs)} ms`, [
+      this.notify(`${name} migrated to ${this.cluster.name(node)} (downtime ${Math.round(downtimeMs)} ms)`, [
         'Undo',
         undo,
       ]);
@@ -108,7 +108,7 @@ export class Actions {
       const done = await perform('lock', { pid, on });
       const name = process?.comm ?? String(pid);
       if (!done.ok) this.notifyError(done.message);
-      else this.notify(on ? `${name} stays where it is` : `${name} may move again`);
+      else this.notify(on ? `${name} is locked to its node` : `${name} is unlocked`);
     }
   }
 
@@ -117,13 +117,13 @@ export class Actions {
     const process = this.cluster.processes.get(pids[0] ?? 0);
     const subject = pids.length > 1 ? `${pids.length} processes` : (process?.comm ?? String(pids[0]));
     const done = await perform('signal', { pids, number });
-    if (done.ok) this.notify(`${subject} got ${name}`);
+    if (done.ok) this.notify(`Sent ${name} to ${subject}`);
     else this.notifyError(done.message);
   }
 
   async balance(on: boolean): Promise<void> {
     const done = await perform('balance', { on });
-    if (done.ok) this.notify(on ? 'Processes move by themselves' : 'Nothing moves by itself');
+    if (done.ok) this.notify(on ? 'Automatic load balancing is on' : 'Automatic load balancing is off');
     else this.notifyError(done.message);
   }
 
@@ -134,7 +134,7 @@ export class Actions {
     const migratedPids: number[] = [];
     const stayReasons: string[] = [];
     const button = ['Stop', (): void => stop.abort()] as const;
-    const toast = this.#show({ kind: 'plain', text: `${name} is being emptied`, button });
+    const toast = this.#show({ kind: 'plain', text: `Draining ${name}`, button });
     let treeCount = 0;
     let refused = '';
     await drain(
@@ -144,21 +144,20 @@ export class Actions {
         treeCount = Math.max(treeCount, event.treeCount);
         if (event.pid !== 0 && event.target !== '') migratedPids.push(event.pid);
         else if (event.pid !== 0) stayReasons.push(`${event.comm}: ${event.reason}`);
-        this.#updateToast(
-          toast,
-          `${name} is being emptied: ${migratedPids.length} of ${treeCount} have left`,
-        );
+        this.#updateToast(toast, `Draining ${name}: ${migratedPids.length} of ${treeCount} migrated`);
       },
       stop.signal,
     );
     this.#dismissAfter(toast, 0);
     if (refused !== '') return this.notifyError(refused);
     if (migratedPids.length === 0)
-      return this.notify(`Nothing on ${name} may move by itself. ${formatSentence(stayReasons[0] ?? '')}`);
+      return this.notify(`No process was migrated from ${name}. ${formatSentence(stayReasons[0] ?? '')}`);
     const staying =
-      stayReasons.length === 0 ? '' : `, ${stayReasons.length} stay. ${formatSentence(stayReasons[0] ?? '')}`;
+      stayReasons.length === 0
+        ? ''
+        : `, ${stayReasons.length} remaining. ${formatSentence(stayReasons[0] ?? '')}`;
     return this.notify(
-      `${pluralize(migratedPids.length, 'process has', 'processes have')} left ${name}${staying}`,
+      `${pluralize(migratedPids.length, 'process', 'processes')} migrated from ${name}${staying}`,
       ['Undo', () => void this.#migrateBack(migratedPids, name)],
     );
   }

@@ -75,7 +75,7 @@ export function Footer({
       <div class="playing">
         <button
           class="icon"
-          aria-label={isPlaying ? 'Stop' : 'Play the last ten minutes'}
+          aria-label={isPlaying ? 'Pause replay' : 'Replay the last ten minutes'}
           onClick={() => setPlaying(!isPlaying)}
         >
           <svg viewBox="0 0 16 16">
@@ -85,12 +85,12 @@ export function Footer({
         {snapshot === undefined ? (
           <span class="live">
             <i />
-            Now
+            Live
           </span>
         ) : (
           <button class="back" onClick={returnToLive}>
             {formatClock(snapshot.ms)}
-            <small>Back to now</small>
+            <small>Back to live</small>
           </button>
         )}
       </div>
@@ -104,7 +104,7 @@ export function Footer({
         onSeek={(seconds) => void seek(seconds * 1000)}
       />
       <button class="sheet" onClick={() => selection.openJournal(!selection.isOpen)}>
-        {selection.isOpen ? 'Cluster' : 'Journal'}
+        {selection.isOpen ? 'Cluster' : 'Event log'}
       </button>
     </footer>
   );

@@ -57,13 +57,13 @@ export function Header(props: HeaderProps): JSX.Element {
         aria-checked={isBalancing}
         aria-label="Balancing"
         disabled={refusal !== undefined}
-        title={refusal ?? 'Whether processes move by themselves, on all nodes'}
+        title={refusal ?? 'Turn automatic load balancing on or off for all nodes'}
         onClick={() => onBalance(!isBalancing)}
       >
         <span>Balancing</span>
         <i />
       </button>
-      <button class="icon" onClick={toggleTheme} aria-label="Light or dark">
+      <button class="icon" onClick={toggleTheme} aria-label="Switch between light and dark theme">
         <svg viewBox="0 0 16 16">
           <path d="M8 1.5a6.5 6.5 0 1 0 0 13z" fill="currentColor" />
           <circle cx="8" cy="8" r="6" fill="none" stroke="currentColor" stroke-width="1.4" />
@@ -96,16 +96,16 @@ function Summary({
   const { computing, usedCpus, cpus, remoteCount, balanced } = computeTotals(nodes, processes);
   return (
     <p class="summary">
-      <button title="All of them, the busiest first" onClick={() => onSearch('')}>
-        <b>{computing}</b> computing
+      <button title="List active processes, busiest first" onClick={() => onSearch('')}>
+        <b>{computing}</b> active
       </button>
       <span>
         <b>{usedCpus}</b> of {cpus} CPUs
       </span>
       <span class="wide">
-        <b>{remoteCount}</b> away from home
+        <b>{remoteCount}</b> remote
       </span>
-      <span class="wide" title="100 %: every CPU has the same to do">
+      <span class="wide" title="100% means that all nodes have the same load per CPU">
         <b>{balanced}%</b> balanced
       </span>
     </p>
@@ -125,7 +125,7 @@ export function Legend({ nodes, hues, highlighted, onHighlight }: LegendProps): 
   if (nodes.length < 2 || homes.length === 0) return null;
   return (
     <p class="legend">
-      Started on
+      Home node
       {homes.map(({ id, name }) => (
         <button
           key={id}
@@ -142,7 +142,7 @@ export function Legend({ nodes, hues, highlighted, onHighlight }: LegendProps): 
       {nodes.length > homes.length && (
         <span>
           <i class="hn" />
-          elsewhere
+          other
         </span>
       )}
     </p>

@@ -49,7 +49,7 @@ export function Machines(props: MachinesProps): JSX.Element {
       destinationsOf,
       onDrop: ({ pids, from, to, isAll, refusal }) => {
         if (isAll) void actions.drain(from);
-        else if (refusal !== '') actions.notifyError(`It cannot go to ${cluster.name(to)}: ${refusal}`);
+        else if (refusal !== '') actions.notifyError(`Cannot migrate to ${cluster.name(to)}: ${refusal}`);
         else void actions.migrate(pids, cluster.name(to));
       },
     });

@@ -27,7 +27,7 @@ export function Menu({ pids, cluster, onClose, onMigrate }: MenuProps): JSX.Elem
   }, []);
   const refusalOf = ({ id }: NodeRow): string => {
     if (destinations.cantmove !== '') return destinations.cantmove;
-    return pids.length === 1 && id === process?.node ? 'it runs here' : (destinations.reasons[id] ?? '');
+    return pids.length === 1 && id === process?.node ? 'current node' : (destinations.reasons[id] ?? '');
   };
   const nodes = ranked(cluster.ordered, text, refusalOf);
   const pick = (node: NodeRow | undefined): void => {
@@ -48,11 +48,11 @@ export function Menu({ pids, cluster, onClose, onMigrate }: MenuProps): JSX.Elem
   const name = pids.length > 1 ? `${pids.length} processes` : (process?.comm ?? String(pids[0]));
   return (
     <div class="veil" onPointerDown={(event) => event.target === event.currentTarget && onClose()}>
-      <div class="menu" role="dialog" aria-modal="true" aria-label={`Move ${name} to another node`}>
+      <div class="menu" role="dialog" aria-modal="true" aria-label={`Migrate ${name} to another node`}>
         <input
           ref={input}
-          placeholder={`Move ${name} to`}
-          aria-label={`Move ${name} to`}
+          placeholder={`Migrate ${name} to`}
+          aria-label={`Migrate ${name} to`}
           value={text}
           role="combobox"
           aria-expanded="true"
@@ -64,7 +64,7 @@ export function Menu({ pids, cluster, onClose, onMigrate }: MenuProps): JSX.Elem
           }}
           onKeyDown={onKeyDown}
         />
-        {destinations.cantmove !== '' && <p class="stuck">It cannot move: {destinations.cantmove}</p>}
+        {destinations.cantmove !== '' && <p class="stuck">Cannot migrate: {destinations.cantmove}</p>}
         <ul id="targets" role="listbox" aria-label="Nodes">
           {nodes.map((node, index) => (
             <li

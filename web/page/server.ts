@@ -50,8 +50,8 @@ async function parseReply<T>(pending: Promise<Response>): Promise<Reply<T>> {
   } catch (error) {
     const message =
       error instanceof ServerGoneError
-        ? 'krgview has ended'
-        : 'krgview does not answer; is it still running?';
+        ? 'krgview has exited'
+        : 'krgview is not responding. Check that it is still running.';
     return { ok: false, message };
   }
 }
@@ -83,7 +83,7 @@ export async function drain(
         comm: '',
         target: '',
         reason: '',
-        refused: 'krgview does not answer',
+        refused: 'krgview is not responding',
       });
   }
 }

@@ -7,36 +7,36 @@ interface EmptyProps {
   readonly connection: ConnectionState;
   readonly agentError: string;
   readonly nodes: number;
-  /** Nothing computes. */
+  /** No active processes. */
   readonly isQuiet: boolean;
 }
 
 export function Empty({ connection, agentError, nodes, isQuiet }: EmptyProps): JSX.Element | null {
   if (connection === 'stranger')
     return (
-      <EmptyState title="This page opens with the address that krgview prints">
-        Each address opens once, within a minute. Press Enter where krgview runs: it prints a new one.
+      <EmptyState title="Open the URL that krgview prints">
+        Each URL works once and expires after a minute. Press Enter in the krgview terminal for a new URL.
       </EmptyState>
     );
   if (nodes === 0) {
     if (agentError === '')
-      return <EmptyState title="Asking the agent">The cluster appears here in a moment.</EmptyState>;
+      return <EmptyState title="Connecting to the agent">Loading the cluster state…</EmptyState>;
     return (
-      <EmptyState title="No agent answers on this machine" command="sudo systemctl start krgd">
-        {agentError}. This starts it, and the page goes on by itself:
+      <EmptyState title="Cannot reach the agent on this machine" command="sudo systemctl start krgd">
+        {formatSentence(agentError)} This page will reconnect after you start the agent:
       </EmptyState>
     );
   }
   if (!isQuiet || nodes > 6) return null;
   if (nodes === 1)
     return (
-      <EmptyState title="One machine, and room for more" command="krgadm token create">
-        This prints the line that adds another one:
+      <EmptyState title="This cluster has one node" command="krgadm token create">
+        To add a node, create a join token and run the printed command on the new machine:
       </EmptyState>
     );
   return (
-    <EmptyState title="Nothing computes" command="krgrun ./render.sh">
-      Start a program on any of these machines, and it finds room by itself:
+    <EmptyState title="No active processes" command="krgrun ./render.sh">
+      Start a program with krgrun on any node, and krg will balance the load:
     </EmptyState>
   );
 }
@@ -71,16 +71,16 @@ export function Banner({ connection, agentError, lastUpdateMs, nodes }: BannerPr
   if (connection === 'ended')
     return (
       <p class="banner" role="status">
-        <b>krgview has ended.</b> Start it again, and open the address that it prints.
+        <b>krgview has exited.</b> Restart krgview and open the URL that it prints.
       </p>
     );
   if (nodes === 0 || (connection !== 'lost' && agentError === '')) return null;
   const ageS = Math.max(1, Math.round((Date.now() - lastUpdateMs) / 1000));
   return (
     <p class="banner" role="status">
-      <b>{connection === 'lost' ? 'krgview does not answer.' : 'The agent does not answer.'}</b>{' '}
-      {connection === 'lost' ? 'Is it still running?' : formatSentence(agentError)} What you see is {ageS} s
-      old; this page goes on by itself.
+      <b>{connection === 'lost' ? 'krgview is not responding.' : 'The agent is not responding.'}</b>{' '}
+      {connection === 'lost' ? 'Is it still running?' : formatSentence(agentError)} The data shown is {ageS} s
+      old. Reconnecting…
     </p>
   );
 }

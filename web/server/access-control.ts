@@ -71,15 +71,16 @@ export class AccessControl {
 
   #checkUserAndHost({ uid, headers: { host = '' } }: IncomingRequest): Rejection | undefined {
     if (uid === undefined || !this.uids.includes(uid))
-      return { status: 403, message: 'this krgview belongs to another user; start one of your own' };
+      return { status: 403, message: 'this krgview belongs to another user. Start your own krgview.' };
     // Any name may lead to 127.0.0.1, and localhost to ::1 as well, where another user can listen.
-    if (host !== this.#host) return { status: 421, message: `${host} is no address of krgview` };
+    if (host !== this.#host)
+      return { status: 421, message: `unexpected Host header "${host}". Open the URL that krgview prints.` };
     return undefined;
   }
 
   #checkOrigin({ method, path, headers }: IncomingRequest): Rejection | undefined {
     const { host = '', origin, 'sec-fetch-site': site, 'content-type': type } = headers;
-    const crossOrigin = { status: 403, message: 'another page asks this' };
+    const crossOrigin = { status: 403, message: 'cross-origin requests are not allowed' };
     if (origin !== undefined && origin !== `http://${host}`) return crossOrigin;
     // A link leads to the page itself from anywhere: there is nothing in it yet.
     const isLink = method === 'GET' && path === '/';
@@ -92,7 +93,7 @@ export class AccessControl {
     if (!needsKey(path)) return undefined;
     const key = headers[PAGE_KEY];
     if (typeof key === 'string' && constantTimeEquals(key, this.#keys.page)) return undefined;
-    return { status: 401, message: 'open the address that krgview prints' };
+    return { status: 401, message: 'not authenticated. Open the URL that krgview prints.' };
   }
 }
 

@@ -40,8 +40,8 @@ async function signal(agent: ViewAgent, body: unknown): Promise<Reply<object>> {
 }
 
 function refusalOf(errno: number): string {
-  if (errno === 1) return 'it belongs to another user';
-  return errno === 3 ? 'it has ended' : `the kernel refused it (errno ${errno})`;
+  if (errno === 1) return 'cannot send the signal: the process belongs to another user';
+  return errno === 3 ? 'the process has already exited' : `cannot send the signal (errno ${errno})`;
 }
 
 async function balance(agent: ViewAgent, body: unknown): Promise<Reply<object>> {

@@ -54,7 +54,7 @@ export function connectionKey({ address, port, serverAddress, serverPort }: Conn
 // In the byte order of this machine.
 function kernelAddress(address: string, port: number): string {
   const bytes = address.replace(/^::ffff:/, '');
-  if (!isIPv4(bytes)) return 'no address of loopback';
+  if (!isIPv4(bytes)) return 'not an IPv4 address';
   const reversed = bytes.split('.').reverse();
   return `${reversed.map((byte) => hex(Number(byte), 2)).join('')}:${hex(port, 4)}`;
 }

@@ -67,7 +67,7 @@ export class ViewServer {
 
   /** An address that opens the page once, within a minute. */
   invite(): string {
-    if (this.#accessControl === undefined) throw new Error('it does not listen');
+    if (this.#accessControl === undefined) throw new Error('invite() was called before listen()');
     return `http://127.0.0.1:${this.port}/#${this.#accessControl.invite()}`;
   }
 
@@ -99,7 +99,7 @@ export class ViewServer {
     if (needsKey(path)) response.setHeader(SERVER_KEY, accessControl.proof);
     if (method === 'POST') return this.#handlePost(accessControl, path, await readBody(request), response);
     if (method !== 'GET')
-      return sendRejection(response, { status: 405, message: `nothing here is for ${method}` });
+      return sendRejection(response, { status: 405, message: `method ${method} is not allowed` });
     return this.#handleGet(path, searchParams, response);
   }
 
@@ -109,7 +109,7 @@ export class ViewServer {
     const handler = lookUpRoute(QUERIES, path, '/api/');
     if (handler !== undefined) return send(response, await handler(this.agent, input, this.options.proc));
     const file = lookUpRoute(FILES, path, '');
-    if (file === undefined) return sendRejection(response, { status: 404, message: `there is no ${path}` });
+    if (file === undefined) return sendRejection(response, { status: 404, message: `not found: ${path}` });
     const [name, type] = file;
     return write(response, readFileSync(join(this.options.files, name)), type);
   }
@@ -123,8 +123,7 @@ export class ViewServer {
     if (path === '/enter') return redeemInvitation(accessControl, input, response);
     if (path === '/do/empty') return this.#drain(input, response);
     const handler = lookUpRoute(ACTIONS, path, '/do/');
-    if (handler === undefined)
-      return sendRejection(response, { status: 404, message: `there is no ${path}` });
+    if (handler === undefined) return sendRejection(response, { status: 404, message: `not found: ${path}` });
     return send(response, await handler(this.agent, input));
   }
 
@@ -142,7 +141,7 @@ function redeemInvitation(accessControl: AccessControl, input: unknown, response
   if (keys !== undefined) return send(response, keys);
   return sendRejection(response, {
     status: 401,
-    message: 'this address opened once, or is older than a minute',
+    message: 'this URL has already been used or has expired',
   });
 }
 
@@ -161,14 +160,14 @@ async function readBody(request: IncomingMessage): Promise<unknown> {
   let text = '';
   for await (const chunk of request.setEncoding('utf8')) {
     text += String(chunk);
-    if (text.length > MAX_BODY_LENGTH) throw new SyntaxError('that is too long');
+    if (text.length > MAX_BODY_LENGTH) throw new SyntaxError('the request body is too large');
   }
   return JSON.parse(text);
 }
 
 function sendRejection(
   response: ServerResponse,
-  rejection: Rejection = { status: 503, message: 'not yet' },
+  rejection: Rejection = { status: 503, message: 'the server is still starting' },
 ): void {
   response.writeHead(rejection.status, { 'Content-Type': 'text/plain; charset=utf-8' });
   response.end(`${rejection.message}\n`);

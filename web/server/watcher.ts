@@ -42,7 +42,7 @@ export class Watcher {
         this.#notify();
       }, signal);
       if (signal.aborted) return;
-      this.state.setAgentError(done.ok ? 'the agent has ended' : done.error.message);
+      this.state.setAgentError(done.ok ? 'the agent closed the connection' : done.error.message);
       this.#notify();
       await pause(RETRY_DELAY_MS, undefined, { signal }).catch(() => undefined);
     }

@@ -222,7 +222,7 @@ export class ProcessListing {
   private leaseWaitReason({ kind, outerPid }: NodeProcess): string | undefined {
     const { guests, peers } = this.agent;
     const home = kind === 'guest' ? guests.awaitedHome(outerPid) : undefined;
-    return home === undefined ? undefined : `stands still until its home ${peers.name(home)} answers`;
+    return home === undefined ? undefined : `frozen until home node ${peers.name(home)} responds`;
   }
 
   // Programs of this home whose host is silent, and does not tell of them.

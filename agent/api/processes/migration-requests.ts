@@ -52,7 +52,7 @@ export class MigrationRequests implements Migrator {
       const answer = await peers.call(home.value, 'Migrate', request, MIGRATE_TIMEOUT_MS);
       return answer.ok ? { ...answer.value } : { refusal: toRefusalMessage(answer.error) };
     } catch (error) {
-      return { refusal: toRefusalMessage(failure(`moving ${request.pid} failed`, error)) };
+      return { refusal: toRefusalMessage(failure(`migration of ${request.pid} failed`, error)) };
     }
   }
 
@@ -170,5 +170,5 @@ export class MigrationRequests implements Migrator {
 // Every node's log shows it: what a user says there is short, and does not look like somebody else's word.
 function formatReason({ actor, reason }: MigrateRequest__Output): string {
   const uid = actor?.uid ?? 0;
-  return uid === 0 ? reason : `user ${uid} says: ${reason.slice(0, MAX_REASON_LENGTH)}`;
+  return uid === 0 ? reason : `reason given by user ${uid}: ${reason.slice(0, MAX_REASON_LENGTH)}`;
 }

@@ -2,7 +2,7 @@
 import {
   homeNode,
   parseAlias,
-  legacyRefuse,
+  refuse,
   type CapabilityReply,
   type CapabilityRequest__Output,
   type ListRequest__Output,
@@ -71,7 +71,7 @@ export class ProcessRequests extends ClusterRequests {
     const node = processes?.[0]?.node;
     if (node === undefined)
       return {
-        refusal: toRefusalMessage(legacyRefuse('not-found', `there is no process ${request.pid}`).error),
+        refusal: toRefusalMessage(refuse('pid-not-found', { pid: request.pid }).error),
       };
     const answer = await this.agent.peers.call(node, 'Capabilities', request, RPC_TIMEOUT_MS);
     return answer.ok
@@ -125,7 +125,7 @@ export class ProcessRequests extends ClusterRequests {
     const requestsSurvive = changes.some(({ spec }) => /^[^-].*SURVIVE|^SURVIVE/.test(spec));
     const isJob = hasCapability(effective, 'SURVIVE') && !isNestedRoot(this.agent, process);
     return requestsSurvive && process.kind === 'guest' && !isJob
-      ? 'what a program starts after it has been moved is saved only with that: give SURVIVE to the program itself'
+      ? 'a process started by a migrated program is checkpointed only as part of that program; set SURVIVE on the program instead'
       : undefined;
   }
 
@@ -137,11 +137,11 @@ export class ProcessRequests extends ClusterRequests {
     );
     if (!changes.some(({ set }) => set === 'allow' || set === 'deny') || mayRunOn(sets, peers.self.id))
       return '';
-    const locationText = `${process.pid} (${process.stat.comm}) is on ${peers.self.name}, where it may not run now`;
+    const locationText = `${process.pid} (${process.stat.comm}) is on ${peers.self.name}, where it is no longer allowed to run`;
     if (!this.capabilities.mayMigrate(process))
-      return `${locationText}; nothing moves it by itself, since it has not CAN_MIGRATE: migrate it`;
+      return `${locationText}; it lacks CAN_MIGRATE, so migrate it manually`;
     return this.balancer.schedulerState.balance
-      ? `${locationText}, and leaves as soon as it can and another node takes it`
-      : `${locationText}; automatic migration is off there: migrate it`;
+      ? `${locationText}; it will migrate as soon as possible`
+      : `${locationText}; automatic migration is off on that node, so migrate it manually`;
   }
 }

@@ -115,7 +115,7 @@ export class Signals {
   async actLocally(request: ControlRequest__Output): Promise<ControlReply> {
     const { targets, actor, action } = request;
     if (actor === null)
-      return { results: targets.map(() => ({ message: 'nobody says in whose name this is asked' })) };
+      return { results: targets.map(() => ({ message: 'the request has no user credentials' })) };
     const results = new Map<ControlTarget__Output, ControlResult>();
     for (const kind of action === 'kill' ? KILL_TARGET_KINDS : RENICE_TARGET_KINDS) {
       const kernelIds = new Map<ControlTarget__Output, number>();
@@ -165,7 +165,7 @@ export class Signals {
         .map((line) => line.split(' ').map(Number))
         .map(([errno = ESRCH, oldPriority = 0]) => ({ errno, oldPriority }));
     } catch (error) {
-      const { message } = failure(`${this.agent.peers.self.name} could not do it`, error);
+      const { message } = failure(`krg-procctl failed on ${this.agent.peers.self.name}`, error);
       return kernelIds.map(() => ({ message }));
     }
   }

@@ -4,7 +4,7 @@ import { constants } from 'node:os';
 import {
   homeNode,
   parseAlias,
-  legacyRefuse,
+  refuse,
   type ControlReply,
   type ControlRequest__Output,
   type ControlResult,
@@ -62,7 +62,7 @@ export class TaskRequests extends ClusterRequests {
     const home = this.homeOf(pid);
     if (home === undefined)
       return {
-        refusal: toRefusalMessage(legacyRefuse('not-found', `there is no task ${request.pid}`).error),
+        refusal: toRefusalMessage(refuse('task-not-found', { pid: request.pid }).error),
       };
     if (home === peers.self.id) {
       const target = await this.resolveTarget(request.target);
@@ -95,7 +95,7 @@ export class TaskRequests extends ClusterRequests {
     const results = await Promise.all(
       request.targets.map(async (target): Promise<ControlResult> => {
         if (request.action !== 'kill' || target.kind !== 'process')
-          return { message: 'an agent of a user (krgd --user) signals single tasks and does nothing else' };
+          return { message: 'a rootless agent (krgd --user) can only signal individual tasks' };
         const pid = this.toClusterPid(target.id);
         const home = this.homeOf(pid);
         if (home === undefined) return { errno: ESRCH };
@@ -134,7 +134,7 @@ export class TaskRequests extends ClusterRequests {
     const pid = this.toClusterPid(requestedPid);
     const home = this.homeOf(pid);
     const notFound = {
-      refusal: toRefusalMessage(legacyRefuse('not-found', `there is no task ${requestedPid}`).error),
+      refusal: toRefusalMessage(refuse('task-not-found', { pid: requestedPid }).error),
     };
     if (home === undefined) return notFound;
     const node = home === peers.self.id ? this.tasks.nodeOf(pid) : home;

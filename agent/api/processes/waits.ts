@@ -14,7 +14,7 @@ import { startProgram } from '../../platform/linux/child-process';
 import { responsibleNodeOf, outerPidOf } from '../../migration/trees/resolve-pid';
 import { ThreadResolver } from '../../migration/trees/thread-resolver';
 import { describeCallError, toRefusalMessage } from '../../cluster/rpc/peer-client';
-import { legacyRefusal, failure } from '../../../proto/errors';
+import { refusal, failure } from '../../../proto/errors';
 import type { HomeTasks } from '../../migration/tasks/home-tasks';
 import type { Peers } from '../../cluster/rpc/peers';
 
@@ -78,11 +78,11 @@ export class ProcessWaits {
 }
 
 function notFoundReply(pid: number): AwaitExitReply {
-  return { refusal: toRefusalMessage(legacyRefusal('not-found', `there is no process ${pid}`)) };
+  return { refusal: toRefusalMessage(refusal('pid-not-found', { pid })) };
 }
 
 function notPermittedReply(pid: number): AwaitExitReply {
-  return { refusal: toRefusalMessage(legacyRefusal('not-permitted', `(${pid}): Operation not permitted`)) };
+  return { refusal: toRefusalMessage(refusal('wait-not-permitted', { pid })) };
 }
 
 /** What krg-procctl said, as an answer. */
@@ -92,7 +92,7 @@ export function parseWaitOutput(pid: number, output: string): AwaitExitReply {
   if (output.startsWith('forbidden')) return notPermittedReply(pid);
   return output === ''
     ? notFoundReply(pid)
-    : { refusal: toRefusalMessage(legacyRefusal('failed', `who waited for ${pid} was ended`)) };
+    : { refusal: toRefusalMessage(refusal('wait-helper-killed', { pid })) };
 }
 
 /** Answers when the task of this home has ended; at once when there is none. */
@@ -102,7 +102,7 @@ export function awaitTask(tasks: HomeTasks, pid: number, call: AwaitCall, respon
   );
   if (unsubscribe === undefined)
     return respond(null, {
-      refusal: toRefusalMessage(legacyRefusal('not-found', `there is no task ${pid}`)),
+      refusal: toRefusalMessage(refusal('task-not-found', { pid })),
     });
   call.on('cancelled', unsubscribe);
 }
@@ -123,8 +123,8 @@ export function awaitOnNode(
     .client(node)
     .awaitExit({ pid, actor }, (error: ServiceError | null, reply?: AwaitExitReply__Output) => {
       if (error === null && reply !== undefined) return respond(null, { ...reply });
-      const message = `cannot wait for ${pid} any longer: ${describeCallError(error, peers.name(node), 0)}`;
-      respond(null, { refusal: toRefusalMessage(legacyRefusal('unreachable', message)) });
+      const reason = describeCallError(error, peers.name(node), 0);
+      respond(null, { refusal: toRefusalMessage(refusal('wait-connection-lost', { pid, error: reason })) });
     });
   call.on('cancelled', () => upstream.cancel());
 }

@@ -59,10 +59,10 @@ export function mountClusterProc(runDirectory: string, nativeDirectory: string, 
     stdio: ['ignore', 'ignore', 'pipe'],
     cwd: '/',
   });
-  child.on('error', (error) => log.warn({ error: error.message }, 'the cluster has no /proc here'));
+  child.on('error', (error) => log.warn({ error: error.message }, 'cluster-wide /proc is unavailable'));
   child.stderr
     ?.setEncoding('utf8')
-    .on('data', (text: string) => log.warn({ text: text.trim() }, 'the cluster has no /proc here'));
+    .on('data', (text: string) => log.warn({ text: text.trim() }, 'cluster-wide /proc is unavailable'));
   (child.stderr as unknown as { unref: () => void } | null)?.unref();
   child.unref();
 }

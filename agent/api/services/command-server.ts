@@ -112,7 +112,7 @@ export class CommandServer {
     } catch (error) {
       if (error instanceof NeedsStandaloneProcess) return [encodeMessage(MESSAGE_TYPE.useOwnProcess)];
       terminal.printError(
-        `this is a bug in ${name}: ${error instanceof Error ? error.message : String(error)}`,
+        `internal error in ${name}: ${error instanceof Error ? error.message : String(error)}`,
       );
       emit(MESSAGE_TYPE.status, '1');
       return output;
@@ -126,7 +126,7 @@ export class CommandServer {
   ): LocalAgent {
     const disconnected = new Promise<void>((resolve) => socket.once('close', () => resolve()));
     const [boundService] = this.factories(caller, disconnected);
-    if (boundService === undefined) throw new Error('the agent offers nothing');
+    if (boundService === undefined) throw new Error('no local service is registered');
     const client = createInProcessClient(
       this.budget.withRateLimit(limitExpensiveCalls(boundService, caller.uid), caller.uid),
       `user ${caller.uid}`,
@@ -174,7 +174,7 @@ async function readRequest(socket: Socket): Promise<CommandRequest | undefined> 
 function readMessage(socket: Socket): Promise<string | undefined> {
   return new Promise((resolve, reject) => {
     let received: Buffer = Buffer.alloc(0);
-    socket.once('close', () => reject(new Error('nobody is there any more')));
+    socket.once('close', () => reject(new Error('the client closed the connection')));
     socket.on('data', (bytes: Buffer) => {
       if (received.length > MAX_REQUEST_BYTES) return;
       received = Buffer.concat([received, bytes]);

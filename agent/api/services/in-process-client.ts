@@ -54,7 +54,7 @@ export function createInProcessClient(
         deadline === undefined
           ? undefined
           : setTimeout(() => {
-              finish({ code: status.DEADLINE_EXCEEDED, details: 'it took too long' });
+              finish({ code: status.DEADLINE_EXCEEDED, details: 'deadline exceeded' });
               call.cancel();
             }, deadline - Date.now());
       void disconnected.then(() => call.cancel());

@@ -30,24 +30,22 @@ const ROOT_ONLY: { readonly [Name in keyof LocalMethods]: RootOnlyRule<LocalMeth
   Control: undefined,
   AwaitExit: undefined,
   Balance: 'only root may switch automatic migration on or off',
-  Scheduler: ({ settings }) =>
-    settings.length > 0 ? 'only root may change how the nodes decide' : undefined,
-  Drain: 'only root may empty a node',
-  CreateToken: 'only root may let machines join',
-  ListTokens: 'only root may see the tokens for joining',
+  Scheduler: ({ settings }) => (settings.length > 0 ? 'only root may change scheduler settings' : undefined),
+  Drain: 'only root may drain a node',
+  CreateToken: 'only root may add nodes',
+  ListTokens: 'only root may list join tokens',
   RevokeToken: 'only root may revoke a token',
-  PendingJoins: 'only root may let machines join',
+  PendingJoins: 'only root may add nodes',
   Remove: 'only root may remove a node',
-  Power: 'only root may switch the cluster off',
-  Netboot: 'only root may have machines boot from here',
+  Power: 'only root may power off or reboot nodes',
+  Netboot: 'only root may manage network boot',
   Checkpoint: ({ directory }) =>
-    directory === '' ? undefined : 'only root may say where on disk a program is saved',
+    directory === '' ? undefined : 'only root may specify a checkpoint directory',
   Checkpoints: ({ directory }) =>
-    directory === '' ? undefined : 'only root may say where saved programs are looked for',
+    directory === '' ? undefined : 'only root may specify a checkpoint directory',
   RemoveCheckpoints: ({ directory }) =>
-    directory === '' ? undefined : 'only root may say where saved programs are looked for',
-  Restart: ({ directory }) =>
-    directory === '' ? undefined : 'only root may say where saved programs are looked for',
+    directory === '' ? undefined : 'only root may specify a checkpoint directory',
+  Restart: ({ directory }) => (directory === '' ? undefined : 'only root may specify a checkpoint directory'),
 };
 
 // A stream is handled by the same function, without a request and a callback.

@@ -173,7 +173,7 @@ export class LocalService {
   refuse(socket: Socket, message: string): void {
     const { service } = definition.krg.Local;
     const createPeerHandlers = refuseService(service, { code: status.RESOURCE_EXHAUSTED, details: message });
-    this.startServer(socket, [{ service, createPeerHandlers }], 'too many');
+    this.startServer(socket, [{ service, createPeerHandlers }], 'rejected connection');
     setTimeout(() => socket.destroy(), REFUSED_CONNECTION_TIMEOUT_MS).unref();
   }
 

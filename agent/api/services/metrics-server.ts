@@ -36,7 +36,7 @@ export function serveMetrics(agent: Dependencies, sources: MetricSources): () =>
       const isMetricsRequest = request.method === 'GET' && request.url?.split('?')[0] === '/metrics';
       const text = isMetricsRequest
         ? renderMetrics(collectMetrics(agent, sources))
-        : 'krgd: there is only GET /metrics\n';
+        : 'krgd: not found; use GET /metrics\n';
       response
         .writeHead(isMetricsRequest ? 200 : 404, {
           'content-type': isMetricsRequest ? 'text/plain; version=0.0.4; charset=utf-8' : 'text/plain',
@@ -48,7 +48,7 @@ export function serveMetrics(agent: Dependencies, sources: MetricSources): () =>
   server.on('error', (error) =>
     agent.journal.add(
       'error',
-      `nobody can ask for metrics at ${endpoint.address}:${endpoint.port}: ${error.message}`,
+      `cannot serve metrics on ${endpoint.address}:${endpoint.port}: ${error.message}`,
     ),
   );
   server.listen(endpoint.port, endpoint.address);
@@ -72,45 +72,49 @@ function nodeMetrics(agent: Dependencies, sources: MetricSources): Metric[] {
   return [
     {
       name: 'krg_sent_bytes_total',
-      help: 'Bytes of images and memory that moves have sent from here.',
+      help: 'Bytes of images and memory pages that migrations have sent from this node.',
       type: 'counter',
       samples: [{ value: agent.bandwidth.sentBytes }],
     },
     {
       name: 'krg_foreign_frames_total',
-      help: 'Words of deputies about programs that are not theirs: a user has tampered with one. Not passed on.',
+      help: 'Frames dropped because a deputy sent them for another process tree, which indicates tampering.',
       type: 'counter',
       samples: [{ value: agent.remoteTrees.foreignFrames }],
     },
-    gauge('krg_guests', 'Programs of other nodes that run here.', agent.guests.all().length),
+    gauge(
+      'krg_guests',
+      'Process trees from other home nodes that run on this node.',
+      agent.guests.all().length,
+    ),
     gauge(
       'krg_deputies',
-      'Programs born here that are away, each with its deputy.',
+      'Deputies on this node, one for each of its remote process trees.',
       agent.remoteTrees.all().length,
     ),
     gauge(
       'krg_frozen_trees',
-      'Programs here that are frozen: on their way, or waiting for a node that does not answer.',
+      'Process trees frozen on this node, for a migration or because a node is unreachable.',
       sources.frozenCount(),
     ),
     gauge('krg_load', 'Runnable threads of this node.', localStatus.load),
     gauge('krg_cpus', 'Processors of this node.', localStatus.cpus),
-    gauge(
-      'krg_memory_free_bytes',
-      'Memory of this node that a program could have.',
-      localStatus.memFreeBytes,
-    ),
+    gauge('krg_memory_free_bytes', 'Available memory on this node.', localStatus.memFreeBytes),
     gauge(
       'krg_certificate_expiry_timestamp_seconds',
-      'When the certificate of this node expires, Unix time; it is renewed four months before.',
+      'Expiry of the node certificate, in Unix time. Renewal starts four months earlier.',
       Date.parse(agent.identity.certificate.validTo) / 1000,
     ),
     gauge(
       'krg_authority_expiry_timestamp_seconds',
-      "When the certificate of the cluster's authority expires, Unix time.",
+      "Expiry of the cluster's CA certificate, in Unix time.",
       agent.identity.authorityExpiresMs / 1000,
     ),
-    gauge('krg_balancing', '1: programs move by themselves from here.', localStatus.balance === true ? 1 : 0),
+    gauge(
+      'krg_balancing',
+      '1 if automatic migration is on for this node.',
+      localStatus.balance === true ? 1 : 0,
+    ),
   ];
 }
 
@@ -121,13 +125,13 @@ function peerMetrics(agent: Dependencies, nodes: readonly NodeStatus[]): Metric[
   return [
     {
       name: 'krg_peer_up',
-      help: '1: that node is online, as this one knows.',
+      help: '1 if this node considers the peer online.',
       type: 'gauge',
       samples: samplePerPeer(({ state }) => (state === 'online' ? 1 : 0)),
     },
     {
       name: 'krg_gossip_age_seconds',
-      help: 'Age of the news from that node.',
+      help: 'Age of the latest load report from the peer.',
       type: 'gauge',
       samples: samplePerPeer(({ ageMs }) => (ageMs === undefined ? Infinity : Number(ageMs) / 1000)),
     },
@@ -143,10 +147,10 @@ function agentProcessMetrics(): Metric[] {
       type: 'counter',
       samples: [{ value: (user + system) / 1e6 }],
     },
-    gauge('process_resident_memory_bytes', 'Memory of the agent.', process.memoryUsage.rss()),
+    gauge('process_resident_memory_bytes', 'Resident memory of the agent.', process.memoryUsage.rss()),
     gauge(
       'process_start_time_seconds',
-      'When the agent was started, Unix time.',
+      'Start time of the agent, in Unix time.',
       Math.round(Date.now() / 1000 - process.uptime()),
     ),
   ];

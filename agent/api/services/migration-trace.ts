@@ -6,16 +6,16 @@ import { formatMigrationId, type Logger } from '../../platform/daemon/log';
 
 /** What a call has done to a unit when it was not refused. */
 const SUCCESS_TEXT = {
-  Describe: 'can move',
-  Dump: 'is frozen, and its images are sent',
-  Thaw: 'goes on here',
-  Discard: 'is ended here, for it runs elsewhere',
-  Prepare: 'is expected here',
-  FinishTransfer: 'has arrived in full',
-  AwaitPaused: 'is restored and held',
-  StillPaused: 'is still held',
-  Resume: 'runs here',
-  Abort: 'will not come',
+  Describe: 'passed preflight',
+  Dump: 'frozen and dumped',
+  Thaw: 'thawed on the source',
+  Discard: 'discarded on the source',
+  Prepare: 'accepted by the target',
+  FinishTransfer: 'fully transferred',
+  AwaitPaused: 'restored and paused',
+  StillPaused: 'still paused',
+  Resume: 'resumed on the target',
+  Abort: 'aborted on the target',
 } as const;
 type TracedMethod = keyof typeof SUCCESS_TEXT;
 
@@ -57,7 +57,7 @@ function traceHandler<Request, Reply extends Refusable>(
       const { pid = 0, migrationId = 0 } = treeRefOf(call.request) ?? {};
       if (migrationId > 0)
         log.info(
-          { pid, move: formatMigrationId(migrationId), ms: Math.round(performance.now() - startMs) },
+          { pid, migration: formatMigrationId(migrationId), ms: Math.round(performance.now() - startMs) },
           formatCallResult(name, pid, error?.details ?? reply?.refusal?.message),
         );
     });

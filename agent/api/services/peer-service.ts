@@ -31,7 +31,7 @@ import type { MigrationRequests } from '../processes/migration-requests';
 import type { ProcessRequests } from '../processes/process-requests';
 import type { RosterExchange } from '../../cluster/membership/roster-exchange';
 import { toRefusalMessage, type TlsFiles } from '../../cluster/rpc/peer-client';
-import { legacyRefusal, failure } from '../../../proto/errors';
+import { refusal, failure } from '../../../proto/errors';
 import type { DumpResult, OutgoingMigrations } from '../../migration/source/outgoing-migrations';
 import type { SourceOutcome } from '../../migration/source/source-outcome';
 import type { PostcopyServer } from '../../migration/source/postcopy-server';
@@ -101,7 +101,7 @@ function outcomeHandler<Request>(
     try {
       return { refusal: toRefusalMessage((await action(request)) ?? undefined) };
     } catch (error) {
-      return { refusal: toRefusalMessage(failure('the agent failed', error)) };
+      return { refusal: toRefusalMessage(failure('internal agent error', error)) };
     }
   });
 }
@@ -180,7 +180,7 @@ function createPeerHandlers({
     Capabilities: unary(
       async (request) =>
         (await requests.localCapabilities(request)) ?? {
-          refusal: legacyRefusal('not-found', `process ${request.pid} has ended`),
+          refusal: refusal('process-exited', { pid: request.pid }),
         },
     ),
     SetBalance: unary(({ on }) => {
@@ -222,7 +222,7 @@ function createPeerHandlers({
     FinishTransfer: outcomeHandler((ref) => incomingMigrations.arrived(ref)),
     Transfer: (stream, callback) => {
       receiveRound(stream, (tree) => incomingMigrations.acceptPrecopyRound(tree)).then(
-        (refusal) => callback(null, { refusal: toRefusalMessage(refusal) }),
+        (cause) => callback(null, { refusal: toRefusalMessage(cause) }),
         (error: unknown) =>
           callback(null, { refusal: toRefusalMessage(failure('receiving memory failed', error)) }),
       );
@@ -238,7 +238,7 @@ function createPeerHandlers({
     CheckSourcePages: outcomeHandler(({ pid, generation }) =>
       postcopyServer.isNeeded(pid, generation)
         ? undefined
-        : legacyRefusal('not-found', `${agent.peers.self.name} does not have it any more`),
+        : refusal('source-pages-released', { node: agent.peers.self.name, pid }),
     ),
     Checkpoint: unary((request) => checkpoints.checkpointAtHome(request)),
     Jobs: unary(() => jobs.listLocal()),
@@ -261,7 +261,7 @@ function createPeerHandlers({
     CreateSavepoint: outcomeHandler(
       ({ token, readWriteFiles, variables }) =>
         agent.remoteTrees.savepointCallbacks.get(token)?.({ rewritten: readWriteFiles, variables }) ??
-        legacyRefusal('not-found', 'its home does not save it'),
+        refusal('savepoint-not-expected'),
     ),
     ExportFiles: resultHandler(
       ({ sandbox, target, nodeNetwork }) => agent.fileServers.shareWithNode(sandbox, target, nodeNetwork),

@@ -54,7 +54,7 @@ export class ClusterWatch {
     if (uid !== 0 && count >= MAX_WATCHERS_PER_USER)
       return refuseStream(stream, {
         code: status.RESOURCE_EXHAUSTED,
-        details: `user ${uid} watches the cluster ${MAX_WATCHERS_PER_USER} times here, the most at a time`,
+        details: `user ${uid} has reached the limit of ${MAX_WATCHERS_PER_USER} concurrent cluster watchers on this node`,
       });
     this.watcherCounts.set(uid, count + 1);
     const { subscribers, initialSync } = (this.aggregator ??= new WatchAggregator(

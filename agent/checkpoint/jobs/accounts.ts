@@ -1,6 +1,6 @@
 // Whether the user of a saved program may still run something by himself, as cron asks before it runs his, and in
 // which of his groups.
-import { ok, legacyRefuse, type Result, type UserCredentials__Output } from '../../../proto';
+import { ok, refuse, type Result, type UserCredentials__Output } from '../../../proto';
 import { execFile, ProgramFailure } from '../../platform/linux/child-process';
 import { userNames } from '../../platform/linux/user-names';
 
@@ -16,18 +16,16 @@ export async function revalidateCredentials(
   const { uid, gid } = user;
   const name = await lookUpUserName(uid);
   if (name === undefined && recordedName === NO_ACCOUNT_NAME) return ok(user); // it never had an account
-  if (name === undefined)
-    return legacyRefuse('not-permitted', `its user ${recordedName} has no account any more`);
+  if (name === undefined) return refuse('job-account-removed', { name: recordedName });
   if (recordedName !== NO_ACCOUNT_NAME && name !== recordedName)
-    return legacyRefuse('not-permitted', `user ${uid} was ${recordedName} and is ${name} now`);
+    return refuse('job-account-changed', { uid, recordedName, name });
   const invalidReason = await checkAccountWithPam(name);
-  if (invalidReason !== undefined)
-    return legacyRefuse('not-permitted', `the account ${name} is not valid: ${invalidReason}`);
+  if (invalidReason !== undefined) return refuse('job-account-invalid', { name, error: invalidReason });
   const { stdout } = await execFile('id', ['-G', '--', name], { timeout: LOOKUP_TIMEOUT_MS });
   const groups = new Set(stdout.trim().split(' ').map(Number));
   return groups.has(gid)
     ? ok({ ...user, groups: user.groups.filter((group) => groups.has(group)) })
-    : legacyRefuse('not-permitted', `${name} has left group ${gid}, which it ran in`);
+    : refuse('job-group-removed', { name, gid });
 }
 
 async function lookUpUserName(uid: number): Promise<string | undefined> {
@@ -38,7 +36,7 @@ async function lookUpUserName(uid: number): Promise<string | undefined> {
     ({ stdout }) => stdout.split(':')[0],
     (error: { readonly code?: unknown }) => {
       if (error.code === GETENT_NOT_FOUND || error.code === 'ENOENT') return undefined;
-      throw new Error(`nobody says who user ${uid} is`);
+      throw new Error(`cannot look up UID ${uid}: getent failed or timed out`);
     },
   );
 }
@@ -52,7 +50,7 @@ async function checkAccountWithPam(name: string): Promise<string | undefined> {
     return undefined;
   } catch (error) {
     if (error instanceof ProgramFailure && !error.killed)
-      return error.stderr.trim().split('\n')[0]?.replace(/^su: /, '') || 'su refuses it';
+      return error.stderr.trim().split('\n')[0]?.replace(/^su: /, '') || 'rejected by su';
     throw error;
   }
 }

@@ -5,7 +5,7 @@ import { text } from 'node:stream/consumers';
 import type { Readable } from 'node:stream';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { ok, legacyRefuse, type Result } from '../../../proto';
+import { ok, refuse, type Result } from '../../../proto';
 import { recreateOpenFiles } from '../../migration/home/open-file-backups';
 import { removeCopyOnError, removeCopy } from '../../platform/criu/compressed-memory';
 import type { Restarts } from '../restarts';
@@ -52,17 +52,9 @@ export async function restartJob(
   { appended, listOtherJobsFiles, diedByMs }: JobFiles,
 ): Promise<Result<string>> {
   const { user, pid } = manifest;
-  if (user === null)
-    return legacyRefuse(
-      'not-permitted',
-      `it has the rights of root, or of several users: root can begin it again with restart ${directory}`,
-    );
+  if (user === null) return refuse('job-needs-root', { directory });
   const writeAhead = findWriteAheadLogObstacle(writtenPaths(directory));
-  if (writeAhead !== undefined)
-    return legacyRefuse(
-      'cannot-move',
-      `${writeAhead}: root can begin it all the same with restart ${directory}`,
-    );
+  if (writeAhead !== undefined) return refuse('job-has-write-ahead-log', { obstacle: writeAhead, directory });
   const credentials = await revalidateCredentials(user, manifest.userName);
   if (!credentials.ok) return credentials;
   const prepared = await restarts.prepare({ manifest: { ...manifest, user: credentials.value }, directory });
@@ -84,28 +76,25 @@ export async function restartJob(
       ...args,
     ]);
   });
-  if (report === undefined)
-    return legacyRefuse(
-      'busy',
-      'it is being begun again: its files are not there yet, or its disk does not answer',
-    );
+  if (report === undefined) return refuse('job-restart-stalled');
   if (!SUCCESS_PATTERN.test(report)) await removeCopy(images); // krg-restart may never have been there
   const reportText = report
     .replace(SUCCESS_PATTERN, '')
     .trim()
     .replaceAll(/^restart: /gm, '')
     .replaceAll('\n', '; ');
-  if (!SUCCESS_PATTERN.test(report)) return legacyRefuse('failed', reportText || `${pid} ended as it began`);
+  if (!SUCCESS_PATTERN.test(report))
+    return refuse('job-restart-failed', { error: reportText || `process ${pid} exited during the restart` });
   const shared = [
     ...appended.filter(({ isShared }) => isShared).map(({ path }) => path),
     ...rollbackPlan.shared,
   ];
   const sharedFilesNote =
-    shared.length === 0 ? '' : `${shared.join(', ')}: left as it is, since others write to it`;
+    shared.length === 0 ? '' : `${shared.join(', ')}: not rolled back, because of other writers`;
   const skippedRollbackNote =
     rollbackPlan.skipReason === ''
       ? ''
-      : `what it has written over is left as it is: ${rollbackPlan.skipReason}`;
+      : `overwritten files were not rolled back: ${rollbackPlan.skipReason}`;
   return ok(
     [
       reportText,

@@ -22,7 +22,5 @@ export function describeBlockedInput(
     return fd !== undefined && readProcLink(outerPid, `fd/${Number.parseInt(fd, 16)}`) === input;
   });
   const kind = input?.startsWith('/dev/') === true ? 'terminal' : 'pipe';
-  return isBlocked
-    ? `for input, which came from a ${kind} that is gone: krgadm attach ${pid} gives it another`
-    : undefined;
+  return isBlocked ? `input ${kind} is gone; reconnect with krgadm attach ${pid}` : undefined;
 }

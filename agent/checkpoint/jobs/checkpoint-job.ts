@@ -1,5 +1,5 @@
 // One save of a job: what its user's part of the disk takes, which files it appends to, and then `checkpoint`.
-import { ok, legacyRefuse, type Refusal, type Result } from '../../../proto';
+import { ok, refuse, type Refusal, type Result } from '../../../proto';
 import type { Checkpoints } from '../checkpoints';
 import { backUpOpenFiles } from '../../migration/home/open-file-backups';
 import { readFileSnapshot } from '../read-write-files';
@@ -71,7 +71,7 @@ export async function checkpointJob(
   const { skipReason } = await readFileSnapshot(directory);
   const notes = [
     quota.value.note,
-    skipReason && `what it writes over would stay if its home died: ${skipReason}`,
+    skipReason && `overwritten files cannot be rolled back after a home node failure: ${skipReason}`,
     await readTemporaryFilesNote(directory),
   ];
   return ok({
@@ -97,7 +97,7 @@ async function runCheckpoint(
   const missingFileReason = await preserveOpenFiles(agent, pid, directory);
   return missingFileReason === undefined
     ? ok({ directory, downtimeMs: Number(downtimeMs ?? 0) })
-    : legacyRefuse('busy', missingFileReason);
+    : refuse('open-file-backup-failed', { error: missingFileReason });
 }
 
 // One that is away had that done before the save counted.

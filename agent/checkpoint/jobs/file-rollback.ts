@@ -36,7 +36,7 @@ export async function prepareFileRollback(
   const copies = join(directory, READ_WRITE_DIRECTORY);
   const openFiles = copied.filter(({ isOpen }) => isOpen);
   const recreateArgs = openFiles.map(({ path, mode, sizeBytes }) => `${mode}:${sizeBytes}:${path}`);
-  await agent.files.run(['make', formatUserArg(user), copies, ...recreateArgs]).catch(() => undefined); // CRIU says what is missing
+  await agent.files.run(['recreate', formatUserArg(user), copies, ...recreateArgs]).catch(() => undefined); // CRIU says what is missing
   const currentlyShared = await findWrittenByOthers(
     agent,
     manifest.members,
@@ -46,7 +46,7 @@ export async function prepareFileRollback(
     ...currentlyShared,
     ...(await listOtherJobsFiles()),
   ]);
-  return { args: [`copies=${copies}`, `booted=${Math.floor(diedByMs)}`, ...args], shared, skipReason };
+  return { args: [`copies=${copies}`, `changed-since=${Math.floor(diedByMs)}`, ...args], shared, skipReason };
 }
 
 /** Which files krg-restart is told of, and which are left, where others write to `theirs`. Pure. */

@@ -90,7 +90,7 @@ export class LongRunningJobDetector {
       if (table.byPid(pid) === undefined) this.recheckAtMs.delete(pid);
     // No save waits for a node that is silent.
     this.scanRemote(afterMs, jobs).catch((error: unknown) =>
-      this.agent.log.error({ error: String(error) }, 'cannot look at what computes elsewhere'),
+      this.agent.log.error({ error: String(error) }, 'cannot scan remote processes for jobs'),
     );
     const index = new DescriptorIndex(this.agent);
     const isLongRunning = ({ pid, kind, stat }: NodeProcess): boolean =>
@@ -141,7 +141,7 @@ export class LongRunningJobDetector {
   private journalPromotion(pid: number, comm: string, cpuMs: number): void {
     this.agent.journal.add(
       'note',
-      `${pid} (${comm}) has computed for ${formatMs(cpuMs)}: it is saved from now on`,
+      `${pid} (${comm}) has used ${formatMs(cpuMs)} of CPU time: periodic checkpoints enabled`,
     );
   }
 }

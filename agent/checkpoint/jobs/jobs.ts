@@ -131,12 +131,12 @@ export class Jobs {
       this.recordDeathTime(job);
       Object.assign(job, {
         state: 'pending',
-        reason: 'it is about to be begun again',
+        reason: 'restart pending',
         plan: { dueMs: 0, failures: 0 },
       });
     }
     this.refreshCheckpointInfo(record).catch((error: unknown) =>
-      this.agent.log.error({ error: String(error), pid: record.pid }, 'cannot read the saves of a job'),
+      this.agent.log.error({ error: String(error), pid: record.pid }, "cannot read a job's checkpoints"),
     );
   }
 
@@ -147,7 +147,10 @@ export class Jobs {
     this.store
       .write(job.record)
       .catch((error: unknown) =>
-        this.agent.log.error({ error: String(error), pid: job.record.pid }, 'cannot note the death of a job'),
+        this.agent.log.error(
+          { error: String(error), pid: job.record.pid },
+          "cannot record a job's failure time",
+        ),
       );
   }
 
@@ -272,7 +275,7 @@ export class Jobs {
     this.jobs.delete(record.pid);
     await this.store.remove(record);
     if (job.lastCheckpointMs > 0)
-      this.agent.journal.add('note', `${record.pid} (${record.comm}) has ended: its saves are removed`);
+      this.agent.journal.add('note', `${record.pid} (${record.comm}) exited: checkpoints removed`);
   }
 
   // Somebody may have begun it again by `restart`: its PIDs are given to nobody else.
@@ -304,7 +307,7 @@ export class Jobs {
     const nextText = formatAge(plan.dueMs - performance.now());
     this.agent.journal.add(
       'note',
-      `${pid} (${comm}) is saved from now on: ${formatBytes(sizeBytes)}, for which it stood still for ${formatMs(downtimeMs)}; next in ${nextText}`,
+      `${pid} (${comm}) first checkpoint: ${formatBytes(sizeBytes)}, downtime ${formatMs(downtimeMs)}; next in ${nextText}`,
     );
   }
 
@@ -314,7 +317,7 @@ export class Jobs {
       code: failureReason.code,
       message: failureReason.detail ?? failureReason.message,
     });
-    const actionText = job.state === 'pending' ? 'is not begun again' : 'was not saved';
+    const actionText = job.state === 'pending' ? 'was not restarted' : 'was not checkpointed';
     if (job.reason !== message && (job.state === 'pending' || this.isProcessAlive(job)))
       this.agent.journal.add('refused', `${pid} (${comm}) ${actionText}: ${message}`);
     this.reschedule(job, 'failed', message);
@@ -333,7 +336,7 @@ export class Jobs {
   private async restart(job: Job): Promise<void> {
     const { record } = job;
     if (isRestartInProgress(this.agent, record.pid))
-      return this.reschedule(job, 'busy', 'it is being begun again');
+      return this.reschedule(job, 'busy', 'restart in progress');
     const checkpoints = await this.store.listCheckpoints(record);
     if (checkpoints.length === 0) {
       this.jobs.delete(record.pid);
@@ -357,7 +360,10 @@ export class Jobs {
         diedByMs,
       });
       if (restarted.ok) {
-        const notes = [`goes on from its save of ${formatAge(Date.now() - timeMs)} ago`, restarted.value];
+        const notes = [
+          `restarted from a checkpoint taken ${formatAge(Date.now() - timeMs)} ago`,
+          restarted.value,
+        ];
         this.agent.journal.add('note', `${record.pid} (${record.comm}) ${notes.filter(Boolean).join('; ')}`);
         return this.markRunning(job);
       }

@@ -1,6 +1,6 @@
 // The part of the disk that the saves of a user's jobs may take, with what he has saved himself: the oldest go first,
 // but the last of each job stays.
-import { ok, legacyRefuse, type Result } from '../../../proto';
+import { ok, refuse, type Result } from '../../../proto';
 import { formatBytes } from '../../../scheduler/state/format';
 import { defaultCheckpointDirectory } from '../checkpoints';
 import { readDiskCapacity, type DiskCapacity } from '../disk-capacity';
@@ -36,13 +36,13 @@ export async function ensureQuota(
       const usedFraction = (manualBytes + jobBytes + neededBytes) / quotaBytes;
       const isNearlyFull = usedFraction >= QUOTA_WARNING_FRACTION;
       const note = isNearlyFull
-        ? `saves of its user take ${formatBytes(manualBytes + jobBytes)} of ${formatBytes(quotaBytes)}`
+        ? `the user's checkpoints use ${formatBytes(manualBytes + jobBytes)} of ${formatBytes(quotaBytes)}`
         : '';
       return ok({ capacity, note });
     }
     const oldest = await findOldestSuperseded(store, uid);
     if (oldest === undefined)
-      return legacyRefuse('no-room', `it takes ${formatBytes(neededBytes)}, and ${limitReason}`);
+      return refuse('checkpoint-too-large', { size: formatBytes(neededBytes), quota: limitReason });
     await deleteCheckpoint(oldest);
   }
 }

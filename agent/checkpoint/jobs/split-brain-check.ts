@@ -22,10 +22,10 @@ export async function findPossibleLiveCopy(
     }),
   );
   const holder = replies.find(({ found }) => found === true);
-  if (holder !== undefined) return `${holder.name} still has it, and is about to end it`;
+  if (holder !== undefined) return `${holder.name} still has a copy of the job and is about to kill it`;
   const unreachable = replies.find(({ found }) => found === undefined);
   const timeoutMs = Math.max(1000 * config.limits.remote_timeout_s, LEASE.homeExpiryMs);
   return unreachable === undefined || agentUptimeMs > timeoutMs
     ? undefined
-    : `${unreachable.name} may still run it, and does not answer: it is waited for, ${timeoutMs / 1000} s at most`;
+    : `${unreachable.name} is unreachable and may still run the job; waiting up to ${timeoutMs / 1000} s`;
 }

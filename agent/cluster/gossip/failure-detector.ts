@@ -95,14 +95,14 @@ export class FailureDetector extends EventEmitter<FailureDetectorEvents> {
   onConnected(id: number): void {
     if (this.firstConnectedMs.has(id)) return;
     this.firstConnectedMs.set(id, performance.now());
-    this.journal.add('node', `${this.peers.name(id)} is there`);
+    this.journal.add('node', `${this.peers.name(id)} is connected`);
   }
 
   private logMissingNodes(): void {
     for (const { id } of this.peers.otherMembers) {
       if (this.firstConnectedMs.has(id) || this.statuses.get(id) !== 'dead') continue;
       this.loggedAsMissing.add(id);
-      this.journal.add('node', `${this.peers.name(id)} has not been there since this node is up`);
+      this.journal.add('node', `${this.peers.name(id)} has been unreachable since this node started`);
     }
   }
 
@@ -133,7 +133,10 @@ export class FailureDetector extends EventEmitter<FailureDetectorEvents> {
     this.loggedAtMs.set(effect.nodeId, [...before, nowMs]);
     const message = describeChange(effect, (id) => this.peers.name(id));
     const isLast = before.length === MAX_LOGGED_CHANGES - 1;
-    this.journal.add('node', isLast ? `${message}; for some minutes no more is said of that` : message);
+    this.journal.add(
+      'node',
+      isLast ? `${message}; further changes of this node are not logged for a few minutes` : message,
+    );
   }
 }
 
@@ -148,9 +151,14 @@ export function describeChange(
   if (status === 'left') return `${name} has left`;
   if (status === 'alive')
     return previous === 'alive'
-      ? `the agent of ${name} was started anew`
-      : `${name} is back, it was ${STATUS_LABELS[previous ?? 'dead']}`;
+      ? `the agent of ${name} restarted`
+      : `${name} is back (was ${STATUS_LABELS[previous ?? 'dead']})`;
   return `${name} is ${STATUS_LABELS[status]}: ${detail}`;
 }
 
-const STATUS_LABELS = { alive: 'alive', suspect: 'suspected', dead: 'taken for dead', left: 'away' } as const;
+const STATUS_LABELS = {
+  alive: 'alive',
+  suspect: 'suspected',
+  dead: 'declared dead',
+  left: 'offline',
+} as const;

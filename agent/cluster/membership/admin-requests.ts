@@ -1,7 +1,6 @@
 // What an administrator may change of who belongs to the cluster: tokens for machines that join, and the
 // removal of nodes. Only the node with the cluster's authority does it; the others say which that is.
 import {
-  legacyRefuse,
   type PendingJoinsReply,
   type PendingJoinsRequest__Output,
   type BalanceReply,
@@ -18,7 +17,7 @@ import { isRootlessAuthority } from './node-files';
 import { fingerprintOf } from '../rpc/member-certificate';
 import { isValidOwner } from '../rpc/member-names';
 import { toRefusalMessage } from '../rpc/peer-client';
-import { failure } from '../../../proto/errors';
+import { failure, refusal } from '../../../proto/errors';
 import type { RosterExchange } from './roster-exchange';
 
 type Dependencies = Pick<ClusterContext, 'identity' | 'journal' | 'peers' | 'roster'>;
@@ -43,17 +42,12 @@ export class AdminRequests {
       if ((owner !== undefined || untrusted) && isRootlessAuthority(this.agent.identity.ca.toString()))
         return {
           refusal: toRefusalMessage(
-            legacyRefuse(
-              'bad-input',
-              `all agents of this cluster are yours already: create the token without ${untrusted ? '--untrusted' : '--user'}`,
-            ).error,
+            refusal('token-option-in-rootless-cluster', { option: untrusted ? '--untrusted' : '--user' }),
           ),
         };
       if (owner !== undefined && !isValidOwner(owner))
         return {
-          refusal: toRefusalMessage(
-            legacyRefuse('bad-input', `user ${uid} of group ${gid} can have no such agent`).error,
-          ),
+          refusal: toRefusalMessage(refusal('invalid-token-owner', { uid, gid })),
         };
       const token = authority.tokens.create(hours, once, Date.now(), owner, untrusted);
       if (!token.ok) return { refusal: toRefusalMessage(token.error) };
@@ -98,17 +92,12 @@ export class AdminRequests {
     if (!found.ok) return { refusal: toRefusalMessage(found.error) };
     if (node === peers.self.id)
       return {
-        refusal: toRefusalMessage(legacyRefuse('bad-input', 'Unable to suppress current node.').error),
+        refusal: toRefusalMessage(refusal('remove-own-node')),
       };
     return this.withAuthority(async ({ authority }) => {
       if (roster?.nodes.some(({ id }) => id === node) !== true)
         return {
-          refusal: toRefusalMessage(
-            legacyRefuse(
-              'bad-input',
-              `${found.value.name} is in the configuration of every node: take it out there`,
-            ).error,
-          ),
+          refusal: toRefusalMessage(refusal('node-statically-configured', { node: found.value.name })),
         };
       const removal = authority.createRemoval(node);
       await this.exchange.notifyRemoved(removal); // afterwards nobody speaks to it any more
@@ -136,12 +125,8 @@ export class AdminRequests {
   // The first node has the authority, and there is no moving it yet.
   private notAuthorityRefusal(): Refusal {
     const { peers, roster } = this.agent;
-    if (roster === undefined)
-      return legacyRefuse(
-        'failed',
-        'the nodes of this cluster are in the configuration of each: nobody joins or is removed while it runs',
-      ).error;
-    return legacyRefuse('failed', `the cluster's authority is on ${peers.name(1)}: say it there`).error;
+    if (roster === undefined) return refusal('static-membership');
+    return refusal('not-first-node', { node: peers.name(1) });
   }
 }
 
@@ -151,6 +136,6 @@ async function syncJoinPort(joinServer: JoinServer): Promise<Refusal | undefined
     await joinServer.syncPort();
     return undefined;
   } catch (error) {
-    return failure(`cannot listen on port ${joinServer.port}, where machines join`, error);
+    return failure(`cannot listen on join port ${joinServer.port}`, error);
   }
 }

@@ -4,14 +4,7 @@ import { createHash, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { JoinReply } from '../../../proto';
-import {
-  legacyRefusal,
-  ok,
-  legacyRefuse,
-  type Refusal,
-  type Refused,
-  type Result,
-} from '../../../proto/errors';
+import { ok, refusal, refuse, type Refusal, type Refused, type Result } from '../../../proto/errors';
 import { maxNodes } from '../../../proto/pid';
 import type { ClusterContext } from './cluster-context';
 import { JoinTokens } from './join-tokens';
@@ -33,10 +26,7 @@ export interface AdmissionClaim extends JoinClaim {
 }
 
 /** What a machine is told whose token is not good; the same whatever is wrong with it. */
-export const TOKEN_REFUSED: Refusal = legacyRefusal(
-  'not-permitted',
-  'the token is not good: it is wrong, or has expired, was used already or was revoked; krgadm token create makes another one',
-);
+export const TOKEN_REFUSED: Refusal = refusal('token-rejected');
 
 // Loaded late: its libraries take memory that most agents never need.
 function loadCertificateModule(): typeof import('../rpc/certificates') {
@@ -83,11 +73,10 @@ export class Authority {
    */
   async renew(node: number, requestPem: string, now: Date): Promise<Result<string>> {
     const member = this.roster.nodes.find(({ id }) => id === node);
-    if (member === undefined)
-      return legacyRefuse('not-permitted', `node ${node} does not belong to the cluster`);
+    if (member === undefined) return refuse('renewal-not-member', { node });
     const { certifyNode, parseSigningRequest } = loadCertificateModule();
     const request = await parseSigningRequest(requestPem);
-    if (request === undefined) return legacyRefuse('bad-input', 'the request for a certificate is none');
+    if (request === undefined) return refuse('invalid-signing-request');
     const certPem = await certifyNode(
       this.signer(),
       {
@@ -111,7 +100,7 @@ export class Authority {
   private async admitNow(tokenId: string, claim: AdmissionClaim, now: Date): Promise<Result<JoinReply>> {
     const { certifyNode, parseSigningRequest } = loadCertificateModule();
     const request = await parseSigningRequest(claim.requestPem);
-    if (request === undefined) return legacyRefuse('bad-input', 'the request for a certificate is none');
+    if (request === undefined) return refuse('invalid-signing-request');
     const existing = this.roster.nodes.find(({ certPem }) =>
       new X509Certificate(certPem).publicKey.export({ type: 'spki', format: 'der' }).equals(request.spki),
     );
@@ -122,11 +111,7 @@ export class Authority {
     const checkClaim = checkTokenKind(claim, kind.owner) ?? this.checkClaim(claim);
     if (checkClaim !== undefined) return checkClaim;
     const id = claim.previousId ?? 1 + Math.max(this.roster.lastId, this.ids.readAll()[0] ?? 1);
-    if (id > maxNodes())
-      return legacyRefuse(
-        'no-room',
-        `all ${maxNodes()} ids of the cluster have been given out; each is given once`,
-      );
+    if (id > maxNodes()) return refuse('node-ids-exhausted', { max: maxNodes() });
     if (!this.tokens.use(tokenId, createHash('sha256').update(request.spki).digest('hex'), now.getTime()))
       return { ok: false, error: TOKEN_REFUSED };
     if (claim.previousId === undefined) this.ids.write(1, id); // before anybody hears of it
@@ -139,7 +124,7 @@ export class Authority {
     this.roster.addCertificate(certPem);
     this.agent.journal.add(
       'node',
-      `${claim.name} (${claim.address}:${claim.port}) has joined as ${describeMember(id, kind)}, with token ${tokenId}`,
+      `${claim.name} (${claim.address}:${claim.port}) joined as ${describeMember(id, kind)} with token ${tokenId}`,
     );
     return ok(this.joinReply(id, certPem));
   }
@@ -149,20 +134,13 @@ export class Authority {
     if (checkClaim !== undefined) return checkClaim;
     const { name, address, port } = claim;
     const members = this.agent.peers.members.filter(({ id }) => id !== claim.previousId);
-    if (members.some((node) => node.name === name))
-      return legacyRefuse(
-        'bad-input',
-        `there is a node called ${name} already: give another name with --name, or remove that node (krgadm nodes del)`,
-      );
+    if (members.some((node) => node.name === name)) return refuse('node-name-in-use', { name });
     const addressOwner = members.find(
       (node) => node.address === address && node.port === port && !this.isOfflineUntrusted(node),
     );
     return addressOwner === undefined
       ? undefined
-      : legacyRefuse(
-          'bad-input',
-          `${address}:${port} is that of ${addressOwner.name}: remove it (krgadm nodes del), or give another one with --address or --port`,
-        );
+      : refuse('node-address-in-use', { address, port, node: addressOwner.name });
   }
 
   // Its address may have been given to another machine meanwhile, and it gets a certificate for its next one.
@@ -179,35 +157,21 @@ export class Authority {
 
 /** Why a machine cannot be called so, or be there; undefined: it can. */
 export function validateClaim({ name, address, port }: Omit<JoinClaim, 'requestPem'>): Refused | undefined {
-  if (!isMemberName(name))
-    return legacyRefuse(
-      'bad-input',
-      `${JSON.stringify(name.slice(0, 64))} is no name for a node: letters, digits, - . and _, not only digits, at most 63; give another one with --name`,
-    );
+  if (!isMemberName(name)) return refuse('invalid-node-name', { name: JSON.stringify(name.slice(0, 64)) });
   if (!isMemberAddress(address) || !(port >= 1 && port <= 65_535))
-    return legacyRefuse(
-      'bad-input',
-      `${JSON.stringify(address.slice(0, 64))} port ${port} is no address that nodes can dial: a host name or an IPv4 address`,
-    );
+    return refuse('invalid-node-endpoint', { address: JSON.stringify(address.slice(0, 64)), port });
   return undefined;
 }
 
 function describeMember(id: number, { owner, isUntrusted }: MemberKind): string {
-  if (owner !== undefined) return `node ${id} for the tasks of user ${owner.uid}`;
-  return isUntrusted === true ? `node ${id}, a host` : `node ${id}`;
+  if (owner !== undefined) return `rootless node ${id} of user ${owner.uid}`;
+  return isUntrusted === true ? `untrusted node ${id}` : `node ${id}`;
 }
 
 // A token says what it takes in, and the certificate what its holder is believed; the wrong one would make a
 // machine that hosts nothing.
 function checkTokenKind({ tasks }: AdmissionClaim, owner: Owner | undefined): Result<never> | undefined {
   if (tasks === (owner !== undefined)) return undefined;
-  if (tasks)
-    return legacyRefuse(
-      'bad-input',
-      'the token is for machines: krgadm token create --user NAME, where it was made, makes one for an agent without root',
-    );
-  return legacyRefuse(
-    'bad-input',
-    `the token is for agents of user ${owner?.uid} without root: krgadm join --user`,
-  );
+  if (tasks) return refuse('token-not-for-rootless');
+  return refuse('token-for-rootless', { uid: owner?.uid ?? 0 });
 }

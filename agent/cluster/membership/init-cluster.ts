@@ -1,6 +1,6 @@
 // Makes this machine the first node of a new cluster, as far as files go.
 import { randomBytes } from 'node:crypto';
-import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { ok, refusal, type Result } from '../../../proto/errors';
 import type { ClusterSize } from '../../../proto/pid';
 import { createAuthority, issueNodeCertificate } from '../rpc/certificates';
 import type { Config } from '../../platform/config/config';
@@ -52,18 +52,10 @@ export function validateNodeOptions({
   address,
   port,
 }: NodeOptions): ReturnType<typeof checkCanBecomeNode> {
-  if (!isMemberName(name))
-    return legacyRefuse(
-      'bad-input',
-      `${JSON.stringify(name)} is no name for a node: letters, digits, - . and _, not only digits, at most 63; give another one with --name`,
-    ).error;
-  if (!isMemberAddress(address))
-    return legacyRefuse(
-      'bad-input',
-      `${JSON.stringify(address)} is no address that nodes can dial: give a host name or an IPv4 address with --address`,
-    ).error;
+  if (!isMemberName(name)) return refusal('invalid-node-name', { name: JSON.stringify(name) });
+  if (!isMemberAddress(address)) return refusal('invalid-node-address', { address: JSON.stringify(address) });
   // The next port is where machines join.
   return Number.isInteger(port) && port >= 1 && port < 65_535
     ? undefined
-    : legacyRefuse('bad-input', `--port ${port}: wanted a number from 1 to 65534`).error;
+    : refusal('invalid-agent-port', { port: String(port) });
 }

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { connect as connectTls, type DetailedPeerCertificate, type PeerCertificate } from 'node:tls';
 import { packageDefinition, type JoinClient, type JoinPackage, type JoinReply__Output } from '../../../proto';
-import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { ok, refuse, type Result } from '../../../proto/errors';
 import { createSigningRequest } from '../rpc/certificates';
 import type { Config } from '../../platform/config/config';
 import { validateNodeOptions, type NodeOptions } from './init-cluster';
@@ -56,19 +56,11 @@ export async function joinCluster(
     checkCanBecomeNode(places) ?? validateNodeOptions({ ...options, address: options.address ?? 'unknown' });
   if (problem !== undefined) return { ok: false, error: problem };
   const token = parseToken(tokenText);
-  if (token === undefined)
-    return legacyRefuse(
-      'bad-input',
-      'that is no token: it begins with krg1. and is printed by krgadm init and krgadm token create',
-    );
-  const server = await identifyServer(seed, token.authority, 'the token is for');
+  if (token === undefined) return refuse('malformed-token');
+  const server = await identifyServer(seed, token.authority, 'the token');
   if (!server.ok) return server;
   const isRootlessCluster = isRootlessAuthority(server.value.caPem);
-  if (isRootlessCluster && places.isSystemWide)
-    return legacyRefuse(
-      'bad-input',
-      'that is a cluster of agents without root, which takes in no machine: krgadm join --user takes part in it',
-    );
+  if (isRootlessCluster && places.isSystemWide) return refuse('cluster-is-rootless');
   const resolved = {
     ...options,
     address: options.address ?? server.value.localAddress,
@@ -97,7 +89,7 @@ export async function identifyServer(
     ALPNProtocols: ['h2'],
     timeout: CONNECT_TIMEOUT_MS,
   });
-  socket.once('timeout', () => socket.destroy(new Error('it does not answer')));
+  socket.once('timeout', () => socket.destroy(new Error('connection timed out')));
   try {
     await once(socket, 'secureConnect');
     const localAddress = (socket.localAddress ?? '').replace(/^::ffff:/, '');
@@ -106,15 +98,13 @@ export async function identifyServer(
     const found = chain.find((candidate) => fingerprintOf(candidate).equals(authority));
     if (certificate !== undefined && found !== undefined)
       return ok({ caPem: found.toString(), certificate, localAddress });
-    return legacyRefuse(
-      'not-permitted',
-      `${host}:${port} is not of the cluster that ${authoritySource}: nothing was told to it`,
-    );
+    return refuse('wrong-cluster', { host, port, source: authoritySource });
   } catch (error) {
-    return legacyRefuse(
-      'unreachable',
-      `cannot reach ${host}:${port}: ${error instanceof Error ? error.message : String(error)}; the port is open only while a token is good or machines may ask`,
-    );
+    return refuse('join-port-unreachable', {
+      host,
+      port,
+      error: error instanceof Error ? error.message : String(error),
+    });
   } finally {
     socket.destroy();
   }
@@ -160,7 +150,9 @@ async function sendJoinRequest(
   let serverFingerprint: Buffer = Buffer.alloc(0);
   const checkServerIdentity = (_host: string, certificate: PeerCertificate): Error | undefined => {
     serverFingerprint = fingerprintOf(new X509Certificate(certificate.raw));
-    return trustedNodeIdOf(certificate.subject.CN) === undefined ? new Error('that is no node') : undefined;
+    return trustedNodeIdOf(certificate.subject.CN) === undefined
+      ? new Error('the certificate does not belong to a trusted node')
+      : undefined;
   };
   const client = createJoinClient(seed, caPem, checkServerIdentity);
   const endpoint = `${seed.host}:${seed.port}`;
@@ -187,10 +179,7 @@ async function sendJoinRequest(
     const refusal = refusalIn(reply.value);
     return refusal === undefined ? reply : { ok: false, error: refusal };
   } catch {
-    return legacyRefuse(
-      'unreachable',
-      `${endpoint} cannot be spoken to: its certificate was not issued by the cluster's authority, or it is gone`,
-    );
+    return refuse('join-handshake-failed', { endpoint });
   } finally {
     client.close();
   }
@@ -211,7 +200,7 @@ export function installJoinReply(
     options.tasks !== (member.owner !== undefined) ||
     !new X509Certificate(certificate).checkPrivateKey(createPrivateKey(keyPem))
   )
-    return legacyRefuse('failed', 'the answer is not a certificate for this machine');
+    return refuse('join-certificate-invalid');
   const node = { id, name: options.name, address: options.address, port: options.port };
   writeNode(places, node, { caPem, certPem: certificate, keyPem });
   const members = new RecordStore<{ certPem: string }>(join(places.lib, 'members'), 'power');

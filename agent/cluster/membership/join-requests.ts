@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import type { ServerWritableStream } from '@grpc/grpc-js';
 import {
   ok,
-  legacyRefuse,
+  refuse,
   type PendingJoin,
   type PendingJoinsReply,
   type PendingJoinsRequest__Output,
@@ -106,7 +106,7 @@ export class JoinRequests {
     else if (handle === 'deny') return this.deny(approvalCode);
     else if (handle === 'forget') return this.forget(approvalCode);
     else if (handle === 'approve' && approvalCode !== '')
-      return this.approve(approvalCode, { description: 'by its number', recordMachine });
+      return this.approve(approvalCode, { description: 'by approval code', recordMachine });
     else if (handle === 'approve') return this.approveAll(machineCount, seconds, recordMachine);
     return ok(this.status());
   }
@@ -197,22 +197,18 @@ export class JoinRequests {
       previousId !== undefined &&
       ['alive', 'suspect'].includes(gossip.failureDetector.statusOf(previousId) ?? '')
     )
-      return legacyRefuse(
-        'failed',
-        `${name} says that it is the machine of ${peers.name(previousId)}, which is there: wait until that is down, or krgadm netboot deny ${number}`,
-      );
+      return refuse('machine-already-online', { name, node: peers.name(previousId), code: number });
     const admission = await this.admit(machine, previousId);
     if (!admission.ok) return admission;
     const { id = 0 } = admission.value;
     this.recordMachine(id, identityOf(machine));
     if (recordMachine) this.remembered.remember(id, machine.call.request);
-    if (this.waiting.find(number) !== machine)
-      return legacyRefuse('unreachable', `${name} has gone meanwhile; when it asks again it is node ${id}`);
+    if (this.waiting.find(number) !== machine) return refuse('join-request-withdrawn', { name, id });
     this.waiting.remove(machine);
     finishCall(machine.call, admission.value);
     journal.add(
       'node',
-      `${name} asked to join from ${machine.address} (${machine.mac || 'of another network'}) and was let in ${description}`,
+      `${name} requested to join from ${machine.address} (${machine.mac || 'MAC unknown'}) and was approved ${description}`,
     );
     this.onAdmitted();
     return ok({ ...this.status(), machines: [{ ...describe(number, machine), id }] });
@@ -243,10 +239,7 @@ export class JoinRequests {
 
   private approveAll(machines: number, seconds: number, recordMachine: boolean): Result<PendingJoinsReply> {
     if (!(machines >= 1 && machines < maxNodes() && seconds >= 1 && seconds <= MAX_WINDOW_SECONDS))
-      return legacyRefuse(
-        'bad-input',
-        `so many machines for so long are taken in: 1 to ${maxNodes() - 1}, for a day at most`,
-      );
+      return refuse('approval-window-out-of-range', { max: maxNodes() - 1 });
     this.approvalWindow = {
       machines,
       left: machines,
@@ -270,11 +263,11 @@ export class JoinRequests {
       // looked at anew: it may have been forgotten since, or removed
       if (machine !== undefined && this.isProved(machine, machine.proof))
         return void (await this.tryApprove(number, {
-          description: 'as its TPM vouches for it',
+          description: 'by TPM attestation',
           recordMachine: true,
         }));
       if (approvalWindow.left === 0 || performance.now() > approvalWindow.untilMs) return;
-      const description = `with all, ${approvalWindow.machines - approvalWindow.left + 1} of ${approvalWindow.machines}`;
+      const description = `by --all (${approvalWindow.machines - approvalWindow.left + 1} of ${approvalWindow.machines})`;
       const approved = await this.tryApprove(number, {
         description,
         recordMachine: approvalWindow.recordMachine,
@@ -284,7 +277,9 @@ export class JoinRequests {
   }
 
   private tryApprove(number: string, approval: Approval): Promise<Result<PendingJoinsReply>> {
-    return this.approve(number, approval).catch((error: unknown) => legacyRefuse('failed', String(error)));
+    return this.approve(number, approval).catch((error: unknown) =>
+      refuse('join-approval-failed', { error: String(error) }),
+    );
   }
 
   private recordMachine(id: number, machine: string | undefined): void {
@@ -320,25 +315,13 @@ export class JoinRequests {
   }
 }
 
-const REQUESTS_DISABLED = legacyRefuse(
-  'not-permitted',
-  'machines may not ask to join this cluster now: on its first node, root types krgadm netboot allow',
-);
-const QUEUE_FULL = legacyRefuse(
-  'busy',
-  'as many machines as may wait already: ask again when some have been answered',
-);
-const TOO_MANY_FROM_ADDRESS = legacyRefuse(
-  'busy',
-  'too many ask from the address of this machine: ask again',
-);
-const DENIED = legacyRefuse('not-permitted', 'the cluster does not take this machine in');
+const REQUESTS_DISABLED = refuse('join-requests-disabled');
+const QUEUE_FULL = refuse('join-queue-full');
+const TOO_MANY_FROM_ADDRESS = refuse('too-many-join-requests');
+const DENIED = refuse('join-request-denied');
 
 function unknownCodeRefusal(number: string): Refused {
-  return legacyRefuse(
-    'not-found',
-    `no machine shows ${JSON.stringify(number.slice(0, 20))} now; krgadm netboot list has those that ask`,
-  );
+  return refuse('unknown-approval-code', { code: JSON.stringify(number.slice(0, 20)) });
 }
 
 function finishCall(call: Call, joined: JoinReply): void {

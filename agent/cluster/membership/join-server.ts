@@ -55,7 +55,11 @@ export class JoinServer {
   ) {
     this.announcement = new Announcement(
       { address: agent.peers.self.address, joinPort: this.port, authorityPem: tls.ca.toString() },
-      (error) => agent.log.warn({ error: String(error) }, 'krgadm discover will not find this cluster'),
+      (error) =>
+        agent.log.warn(
+          { error: String(error) },
+          'mDNS announcement failed; krgadm discover will not find this cluster',
+        ),
     );
   }
 
@@ -157,7 +161,7 @@ export class JoinServer {
     this.lastRejectionLogMs = nowMs;
     this.agent.log.warn(
       { token: token.slice(0, 16), name: name.slice(0, 64) },
-      'somebody wanted to join with a token that is not good',
+      'rejected a join with an invalid token',
     );
   }
 }

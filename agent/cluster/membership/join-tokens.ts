@@ -4,7 +4,7 @@ import { kindOf, type MemberKind, type Owner } from '../rpc/member-names';
 import { RecordStore } from '../../platform/daemon/record-store';
 import { deriveTokenKey, newToken, formatToken } from './token-format';
 import type { TokenStatus } from '../../../proto';
-import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { ok, refuse, type Result } from '../../../proto/errors';
 
 /** What is kept of a token: not the token. */
 export interface TokenRecord extends MemberKind {
@@ -49,13 +49,9 @@ export class JoinTokens {
    */
   create(hours: number, once: boolean, nowMs: number, owner?: Owner, isUntrusted = false): Result<string> {
     if (!(hours > 0 && hours <= MAX_HOURS))
-      return legacyRefuse(
-        'bad-input',
-        `a token is good for more than 0 and at most ${MAX_HOURS} hours, not ${hours}`,
-      );
+      return refuse('token-lifetime-out-of-range', { hours, max: MAX_HOURS });
     this.expire(nowMs);
-    if (this.tokens.length >= MAX_TOKENS)
-      return legacyRefuse('busy', `${MAX_TOKENS} tokens are good already: revoke some`);
+    if (this.tokens.length >= MAX_TOKENS) return refuse('too-many-tokens', { max: MAX_TOKENS });
     const token = newToken(this.authority);
     const number = 1 + Math.max(0, ...this.tokens.map((record) => record.number));
     this.store({
@@ -120,11 +116,7 @@ export class JoinTokens {
 
   revoke(id: string, nowMs: number): Result<undefined> {
     const token = this.find(id, nowMs);
-    if (token === undefined)
-      return legacyRefuse(
-        'not-found',
-        `there is no token ${JSON.stringify(id.slice(0, 40))} that is good; krgadm token list shows those that are`,
-      );
+    if (token === undefined) return refuse('token-not-found', { id: JSON.stringify(id.slice(0, 40)) });
     this.remove(token);
     return ok(undefined);
   }

@@ -32,7 +32,7 @@ const TOKEN_INTERVAL_MS = 10_000; // how long the port stays open after the last
 const RENEWAL_INTERVAL_MS = 600_000; // the first node may be away for months
 const REMOVED_INTERVAL_MS = 1000;
 const SELF_REMOVED_MESSAGE =
-  'this node was removed from the cluster; its agent ends when the programs that have come home have ended';
+  'this node was removed from the cluster; its agent will exit after the processes that returned home have exited';
 
 /** What an agent with root and one without have in common; nobody hears of it yet. */
 export function createClusterContext(config: Config): ClusterContext {
@@ -84,20 +84,20 @@ export async function startMembership(
   const authorityServices = createAuthorityServices(agent, exchange);
   await authorityServices?.joinServer
     .syncPort()
-    .catch((error: unknown) => log.error({ error: String(error) }, 'nobody can join now'));
+    .catch((error: unknown) => log.error({ error: String(error) }, 'cannot open the join port'));
   roster?.on('removed', (node) =>
     agent.journal.add(
       'node',
       node === peers.self.id
         ? SELF_REMOVED_MESSAGE
-        : `${peers.name(node)} (node ${node}) does not belong to the cluster any more`,
+        : `${peers.name(node)} (node ${node}) is no longer a member of the cluster`,
     ),
   );
   const renewal = new CertificateRenewal(agent, authorityServices?.authority);
   renewal
     .renewIfDue(Date.now())
     // it may have been off for months
-    .catch((error: unknown) => log.error({ error: String(error) }, 'the certificate cannot be looked at'));
+    .catch((error: unknown) => log.error({ error: String(error) }, 'certificate renewal check failed'));
   const loops = [every(RENEWAL_INTERVAL_MS, log, () => renewal.renewIfDue(Date.now()))];
   if (roster !== undefined)
     loops.push(

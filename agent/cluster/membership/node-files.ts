@@ -3,7 +3,7 @@
 import { existsSync, mkdirSync, rmSync, readFileSync } from 'node:fs';
 import { X509Certificate } from 'node:crypto';
 import { dirname, join } from 'node:path';
-import { legacyRefuse, type Refusal } from '../../../proto/errors';
+import { refusal, type Refusal } from '../../../proto/errors';
 import { userDirectory, type UserEnvironment } from '../../../proto/user-directory';
 import type { Config } from '../../platform/config/config';
 import { replaceFile } from '../../platform/daemon/replace-file';
@@ -64,16 +64,9 @@ export interface NodeSecrets {
 
 /** Why this machine cannot become a node; undefined when it can. */
 export function checkCanBecomeNode({ config, isSystemWide }: NodePaths): Refusal | undefined {
-  if (isSystemWide && process.getuid?.() !== 0)
-    return legacyRefuse(
-      'not-permitted',
-      'only root can make this machine a node; with --user it becomes one of your own, for tasks',
-    ).error;
+  if (isSystemWide && process.getuid?.() !== 0) return refusal('node-setup-needs-root');
   if (!existsSync(config)) return undefined;
-  return legacyRefuse(
-    'failed',
-    `this machine is a node already: ${config} is there; krgadm cluster status asks its agent, which systemctl enable --now krgd starts`,
-  ).error;
+  return refusal('already-a-node', { config });
 }
 
 /** Makes this machine the node, as far as files go. What an earlier cluster has left is taken away. */

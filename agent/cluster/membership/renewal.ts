@@ -1,6 +1,6 @@
 // Renewal of the certificate of this node by the authority, with a new key, over the connection between the
 // two. It begins with a third of the lifetime left, early enough for an authority that is away for months.
-import { legacyRefuse, type Result } from '../../../proto/errors';
+import { refuse, type Result } from '../../../proto/errors';
 import type { ClusterContext } from './cluster-context';
 import type { Authority } from './authority';
 import { refusalIn } from '../rpc/peer-client';
@@ -35,8 +35,8 @@ export class CertificateRenewal {
       return;
     const renewed = await this.renew(nowMs);
     if (renewed.ok)
-      return journal.add('node', `${peers.self.name} has another certificate, good until ${renewed.value}`);
-    log.warn({ sentence: renewed.error.message, validTo }, 'the certificate of this node was not renewed');
+      return journal.add('node', `certificate of ${peers.self.name} renewed, valid until ${renewed.value}`);
+    log.warn({ error: renewed.error.message, validTo }, 'certificate renewal failed');
     if (Date.parse(validTo) - nowMs < WARN_BEFORE_EXPIRY_MS)
       journal.add(
         'error',
@@ -52,8 +52,7 @@ export class CertificateRenewal {
     const { requestPem, keyPem } = await certificates.createSigningRequest();
     const issued = await this.requestRenewal(requestPem, nowMs);
     if (!issued.ok) return issued;
-    if (!identity.install(issued.value, keyPem))
-      return legacyRefuse('failed', 'the answer is not a later certificate for this node');
+    if (!identity.install(issued.value, keyPem)) return refuse('renewed-certificate-invalid');
     roster?.addCertificate(issued.value);
     return { ok: true, value: identity.certificate.validTo };
   }

@@ -5,7 +5,7 @@ import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { cpus, networkInterfaces, totalmem } from 'node:os';
 import type { ApprovalReply__Output, ApprovalRequest, JoinClient, JoinReply__Output } from '../../../proto';
-import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { ok, refuse, type Result } from '../../../proto/errors';
 import { createSigningRequest } from '../rpc/certificates';
 import { trustedNodeIdOf } from '../rpc/member-names';
 import { callWithDeadline, refusalIn } from '../rpc/peer-client';
@@ -42,15 +42,12 @@ export async function requestJoin(
   const problem =
     checkCanBecomeNode(places) ?? validateNodeOptions({ ...options, address: options.address ?? 'unknown' });
   if (problem !== undefined) return { ok: false, error: problem };
-  const server = await identifyServer(seed, Buffer.from(authority, 'base64url'), '--authority names');
+  const server = await identifyServer(seed, Buffer.from(authority, 'base64url'), '--authority');
   if (!server.ok) return server;
   const { caPem, certificate, localAddress } = server.value;
   const correctedTimeMs = clockCorrectionMs(certificate, caPem, Date.now());
   if (correctedTimeMs !== undefined && callbacks.setTime === undefined)
-    return legacyRefuse(
-      'failed',
-      `the clock of this machine says ${new Date().toISOString()}, when the certificate of ${seed.host} does not hold: set it, or let --set-clock do it`,
-    );
+    return refuse('clock-outside-certificate', { now: new Date().toISOString(), host: seed.host });
   if (correctedTimeMs !== undefined) callbacks.setTime?.(correctedTimeMs);
   const resolved = { ...options, address: options.address ?? localAddress };
   const { requestPem, keyPem } = await createSigningRequest(readIfExists(places.joiningKey));
@@ -71,7 +68,9 @@ async function awaitApproval(
   { showCode, setTime }: JoinCallbacks,
 ): Promise<Result<JoinReply__Output>> {
   const client = createJoinClient(seed, caPem, (_host, { subject }) =>
-    trustedNodeIdOf(subject.CN) === 1 ? undefined : new Error('that is not the first node'),
+    trustedNodeIdOf(subject.CN) === 1
+      ? undefined
+      : new Error('the certificate does not belong to the first node'),
   );
   const replies = client.requestApproval(request);
   let hasReplied = false;
@@ -86,12 +85,9 @@ async function awaitApproval(
   });
   client.close();
   if (joined === undefined)
-    return legacyRefuse(
-      'unreachable',
-      hasReplied
-        ? `the first node at ${seed.host} has gone before it answered: ask again`
-        : `${seed.host}:${seed.port} cannot be spoken to: it is not the first node of the cluster that --authority names, or it is gone`,
-    );
+    return hasReplied
+      ? refuse('join-request-disconnected', { host: seed.host })
+      : refuse('join-request-not-sent', seed);
   const refusal = refusalIn(joined);
   return refusal === undefined ? ok(joined) : { ok: false, error: refusal };
 }

@@ -100,7 +100,7 @@ export class BootServers {
     let stderrTail = '';
     const stderrClosed = new Promise((resolve) => stderr.on('error', () => undefined).once('close', resolve));
     const exited = Promise.all([ended, stderrClosed]).then(
-      () => `${name} has ended: ${stderrTail.trim().split('\n').at(-1) || 'it did not say why'}`,
+      () => `${name} exited: ${stderrTail.trim().split('\n').at(-1) || 'no error message'}`,
     );
     const server = { kill: () => kill('SIGKILL'), exited }; // neither has anything to put in order
     this.running.push(server);

@@ -3,13 +3,12 @@
 import { chmodSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import {
-  legacyRefuse,
   type PendingJoinsReply,
   type NetbootReply,
   type NetbootRequest__Output,
   type Refusal,
 } from '../../../proto';
-import { RefusalError } from '../../../proto/errors';
+import { RefusalError, refuse } from '../../../proto/errors';
 import { resolveAddress } from '../rpc/numeric-address';
 import { refusalIn, toRefusalMessage } from '../rpc/peer-client';
 import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
@@ -77,10 +76,7 @@ export class Netboot {
     if (this.servedInterface !== undefined)
       return this.servedInterface === name
         ? undefined
-        : legacyRefuse(
-            'busy',
-            `machines on ${this.servedInterface} are served already: krgadm netboot stop ends that`,
-          ).error;
+        : refuse('netboot-already-running', { name: this.servedInterface }).error;
     const problem = await checkPrerequisites(bootInterface.value, this.imageDirectory);
     if (problem !== undefined) return problem;
     replaceFile(this.interfaceFile, name, { sync: true });
@@ -89,9 +85,9 @@ export class Netboot {
     const refusal =
       servers.trouble === ''
         ? refusalIn(await this.controlJoinRequests('allow'))
-        : legacyRefuse('failed', servers.trouble).error;
+        : refuse('netboot-start-failed', { error: servers.trouble }).error;
     if (refusal !== undefined) await this.disable();
-    else this.agent.journal.add('node', `machines on ${name} that boot from the network can ask to join`);
+    else this.agent.journal.add('node', `network boot started on ${name}; join requests are allowed`);
     return refusal;
   }
 
@@ -99,10 +95,7 @@ export class Netboot {
     const { servedInterface } = this;
     await this.disable();
     if (servedInterface !== undefined)
-      this.agent.journal.add(
-        'node',
-        `machines on ${servedInterface} that boot from the network are not served any more`,
-      );
+      this.agent.journal.add('node', `network boot stopped on ${servedInterface}`);
     return refusalIn(await this.controlJoinRequests('forbid'));
   }
 
@@ -126,8 +119,7 @@ export class Netboot {
   private startServers(interfaceName: string): BootServers {
     return (this.servers = new BootServers(
       () => this.prepare(interfaceName),
-      (trouble) =>
-        this.agent.journal.add('error', `machines on ${interfaceName} cannot boot from here: ${trouble}`),
+      (trouble) => this.agent.journal.add('error', `network boot failed on ${interfaceName}: ${trouble}`),
     ));
   }
 
@@ -138,7 +130,7 @@ export class Netboot {
     if (refusal !== undefined) throw new RefusalError(refusal); // machines could not ask, nor know whom
     const { address = '', authority = '' } = reply;
     const missing = missingFilesReason(imageDirectory);
-    if (missing !== undefined) throw new Error(missing);
+    if (missing !== undefined) throw new RefusalError(missing);
     const bootInterface = findBootInterface(interfaceName, '');
     if (!bootInterface.ok) throw new RefusalError(bootInterface.error);
     const files = `${bootInterface.value.address}:${FILE_PORT}`;

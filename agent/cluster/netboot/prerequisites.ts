@@ -2,7 +2,7 @@
 import { existsSync, statSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
-import { ok, legacyRefuse, type Refusal, type Result } from '../../../proto/errors';
+import { ok, refusal, refuse, type Refusal, type Result } from '../../../proto/errors';
 import { execFile } from '../../platform/linux/child-process';
 import { FILE_PORT, IMAGE_FILES, type BootInterface } from './boot-files';
 import { DNSMASQ } from './boot-servers';
@@ -25,12 +25,9 @@ export function findBootInterface(wanted: string, ownAddress: string): Result<Bo
   const available =
     interfaces.map((bootInterface) => `${bootInterface.interface} (${bootInterface.address})`).join(', ') ||
     'none';
-  return legacyRefuse(
-    'bad-input',
-    wanted === ''
-      ? `no interface of this machine has the address ${ownAddress}: name one by --interface; there are ${available}`
-      : `there is no interface ${wanted} with an IPv4 address; there are ${available}`,
-  );
+  return wanted === ''
+    ? refuse('no-interface-with-address', { address: ownAddress, available })
+    : refuse('interface-not-found', { name: wanted, available });
 }
 
 /** Undefined: nothing. Takes a few seconds, for others in the network have to answer. */
@@ -38,22 +35,19 @@ export async function checkPrerequisites(
   bootInterface: BootInterface,
   imageDirectory: string,
 ): Promise<Refusal | undefined> {
-  const message =
+  return (
     missingFilesReason(imageDirectory) ??
     portConflictReason(await listListeningSockets(), bootInterface, REQUIRED_PORTS) ??
-    dhcpProblemReason(await probeDhcp(bootInterface), bootInterface);
-  return message === undefined ? undefined : legacyRefuse('failed', message).error;
+    dhcpProblemReason(await probeDhcp(bootInterface), bootInterface)
+  );
 }
 
 /** What is missing on this machine, in a sentence. After a loss of power a file may be there and empty. */
-export function missingFilesReason(imageDirectory: string): string | undefined {
+export function missingFilesReason(imageDirectory: string): Refusal | undefined {
   const isPresent = (name: string): boolean =>
     (statSync(join(imageDirectory, name), { throwIfNoEntry: false })?.size ?? 0) > 0;
-  if (!IMAGE_FILES.every(isPresent))
-    return 'there is no system yet that machines could boot: krgadm image makes it, in some minutes';
-  return existsSync(DNSMASQ)
-    ? undefined
-    : 'dnsmasq is not installed, and it tells machines what to boot: apt-get install dnsmasq-base';
+  if (!IMAGE_FILES.every(isPresent)) return refusal('boot-image-missing');
+  return existsSync(DNSMASQ) ? undefined : refusal('dnsmasq-missing');
 }
 
 // Without ss nobody knows, and dnsmasq will say that it has no port.
@@ -70,7 +64,7 @@ export function portConflictReason(
   sockets: string,
   bootInterface: BootInterface,
   ports: readonly number[],
-): string | undefined {
+): Refusal | undefined {
   for (const line of sockets.split('\n')) {
     const [, host = '', device, port, program, pid] =
       /^\S+ .*?(\S+?)(?:%(\S+))?:(\d+)\s+\S+:\*(?:.*?\("([^"]*)",pid=(\d+))?/.exec(line) ?? [];
@@ -79,7 +73,7 @@ export function portConflictReason(
       [undefined, bootInterface.interface].includes(device);
     if (!isSame || !ports.includes(Number(port))) continue;
     const portOwner = program === undefined ? 'another program' : `${program} (PID ${pid})`;
-    return `${portOwner} has port ${port} of this machine, which machines that boot ask: end it, or name another interface`;
+    return refusal('netboot-port-in-use', { port: Number(port), program: portOwner });
   }
   return undefined;
 }
@@ -88,11 +82,11 @@ export function portConflictReason(
 export function dhcpProblemReason(
   offers: readonly DhcpOffer[],
   bootInterface: BootInterface,
-): string | undefined {
+): Refusal | undefined {
   const other = offers.find(({ offersBootFile }) => offersBootFile);
   if (other !== undefined)
-    return `${other.server} already tells machines on ${bootInterface.interface} what to boot: end that first, or name another interface`;
+    return refusal('other-boot-server', { server: other.server, name: bootInterface.interface });
   return offers.some(({ givesAddress }) => givesAddress)
     ? undefined
-    : `no DHCP server answers on ${bootInterface.interface}, and machines that boot get their address from one`;
+    : refusal('no-dhcp-server', { name: bootInterface.interface });
 }

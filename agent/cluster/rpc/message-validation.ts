@@ -86,7 +86,7 @@ function admitRootlessCall(
   return isOverLimit
     ? {
         code: status.RESOURCE_EXHAUSTED,
-        details: `user ${owner.uid} has ${MAX_CONNECTIONS_PER_USER} such calls open here, the most at a time`,
+        details: `user ${owner.uid} has reached the limit of ${MAX_CONNECTIONS_PER_USER} concurrent calls of this method`,
       }
     : undefined;
 }

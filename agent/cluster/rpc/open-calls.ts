@@ -43,7 +43,7 @@ export function limitOpenCalls(userOf: (call: Call) => number | undefined): Serv
       if (count >= MAX_OPEN_CALLS)
         return call.sendStatus({
           code: status.RESOURCE_EXHAUSTED,
-          details: `${uid < 0 ? `node ${-uid}` : `user ${uid}`} has ${MAX_OPEN_CALLS} calls open here, the most at a time`,
+          details: `${uid < 0 ? `node ${-uid}` : `user ${uid}`} has reached the limit of ${MAX_OPEN_CALLS} concurrent calls`,
         });
       isCounted = true;
       counts.set(uid, count + 1);

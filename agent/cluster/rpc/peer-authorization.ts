@@ -130,7 +130,7 @@ export function memberKindDenialReason(
   if (isUntrusted === true) return untrustedDenialReason(method, request, caller, remoteNodeOf);
   return owner === undefined || ROOTLESS_METHODS.has(method)
     ? undefined
-    : `node ${caller} hosts tasks only and has no say in this`;
+    : `node ${caller} is a rootless agent and may not make this call`;
 }
 
 /**
@@ -145,7 +145,7 @@ export function callDenialReason(
 ): string | undefined {
   const requiredRole = ALLOWED_CALLER_BY_METHOD.get(method);
   if (caller === 0 || requiredRole === undefined)
-    return 'only nodes of the cluster may ask, and only what there is';
+    return 'the caller is not a cluster member, or the method is unknown';
   const kindDenial = memberKindDenialReason(method, request, caller, kind, (pid) =>
     endpoints.remoteNodeOf(pid),
   );
@@ -154,7 +154,7 @@ export function callDenialReason(
   if (requiredRole === 'sender')
     return request.from === caller
       ? undefined
-      : `node ${caller} speaks in the name of node ${request.from ?? 0}`;
+      : `node ${caller} may not call on behalf of node ${request.from ?? 0}`;
   const pid = treePidIn(request);
   const expectedCaller = {
     home: () => homeNode(pid) ?? 0,
@@ -163,7 +163,7 @@ export function callDenialReason(
   }[requiredRole]();
   return expectedCaller === undefined || expectedCaller === caller
     ? undefined
-    : `only the ${requiredRole} of ${pid} may say that, not node ${caller}`;
+    : `only the ${requiredRole} node of ${pid} may make this call, not node ${caller}`;
 }
 
 /**
@@ -176,11 +176,11 @@ export function taskDenialReason(
   owner?: Owner,
   { isUntrusted }: MemberKind = {},
 ): string | undefined {
-  if (caller === 0) return 'only nodes of the cluster may ask';
-  if (isUntrusted === true) return `node ${caller} is a host, which sends nothing to others`;
+  if (caller === 0) return 'the caller is not a cluster member';
+  if (isUntrusted === true) return `node ${caller} is untrusted and may not send tasks to other nodes`;
   if (start === undefined || start === null) return undefined;
   const home = homeNode(start.pid) ?? parseAlias(start.pid)?.node;
-  if (home !== caller) return `only the home of ${start.pid} may have it begin, not node ${caller}`;
+  if (home !== caller) return `only the home node of ${start.pid} may start it, not node ${caller}`;
   return foreignUserReason(start.uid, owner);
 }
 
@@ -191,7 +191,7 @@ export function taskDenialReason(
 export function foreignUserReason(uid: number | undefined, owner: Owner | undefined): string | undefined {
   return owner === undefined || uid === owner.uid
     ? undefined
-    : `it hosts the tasks of user ${owner.uid} alone`;
+    : `the rootless agent runs only tasks of user ${owner.uid}`;
 }
 
 /**

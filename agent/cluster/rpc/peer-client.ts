@@ -13,7 +13,6 @@ import { createSecureContext, type PeerCertificate, type SecureContext } from 'n
 import {
   ok,
   packageDefinition,
-  legacyRefuse,
   RefusalError,
   type Ok,
   type Outcome__Output,
@@ -25,7 +24,7 @@ import {
   type RefusalMessage,
   type Result,
 } from '../../../proto';
-import { decodeRefusal } from '../../../proto/errors';
+import { decodeRefusal, refusal, refused } from '../../../proto/errors';
 import type { MethodsOf } from './handlers';
 import { memberOf } from './member-names';
 
@@ -105,7 +104,7 @@ export function certificateCheck(
     if (tls.isRemoved?.(nodeId) === true) return new Error(`node ${nodeId} was removed from the cluster`);
     return memberOf(subject)?.id === nodeId
       ? undefined
-      : new Error(`certificate of ${String(subject)} where node ${nodeId} was expected`);
+      : new Error(`expected the certificate of node ${nodeId}, but received that of ${String(subject)}`);
   };
 }
 
@@ -121,7 +120,7 @@ export function callWithDeadline<Reply>(
   return new Promise((resolve) => {
     start({ deadline: Date.now() + timeoutMs }, (error, reply) => {
       if (error === null && reply !== undefined) resolve(ok(reply));
-      else resolve(legacyRefuse('unreachable', describeCallError(error, nodeName, timeoutMs)));
+      else resolve(refused(callRefusal(error, nodeName, timeoutMs)));
     });
   });
 }
@@ -131,7 +130,15 @@ export function describeCallError(error: ServiceError | null, nodeName: string, 
   if (error?.code === status.DEADLINE_EXCEEDED)
     return `${nodeName} did not answer within ${Math.round(timeoutMs / 100) / 10} s`;
   if (error?.code === status.UNAVAILABLE) return `${nodeName} cannot be reached`;
-  return `${nodeName} failed: ${error?.details ?? 'no answer'}`;
+  return `the call to ${nodeName} failed: ${error?.details ?? 'no answer'}`;
+}
+
+/** The refusal for a failed call. `describeCallError` gives the cause alone, for use in other messages. */
+export function callRefusal(error: ServiceError | null, node: string, timeoutMs: number): Refusal {
+  if (error?.code === status.DEADLINE_EXCEEDED)
+    return refusal('peer-timeout', { node, seconds: Math.round(timeoutMs / 100) / 10 });
+  if (error?.code === status.UNAVAILABLE) return refusal('peer-unreachable', { node });
+  return refusal('peer-call-failed', { node, error: error?.details ?? 'no answer' });
 }
 
 type PeerMethods = MethodsOf<PeerHandlers>;

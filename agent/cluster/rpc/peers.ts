@@ -2,7 +2,7 @@
 // each (itself included, so that a move to or from this node takes the same path as any other).
 import { EventEmitter } from 'node:events';
 import { connectivityState } from '@grpc/grpc-js';
-import { parseNode, legacyRefuse, type PeerClient, type Result } from '../../../proto';
+import { parseNode, refuse, type PeerClient, type Result } from '../../../proto';
 import { SMALL_CLUSTER_PEERS } from '../swim/small-cluster';
 import type { Config } from '../../platform/config/config';
 import type { JoinTarget } from '../../platform/native/frames';
@@ -126,7 +126,7 @@ export class Peers extends EventEmitter<PeersEvents> {
   find(text: string): Result<ClusterNode> {
     const found = this.findMember(text);
     return found.ok && found.value.owner !== undefined
-      ? legacyRefuse('cannot-move', `${found.value.name} hosts tasks only`)
+      ? refuse('rootless-node', { node: found.value.name })
       : found;
   }
 

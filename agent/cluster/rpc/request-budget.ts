@@ -13,7 +13,7 @@ class OverBudget {
   constructor(uid: number) {
     this.error = {
       code: status.RESOURCE_EXHAUSTED,
-      details: `user ${uid} asks too much at once; try again later`,
+      details: `user ${uid} has exceeded the request rate limit; try again later`,
     };
   }
 }

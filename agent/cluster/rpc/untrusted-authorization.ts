@@ -72,5 +72,5 @@ export function untrustedDenialReason(
   const pid = request.tree?.pid ?? request.pid ?? 0;
   return UNTRUSTED_NODE_RULES[method]?.(request, remoteNodeOf(pid) === caller) === true
     ? undefined
-    : `node ${caller} is a host, which computes for others and has no say in this`;
+    : `node ${caller} is untrusted and may not make this call`;
 }

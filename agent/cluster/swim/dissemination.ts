@@ -102,7 +102,7 @@ function syncOrigin(
 ): { reason: string; shouldBroadcast: boolean } {
   const shouldBroadcast = nodeId === from || (current !== undefined && current.status !== status);
   return {
-    reason: `node ${from} says that node ${nodeId} is ${status}, as node ${by} found`,
+    reason: `node ${from} reports node ${nodeId} as ${status}, according to node ${by}`,
     shouldBroadcast,
   };
 }

@@ -119,9 +119,9 @@ function receiveMessage(context: StepContext, from: number, message: MembershipM
 function receiveUpdate(context: StepContext, from: number, update: MemberUpdate): void {
   const { nodeId, status, by } = update;
   const before = memberAt(context.draft.table, nodeId);
-  const source = nodeId === by ? 'as it says itself' : `as node ${by} found`;
+  const source = nodeId === by ? 'according to the node itself' : `according to node ${by}`;
   applyUpdate(context, update, {
-    reason: `node ${from} says that node ${nodeId} is ${status}, ${source}`,
+    reason: `node ${from} reports node ${nodeId} as ${status}, ${source}`,
     shouldBroadcast: true,
   });
   // It was not dead but cut off, and may have buried us and others: both compare what they know.

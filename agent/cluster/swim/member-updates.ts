@@ -51,7 +51,7 @@ export function declareOverdueDead(context: StepContext): void {
   for (const { nodeId, sinceMs, suspectedBy } of draft.suspicions.filter(({ deadAtMs }) => deadAtMs <= now)) {
     const current = memberAt(draft.table, nodeId);
     const seconds = ((now - sinceMs) / 1000).toFixed(1);
-    const reason = `node ${nodeId} did not object for ${seconds} s to being suspected by ${formatNodeIds(suspectedBy)}`;
+    const reason = `node ${nodeId} did not refute the suspicion of ${formatNodeIds(suspectedBy)} within ${seconds} s`;
     if (current !== undefined)
       applyUpdate(
         context,

@@ -178,8 +178,8 @@ function handleFailedProbe(context: StepContext, { target, helpers, nacks }: Pro
   recordProbeResult(context, target, false);
   if (!isAliveOrSuspect(context, target)) return;
   adjustHealthScore(context, helpers.length > 0 ? helpers.length - nacks.length : 1);
-  const viaText = helpers.length > 0 ? `, nor by way of ${formatNodeIds(helpers)}` : '';
-  const reason = `node ${target} did not answer node ${context.draft.selfId}${viaText}`;
+  const viaText = helpers.length > 0 ? ` or indirect probes through ${formatNodeIds(helpers)}` : '';
+  const reason = `node ${target} did not answer a probe from node ${context.draft.selfId}${viaText}`;
   // helpers that heard nothing either confirm it
   for (const by of [context.draft.selfId, ...nacks]) suspectNode(context, target, reason, by);
   sendUntrackedPing(context, target);

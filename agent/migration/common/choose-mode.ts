@@ -47,7 +47,7 @@ export function chooseFallbackMode(
   };
   const fallback = chooseMode({ ...input, wanted: 'auto', policy, dirtyTracking: false });
   if (!fallback.ok) throw new Error(fallback.error.message); // only what is asked for by name is refused
-  return { ...fallback.value, reason: `precopy was given up: ${precopyFailure}; ${fallback.value.reason}` };
+  return { ...fallback.value, reason: `precopy was aborted: ${precopyFailure}; ${fallback.value.reason}` };
 }
 
 function buildModeInput(

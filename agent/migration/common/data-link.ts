@@ -51,7 +51,7 @@ export async function connectSender(agent: Dependencies, link: DataLink): Promis
     await pages.until(
       () => pages.isLinked,
       CONNECT_TIMEOUT_MS,
-      `${agent.peers.name(link.target)} did not take the connection for memory`,
+      `${agent.peers.name(link.target)} did not accept the page transfer connection`,
     );
     return pages;
   } catch (error) {
@@ -68,7 +68,11 @@ export async function openMemory(
   pages.isOpened = false;
   pages.send(
     FRAME.memory,
-    processes.map(({ pid, outerPid }) => `member=${pid}:${outerPid}`),
+    processes.map(({ pid, outerPid }) => `process=${pid}:${outerPid}`),
   );
-  await pages.until(() => pages.isOpened, OPEN_MEMORY_TIMEOUT_MS, 'its memory could not be opened');
+  await pages.until(
+    () => pages.isOpened,
+    OPEN_MEMORY_TIMEOUT_MS,
+    'the memory of the process tree could not be opened',
+  );
 }

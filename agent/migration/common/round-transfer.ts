@@ -4,6 +4,7 @@ import type { ServerReadableStream, ServiceError } from '@grpc/grpc-js';
 import { closeSync, fstatSync, openSync, readdirSync, readSync, statSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import type {
+  ImageChunk,
   ImageChunk__Output,
   Outcome,
   Outcome__Output,
@@ -50,11 +51,11 @@ export async function sendRound(
     );
   let isAnswered = false; // a target whose disk is full answers in the middle, and takes nothing more
   void answered.then(() => (isAnswered = true));
-  const write = async (chunk: object): Promise<void> => {
+  const write = async (chunk: ImageChunk): Promise<void> => {
     if (!isAnswered && !stream.write(chunk))
       await Promise.race([answered, new Promise((resolve) => stream.once('drain', resolve))]);
   };
-  await write({ unit: tree, file: '', round });
+  await write({ tree, file: '', round });
   for (const file of imageFiles(directory)) {
     for (const data of chunksOf(join(directory, file))) await write({ file, data });
   }
@@ -128,7 +129,7 @@ class ImageWriter {
   write(directory: string, name: string, data: Buffer): void {
     if (directory === '' || !SAFE_NAME_PATTERN.test(name) || name.startsWith('.'))
       throw new Error(`image file name ${JSON.stringify(name)} is not allowed`);
-    if (!hasFreeSpaceMargin(directory)) throw new Error('its images would fill the disk');
+    if (!hasFreeSpaceMargin(directory)) throw new Error('not enough disk space for the images');
     if (name !== this.name) {
       this.close();
       this.descriptor = openSync(join(directory, name), 'w', 0o600);

@@ -67,10 +67,10 @@ export function readManifest(
   const { description } = responseDeserialize?.(
     readImage(join(directory, DESCRIPTION_FILE)),
   ) as DescribeReply__Output;
-  if (description === null) throw new Error('the images came without a description');
+  if (description === null) throw new Error('the images contain no description of the process tree');
   const validationError = validateMessage('TreeDescription', description);
   if (validationError !== undefined)
-    throw new Error(`the description of the images makes no sense: ${validationError}`);
+    throw new Error(`invalid process tree description in the images: ${validationError}`);
   const plan = JSON.parse(readImage(join(directory, MEMORY_FILE), MAX_BYTES).toString()) as TreeMemoryPlan;
   return {
     ...plan,
@@ -101,7 +101,7 @@ export function readStreams(directory: string): Buffer | undefined {
   for (let offset = 0; offset < streams.length; offset += CHUNK_BYTES) {
     const frames = reader.push(streams.subarray(offset, offset + CHUNK_BYTES));
     if (frames.some(({ type }) => type !== FRAME.state))
-      throw new Error('what came of its streams is no state');
+      throw new Error('invalid stream state in the images: unexpected frame type');
     states.push(Buffer.concat(frames.flatMap(({ pieces }) => pieces)));
   }
   return Buffer.concat(states);

@@ -31,7 +31,7 @@ export async function truncateAppendedFiles(
 ): Promise<string[]> {
   if (readManifest(directory).description.files.length === 0 && appendedFiles(directory).size > 0)
     return [
-      'what it has appended since it was saved may be there twice: only its host has said to which files',
+      'data appended since the checkpoint may be duplicated: the list of appended files comes from an untrusted node',
     ];
   const lengths = await readAppendedLengths(agent, directory, undefined);
   if (lengths.length === 0) return [];
@@ -39,12 +39,13 @@ export async function truncateAppendedFiles(
   const written = await findOpenForWriting(agent.table.all(), new Set(lengths.map(({ path }) => path)));
   const userArg = formatUserArg(readImageUser(directory));
   const warnings = [...written].map(
-    (path) => `${path} has some of its lines twice: others write to it as well`,
+    (path) =>
+      `${path} may contain duplicate lines: it was not truncated because other processes also write to it`,
   );
   for (const { path, inode, sizeBytes } of lengths)
     if (!written.has(path))
       await agent.files
-        .run(['cut', userArg, `${inode}:${sizeBytes}:${path}`])
+        .run(['truncate', userArg, `${inode}:${sizeBytes}:${path}`])
         .catch((error: unknown) => warnings.push(error instanceof Error ? error.message : String(error)));
   return warnings;
 }

@@ -1,7 +1,7 @@
 // A unit that is taken from its last save, for the node on which it ran has died: this node, its home, has that on
 // disk and sends it as a source sends what it has dumped.
 import type { DumpReply__Output, PrepareReply__Output, TreeDescription__Output } from '../../../proto';
-import { legacyRefusal, refusal, RefusalError } from '../../../proto/errors';
+import { refusal, RefusalError } from '../../../proto/errors';
 import type { MigrationPlan } from '../protocol/home-record';
 import { describeDamage, findDamaged } from '../../platform/criu/checksums';
 import { removeCopy, makeDecompressedCopy } from '../../platform/criu/compressed-memory';
@@ -58,7 +58,7 @@ export class CheckpointSource implements MigrationSource {
     const description = this.readDescription();
     const damaged = await findDamaged(directory);
     if (damaged !== undefined)
-      throw new RefusalError(legacyRefusal('failed', describeDamage(directory, damaged)));
+      throw new RefusalError(refusal('checkpoint-damaged', { damage: describeDamage(directory, damaged) }));
     const tree = remoteTrees.get(this.plan.before.pid);
     if (tree?.isJoined === true)
       throw new RefusalError(refusal('remote-node-returned', { node: peers.name(tree.record.node) }));
@@ -100,7 +100,7 @@ export class CheckpointSource implements MigrationSource {
       await removeCopy(images);
     }
     const { processes, channels, ppid, limits } = description;
-    const modeReason = `from what was saved as version ${this.checkpoint.version}`;
+    const modeReason = `restored from checkpoint version ${this.checkpoint.version}`;
     return { refusal: null, processes, channels, ppid, limits, steps: [], mode: 'copy', modeReason };
   }
 
@@ -139,11 +139,12 @@ export class CheckpointSource implements MigrationSource {
       : 0;
     const notRolledBack =
       notRolledBackHere + (await this.rollBackOnOtherServers(isAbandoned ? serverNumber : undefined));
-    const reason = 'others have changed them as well, there were too many, or it ran at home meanwhile';
+    const reason =
+      'other processes changed the same files, the undo log was full, or the job ran on its home node in the meantime';
     if (notRolledBack > 0)
       journal.add(
         'note',
-        `${before.pid}: some of its changes to files since it was saved are not undone: ${reason}`,
+        `${before.pid}: some file changes made since the checkpoint were not rolled back: ${reason}`,
         before,
       );
   }

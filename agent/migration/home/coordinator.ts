@@ -167,7 +167,7 @@ export class Coordinator {
       checkpoint === undefined
         ? new RunningTreeSource(this.agent, plan)
         : new CheckpointSource(this.agent, plan, checkpoint);
-    const text = `${pid} is to go to ${target.name} (${request.reason})`;
+    const text = `migrating ${pid} to ${target.name} (${request.reason})`;
     this.agent.log.info({ pid, move: formatMigrationId(migrationId), target: target.name }, text);
     try {
       return ok(
@@ -182,7 +182,7 @@ export class Coordinator {
         ).run(),
       );
     } catch (error) {
-      return { ok: false, error: failure(`moving ${pid} failed`, error) };
+      return { ok: false, error: failure(`migration of ${pid} failed`, error) };
     }
   }
 
@@ -205,7 +205,7 @@ export class Coordinator {
     const comm = remoteTrees.get(pid)?.record.comm ?? 'process';
     if (!result.ok) {
       const why = `(${reason}): ${formatRefusal(result.error)}`;
-      journal.add('refused', `${pid} was not moved to ${target.name} ${why}`, before);
+      journal.add('refused', `${pid} was not migrated to ${target.name} ${why}`, before);
     } else if (result.value.totalMs > 0) {
       const event = { pid, comm, source, target: target.id, reason, downtimeMs: result.value.downtimeMs };
       journal.add(

@@ -117,7 +117,7 @@ export class RunningTreeSource implements MigrationSource {
     const name = peers.name(this.node);
     const refusal = refusalOfResult(await peers.call(this.node, 'Discard', before, RPC_TIMEOUT_MS));
     if (refusal === undefined) return;
-    const note = `what is left of ${before.pid} on ${name} is frozen and ends when ${name} answers`;
+    const note = `the old copy of ${before.pid} on ${name} stays frozen and will be discarded when ${name} responds`;
     journal.add('note', `${note}: ${refusal.message}`, before);
   }
 }

@@ -18,7 +18,7 @@ export async function backUpOpenFiles(
 ): Promise<string | undefined> {
   const paths = listWritableFiles(directory).map(({ path }) => path);
   if (paths.length === 0) return undefined;
-  return files.run(['keep', formatUserArg(user), directory, ...paths]).then(
+  return files.run(['backup', formatUserArg(user), directory, ...paths]).then(
     () => undefined,
     (error: unknown) => (error instanceof Error ? error.message : String(error)),
   );
@@ -39,7 +39,7 @@ export async function backUpServedFiles(
   const forbiddenFile = listWritableFiles(directory).find(({ path }) => !mayWrite(path));
   return forbiddenFile === undefined
     ? backUpOpenFiles(agent, directory, user)
-    : `${forbiddenFile.path} is none that its node could have open`;
+    : `${forbiddenFile.path} is listed as open for writing, but the remote node has no write access to it`;
 }
 
 /**
@@ -67,7 +67,7 @@ export async function recreateOpenFiles(
     ({ path, mode, sizeBytes }) => `${mode}:${sizeBytes}:${path}`,
   );
   if (wanted.length > 0)
-    await files.run(['make', formatUserArg(user), directory, ...wanted]).catch(() => undefined);
+    await files.run(['recreate', formatUserArg(user), directory, ...wanted]).catch(() => undefined);
 }
 
 function listWritableFiles(directory: string): ReturnType<typeof writtenFiles> {

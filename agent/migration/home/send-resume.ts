@@ -19,7 +19,7 @@ export async function sendResume(
       await agent.peers.call(node.id, 'Resume', tree, deadlineMs - performance.now()),
     );
     if (refusal === undefined) return true;
-    agent.log.warn({ pid: tree.pid, refusal }, 'go was not heard');
+    agent.log.warn({ pid: tree.pid, refusal }, 'resume request not acknowledged');
     if (refusal.kind === 'not-found') return true; // it died while it was held: joining the relay will tell
     await new Promise((resolve) => setTimeout(resolve, RESUME_RETRY_DELAY_MS));
   }

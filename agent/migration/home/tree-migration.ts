@@ -102,7 +102,9 @@ export class TreeMigration {
     } catch (error) {
       this.agent.homeLocks.settle(this.pid, false);
       await this.settleSockets(this.previousRecord?.fileServer);
-      await rollBack().catch((rollbackError: unknown) => this.logError(rollbackError, 'cannot undo a move'));
+      await rollBack().catch((rollbackError: unknown) =>
+        this.logError(rollbackError, 'migration rollback failed'),
+      );
       await this.settleSockets(this.previousRecord?.fileServer); // the source may have gone on until then
       throw error;
     } finally {
@@ -110,7 +112,7 @@ export class TreeMigration {
     }
     await this.settleSockets(this.fileServer?.number);
     await this.releaseHomeLocks(dumped);
-    await this.finish(remoteTree).catch((error: unknown) => this.logError(error, 'after the commit'));
+    await this.finish(remoteTree).catch((error: unknown) => this.logError(error, 'post-commit step failed'));
     const { mode, modeReason, steps } = dumped;
     return {
       node: this.target.id,
@@ -154,7 +156,7 @@ export class TreeMigration {
   private settleSockets(server = 0): Promise<void> {
     return this.agent.homeSockets
       .settle(this.pid, server)
-      .catch((error: unknown) => this.logError(error, 'cannot settle its sockets'));
+      .catch((error: unknown) => this.logError(error, 'cannot finalize the socket handover'));
   }
 
   // Those that its home kept for it while it was away.
@@ -164,7 +166,7 @@ export class TreeMigration {
     const pids = processes.map(({ pid }) => pid);
     await homeLocks
       .release(this.previousRecord.fileServer, pids)
-      .catch((error: unknown) => this.logError(error, 'cannot let go of its locks'));
+      .catch((error: unknown) => this.logError(error, 'cannot release the file locks'));
   }
 
   // Resolves with the unit as it was found when it was frozen: only that counts.
@@ -194,7 +196,7 @@ export class TreeMigration {
   // What holds the unit may die at any moment, and after the commit the unit would be lost.
   private async assertStillPaused(): Promise<void> {
     unwrapReply(await this.agent.peers.call(this.target.id, 'StillPaused', this.plan.after, RPC_TIMEOUT_MS));
-    this.stepTimer.end('ask again', this.target.id);
+    this.stepTimer.end('recheck', this.target.id);
   }
 
   // Who was killed at home is dead for its parent: it must not live on elsewhere.
@@ -244,7 +246,7 @@ export class TreeMigration {
       await this.agent.failpoints.trigger('home-done');
     } finally {
       await this.agent.remoteTrees.join(remoteTree);
-      this.stepTimer.end('join');
+      this.stepTimer.end('relay');
     }
   }
 
@@ -263,10 +265,10 @@ export class TreeMigration {
     ]);
     this.resumedAtMs = startMs + resumeMs;
     this.stepTimer.endConcurrent(
-      { name: 'go', node: this.target.id, ms: resumeMs },
+      { name: 'resume', node: this.target.id, ms: resumeMs },
       { name: sourceCleanupKind(this.plan), node: this.source.node, ms: endMs },
     );
-    if (!isAcknowledged) this.note = `${this.target.name} has not answered yet`;
+    if (!isAcknowledged) this.note = `${this.target.name} has not confirmed the resume yet`;
   }
 
   private async becomeDeputies(): Promise<void> {

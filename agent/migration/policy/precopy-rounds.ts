@@ -38,18 +38,22 @@ const MAX_SHRINK_RATIO = 0.75;
 /** What comes after these rounds. */
 export function decideNextRound(rounds: readonly Round[], input: RoundsInput): NextRound {
   const last = rounds.at(-1);
-  if (last === undefined) return { kind: 'round', reason: 'nothing was sent yet' };
+  if (last === undefined) return { kind: 'round', reason: 'no round has run yet' };
   const copyMs = (1000 * last.bytes) / input.bandwidthBytesPerS;
   const summary = `round ${rounds.length} sent ${formatBytes(last.bytes)}`;
-  if (copyMs <= input.copyWithinMs) return { kind: 'final', reason: `${summary}, ${formatMs(copyMs)} worth` };
+  if (copyMs <= input.copyWithinMs)
+    return { kind: 'final', reason: `${summary} (${formatMs(copyMs)} of transfer)` };
   if (rounds.length >= MAX_ROUNDS)
-    return finishOrAbandon(rounds, `${summary}, and ${MAX_ROUNDS} are the most`);
+    return finishOrAbandon(rounds, `${summary}, and the limit of ${MAX_ROUNDS} rounds is reached`);
   if (input.elapsedMs >= MAX_PRECOPY_MS)
-    return finishOrAbandon(rounds, `${summary}, and ${formatMs(input.elapsedMs)} have passed`);
+    return finishOrAbandon(
+      rounds,
+      `${summary}, and the time limit is reached after ${formatMs(input.elapsedMs)}`,
+    );
   const previous = rounds.at(-2);
   if (previous !== undefined && last.bytes > MAX_SHRINK_RATIO * previous.bytes)
-    return finishOrAbandon(rounds, `${summary}, which is no less than before`);
-  return { kind: 'round', reason: `${summary}, ${formatMs(copyMs)} worth` };
+    return finishOrAbandon(rounds, `${summary}, and the rounds are not converging`);
+  return { kind: 'round', reason: `${summary} (${formatMs(copyMs)} of transfer)` };
 }
 
 // Little enough is gained only when much less is left than there was.
@@ -59,7 +63,10 @@ function finishOrAbandon(rounds: readonly Round[], reason: string): NextRound {
   const rate = dirtyRate(rounds);
   return isWorthwhile
     ? { kind: 'final', reason }
-    : { kind: 'give-up', reason: rate === undefined ? reason : `${reason}: it writes ${formatRate(rate)}` };
+    : {
+        kind: 'give-up',
+        reason: rate === undefined ? reason : `${reason}: the dirty rate is ${formatRate(rate)}`,
+      };
 }
 
 /** Bytes a second written anew, by the last round that can tell; undefined before the second. */

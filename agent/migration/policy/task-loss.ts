@@ -12,7 +12,7 @@ const MAX_LOSSES = 5; // then it is most likely the task that ends its nodes
 
 /** Why it cannot begin again from its newest state; undefined: it can. Goes on after "the task". */
 export function whyNotRestartable({ deliveredSinceCheckpoint, losses }: LostTask): string | undefined {
-  if (losses >= MAX_LOSSES) return `was lost ${losses} times without getting any further`;
+  if (losses >= MAX_LOSSES) return `was lost ${losses} times without making progress`;
   if (deliveredSinceCheckpoint === 0) return undefined;
-  return 'had written output that it would write again; with --checkpoint-every it would go on';
+  return 'cannot restart because it would repeat output that was already delivered. Use --checkpoint-every to allow a restart';
 }

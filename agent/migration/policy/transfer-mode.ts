@@ -66,7 +66,7 @@ const EXPECTED_ROUNDS = 4;
 /** What was sent ahead CRIU still has to put in its place while the program is held: that is why memory rather follows. */
 const RESTORED_BYTES_PER_S = 1 << 30;
 const NO_TRACKING_MESSAGE =
-  'the kernel of the source does not tell which pages a process writes to (Linux 6.7 does)';
+  'the kernel of the source node has no dirty page tracking (available in Linux 6.7 and later)';
 
 /**
  * The way a unit moves. Refuses only what was asked for by name and is not possible here, and says what would
@@ -85,7 +85,7 @@ export function chooseMode(input: ModeInput): Result<ModeChoice> {
     buildChoice(
       input,
       mode,
-      `${configured}, which is configured, is not possible: ${whyModeImpossible(input, configured) ?? ''}; ${explanation}`,
+      `the configured mode ${configured} is unavailable: ${whyModeImpossible(input, configured) ?? ''}; ${explanation}`,
     ),
   );
 }
@@ -100,8 +100,10 @@ function useRequestedMode(input: ModeInput, mode: MigrationMode): Result<ModeCho
       alternative: listAlternatives(input, mode),
     });
   if (mode === 'postcopy' && input.lazyBytes === 0)
-    return ok(buildChoice(input, 'copy', 'it has no memory that could follow'));
-  return ok(buildChoice(input, mode, input.wanted === 'auto' ? 'it is configured' : 'it was asked for'));
+    return ok(buildChoice(input, 'copy', 'no memory is eligible for postcopy'));
+  return ok(
+    buildChoice(input, mode, input.wanted === 'auto' ? 'set in the configuration' : 'requested explicitly'),
+  );
 }
 
 // Why a mode is not possible at all on this pair of nodes.
@@ -121,10 +123,10 @@ function listAlternatives(input: ModeInput, mode: MigrationMode): string {
 
 function bestMode(input: ModeInput): [MigrationMode, string] {
   const { lazyBytes, bandwidthBytesPerS, policy } = input;
-  if (lazyBytes === 0) return ['copy', 'it has no memory that could follow'];
+  if (lazyBytes === 0) return ['copy', 'no memory is eligible for postcopy'];
   const copyMs = transferMs(lazyBytes, bandwidthBytesPerS);
-  const copyText = `${formatBytes(lazyBytes)} would be frozen for ${formatMs(copyMs)} at ${formatRate(bandwidthBytesPerS)}`;
-  if (copyMs <= policy.copyWithinMs) return ['copy', `${copyText}, which is not worth another way`];
+  const copyText = `copying ${formatBytes(lazyBytes)} would take ${formatMs(copyMs)} at ${formatRate(bandwidthBytesPerS)}`;
+  if (copyMs <= policy.copyWithinMs) return ['copy', `${copyText}, which is fast enough`];
   const blocker = whyNoPostcopy(input);
   if (blocker === undefined) return ['postcopy', copyText];
   const { copy = 0, precopy = Infinity } = predictDowntimes(input);
@@ -137,7 +139,7 @@ function whyNoPostcopy({ lazyBytes, noPostcopyReason, policy }: ModeInput): stri
   if (noPostcopyReason !== undefined) return noPostcopyReason;
   if (policy.postcopy === 'never') return 'postcopy is set to "never"';
   return lazyBytes < policy.postcopyMinBytes
-    ? `below ${formatBytes(policy.postcopyMinBytes)} it does not follow`
+    ? `postcopy is used only from ${formatBytes(policy.postcopyMinBytes)}`
     : undefined;
 }
 
@@ -154,14 +156,14 @@ export function precopyConverges({
 
 function describeDirtyRate({ dirtyBytesPerS }: ModeInput): string {
   return dirtyBytesPerS === undefined
-    ? 'and how fast it writes will show'
-    : `and it writes ${formatRate(dirtyBytesPerS)}`;
+    ? 'and the dirty rate is not known yet'
+    : `and the dirty rate is ${formatRate(dirtyBytesPerS)}`;
 }
 
 function buildChoice(input: ModeInput, mode: MigrationMode, explanation: string): ModeChoice {
   const downtimesMs = predictDowntimes(input);
   const downtimes = Object.entries(downtimesMs).map(([name, ms]) => `${name} ${formatMs(ms)}`);
-  return { mode, downtimesMs, reason: `${explanation}; expected gap: ${downtimes.join(', ')}` };
+  return { mode, downtimesMs, reason: `${explanation}; expected downtime: ${downtimes.join(', ')}` };
 }
 
 /** For how long the program would not run, by each way that is possible. */

@@ -44,7 +44,9 @@ export class Failover {
     const backoffMs = isFirst ? INITIAL_BACKOFF_MS : Math.min(2 * earlier.backoffMs, MAX_BACKOFF_MS);
     this.backoffs.set(tree, { checkpoint, backoffMs, nextMs: Infinity });
     this.restartOnBestNode(tree, checkpoint, reason)
-      .catch((error: unknown) => this.agent.log.error({ pid, error: String(error) }, 'cannot begin it again'))
+      .catch((error: unknown) =>
+        this.agent.log.error({ pid, error: String(error) }, 'cannot restart the job'),
+      )
       .finally(() =>
         this.backoffs.set(tree, { checkpoint, backoffMs, nextMs: performance.now() + backoffMs }),
       );
@@ -60,23 +62,23 @@ export class Failover {
     const { pid, comm, node } = tree.record;
     journal.add(
       'error',
-      `${pid} (${comm}) is lost on ${peers.name(node)} and is begun again from version ${checkpoint.version}: ${reason}`,
+      `${pid} (${comm}) was lost on ${peers.name(node)}, restarting from checkpoint version ${checkpoint.version}: ${reason}`,
     );
     const tried = new Set<number>();
-    let lastError = 'there is none';
+    let lastError = 'no node is available';
     for (;;) {
       const id = this.chooseNode((item) => !tried.has(item));
       const target = peers.nodes.find((item) => item.id === id);
       tree.problem =
         target === undefined
-          ? `${peers.name(node)} has lost it, and no node takes it, which is tried again: ${lastError}`
-          : `${peers.name(node)} has lost it: it is begun again on ${target.name}`;
+          ? `lost on ${peers.name(node)}; no node accepts the restart, retrying: ${lastError}`
+          : `lost on ${peers.name(node)}; restarting on ${target.name}`;
       if (target === undefined) return;
       tried.add(target.id);
       const restarted = await this.coordinator.restartFromCheckpoint(
         pid,
         target,
-        `${peers.name(node)} has lost it`,
+        `lost on ${peers.name(node)}`,
       );
       if (!restarted.ok && restarted.error.kind === 'not-found') this.unrecoverable.add(tree);
       if (restarted.ok || restarted.error.kind === 'not-found' || tree.isJoined) return;

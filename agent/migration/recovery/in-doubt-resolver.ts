@@ -33,7 +33,7 @@ type Dependencies = Pick<
 >;
 
 const RPC_TIMEOUT_MS = 2000;
-const DUMP_RUNNING_MESSAGE = 'frozen until the CRIU that dumps it has ended';
+const DUMP_RUNNING_MESSAGE = 'frozen until the CRIU dump exits';
 const SENDER_RESTART_DELAY_MS = 10_000; // longer than it takes to start krg-pages
 
 export class InDoubtResolver {
@@ -62,7 +62,10 @@ export class InDoubtResolver {
     for (const tree of this.frozen.all()) {
       if (tree.phase !== 'in-doubt' || tree.nextQueryMs > nowMs) continue;
       this.resolve(tree).catch((error: unknown) =>
-        this.agent.log.error({ pid: tree.record.pid, error: String(error) }, 'cannot settle a frozen unit'),
+        this.agent.log.error(
+          { pid: tree.record.pid, error: String(error) },
+          'cannot resolve an in-doubt process tree',
+        ),
       );
     }
   }
@@ -85,11 +88,11 @@ export class InDoubtResolver {
     const { pid, generation, isOriginal, comm, target } = tree.record;
     const verdict = decideFrozen({ node: peers.self.id, generation }, answer);
     if (answer === undefined)
-      tree.problem = `frozen until its home ${peers.name(homeNode(pid) ?? peers.self.id)} says whether its move to ${peers.name(target)} was made`;
+      tree.problem = `frozen until home node ${peers.name(homeNode(pid) ?? peers.self.id)} reports whether the migration to ${peers.name(target)} was committed`;
     if (verdict === 'thaw') {
       journal.add(
         'note',
-        `${pid} (${comm}) goes on on ${peers.self.name}: its move to ${peers.name(target)} was not made`,
+        `${pid} (${comm}) resumed on ${peers.self.name}: the migration to ${peers.name(target)} was not committed`,
         tree.record,
       );
       this.sourceOutcome.rollBack(tree);

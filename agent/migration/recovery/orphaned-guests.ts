@@ -32,11 +32,11 @@ export class OrphanedGuests {
     const verdict = decideGuest(this.describeCopy(guest), answer, detachedMs, 1000 * timeoutS);
     if (verdict === 'run') guests.resume(guest);
     else if (verdict === 'suspend')
-      await guests.suspend(guest, `its home ${peers.name(home)} has been unreachable for ${timeoutS} s`);
+      await guests.suspend(guest, `home node ${peers.name(home)} has been unreachable for ${timeoutS} s`);
     else if (verdict === 'end-silent')
-      await guests.kill(guest, `its home ${peers.name(home)} has been unreachable for a day`);
+      await guests.kill(guest, `home node ${peers.name(home)} has been unreachable for a day`);
     else if (verdict === 'end-unknown')
-      await guests.kill(guest, `its home ${peers.name(home)} does not know it any more`);
+      await guests.kill(guest, `home node ${peers.name(home)} no longer has a record of the process`);
   }
 
   // What is saved stays here.

@@ -62,7 +62,7 @@ export class ReservedPids {
     this.reserved.push(...found);
     this.agent.journal.add(
       'note',
-      `other nodes still have ${found.length} programs from before ${this.agent.peers.self.name} was started: their PIDs are not given out again`,
+      `other nodes still run ${found.length} processes from before ${this.agent.peers.self.name} started: their PIDs are reserved`,
     );
     this.agent.pidCursor.avoid(found);
     await this.setGuestCursor();

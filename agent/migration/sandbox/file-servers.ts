@@ -311,7 +311,7 @@ export class FileServers {
       strings: [
         ...(await this.listenArguments({ token, user }, port)),
         `sockets=${nativeSockets.address('netproxy-sockets', id)}`,
-        ...(this.isUntrusted(target) ? ['limited=1'] : []),
+        ...(this.isUntrusted(target) ? ['filter-addresses=1'] : []),
       ],
     });
   }
@@ -363,9 +363,9 @@ export class FileServers {
   async setSavepoint(number: number | undefined, pid: number): Promise<FileServerSavepoint[]> {
     if (number === undefined) return [];
     const server = await this.findServer((item) => item.number === number);
-    if (server === undefined) throw new Error('its files are not served any more');
+    if (server === undefined) throw new Error('the file server of the process is no longer running');
     const savepoint = (await sendSavepoint(server, pid)) ?? (await sendSavepoint(server, pid));
-    if (savepoint === undefined) throw new Error('its files cannot be marked');
+    if (savepoint === undefined) throw new Error('the file server could not create a savepoint');
     return [{ server: number, savepoint }];
   }
 

@@ -96,7 +96,7 @@ export class HomeLocks {
   ): Promise<void> {
     const [root = 0] = processes;
     const server = this.servers.pendingServerOf(root);
-    if (server === undefined) throw new Error('its home does not serve its files there');
+    if (server === undefined) throw new Error('the home node runs no file server for that node');
     this.pendingHandovers.set(root, { server, processes });
     server.link.send(FRAME.migrationBegin, encodePids(processes));
     if (wanted.length === 0) return;

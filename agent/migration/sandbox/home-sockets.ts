@@ -6,7 +6,7 @@ import type { FileServers, RunningServer } from './file-servers';
 import { sendArrivalOutcome, type EndpointContext } from './endpoint';
 
 const ALL_REMAINING_PIDS = 0; // of whom krg-netproxy has not been told yet
-const NOT_SERVED_MESSAGE = 'its home does not serve its network there';
+const NOT_SERVED_MESSAGE = 'the home node runs no network proxy for that node';
 
 export class HomeSockets {
   constructor(
@@ -18,7 +18,7 @@ export class HomeSockets {
   async takeFromLocal(pid: number, sockets: readonly string[]): Promise<void> {
     const next = this.servers.pendingServerOf(pid);
     if (next?.network === undefined) throw new Error(NOT_SERVED_MESSAGE);
-    await this.home.files.run(['lend', this.addressOf(next), String(pid), ...sockets]);
+    await this.home.files.run(['hand-over-local', this.addressOf(next), String(pid), ...sockets]);
   }
 
   /**
@@ -29,7 +29,7 @@ export class HomeSockets {
     const current = await this.servers.serverOf(pid);
     const next = this.servers.pendingServerOf(pid);
     if (current?.network === undefined || next?.network === undefined) throw new Error(NOT_SERVED_MESSAGE);
-    await this.home.files.run(['pass', this.addressOf(current), this.addressOf(next), String(pid)]);
+    await this.home.files.run(['forward', this.addressOf(current), this.addressOf(next), String(pid)]);
     return undefined;
   }
 

@@ -25,7 +25,7 @@ export async function prefetchFiles(
   const [program = '', ...rest] = [
     ...guestNamespace.commandPrefix,
     join(nativeDirectory, 'krg-user-files'),
-    'fetch',
+    'prefetch',
     ...ids,
   ];
   const started = await startProgram(program, rest, { streams: ['stdin'] }).catch(() => undefined);

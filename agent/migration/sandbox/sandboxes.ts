@@ -52,7 +52,7 @@ export class Sandboxes {
     if (this.tunError !== undefined)
       context.journal.add(
         'note',
-        `programs with connections cannot come to this node, and others have its network here: it has no TUN (${this.tunError})`,
+        `TUN is unavailable (${this.tunError}): processes with network sockets cannot migrate to this node, and other guests use this node's network`,
       );
   }
 
@@ -113,7 +113,7 @@ export class Sandboxes {
   }
 
   private async createNetworkOnly(id: string, address: string, files: HomeFiles__Output): Promise<Sandbox> {
-    if (this.tunError !== undefined) throw new Error(`it has no TUN (${this.tunError})`);
+    if (this.tunError !== undefined) throw new Error(`TUN is unavailable (${this.tunError})`);
     const { link, payload } = await this.startNetwork(id, address, files);
     const holderPid = payload.readUInt32LE(0);
     const record = { id, holderPid, hasFiles: false, hasNetwork: true };
@@ -136,7 +136,7 @@ export class Sandboxes {
         `token=${token}`,
         `sockets=${nativeSockets.address('netproxy-leaving', id)}`,
         ...(holder === undefined ? [] : [`sandbox=${holder}`]),
-        ...addresses.map((homeAddress) => `own=${homeAddress}`),
+        ...addresses.map((homeAddress) => `home-address=${homeAddress}`),
       ],
       answer: FRAME.sandbox,
       followUp: FRAME.connected, // whoever begins there at once finds the home's services
@@ -177,7 +177,7 @@ export class Sandboxes {
     if (files !== undefined && network !== undefined) this.stopNetworkWithSandbox(files, network);
     if (link !== undefined)
       this.register(record.id, Promise.resolve({ record, link, silentSinceMs: undefined }));
-    else this.context.journal.add('error', `the way of ${pid} to its home's files or network is gone`);
+    else this.context.journal.add('error', `${pid} lost the connection to its home node's files or network`);
   }
 
   /** Ends those where nobody lives and whose home serves them no more. Periodic. */
@@ -216,7 +216,7 @@ export class Sandboxes {
     sockets: readonly string[],
   ): Promise<void> {
     const address = this.context.nativeSockets.address('netproxy-leaving', id);
-    await this.context.files.run(['leave', address, String(pid), ...sockets]);
+    await this.context.files.run(['hand-over-remote', address, String(pid), ...sockets]);
   }
 
   /** Joins these new sockets of a unit that has come to the services that it was connected with. Rejects with why it cannot. */
@@ -226,7 +226,7 @@ export class Sandboxes {
     sockets: readonly string[],
   ): Promise<void> {
     const address = this.context.nativeSockets.address('netproxy-leaving', id);
-    await this.context.files.run(['bring', address, String(pid), ...sockets]);
+    await this.context.files.run(['hand-over-services', address, String(pid), ...sockets]);
   }
 
   get count(): number {

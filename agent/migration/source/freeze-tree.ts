@@ -133,7 +133,7 @@ export async function freezeTree(
 ): Promise<void> {
   if (tree.record.isOriginal) {
     await gatherInFreezeCgroup(agent, frozen, tree, root);
-    stepTimer?.end('gather');
+    stepTimer?.end('cgroup');
   }
   const freeze = (): Promise<void> => freezeWhenDumpable(agent, tree.freezeCgroup, root);
   const thaw = (): void => thawBriefly(agent, tree.freezeCgroup, root);
@@ -164,7 +164,7 @@ async function gatherInFreezeCgroup(
     for (const { outerPid } of missing)
       if (tree.record.origins[outerPid] !== undefined) Cgroups.tryAdd(tree.freezeCgroup, outerPid);
   }
-  throw new Error('it forks faster than it can be frozen');
+  throw new Error('the process tree forks faster than it can be frozen');
 }
 
 // Who was born after the gathering belongs where its parent came from.
@@ -204,9 +204,12 @@ async function freezeWhenDumpable(agent: Dependencies, cgroup: string, root: Nod
   await Cgroups.freeze(cgroup);
   table.refreshChanged();
   const vforkParent = findVforkParent(table.treeOf(root));
-  if (isRestorerStillRunning(agent, root)) throw new Error(`the CRIU that restored ${root.pid} does not end`);
+  if (isRestorerStillRunning(agent, root))
+    throw new Error(`the CRIU that restored ${root.pid} has not exited`);
   if (vforkParent !== undefined)
-    throw new Error(`${vforkParent.pid} (${vforkParent.stat.comm}) is always just starting a child (vfork)`);
+    throw new Error(
+      `${vforkParent.pid} (${vforkParent.stat.comm}) was in vfork() at every attempt to freeze it`,
+    );
 }
 
 // It will be frozen again in a moment.

@@ -132,7 +132,7 @@ async function injectDeputy(
     ? undefined
     : {
         ...failure,
-        message: `${process.pid} (${process.comm}) could not become a deputy: ${failure.message}`,
+        message: `${process.pid} (${process.comm}) could not be replaced by a deputy: ${failure.message}`,
       };
 }
 

@@ -43,7 +43,7 @@ export async function lockLmdbExclusively(
   if (holders.length === 0) return [];
   frozen.update(tree, { lmdbLocks: holders.map(formatHolderArg) }); // first: who comes after this agent gives them back
   for (const group of groupByDatabase(holders))
-    await agent.files.run(['take', ...group.map(formatHolderArg)]).catch((error: unknown) => {
+    await agent.files.run(['lock-exclusive', ...group.map(formatHolderArg)]).catch((error: unknown) => {
       const reason = error instanceof Error ? error.message : String(error);
       throw new RefusalError(
         cannotMigrate(
@@ -63,8 +63,8 @@ export async function restoreSharedLmdbLocks(
 ): Promise<void> {
   const { pid, lmdbLocks = [] } = record;
   if (lmdbLocks.length === 0) return;
-  await files.run(['share', ...lmdbLocks]).catch((error: unknown) => {
-    log.warn({ pid, error: String(error) }, 'an LMDB database of it stays closed to others');
+  await files.run(['lock-shared', ...lmdbLocks]).catch((error: unknown) => {
+    log.warn({ pid, error: String(error) }, 'cannot release the exclusive lock on an LMDB database');
   });
 }
 

@@ -292,9 +292,9 @@ export class OutgoingMigrations {
     const { remoteTrees, nativeDirectory } = this.agent;
     if (tree.record.isOriginal)
       await remoteTrees.appended.acquire(nativeDirectory, tree.record, tree.appendReleases);
-    stepTimer.end('examine');
+    stepTimer.end('inspect');
     const streams = await draining;
-    if (streams !== undefined) stepTimer.end('drain');
+    if (streams !== undefined) stepTimer.end('streams');
     await this.agent.failpoints.trigger('source-frozen');
     const criu = this.takeCriuWorker(tree, root, hasRestrictedFiles ? facts.user : null);
     await beginSending(tree);

@@ -152,7 +152,10 @@ export class PostcopyServer {
       else if (pages === undefined || pages.closed || pages.failure !== undefined)
         await this.restartSender(memory);
     } catch (error) {
-      this.agent.log.error({ pid: record.pid, error: String(error) }, 'cannot end what kept memory');
+      this.agent.log.error(
+        { pid: record.pid, error: String(error) },
+        'cannot stop the post-copy memory holder',
+      );
     }
   }
 
@@ -164,7 +167,7 @@ export class PostcopyServer {
   // krg-pages was killed: the memory is still here.
   private async restartSender(memory: RetainedMemory): Promise<void> {
     if (memory.ending !== undefined || memory.isRestarting) return;
-    if (memory.restarts++ >= MAX_SENDER_RESTARTS) return this.abandon(memory, 'krg-pages does not start');
+    if (memory.restarts++ >= MAX_SENDER_RESTARTS) return this.abandon(memory, 'krg-pages failed to start');
     memory.isRestarting = true;
     await this.startSender(memory).finally(() => (memory.isRestarting = false));
   }
@@ -179,24 +182,27 @@ export class PostcopyServer {
     memory.pages = undefined;
     if (liveHolders.length < record.memoryHolders.length || liveHolders.length === 0)
       return this.abandon(memory);
-    agent.journal.add('error', `krg-pages of ${record.pid} (${record.comm}) had ended and was started again`);
+    agent.journal.add('error', `krg-pages of ${record.pid} (${record.comm}) exited and was restarted`);
     try {
       const pages = await openSender(agent, record.data);
       memory.pages = pages;
       await openMemory(pages, liveHolders);
       this.watchSender(memory);
     } catch (error) {
-      agent.log.error({ pid: record.pid, error: String(error) }, 'cannot start krg-pages again');
+      agent.log.error({ pid: record.pid, error: String(error) }, 'cannot restart krg-pages');
       memory.pages?.end();
       memory.pages = undefined; // the next look tries again: the memory is still here
     }
   }
 
-  private async abandon(memory: RetainedMemory, reason = 'what kept it is gone'): Promise<void> {
+  private async abandon(
+    memory: RetainedMemory,
+    reason = 'the process that held the memory has exited',
+  ): Promise<void> {
     const { pid, comm, data } = memory.record;
     this.agent.journal.add(
       'error',
-      `the memory of ${pid} (${comm}) that ${this.agent.peers.name(data.target)} still needs is lost here: ${memory.pages?.failure ?? reason}`,
+      `lost the memory of ${pid} (${comm}) before post-copy to ${this.agent.peers.name(data.target)} completed: ${memory.pages?.failure ?? reason}`,
     );
     await this.release(pid);
   }

@@ -95,7 +95,7 @@ export async function runPrecopy(
   if (!outcome.isWorthwhile) {
     stopPrecopy(tree);
     removeRounds(tree.directory);
-    stepTimer.end('give up');
+    stepTimer.end('abort precopy');
   }
   return { isWorthwhile: outcome.isWorthwhile, reason: outcome.reason };
 }
@@ -118,7 +118,7 @@ export async function prescanMappings(
   } catch {
     stopPrecopy(tree);
   }
-  stepTimer.end('look');
+  stepTimer.end('prescan');
 }
 
 /** The unit is frozen: has CRIU spared what krg-precopy has copied. Where that fails CRIU writes all of it. */
@@ -209,7 +209,7 @@ async function runPreDumpRound(
     Cgroups.thaw(tree.freezeCgroup);
   }
   const bytes = readDumpedBytes(directory);
-  if (bytes === undefined) throw new Error('CRIU left no figures of the round');
+  if (bytes === undefined) throw new Error('CRIU wrote no statistics for the round');
   await transferRound(agent, context, round, directory);
   return { bytes, releasedAtMs };
 }
@@ -231,7 +231,7 @@ async function freezeOutsideTimedWait(
     Cgroups.thaw(tree.freezeCgroup);
     await pause(RETRY_DELAY_MS * attempts);
   }
-  throw new Error('its main thread is always in a wait with a time limit, which a round would end early');
+  throw new Error('the main thread is always in a timed wait, which a pre-copy round would interrupt');
 }
 
 // Resolves when CRIU has everything in its images. The unit is thawed as soon as CRIU has let go of it, which
@@ -254,7 +254,7 @@ async function preDump(
   ).finally(stop);
   if (status !== 0)
     throw new Error(
-      `CRIU: ${firstError(preDumpLog(directory)) ?? `criu pre-dump ended with status ${status ?? 'unknown'}`}`,
+      `CRIU: ${firstError(preDumpLog(directory)) ?? `criu pre-dump exited with status ${status ?? 'unknown'}`}`,
     );
   return releasedAtMs ?? performance.now();
 }

@@ -40,7 +40,7 @@ export function selectLazyProcesses(
 /** Before the dump. The memory is opened now: later another program may have taken the place of this one. */
 export async function beginSending({ record, pages, directory }: FrozenTree): Promise<void> {
   const processes = lazyProcessesOf(record);
-  if (pages === undefined) throw new Error('there is no connection for its images');
+  if (pages === undefined) throw new Error('no connection is open for the image transfer');
   if (processes.length > 0) await openMemory(pages, processes);
   pages.send(FRAME.images, [`directory=${directory}`, 'phase=begin']);
 }
@@ -69,7 +69,7 @@ export async function restartSender(
   tree: FrozenTree,
 ): Promise<void> {
   const { pid, comm, data } = tree.record;
-  agent.journal.add('error', `krg-pages of ${pid} (${comm}) had ended and was started again`);
+  agent.journal.add('error', `krg-pages of ${pid} (${comm}) exited and was restarted`);
   const pages = await openSender(agent, data);
   tree.pages?.detach();
   tree.pages = pages;

@@ -16,7 +16,7 @@ export async function moveSocketFilesAside(
 ): Promise<void> {
   if (paths.length === 0) return;
   frozen.update(tree, { sockets: paths });
-  await files.changeSockets('aside', findLiveOuterPid(tree), paths);
+  await files.changeSockets('park', findLiveOuterPid(tree), paths);
 }
 
 /**
@@ -26,7 +26,7 @@ export async function moveSocketFilesAside(
 export async function settleSocketFiles(
   { files, log }: Pick<AgentContext, 'files' | 'log'>,
   tree: FrozenTree,
-  action: 'back' | 'end',
+  action: 'restore' | 'unlink',
 ): Promise<void> {
   const { sockets = [], pid } = tree.record;
   const deadlineMs = performance.now() + RETRY_TIMEOUT_MS;
@@ -37,7 +37,7 @@ export async function settleSocketFiles(
     );
     isSettled = failure === undefined || findLiveOuterPid(tree) === 0 || performance.now() >= deadlineMs;
     if (failure !== undefined && isSettled)
-      log.warn({ pid, error: failure }, 'a socket of it has another name');
+      log.warn({ pid, error: failure }, 'cannot restore or remove a renamed socket file');
     if (!isSettled) await delay(RETRY_DELAY_MS);
   }
 }

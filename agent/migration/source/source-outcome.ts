@@ -61,13 +61,15 @@ export class SourceOutcome {
     const { sockets, lmdbLocks } = tree.record;
     if (sockets === undefined && lmdbLocks === undefined) return this.resumeLocally(tree);
     tree.phase = 'ending';
-    settleSocketFiles(this.agent, tree, 'back')
+    settleSocketFiles(this.agent, tree, 'restore')
       .then(() => restoreSharedLmdbLocks(this.agent, tree))
       .then(() => {
         markInDoubt(tree);
         this.resumeLocally(tree);
       })
-      .catch((error: unknown) => this.agent.log.error({ error: String(error) }, 'cannot let a unit go on'));
+      .catch((error: unknown) =>
+        this.agent.log.error({ error: String(error) }, 'cannot resume a process tree'),
+      );
   }
 
   private resumeLocally(tree: FrozenTree): void {
@@ -90,7 +92,7 @@ export class SourceOutcome {
     try {
       if (waits !== undefined) resumeWaitsLocally(this.agent.nativeDirectory, waits);
     } catch (error) {
-      this.agent.log.warn({ pid, error: String(error) }, 'a wait of it may end early');
+      this.agent.log.warn({ pid, error: String(error) }, 'a timed wait of the process may return early');
     }
   }
 
@@ -111,7 +113,7 @@ export class SourceOutcome {
   private async inject(tree: FrozenTree): Promise<InjectFailure | undefined> {
     try {
       await this.agent.failpoints.trigger('source-injecting');
-      await settleSocketFiles(this.agent, tree, 'end');
+      await settleSocketFiles(this.agent, tree, 'unlink');
       const failure = await injectDeputies(this.agent, this.frozen, tree, isMemoryNeeded(tree));
       for (const { outerPid } of tree.record.processes) this.agent.table.invalidate(outerPid);
       await this.agent.failpoints.trigger('source-ended');
@@ -130,14 +132,14 @@ export class SourceOutcome {
     if (tree.problem === undefined)
       this.agent.journal.add(
         'error',
-        `${message}. It runs on ${node}, its streams and signals wait${waitsForMemory ? ' until its memory is across' : ''}`,
+        `${message}. The process runs on ${node}, but its streams and signals are on hold${waitsForMemory ? ' until post-copy completes' : ''}`,
         tree.record,
       );
-    tree.problem = `it runs on ${node}; what is left of it here is not its deputy yet: ${message}`;
+    tree.problem = `runs on ${node}, but has no deputy yet: ${message}`;
     markInDoubt(tree, INJECT_RETRY_DELAY_MS);
     if (waitsForMemory)
       tree.pages
-        ?.until(() => !isMemoryNeeded(tree), INJECT_RETRY_DELAY_MS, 'its memory is not across')
+        ?.until(() => !isMemoryNeeded(tree), INJECT_RETRY_DELAY_MS, 'post-copy did not complete')
         .then(() => this.becomeDeputiesAndConnect(pid))
         .catch(() => undefined); // it is tried again without
   }
@@ -157,7 +159,7 @@ export class SourceOutcome {
     tree.phase = 'ending';
     try {
       await this.agent.failpoints.trigger('source-injecting');
-      await settleSocketFiles(this.agent, tree, 'end');
+      await settleSocketFiles(this.agent, tree, 'unlink');
       const outerPids = tree.record.processes.map(({ outerPid }) => outerPid);
       this.agent.guests.leaveBehind({ pid, generation }, outerPids);
       const keepsMemory = isMemoryNeeded(tree); // then it stays frozen

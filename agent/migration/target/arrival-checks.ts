@@ -7,7 +7,7 @@ import {
   type TreeDescription__Output,
 } from '../../../proto';
 import { isGuestRangePid } from '../../../proto/pid';
-import { cannotAccept, refusal, refused } from '../../../proto/errors';
+import { cannotAccept, refusal, RefusalError, refused } from '../../../proto/errors';
 import type { AgentContext } from '../../context';
 import { criuVersion, isOlderVersion } from '../../platform/criu/criu';
 import type { RootOpenedFile } from '../../platform/criu/image-root-opened';
@@ -89,6 +89,8 @@ async function compareWithLocalFiles(
       ? found
       : { reason: restrictedFileMessage(restrictedFile), rootOpened: [] };
   } catch (error) {
+    if (error instanceof RefusalError && error.refusal.code === 'file-query-timeout')
+      return { reason: refusal('file-system-timeout', { path: 'a file in use' }), rootOpened: [] };
     return {
       reason: refusal('inspection-failed', { error: error instanceof Error ? error.message : String(error) }),
       rootOpened: [],

@@ -127,7 +127,9 @@ export class IncomingMigrations {
           ? ok({ data: data.value, ...servedFiles, homeNetwork: sandbox?.hasNetwork === true })
           : data;
       })
-      .catch((error: unknown) => ({ ok: false, error: failure('the agent failed', error) }) as const);
+      .catch(
+        (error: unknown) => ({ ok: false, error: failure('the incoming migration failed', error) }) as const,
+      );
     if (prepared.ok && prepared.value.needsHomeFiles !== true)
       this.scheduler().onArrivalStarted(pid, request.limitRunnable > 0 ? request.source : undefined);
     if (!this.trees.has(pid)) this.incomingMemory.release(pid);
@@ -375,12 +377,9 @@ export class IncomingMigrations {
     const { journal, log, peers } = this.agent;
     const abortArrival = (): void => {
       if (tree.phase !== paused) return;
-      journal.add(
-        'error',
-        `${tree.pid} (${paused.record.comm}) died while it was held on ${peers.self.name}`,
-      );
+      journal.add('error', `${tree.pid} (${paused.record.comm}) died while paused on ${peers.self.name}`);
       this.rollBack(tree).catch((error: unknown) =>
-        log.error({ pid: tree.pid, error: String(error) }, 'cannot clean up'),
+        log.error({ pid: tree.pid, error: String(error) }, 'cleanup failed'),
       );
     };
     paused.shim.on('close', abortArrival).on('frame', ({ type }) => {
@@ -424,7 +423,7 @@ export class IncomingMigrations {
     clearTimeout(tree.inDoubtTimer);
     tree.inDoubtTimer = setTimeout(() => {
       this.resolveInDoubt(tree).catch((error: unknown) => {
-        this.agent.log.error({ pid: tree.pid, error: String(error) }, 'cannot resolve doubt');
+        this.agent.log.error({ pid: tree.pid, error: String(error) }, 'cannot resolve an in-doubt migration');
         this.scheduleInDoubtCheck(tree);
       });
     }, IN_DOUBT_POLL_INTERVAL_MS);
@@ -458,7 +457,7 @@ export class IncomingMigrations {
     const tree = this.findTreeContaining(pid);
     return tree?.silentSinceMs === undefined
       ? undefined
-      : `held until its home ${this.agent.peers.name(homeNode(tree.pid) ?? 0)} says whether its move was made`;
+      : `paused until home node ${this.agent.peers.name(homeNode(tree.pid) ?? 0)} reports whether the migration was committed`;
   }
 
   /** Whether a process is left out of listings: it arrives here, and is still listed where it comes from. */

@@ -99,7 +99,7 @@ export interface IncomingTree {
 /** The one place where a unit changes its phase. Throws where no step leads. */
 export function enterPhase(tree: IncomingTree, next: IncomingPhase): void {
   if (!ALLOWED_TRANSITIONS[tree.phase.name].includes(next.name))
-    throw new Error(`${tree.pid} cannot be ${next.name} after ${tree.phase.name}`);
+    throw new Error(`invalid phase transition of ${tree.pid}: ${tree.phase.name} to ${next.name}`);
   const mutable: { phase: IncomingPhase } = tree;
   mutable.phase = next;
 }

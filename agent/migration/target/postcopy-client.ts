@@ -92,14 +92,14 @@ export class PostcopyClient {
     if (!entry.pages.closed) entry.pages.end();
     this.agent.journal.add(
       'error',
-      `${entry.pid} (${entry.comm}) is ended here: the rest of its memory was on ${this.agent.peers.name(entry.source)} and cannot come any more: ${reason}`,
+      `${entry.pid} (${entry.comm}) was killed: post-copy from ${this.agent.peers.name(entry.source)} failed: ${reason}`,
     );
     const guest = this.agent.guests.get(entry.pid); // its home may have heard of the end already
     if (guest?.record.generation !== entry.generation) return;
     this.agent.guests.markMemoryComplete(entry.pid, entry.generation);
     if (this.agent.guests.isPopulated(entry))
       Cgroups.kill(this.agent.guests.cgroupOf(entry)).catch((error: unknown) =>
-        this.agent.log.error({ pid: entry.pid, error: String(error) }, 'cannot end a body'),
+        this.agent.log.error({ pid: entry.pid, error: String(error) }, 'cannot kill a guest'),
       );
   }
 
@@ -109,8 +109,8 @@ export class PostcopyClient {
     if (entry === undefined) return undefined;
     const source = this.agent.peers.name(entry.source);
     return entry.brokenSinceMs === undefined
-      ? `its memory still follows from ${source}`
-      : `its memory still follows from ${source}, which cannot be reached; where it needs that it waits`;
+      ? `post-copy from ${source} is in progress`
+      : `post-copy from ${source} is stalled: the node is unreachable, and the process blocks on missing pages`;
   }
 
   /** How much is still to come, as far as krg-pages has said. */
@@ -123,7 +123,9 @@ export class PostcopyClient {
     const entry = this.pendingFetches.get(pid);
     if (entry === undefined) return undefined;
     const isComplete = (): boolean => entry.isFinished || entry.pages.completion !== undefined;
-    await entry.pages.until(isComplete, COMPLETE_TIMEOUT_MS, 'its memory is not here').catch(() => undefined);
+    await entry.pages
+      .until(isComplete, COMPLETE_TIMEOUT_MS, 'post-copy did not complete')
+      .catch(() => undefined);
     return isComplete() ? undefined : refusal('post-copy-timeout', { pid });
   }
 
@@ -149,7 +151,7 @@ export class PostcopyClient {
     if (entry.isFinished || entry.brokenSinceMs === undefined) return;
     if (answer.ok && answer.value.refusal !== null) this.fail(entry, answer.value.refusal.message);
     else if (!answer.ok && nowMs - entry.brokenSinceMs > 1000 * config.limits.remote_timeout_s)
-      this.fail(entry, `it has been unreachable for ${config.limits.remote_timeout_s} s`);
+      this.fail(entry, `the node has been unreachable for ${config.limits.remote_timeout_s} s`);
   }
 
   close(): void {

@@ -50,7 +50,7 @@ export async function listenForData(
       ...(maxBytes === undefined ? [] : [`quota=${Math.max(1, Math.floor(maxBytes))}`]),
       ...tlsArgumentsFor(agent, source),
     ]);
-    await pages.until(() => pages.port !== undefined, LISTEN_TIMEOUT_MS, 'krg-pages does not listen');
+    await pages.until(() => pages.port !== undefined, LISTEN_TIMEOUT_MS, 'krg-pages did not start listening');
     return { pages, port: pages.port ?? 0, token };
   } catch (error) {
     pages.end();
@@ -60,8 +60,8 @@ export async function listenForData(
 
 /** Resolves when all images are there, with what they are of and how its memory goes. */
 export async function waitForImages({ pages, directory }: IncomingTree): Promise<ArrivedImages> {
-  if (pages === undefined) throw new Error('nothing was agreed on');
-  await pages.until(() => pages.hasArrived, IMAGES_TIMEOUT_MS, 'the images have not come');
+  if (pages === undefined) throw new Error('the image transfer was not prepared');
+  await pages.until(() => pages.hasArrived, IMAGES_TIMEOUT_MS, 'the images did not arrive');
   const { description, mode, lazy, precopyRounds } = readManifest(directory);
   createFinalDirectory(directory, precopyRounds);
   return { description, mode, lazy };
@@ -96,12 +96,12 @@ async function waitForAllMemory(pages: PagesLink): Promise<void> {
     await pages.until(
       () => isComplete() || !pages.isLinked,
       deadlineMs - performance.now(),
-      'its memory has not come',
+      'the memory pages did not arrive',
     );
     await pages.until(
       () => isComplete() || pages.isLinked,
       RECONNECT_TIMEOUT_MS,
-      'the connection for its memory broke and was not made again',
+      'the page transfer connection was lost and not reestablished',
     );
   }
 }

@@ -39,7 +39,11 @@ export function attachRelay(
     if (frame.type !== FRAME.join) return relay.close();
     const tree = readJoin(frame);
     if (homeNode(tree.pid) !== node)
-      return refuseRelay(relay, false, `only the home of ${tree.pid} may join it, not node ${node}`);
+      return refuseRelay(
+        relay,
+        false,
+        `node ${node} is not the home node of ${tree.pid} and may not attach to it`,
+      );
     attach(agent, frozen, incomingMigrations, relay, tree).catch((error: unknown) =>
       refuseRelay(relay, false, String(error)),
     );
@@ -63,7 +67,7 @@ async function attach(
   const refusal = await incomingMigrations.resume(ref);
   const guest = agent.guests.get(pid);
   if (verdict === 'gone' || refusal !== undefined || guest?.record.generation !== generation)
-    return refuseRelay(relay, true, `${name} runs no body ${pid} of that incarnation`);
+    return refuseRelay(relay, true, `${name} has no guest ${pid} of generation ${generation}`);
   if (!relay.closed) guest.attach(relay); // a relay that is gone must not take the place of one that is there
 }
 

@@ -61,7 +61,7 @@ export async function startShimEarly(agent: Dependencies, plan: ShimPlan): Promi
     return ok(await planShim(agent, plan));
   } catch (error) {
     const problem = error instanceof Error ? error.message : String(error);
-    agent.log.warn({ pid: plan.pid, error: problem }, 'no shim yet');
+    agent.log.warn({ pid: plan.pid, error: problem }, 'early start of the shim failed');
     return refused(
       cannotAccept(agent.peers.self.name, plan.pid, refusal('shim-start-failed', { error: problem })),
     );

@@ -41,7 +41,7 @@ export async function rollBackArrival(
   if (isTimedOut)
     restored
       .then(removeAll)
-      .catch((error: unknown) => agent.log.error({ pid: tree.pid, error: String(error) }, 'cannot clean up'));
+      .catch((error: unknown) => agent.log.error({ pid: tree.pid, error: String(error) }, 'cleanup failed'));
 }
 
 async function shimOf(phase: ExpectedPhase | RestoringPhase | PausedPhase): Promise<NativeLink | undefined> {

@@ -157,7 +157,7 @@ function criuLines(
     `log=${join(directory, 'criu.out')}`,
     ...command.map((element) => `arg=${element}`),
     `preload=${join(nativeDirectory, 'krg-ctty.so')}`,
-    ...(user !== null || sandbox !== undefined ? [`arg=${NO_CONFIG_ARGUMENT}`, `place=${directory}`] : []),
+    ...(user !== null || sandbox !== undefined ? [`arg=${NO_CONFIG_ARGUMENT}`, `images=${directory}`] : []),
     ...(user === null ? [] : userPlanLines(user, clockOffsets, processes[0]?.capabilities ?? '')),
   ];
 }
@@ -166,8 +166,8 @@ function terminalLines({ terminals }: TreeDescription__Output): string[] {
   if (terminals === null) return [];
   const { internal: ownTerminals, masterHolders, sessionLeaders, detached } = terminals;
   return [
-    ...ownTerminals.map(({ index, path }) => `own=${index}:${path}`),
-    ...masterHolders.map(({ pid, index }) => `holds=${pid}:${index}`),
+    ...ownTerminals.map(({ index, path }) => `pty=${index}:${path}`),
+    ...masterHolders.map(({ pid, index }) => `pty-holder=${pid}:${index}`),
     ...sessionLeaders.map(({ pid, index }) => `leader=${pid}:${index}`),
     ...(detached.length > 0 ? [`detached=${detached.join(',')}`] : []),
   ];

@@ -1,6 +1,6 @@
 // One task at its home, which has its newest state, delivers its output once and has it go on elsewhere.
 import { EventEmitter } from 'node:events';
-import { legacyRefuse, type Refusal, type Result, type TaskStart__Output } from '../../../proto';
+import { refuse, type Refusal, type Result, type TaskStart__Output } from '../../../proto';
 import { whyNotRestartable } from '../policy/task-loss';
 import { TaskGeneration, type TaskHostContext } from './task-generation';
 import { StateForwarder } from './task-state';
@@ -107,7 +107,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
   // Decides which incarnation counts, before it begins, so that no message of it is lost. The one before
   // stands still or is gone; it counts again when this one does not begin.
   private async commit(nextGeneration: TaskGeneration): Promise<Refusal | undefined> {
-    if (this.hasEnded) return legacyRefuse('not-found', 'it has ended').error;
+    if (this.hasEnded) return refuse('task-exited').error;
     const before = { current: this.current, stateBytes: this.stateBytes };
     this.current = nextGeneration;
     this.stateBytes = this.pendingStateBytes = 0;
@@ -151,7 +151,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
 
   /** Has it go on elsewhere. When that fails it goes on where it was, from the same state. */
   async migrate(node: number, limitRunnable = 0): Promise<Result<TaskMigrationTimes>> {
-    if (this.isMigrating) return legacyRefuse('busy', 'another move of it is under way');
+    if (this.isMigrating) return refuse('migration-in-progress', { pid: this.launch.start.pid });
     if (node === this.node) return { ok: true, value: { downtimeMs: 0, totalMs: 0 } };
     this.isMigrating = true;
     const startMs = performance.now();
@@ -180,7 +180,8 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
 
   // After it stood still.
   private resumeAfterFreeze(): void {
-    if (this.current?.isClosed === true) void this.recover('its node was lost while it stood still');
+    if (this.current?.isClosed === true)
+      void this.recover("the task's node failed while the task was frozen");
     else this.current?.resume();
     this.scheduleCheckpoint();
   }
@@ -247,7 +248,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     if (output.bufferedBytes > MAX_BUFFERED_OUTPUT_BYTES)
       this.end({
         kind: 'failed',
-        text: `it wrote ${MAX_BUFFERED_OUTPUT_BYTES >> 20} MiB without coming to a checkpoint, before which nothing is delivered`,
+        text: `the task wrote ${MAX_BUFFERED_OUTPUT_BYTES >> 20} MiB without reaching a checkpoint; output is buffered until then, so call ctx.checkpoint() more often`,
       });
     else if (output.bufferedBytes > OUTPUT_CHECKPOINT_THRESHOLD_BYTES && this.overdueSinceMs === undefined)
       this.requestCheckpoint();
@@ -263,7 +264,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     { data = Buffer.alloc(0), outputBytes = 0, stop = false }: TaskMessage,
     { output }: TaskGeneration,
   ): void {
-    if (!this.state.update(data)) return void this.recover('its node sent what is no state of it');
+    if (!this.state.update(data)) return void this.recover("the task's node sent an invalid state");
     this.stateBytes = outputBytes;
     output.release(outputBytes);
     [this.losses, this.overdueSinceMs] = [0, undefined];
@@ -276,13 +277,13 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
   // From the newest state, here: of this node it is known that it lives.
   private async recover(message: string): Promise<void> {
     if (this.hasEnded) return;
-    this.stateWait.finish(legacyRefuse('unreachable', message).error);
+    this.stateWait.finish(refuse('task-lost', { error: message }).error);
     const deliveredSinceCheckpoint = this.current?.output.deliveredAfter(this.stateBytes) ?? 0;
     const fatalReason = whyNotRestartable({ deliveredSinceCheckpoint, losses: this.losses });
     this.losses += 1;
     if (fatalReason !== undefined)
       return this.end({ kind: 'failed', text: `${message}; the task ${fatalReason}` });
-    this.emit('note', `${message}; it goes on here from its newest state`);
+    this.emit('note', `${message}; restarting locally from the latest checkpoint`);
     const refusal = await this.start(this.hostContext.peers.self.id);
     if (refusal !== undefined) void this.recover(refusal.message);
   }
@@ -311,7 +312,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     if (this.hasEnded) return;
     this.current?.output.release();
     this.launch.send(message);
-    this.stateWait.finish(legacyRefuse('not-found', 'it has ended').error);
+    this.stateWait.finish(refuse('task-exited').error);
     this.close(waitStatusOf(message));
   }
 

@@ -8,7 +8,9 @@ import {
   localRange,
   ok,
   packageDefinition,
-  legacyRefuse,
+  refuse,
+  refused,
+  withContext,
   type MigrateReply,
   type Process,
   type Refusal,
@@ -122,7 +124,7 @@ export class HomeTasks {
   // As it is told to nodes, whatever krgrun says of itself.
   private buildTaskStart(requested: TaskStart__Output, caller: Caller): Result<TaskStart__Output> {
     const pid = this.clusterPid(caller.pid);
-    if (this.entries.has(pid)) return legacyRefuse('busy', `${pid} has a task already`);
+    if (this.entries.has(pid)) return refuse('task-already-running', { pid });
     const credentials = this.readCredentials(caller);
     const { uid, gid } = this.hostContext.peers.self.owner ?? caller; // as machines know him
     const key = requested.key.length > 0 ? requested.key : randomBytes(KEY_BYTES);
@@ -146,7 +148,7 @@ export class HomeTasks {
     task.on('ended', () => this.entries.delete(pid));
     task.on('note', (text) => this.journal.add('note', `${pid} (${file}): ${text}`, { pid }));
     const refusal = await this.placeAndStart(task).catch((error: unknown) =>
-      failure('it cannot begin', error),
+      failure('the task could not be started', error),
     );
     if (refusal === undefined) return;
     send({ kind: 'refused', refusalKind: refusal.kind, refusalCode: refusal.code, text: refusal.message });
@@ -166,9 +168,9 @@ export class HomeTasks {
     const { self } = this.hostContext.peers;
     const refusal = await task.start(node.id, limitRunnable);
     if (refusal === undefined) return undefined;
-    const message = `${node.name} did not take the task: ${refusal.message}`;
-    if (node.id === self.id || limitRunnable === 0) return { ...refusal, message };
-    this.journal.add('note', `${task.launch.start.pid} begins here: ${message}`);
+    const rejection = withContext(`${node.name} cannot accept the task`, refusal);
+    if (node.id === self.id || limitRunnable === 0) return rejection;
+    this.journal.add('note', `${task.launch.start.pid} starts locally: ${rejection.message}`);
     return task.start(self.id);
   }
 
@@ -183,7 +185,7 @@ export class HomeTasks {
       const found = peers.findMember(node);
       return found.ok
         ? ok({ node: found.value, limitRunnable: 0 })
-        : legacyRefuse('bad-input', found.error.message);
+        : refused({ ...found.error, kind: 'bad-input' });
     }
     const decision =
       placement === 'home'
@@ -254,22 +256,18 @@ export class HomeTasks {
     limitRunnable: number,
   ): Promise<MigrateReply> {
     const entry = this.entries.get(pid);
-    if (entry === undefined)
-      return { refusal: toRefusalMessage(legacyRefuse('not-found', `there is no task ${pid}`).error) };
+    if (entry === undefined) return { refusal: toRefusalMessage(refuse('task-not-found', { pid }).error) };
     const source = entry.task.node;
     const result = await entry.task.migrate(target.id, limitRunnable);
     const name = `${pid} (${entry.file})`;
     if (!result.ok) {
       this.journal.add(
         'refused',
-        `${name} was not moved to ${target.name} (${reason}): ${result.error.message}`,
+        `${name} was not migrated to ${target.name} (${reason}): ${result.error.message}`,
         { pid },
       );
       return {
-        refusal: toRefusalMessage({
-          ...result.error,
-          message: `${pid} was not moved to ${target.name}: ${result.error.message}`,
-        }),
+        refusal: toRefusalMessage(withContext(`${pid} was not migrated to ${target.name}`, result.error)),
       };
     }
     const { downtimeMs, totalMs } = result.value;
@@ -277,7 +275,7 @@ export class HomeTasks {
     if (totalMs > 0)
       this.journal.add(
         'migration',
-        `${name} moved to ${target.name}, ${reason}: stood still for ${downtimeMs.toFixed(1)} ms of ${totalMs.toFixed(1)} ms`,
+        `${name} migrated to ${target.name}, ${reason}: frozen for ${downtimeMs.toFixed(1)} ms of ${totalMs.toFixed(1)} ms`,
         { pid },
         loggedMigration,
       );

@@ -3,7 +3,7 @@
 import { getPriority, setPriority } from 'node:os';
 import { isDelta } from '../../../task/delta';
 import { TaskRunner } from '../../../task/runner';
-import type { Refusal, TaskStart__Output } from '../../../proto';
+import { refuse, type Refusal, type TaskStart__Output } from '../../../proto';
 import { attempt } from '../../platform/linux/proc/proc';
 import { ChunkReader, type MessageHandler, type TaskMessage } from './task-messages';
 import type { RunAsCommand } from './task-credentials';
@@ -118,7 +118,7 @@ export class HostedTask {
   // no longer than it has to.
   private prepare(start: TaskStart__Output | undefined): void {
     if (start === undefined || this.runner !== undefined)
-      return void this.send({ kind: 'refused', text: 'this is not how a task begins' });
+      return void this.sendRefusal(refuse('invalid-task-start').error);
     const refusal = this.environment.checkAdmission(start);
     if (refusal !== undefined)
       return void this.send({
@@ -135,9 +135,13 @@ export class HostedTask {
     else this.load(start, code);
   }
 
+  private sendRefusal({ kind, code, message }: Refusal): void {
+    this.send({ kind: 'refused', refusalKind: kind, refusalCode: code, text: message });
+  }
+
   private receiveBundle(code: Buffer): void {
     if (this.start !== undefined && this.bundles.store(this.start.hash, code)) this.load(this.start, code);
-    else this.send({ kind: 'refused', text: 'the program is not the one that was announced' });
+    else this.sendRefusal(refuse('task-bundle-mismatch').error);
   }
 
   private load({ hash, args, generation, key, file }: TaskStart__Output, code: Buffer): void {
@@ -185,7 +189,7 @@ export class HostedTask {
         value: code ?? 1,
         ...(this.finalMessage ?? {
           kind: 'failed',
-          text: `the task's process was ended by ${signal ?? 'itself'}`,
+          text: `the task's process ${signal ? `was killed by ${signal}` : 'exited unexpectedly'}`,
         }),
       }),
     ); // all output was read

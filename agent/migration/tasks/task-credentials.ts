@@ -1,6 +1,14 @@
 // What the process of a task may do: what its krgrun may at home, by the kernel's word, on whichever node.
 import { join } from 'node:path';
-import { homeOf, ok, legacyRefuse, type Result, type TaskStart__Output } from '../../../proto';
+import {
+  homeOf,
+  ok,
+  refuse,
+  refused,
+  withContext,
+  type Result,
+  type TaskStart__Output,
+} from '../../../proto';
 import type { Cgroups } from '../../platform/linux/cgroups';
 import { readProcessSnapshot } from '../../platform/linux/proc/process-snapshot';
 import type { Caller } from '../../platform/native/peer-credentials';
@@ -17,10 +25,13 @@ export function readTaskCredentials(cgroups: Cgroups, krgrun: Caller): Result<st
   // first: whoever is its user's alone after that was so then
   const cgroup = cgroups.nameOf(krgrun.pid) === undefined ? cgroups.pathOf(krgrun.pid) : undefined;
   const procTexts = readProcessSnapshot(krgrun.pid);
-  if (procTexts === undefined) return legacyRefuse('not-found', 'whoever asked for the task has ended');
+  if (procTexts === undefined) return refuse('task-caller-exited', { pid: krgrun.pid });
   const credentials = kernelCredentials(procTexts, krgrun, 0);
   if (!credentials.ok)
-    return legacyRefuse('not-permitted', `no task begins for this process: ${credentials.error.message}`);
+    return refused({
+      ...withContext('this process cannot start a task', credentials.error),
+      kind: 'not-permitted',
+    });
   return ok([
     ...credentials.value,
     ...kernelLimits(procTexts),

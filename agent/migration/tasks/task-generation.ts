@@ -1,6 +1,6 @@
 // The home's side of one incarnation of a task: gets a node ready for it, starts it there, and asks for its
 // state.
-import { legacyRefuse, type Refusal, type TaskStart__Output } from '../../../proto';
+import { refuse, type Refusal, type TaskStart__Output } from '../../../proto';
 import { decodeRefusal } from '../../../proto/errors';
 import { foreignUserReason } from '../../cluster/rpc/peer-authorization';
 import { untrustedTargetRefusal } from '../../cluster/rpc/untrusted-placement';
@@ -32,7 +32,7 @@ export interface GenerationListener {
 
 export class TaskGeneration {
   private readonly nodeName: string;
-  private readonly obstacle: string | undefined;
+  private readonly obstacle: Refusal | undefined;
   private readonly link: TaskLink;
   private readonly pendingReplies = new Map<TaskMessage['kind'], (refusal: Refusal | undefined) => void>();
   private precopiedState: Buffer | undefined;
@@ -48,9 +48,11 @@ export class TaskGeneration {
   ) {
     this.nodeName = hostContext.peers.name(node);
     const target = hostContext.peers.members.find(({ id }) => id === node);
+    const ownerReason = foreignUserReason(start.uid, target?.owner);
     this.obstacle =
-      foreignUserReason(start.uid, target?.owner) ??
-      (target && untrustedTargetRefusal(hostContext.peers, target, start.uid === 0)?.message);
+      ownerReason === undefined
+        ? target && untrustedTargetRefusal(hostContext.peers, target, start.uid === 0)
+        : refuse('task-user-not-accepted', { restriction: ownerReason }).error;
     this.link = openTaskLink(hostContext.peers, hostContext.localHost, node, {
       receive: (message) => this.receive(message),
       onLost: (message) => this.handleLinkLoss(message),
@@ -65,8 +67,7 @@ export class TaskGeneration {
   /** Resolves when the node could begin at once, or with why it does not take it. */
   prepare(): Promise<Refusal | undefined> {
     // before it is told anything
-    if (this.obstacle !== undefined)
-      return Promise.resolve(legacyRefuse('not-permitted', this.obstacle).error);
+    if (this.obstacle !== undefined) return Promise.resolve({ ...this.obstacle, kind: 'not-permitted' });
     this.link.send({ kind: 'prepare', start: this.start });
     return this.waitForReply('ready', READY_TIMEOUT_MS);
   }
@@ -117,7 +118,7 @@ export class TaskGeneration {
   close(): void {
     this.isClosed = true;
     this.link.close();
-    this.settleAll(legacyRefuse('failed', 'it was given up').error);
+    this.settleAll(refuse('task-start-aborted').error);
   }
 
   private waitForReply(kind: TaskMessage['kind'], timeoutMs: number): Promise<Refusal | undefined> {
@@ -128,10 +129,7 @@ export class TaskGeneration {
         resolve(refusal);
       };
       const timer = setTimeout(
-        () =>
-          settle(
-            legacyRefuse('unreachable', `${this.nodeName} did not answer within ${timeoutMs / 1000} s`).error,
-          ),
+        () => settle(refuse('task-node-timeout', { node: this.nodeName, seconds: timeoutMs / 1000 }).error),
         timeoutMs,
       );
       this.pendingReplies.set(kind, settle);
@@ -150,7 +148,7 @@ export class TaskGeneration {
   private handleLinkLoss(message: string): void {
     if (this.isClosed) return;
     const isAwaited = this.pendingReplies.size > 0; // whoever waits is told, and nobody twice
-    this.settleAll(legacyRefuse('unreachable', message).error);
+    this.settleAll(refuse('task-lost', { error: message }).error);
     this.close();
     if (!isAwaited) this.listener.onLost(message);
   }

@@ -92,7 +92,7 @@ function openRemoteLink(peers: Peers, node: number, listener: LinkListener): Tas
       ),
     ),
   );
-  stream.on('end', () => handleLoss(`${peers.name(node)} gave it up`));
+  stream.on('end', () => handleLoss(`${peers.name(node)} closed the connection to the task`));
   return {
     send: (message) => (isOpen ? sendInChunks((chunk) => stream.write(chunk), message) : true),
     get bufferedBytes() {

@@ -5,7 +5,7 @@ import { totalmem } from 'node:os';
 const MAX_BYTES_PER_USER = Math.min(1 << 30, totalmem() / 4);
 
 /** Why a task ends or does not begin. */
-export const MEMORY_LIMIT_MESSAGE = `the tasks of a user may have ${Math.floor(MAX_BYTES_PER_USER / 2 ** 20)} MiB in the memory of an agent, and his would have more`;
+export const MEMORY_LIMIT_MESSAGE = `the user's tasks exceed the limit of ${Math.floor(MAX_BYTES_PER_USER / 2 ** 20)} MiB of agent memory; reduce their state or run fewer tasks`;
 
 /** A task, or what will be one. */
 export interface MemoryHolder {

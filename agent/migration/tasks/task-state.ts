@@ -1,6 +1,6 @@
 // The newest state of a task at its home. While the task stands still it comes and goes on as a change of the
 // state before; a whole state is made of it only when somebody needs one.
-import { type Refusal, legacyRefuse } from '../../../proto';
+import { refuse, type Refusal } from '../../../proto';
 import { applyDelta, isDeltaApplicable, isDelta } from '../../../task/delta';
 import type { MessageHandler } from './task-messages';
 
@@ -58,13 +58,7 @@ export class StateWait {
   wait(expectsStop: boolean, request: () => void): Promise<Refusal | undefined> {
     return new Promise((resolve) => {
       const timer = setTimeout(
-        () =>
-          this.finish(
-            legacyRefuse(
-              'cannot-move',
-              `it has not reached a checkpoint for ${CHECKPOINT_TIMEOUT_MS / 1000} s, and goes on`,
-            ).error,
-          ),
+        () => this.finish(refuse('task-checkpoint-timeout', { seconds: CHECKPOINT_TIMEOUT_MS / 1000 }).error),
         CHECKPOINT_TIMEOUT_MS,
       );
       this.expectsStop = expectsStop;

@@ -121,9 +121,10 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
   /** The same for people, with the reason. */
   migrationRule(process: NodeProcess): MigrationRule {
     const { effective, permitted } = this.sets(process);
-    if (hasCapability(effective, 'CAN_MIGRATE')) return { mayMigrate: true, reason: 'it has CAN_MIGRATE' };
+    if (hasCapability(effective, 'CAN_MIGRATE'))
+      return { mayMigrate: true, reason: 'the process has CAN_MIGRATE' };
     if (!hasCapability(permitted, 'CAN_MIGRATE'))
-      return { mayMigrate: false, reason: 'it has given up CAN_MIGRATE' };
+      return { mayMigrate: false, reason: 'the process has dropped CAN_MIGRATE' };
     return this.autoMigration.evaluate(process);
   }
 

@@ -34,11 +34,11 @@ export class Guest extends EventEmitter<GuestEvents> {
   ) {
     super();
     shim.on('frame', (frame) => {
-      if (frame.type === FRAME.failed) this.emit('lost', 'CRIU failed when it was to let it run');
+      if (frame.type === FRAME.failed) this.emit('lost', 'CRIU failed to resume the process');
       else this.onShimFrame(frame);
     });
     shim.on('close', () => {
-      if (!this.isClosing) this.emit('lost', 'its shim is gone');
+      if (!this.isClosing) this.emit('lost', 'its shim exited');
     });
   }
 

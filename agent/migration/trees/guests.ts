@@ -67,7 +67,7 @@ export class Guests extends EventEmitter<GuestsEvents> {
       } catch {
         this.journal.add(
           'error',
-          `the shim of ${record.pid} (${record.comm}) is gone: ending what is left of it`,
+          `the shim of ${record.pid} (${record.comm}) exited: killing the remaining processes`,
         );
         await this.destroy(record);
       }
@@ -106,11 +106,11 @@ export class Guests extends EventEmitter<GuestsEvents> {
     const guest = new Guest(record, shim);
     this.guests.set(record.pid, guest);
     guest.on('lost', (reason) => {
-      this.journal.add('error', `${record.pid} (${record.comm}) is ended here: ${reason}`);
+      this.journal.add('error', `${record.pid} (${record.comm}) was killed: ${reason}`);
       this.guests.delete(record.pid);
       guest.close(); // the home joins again and hears that there is no such body
       this.destroy(record).catch((error: unknown) =>
-        this.log.error({ pid: record.pid, error: String(error) }, 'cannot clean up'),
+        this.log.error({ pid: record.pid, error: String(error) }, 'cleanup failed'),
       );
     });
     this.emit('changed');
@@ -259,7 +259,7 @@ export class Guests extends EventEmitter<GuestsEvents> {
   async suspend(guest: Guest, reason: string): Promise<void> {
     const { pid, comm } = guest.record;
     if (!guest.isSuspended) {
-      this.journal.add('note', `${pid} (${comm}) stands still here: ${reason}`);
+      this.journal.add('note', `${pid} (${comm}) was suspended: ${reason}`);
       guest.record = { ...guest.record, isSuspended: true };
       this.recordStore.write(pid, guest.record);
     }
@@ -273,12 +273,12 @@ export class Guests extends EventEmitter<GuestsEvents> {
     Cgroups.thaw(this.cgroupOf(record));
     guest.record = record;
     this.recordStore.write(record.pid, record);
-    this.journal.add('note', `${record.pid} (${record.comm}) goes on here: its home answers`);
+    this.journal.add('note', `${record.pid} (${record.comm}) resumed: its home node is reachable again`);
   }
 
   /** Ends a body that nobody stands for any more: every process of it is killed. */
   async kill(guest: Guest, reason: string): Promise<void> {
-    this.journal.add('error', `${guest.record.pid} (${guest.record.comm}) is ended here: ${reason}`);
+    this.journal.add('error', `${guest.record.pid} (${guest.record.comm}) was killed: ${reason}`);
     this.guests.delete(guest.record.pid);
     await this.destroy(guest.record);
     guest.dismissShim();

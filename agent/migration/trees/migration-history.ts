@@ -91,7 +91,8 @@ export class HomeCooldowns {
   reasonFor(pid: number, nowMs: number): string | undefined {
     const expiresAtMs = this.expiresAtMs.get(pid);
     if (expiresAtMs === undefined) return undefined;
-    if (nowMs < expiresAtMs) return 'it waited for its files more than it computed when it was away';
+    if (nowMs < expiresAtMs)
+      return 'the process spent more time waiting for files than computing when it last ran remotely';
     this.expiresAtMs.delete(pid);
     return undefined;
   }

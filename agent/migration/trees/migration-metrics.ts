@@ -26,19 +26,19 @@ export class MigrationMetrics {
     return [
       {
         name: 'krg_migrations_total',
-        help: 'Moves of programs born here, by what came of them: moved, or the code of the refusal.',
+        help: 'Migrations of processes whose home is this node, by result: moved, or the kind of the refusal.',
         type: 'counter',
         samples: [...results].map(([result, value]) => ({ labels: { result }, value })),
       },
       {
         name: 'krg_migration_seconds',
-        help: 'How long moves took that were made, from the wish to the answer.',
+        help: 'Duration of successful migrations, from request to reply.',
         type: 'histogram',
         samples: this.totalS.samples,
       },
       {
         name: 'krg_downtime_seconds',
-        help: 'How long programs stood still in moves that were made.',
+        help: 'Downtime of successful migrations.',
         type: 'histogram',
         samples: this.downtimeS.samples,
       },
@@ -72,5 +72,5 @@ export function formatJournalLine(
   reason: string,
   { downtimeMs, mode, modeReason, note }: MigrationResult,
 ): string {
-  return `${subject} moved to ${target} (${reason}), frozen for ${downtimeMs.toFixed(0)} ms; ${mode}: ${modeReason}${note === '' ? '' : `; ${note}`}`;
+  return `${subject} migrated to ${target} (${reason}), frozen for ${downtimeMs.toFixed(0)} ms; ${mode}: ${modeReason}${note === '' ? '' : `; ${note}`}`;
 }

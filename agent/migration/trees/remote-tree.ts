@@ -138,7 +138,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
         isChanged = true;
       } catch (error) {
         if (!this.lateDeputies.has(pid))
-          this.log.warn({ pid, error: String(error) }, 'deputy cannot be reached');
+          this.log.warn({ pid, error: String(error) }, 'cannot connect to the deputy');
         if (isDeputy(this.outerPid(pid))) this.lateDeputies.add(pid);
         else this.emit('ended', pid, undefined, pid === this.record.pid);
       }
@@ -316,7 +316,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     if (this.suspended || this.isLost || this.disconnectedSinceMs === undefined) return;
     const silentMs = nowMs - this.disconnectedSinceMs;
     if (this.isNodeDead(nowMs, silentMs))
-      this.emit('gone', `it has been unreachable for ${Math.round(silentMs / 1000)} s`);
+      this.emit('gone', `the node has been unreachable for ${Math.round(silentMs / 1000)} s`);
   }
 
   /**
@@ -350,7 +350,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     const nodeName = this.peers.name(this.record.node);
     const remainingMs = msUntilRestart(this.leaseView(nowMs, silentMs), nowMs, this.failureTimeoutMs);
     const remaining = formatMs(Math.max(1000, remainingMs));
-    return `${nodeName} does not answer: if that lasts, it is begun again elsewhere in ${remaining}, from its last save`;
+    return `${nodeName} is not responding: the job will restart on another node from its last checkpoint in ${remaining}`;
   }
 
   /** The host runs it only as long as this home has lately let it. */

@@ -132,7 +132,7 @@ export class RemoteTrees {
    */
   commitMigration(plan: Pick<MigrationPlan, 'before' | 'source'>, record: HomeRecord): RemoteTree {
     if (!mayCommit(this.trees.get(record.pid)?.record, plan))
-      throw new Error(`${record.pid} is not what it was when its move began`);
+      throw new Error(`the record of ${record.pid} changed during the migration`);
     return this.commit(record);
   }
 
@@ -195,14 +195,14 @@ export class RemoteTrees {
     this.trees.set(record.pid, tree);
     tree.on('ended', (pid, status, withGroup) => {
       this.onProcessEnded(tree, pid, status, withGroup).catch((error: unknown) =>
-        this.log.error({ pid, error: String(error) }, 'cannot end a member'),
+        this.log.error({ pid, error: String(error) }, 'cannot end a process of the tree'),
       );
     });
     tree.on('foreign', () => this.foreignFrames++);
     tree.once('foreign', (pid) =>
       this.journal.add(
         'error',
-        `the deputy of ${pid} spoke for others of ${record.pid} (${record.comm}): its user has tampered with it`,
+        `the deputy of ${pid} sent frames for other processes of the tree ${record.pid} (${record.comm}): its user has tampered with the deputy`,
       ),
     );
     tree.on('full', () => void this.checkpointWhenBufferFull(tree));
@@ -225,7 +225,8 @@ export class RemoteTrees {
   ): Promise<void> {
     const { record } = tree;
     if (!record.pids.includes(pid)) return;
-    const outcome = status === undefined ? 'was killed at home' : `ended with ${describeStatus(status)}`;
+    const outcome =
+      status === undefined ? 'was killed on its home node' : `ended with ${describeStatus(status)}`;
     if (!tree.isLost && (pid === record.pid || status === undefined))
       this.journal.add('note', `${pid} (${record.comm}) on ${this.peers.name(record.node)} ${outcome}`);
     const remaining = withoutProcess(record, pid, status, withGroup);
@@ -310,7 +311,7 @@ export class RemoteTrees {
     if (tree.record.pids.length > 0)
       this.journal.add(
         'error',
-        `${tree.record.pid} (${tree.record.comm}) is lost on ${this.peers.name(tree.record.node)}: ${reason}`,
+        `${tree.record.pid} (${tree.record.comm}) was lost on ${this.peers.name(tree.record.node)}: ${reason}`,
       );
     for (const pid of tree.record.pids) {
       try {

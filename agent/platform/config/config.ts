@@ -1,7 +1,7 @@
 // What krg.toml may say: text in, values or one sentence out. Reads no file.
 import type * as Toml from 'smol-toml' with { 'resolution-mode': 'import' };
 import * as v from 'valibot';
-import { ok, legacyRefuse, type Refused, type Result } from '../../../proto/errors';
+import { ok, refusal, refuse, refused, type Refusal, type Refused, type Result } from '../../../proto/errors';
 import { REQUESTED_MODES } from '../../../proto/migration-mode';
 import { MAX_NODE, MIN_NODE } from '../../../proto/pid';
 import { POLICY_NAMES } from '../../../scheduler/config/config';
@@ -17,11 +17,11 @@ const text = (expected: string): v.GenericSchema<string> =>
   v.pipe(v.string(expected), v.regex(/^[^\s\0]+$/, expected));
 const path = v.pipe(v.string('an absolute path'), v.regex(/^\/[^\0]*$/, 'an absolute path'));
 const hiddenPath = v.pipe(
-  v.string('an absolute path, or one that begins with ~/'),
-  v.regex(/^~?\/[^\0]+$/, 'an absolute path, or one that begins with ~/'),
+  v.string('an absolute path or a path that starts with ~/'),
+  v.regex(/^~?\/[^\0]+$/, 'an absolute path or a path that starts with ~/'),
 );
 const integerBetween = (low: number, high: number): v.GenericSchema<number> => {
-  const expected = `a whole number from ${low} to ${high}`;
+  const expected = `an integer from ${low} to ${high}`;
   return v.pipe(
     v.number(expected),
     v.integer(expected),
@@ -41,7 +41,7 @@ const speed = v.pipe(
 );
 
 const durationOr = (keyword: string): v.GenericSchema<string> => {
-  const expected = `"${keyword}" or a time such as "30min"`;
+  const expected = `"${keyword}" or a duration such as "30min"`;
   return v.pipe(
     v.string(expected),
     v.check((text) => text === keyword || parseDuration(text) !== undefined, expected),
@@ -53,7 +53,7 @@ const configSchema = v.strictObject({
   // authority_key: on the node that has the cluster's authority, its key.
   tls: v.strictObject({ ca: path, cert: path, key: path, authority_key: v.optional(path) }),
   peers: v.optional(
-    v.array(v.strictObject({ id: nodeId, name: nodeName, address, port }), 'a list, [[peers]]'),
+    v.array(v.strictObject({ id: nodeId, name: nodeName, address, port }), 'an array of tables, [[peers]]'),
     [],
   ),
   paths: v.optional(
@@ -161,22 +161,17 @@ export type Config = v.InferOutput<typeof configSchema>;
 export function parseConfig(toml: string, fileName: string): Result<Config> {
   const table = parseToml(toml, fileName);
   if (!table.ok) return table;
+  const locate = (key: string): string => locationOf(fileName, toml, key);
   const checked = v.safeParse(configSchema, table.value, { abortEarly: true });
-  if (!checked.success)
-    return legacyRefuse(
-      'bad-input',
-      withLocation(fileName, toml, keyOf(checked.issues[0]), describeIssue(checked.issues[0])),
-    );
-  const conflict = findPeerConflict(checked.output);
-  return conflict === undefined
-    ? ok(checked.output)
-    : legacyRefuse('bad-input', withLocation(fileName, toml, conflict.split(' ')[0] ?? '', conflict));
+  if (!checked.success) return refused(describeIssue(checked.issues[0], locate));
+  const conflict = findPeerConflict(checked.output, locate);
+  return conflict === undefined ? ok(checked.output) : refused(conflict);
 }
 
 // With the line of the key, or of the table that it is missing from.
-function withLocation(fileName: string, toml: string, key: string, message: string): string {
+function locationOf(fileName: string, toml: string, key: string): string {
   const line = lineOf(key, keyLines(toml));
-  return line === undefined ? `${fileName}: ${message}` : `${fileName}: line ${line}: ${message}`;
+  return line === undefined ? fileName : `${fileName}: line ${line}`;
 }
 
 /** Writes a configuration as TOML that `parseConfig` reads back to the same value. */
@@ -197,16 +192,25 @@ function parseToml(toml: string, fileName: string): Result<unknown> {
 // The message's first line says what is wrong; the rest draws the place, which a sentence cannot.
 function syntaxError(error: Toml.TomlError, fileName: string): Refused {
   const reason = (error.message.split('\n')[0] ?? '').replace(/^Invalid TOML document: /, '');
-  return legacyRefuse(
-    'bad-input',
-    `${fileName}: line ${error.line}, column ${error.column} is not TOML: ${reason}`,
-  );
+  return refuse('config-syntax-error', {
+    file: fileName,
+    line: error.line,
+    column: error.column,
+    error: reason,
+  });
 }
 
-function describeIssue(issue: v.BaseIssue<unknown>): string {
+function describeIssue(issue: v.BaseIssue<unknown>, locate: (key: string) => string): Refusal {
   const key = keyOf(issue);
-  if (issue.kind === 'schema' && issue.type === 'strict_object') return describeTableIssue(issue, key);
-  return `${key} is ${formatValue(issue.input)}, wanted ${issue.message}`;
+  const location = locate(key);
+  if (issue.kind === 'schema' && issue.type === 'strict_object')
+    return describeTableIssue(issue, key, location);
+  return refusal('config-invalid-value', {
+    location,
+    key,
+    value: formatValue(issue.input),
+    expected: issue.message,
+  });
 }
 
 function keyOf(issue: v.BaseIssue<unknown>): string {
@@ -214,16 +218,26 @@ function keyOf(issue: v.BaseIssue<unknown>): string {
 }
 
 // A strict object complains about a missing key, about an unknown one, and about not being a table.
-function describeTableIssue(issue: v.BaseIssue<unknown>, key: string): string {
-  if (issue.expected === 'never') return `${key} is no key krg knows${suggestKey(key)}`;
-  if (issue.input === undefined) return `${key} is missing`;
-  return `${key} is ${formatValue(issue.input)}, wanted a table, [${key}]`;
+function describeTableIssue(issue: v.BaseIssue<unknown>, key: string, location: string): Refusal {
+  if (issue.expected === 'never') {
+    const suggestion = suggestKey(key);
+    return suggestion === undefined
+      ? refusal('config-unknown-key', { location, key })
+      : refusal('config-misspelled-key', { location, key, suggestion });
+  }
+  if (issue.input === undefined) return refusal('config-missing-key', { location, key });
+  return refusal('config-invalid-value', {
+    location,
+    key,
+    value: formatValue(issue.input),
+    expected: `a table, [${key}]`,
+  });
 }
 
 // For those who write keys as other programs have them, and balance.interval_ms as it was called once.
-function suggestKey(key: string): string {
+function suggestKey(key: string): string | undefined {
   const snakeCase = key.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`).replace(/-/g, '_');
-  return snakeCase === key || defaultReason(snakeCase) === undefined ? '' : `; it is called ${snakeCase}`;
+  return snakeCase === key || defaultReason(snakeCase) === undefined ? undefined : snakeCase;
 }
 
 function formatValue(input: unknown): string {
@@ -234,15 +248,18 @@ function formatValue(input: unknown): string {
 }
 
 // What no single key shows: ids and names must tell all nodes of the cluster apart.
-function findPeerConflict(config: Config): string | undefined {
+function findPeerConflict(config: Config, locate: (key: string) => string): Refusal | undefined {
   const seen = [config.node];
   for (const [index, peer] of config.peers.entries()) {
-    if (peer.id === config.node.id)
-      return `peers[${index}].id is ${peer.id}, this node's own: list only the other nodes`;
+    const at = (field: string): { location: string; key: string } => {
+      const key = `peers[${index}].${field}`;
+      return { location: locate(key), key };
+    };
+    if (peer.id === config.node.id) return refusal('config-peer-is-self', { ...at('id'), id: peer.id });
     if (seen.some((other) => other.id === peer.id))
-      return `peers[${index}].id is ${peer.id}, which another peer has`;
+      return refusal('config-duplicate-peer', { ...at('id'), value: String(peer.id) });
     if (seen.some((other) => other.name === peer.name))
-      return `peers[${index}].name is ${formatValue(peer.name)}, which another node has`;
+      return refusal('config-duplicate-peer', { ...at('name'), value: formatValue(peer.name) });
     seen.push(peer);
   }
   return undefined;

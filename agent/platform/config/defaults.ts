@@ -11,120 +11,123 @@ const withReason = <const Value>(value: Value, reason: string): Default<Value> =
 
 const DEFAULTS_TABLE = {
   node: {
-    port: withReason(7700, 'unassigned by IANA, and below the ports of outgoing connections'),
+    port: withReason(7700, 'TCP port of the agent; unassigned by IANA and below the ephemeral port range'),
   },
   paths: {
-    run: withReason('/run/krg', 'sockets; empty after a boot, as they must be'),
+    run: withReason('/run/krg', 'directory for sockets; must be empty after a reboot'),
     state: withReason(
       '/run/krg/state',
-      'journals of moves: they survive the agent, and end with the processes they speak of',
+      'directory for migration records; must survive a restart of the agent, but not a reboot',
     ),
     lib: withReason(
       '/var/lib/krg',
-      'what must survive a boot: who belongs to the cluster, what was set by hand',
+      'directory for persistent state, such as the roster and settings changed at run time',
     ),
   },
   criu: {
     command: withReason(
       '/opt/krg/criu/criu',
-      'where krgadm install puts it; the CRIU of most distributions is too old',
+      'the CRIU that krgadm install provides, because most distributions ship a version that is too old',
     ),
   },
   balance: {
-    enabled: withReason(
-      true,
-      'processes that have CAN_MIGRATE move by themselves: what krg is installed for',
-    ),
-    nbmin: withReason(
-      1,
-      'so many nodes must have been seen before they do; a node alone has nowhere to send anybody',
-    ),
+    enabled: withReason(true, 'whether processes with the CAN_MIGRATE capability migrate automatically'),
+    nbmin: withReason(1, 'number of nodes that must have been seen before automatic migration starts'),
     // 100 simulated nodes (docs/scheduling.md): against 200 ms a second gives a mean slowdown a seventh higher,
     // 100 ms one a tenth lower; what that would cost an agent was not measured.
     interval_ms: withReason(
       250,
-      'how often the node looks at its processes while somebody waits for a CPU; once a second otherwise',
+      'how often the scheduler samples processes while any process waits for a CPU; otherwise once a second',
     ),
     policy: withReason(
       'balance',
-      'goes by everything the scheduler knows; "mosix" does as Kerrighed did, "round-robin" and "none" are for comparison',
+      'scheduling policy: "balance" uses all metrics, "mosix" imitates Kerrighed, and "round-robin" and "none" are baselines for comparison',
     ),
     interactive: withReason(
       'auto',
-      'whoever works at this machine is not to be disturbed: "auto" looks whether a terminal is typed on',
+      'whether a person works at this machine, which makes the scheduler avoid it; "auto" detects recent terminal input',
     ),
     interactive_factor: withReason(
       1.5,
-      'how much busier such a machine counts: enough to be the last choice, and still one',
+      'load multiplier for an interactive node; the default makes the node the last choice without excluding it',
     ),
-    max_guests: withReason(65_536, 'as many processes of other nodes as it has PIDs: memory says no before'),
+    max_guests: withReason(
+      65_536,
+      'maximum number of guests on this node; with the default, memory runs out first',
+    ),
   },
   limits: {
     remote_timeout_s: withReason(
       60,
-      'without a word for so long a node that runs our processes is taken for dead; a switch is restarted sooner',
+      'time without contact before a remote node is declared dead; long enough for a network switch to restart',
     ),
     home_timeout_s: withReason(
       45,
-      'the same of the home of a process that runs here: what stands still by then runs no more when its home gives it up',
+      'time without contact with its home node before a guest is frozen; below remote_timeout_s, so the guest stops before its home gives up on it',
     ),
     incoming_memory_percent: withReason(
       50,
-      'of its memory, what may be on its way to this node at once: it lies there twice until a program runs',
+      'share of memory that incoming migrations may use together; a process needs its memory twice until it resumes',
     ),
     checkpoint_disk_percent: withReason(
       10,
-      'of the disk, what one user may fill with programs that he has saved: it is the disk of the system, and he has no quota there',
+      'share of the disk that the checkpoints of one user may fill; user quotas do not cover them',
     ),
   },
   survive: {
     after: withReason(
       'never',
-      'only what krgrun --survive or krgcapset was used for is saved; "30min": everything that has computed for so long',
+      'CPU time, such as "30min", after which any process is checkpointed periodically; "never" requires krgrun --survive or krgcapset',
     ),
     interval: withReason(
       'auto',
-      'what a save costs and how often nodes die say when the next one is worth it, after 5 to 30 minutes',
+      'time between checkpoints; "auto" chooses 5 to 30 minutes, from the cost of a checkpoint and the node failure rate',
     ),
   },
   join: {
     announce: withReason(
       true,
-      'of the first node: krgadm discover finds the cluster, but only while machines may join it',
+      'whether the first node announces the cluster to krgadm discover while machines can join',
     ),
   },
   sandbox: {
     allow_root: withReason(
       true,
-      "programs of root's have their files wherever they run, and so has whoever is root there; false: they leave only where all files are shared",
+      "whether root's processes can access this node's files remotely, which gives root on the remote node the same access; false requires shared file systems",
     ),
     network: withReason(
       true,
-      "programs that run elsewhere have this node's addresses, its services on localhost and its ports, and keep their connections; false: the network of the node on which they run",
+      "whether remote processes keep this node's addresses, ports, localhost services and connections; false gives them the remote node's network",
     ),
     hidden: withReason(
       ['~/.ssh', '~/.gnupg', '~/.local/share/keyrings', '~/.password-store', '/etc/krg'],
-      'keys, which no program needs to compute: other nodes never see them; ~ is the home directory of its user',
+      "paths that other nodes can never access, by default those that hold keys; ~ is the home directory of the process's user",
     ),
     cache_ttl_s: withReason(
       60,
-      'what a node has read of the files here it keeps so long after the last program: the next one begins several times as fast',
+      "how long a remote node caches this node's files after the last guest exits, so that the next guest starts faster",
     ),
   },
   metrics: {
-    address: withReason('127.0.0.1', 'figures tell who runs what: for this machine alone'),
-    port: withReason(7702, "beside the agent's own and the one where machines join"),
+    address: withReason(
+      '127.0.0.1',
+      'address of the Prometheus endpoint; local only, because metrics reveal who runs what',
+    ),
+    port: withReason(7702, "port of the Prometheus endpoint; follows the agent's port and the join port"),
   },
   migration: {
-    mode: withReason('auto', 'how memory travels: the agent knows the memory, the way and the kernel'),
+    mode: withReason(
+      'auto',
+      'how memory is transferred; "auto" chooses by memory size, network speed and kernel support',
+    ),
     postcopy: withReason(
       'auto',
-      'the gap of a large program is what people notice; "never": none runs on before all its memory is there',
+      '"auto" allows post-copy, which shortens the downtime of large processes; "never" transfers all memory before a process resumes',
     ),
-    postcopy_min_mib: withReason(0, 'programs with less memory never run on before it is there'),
+    postcopy_min_mib: withReason(0, 'processes with less memory than this never use post-copy'),
     copy_within_ms: withReason(
       20,
-      'what can be copied whole in this time is: about what the messages of the other ways cost',
+      'use a plain copy if it takes at most this long, which is about the overhead of pre-copy and post-copy',
     ),
   },
 } as const;

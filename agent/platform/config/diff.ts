@@ -56,10 +56,10 @@ export function applyReloadable(config: Config, changes: readonly ConfigChange[]
 
 /** A sentence for the log about what was changed. */
 export function describeChange({ key, before, after, isReloadable }: ConfigChange): string {
-  const summary = `${key} is ${formatValue(after)} instead of ${formatValue(before)}`;
-  return isReloadable ? summary : `${summary} in the file: that takes effect when krgd is started anew`;
+  const summary = `${key} changed from ${formatValue(before)} to ${formatValue(after)}`;
+  return isReloadable ? summary : `${summary} (takes effect after krgd restarts)`;
 }
 
 function formatValue(value: unknown): string {
-  return value === undefined ? 'nothing' : JSON.stringify(value);
+  return value === undefined ? 'unset' : JSON.stringify(value);
 }

@@ -2,7 +2,7 @@
 // runs, and shown with where each value came from.
 import { readFileSync } from 'node:fs';
 import { ok, type ConfigReply, type ConfigValue, type Result } from '../../../proto';
-import { legacyRefusal } from '../../../proto/errors';
+import { formatRefusal, refusal } from '../../../proto/errors';
 import { parseConfig, type Config } from './config';
 import { applyReloadable, changesBetween, flatten, describeChange, type ConfigChange } from './diff';
 import { keyLines } from './key-lines';
@@ -60,7 +60,7 @@ export class LiveConfig {
     if (!reloaded.ok)
       return hooks.journal.add(
         'error',
-        `the configuration was not read anew, and goes on as it was: ${reloaded.error.message}`,
+        `configuration reload failed, keeping the current settings: ${formatRefusal(reloaded.error)}`,
       );
     const changes = changesBetween(this.config, reloaded.value.config);
     const reloadable = changes.filter(({ isReloadable }) => isReloadable);
@@ -72,7 +72,7 @@ export class LiveConfig {
     if (reloadable.some(({ key }) => key.startsWith('balance.'))) hooks.configure();
     hooks.journal.add(
       'note',
-      `${this.path} was read anew${changes.length === 0 ? ': nothing in it has changed' : `: ${changes.map(describeChange).join('; ')}`}`,
+      `reloaded ${this.path}${changes.length === 0 ? ': no changes' : `: ${changes.map(describeChange).join('; ')}`}`,
     );
   }
 
@@ -82,7 +82,10 @@ export class LiveConfig {
     } catch (error) {
       return {
         ok: false,
-        error: legacyRefusal('failed', error instanceof Error ? error.message : String(error)),
+        error: refusal('config-unreadable', {
+          file: this.path,
+          error: error instanceof Error ? error.message : String(error),
+        }),
       };
     }
   }

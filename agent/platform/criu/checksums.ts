@@ -47,7 +47,7 @@ function nameIn(line: string): string {
 
 /** Why a program cannot be begun again from there. */
 export function describeDamage(directory: string, damaged: string): string {
-  return `${directory} is damaged: ${damaged} is not what was written`;
+  return `${directory} is damaged: ${damaged} does not match its checksum`;
 }
 
 // Lines of cksum(1), "SUM SIZE NAME": ten times as fast as those that withstand an attacker, who cannot come here.

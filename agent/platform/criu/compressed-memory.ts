@@ -122,7 +122,7 @@ async function decompress(path: string, copy: string): Promise<void> {
     await runWithReservation(copy, await decompressedSize(path), ['zstd', '-q', '-d', '-o', copy, path]);
   } catch (error) {
     const detail = error instanceof ProgramFailure ? error.stderr.trim() : (error as Error).message;
-    throw new Error(`${path} cannot be unpacked: ${detail || 'it took too long'}`);
+    throw new Error(`${path} could not be decompressed: ${detail || 'timed out'}`);
   }
 }
 
@@ -146,8 +146,7 @@ async function runWithReservation(
   const { dev } = await lstat(dirname(file));
   const { bavail, bsize } = await statfs(dirname(file));
   const reservedByOthers = reservedBytes.get(dev) ?? 0;
-  if (bavail * bsize - reservedByOthers - bytes < MIN_FREE_BYTES)
-    throw new Error('the disk has no room for it');
+  if (bavail * bsize - reservedByOthers - bytes < MIN_FREE_BYTES) throw new Error('not enough disk space');
   reservedBytes.set(dev, reservedByOthers + bytes);
   try {
     await execFile(program, args, { timeout: ZSTD_TIMEOUT_MS });

@@ -163,7 +163,7 @@ export function explainFailure(
   return (
     firstError(readLog(directory, step)) ??
     firstError(earlyOutput) ??
-    `criu ${step} ended with status ${status ?? 'unknown'}`
+    `criu ${step} exited with status ${status ?? 'unknown'}`
   );
 }
 

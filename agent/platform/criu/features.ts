@@ -51,8 +51,8 @@ export class CriuFeatures {
     this.journal.add(
       'note',
       this.canPrecopy
-        ? 'memory can be sent ahead of a move (pre-copy)'
-        : 'no pre-copy here: the kernel does not tell which pages a process writes to',
+        ? 'pre-copy is available'
+        : 'pre-copy is unavailable: the kernel has no dirty page tracking',
     );
   }
 

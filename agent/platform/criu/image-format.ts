@@ -14,7 +14,7 @@ const MAX_IMAGE_BYTES = 16 << 20; // as much as nodes tell each other in one mes
  * may be anybody, and the agent reads it at once.
  */
 export function readImage(file: string, maxBytes = MAX_IMAGE_BYTES): Buffer {
-  if (statSync(file).size > maxBytes) throw new Error(`${file} is larger than it can be`);
+  if (statSync(file).size > maxBytes) throw new Error(`${file} exceeds the size limit of ${maxBytes} bytes`);
   return readFileSync(file);
 }
 

@@ -51,5 +51,5 @@ export function postcopyUnavailableReason(
 ): string {
   return hasUnprivilegedUserfaultfd || !isUnprivileged
     ? ''
-    : `${name} has no ${USERFAULTFD_DEVICE}, without which memory of users cannot follow`;
+    : `${name} has no ${USERFAULTFD_DEVICE}, which postcopy requires for non-root processes`;
 }

@@ -31,7 +31,7 @@ export function previousRound(round: number): string | undefined {
 
 /** Makes the directory of a round that arrives, and returns it. Throws for a number that no round has. */
 export function createRoundDirectory(treeDirectory: string, round: number): string {
-  if (!ROUND.test(String(round))) throw new Error(`there is no round ${round}`);
+  if (!ROUND.test(String(round))) throw new Error(`invalid pre-copy round ${round}`);
   const directory = roundDirectory(treeDirectory, round);
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { recursive: true, mode: 0o700 });

@@ -38,7 +38,7 @@ export class PrecopyHelper {
   ) {
     const closed = new Promise((resolve) => program.stdout.once('close', resolve));
     program.stdout.on('error', () => undefined).on('data', (chunk: Buffer) => this.receive(chunk.toString()));
-    this.ended = closed.then(() => 'failed krg-precopy has ended'); // behind its last words
+    this.ended = closed.then(() => 'failed krg-precopy exited'); // behind its last words
   }
 
   /** Begins to watch these processes. Rejects with a MemoryFailure where the kernel cannot do that. */
@@ -54,7 +54,7 @@ export class PrecopyHelper {
     const helper = new PrecopyHelper(program, skipFile, processes);
     try {
       for (const { pid, outerPid, thread = { tid: 0, asleepMs: 0 } } of processes)
-        await helper.request(`member ${pid} ${outerPid} ${thread.tid} ${Math.round(thread.asleepMs)}`);
+        await helper.request(`process ${pid} ${outerPid} ${thread.tid} ${Math.round(thread.asleepMs)}`);
       return helper;
     } catch (error) {
       helper.stop();
@@ -69,7 +69,7 @@ export class PrecopyHelper {
 
   /** They are about to be frozen. */
   async prepareFreeze(): Promise<void> {
-    await this.request('look');
+    await this.request('smaps');
   }
 
   /**
@@ -82,7 +82,7 @@ export class PrecopyHelper {
 
   /** CRIU has written its images: has them refer to the rounds, the last of which is their parent. */
   async linkToRounds(): Promise<void> {
-    await this.request('refer');
+    await this.request('link-parents');
   }
 
   /**
@@ -90,7 +90,7 @@ export class PrecopyHelper {
    * stay as the first part. Resolves with how many bytes are there or in the earlier save, which is to be their parent.
    */
   complete({ isApart }: { readonly isApart: boolean }): Promise<number> {
-    return this.request(isApart ? 'complete apart' : 'complete');
+    return this.request(isApart ? 'complete separate-base' : 'complete');
   }
 
   /** It is not needed any more, whatever has come of it: nothing is watched soon, and CRIU is spared nothing. */
@@ -106,7 +106,7 @@ export class PrecopyHelper {
     this.isBusy = true;
     const reply = new Promise<string>((resolve) => {
       this.resolveReply = resolve;
-      timer = setTimeout(() => resolve('failed krg-precopy does not answer'), REPLY_TIMEOUT_MS);
+      timer = setTimeout(() => resolve('failed krg-precopy timed out'), REPLY_TIMEOUT_MS);
       this.program.stdin.write(`${command}\n`);
     });
     const line = await Promise.race([reply, this.ended]);

@@ -129,5 +129,5 @@ export const SANDBOX_FREEZER_PATH = '/proc/self/fd/3000';
 function sandboxArguments({ user, place, sandboxPid, freezer }: SandboxDumpOptions): string[] {
   const userArguments = user === null ? [] : ['--user', formatCredentials(user)];
   const enterArguments = sandboxPid === undefined ? [] : ['--sandbox', String(sandboxPid)];
-  return ['--place', place, ...enterArguments, '--freezer', freezer, ...userArguments];
+  return ['--images', place, ...enterArguments, '--freezer', freezer, ...userArguments];
 }

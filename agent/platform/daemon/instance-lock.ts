@@ -16,6 +16,6 @@ export function acquireInstanceLock(runDirectory: string): void {
     execFileSync('flock', ['-n', '3'], { stdio: ['ignore', 'ignore', 'ignore', file] });
   } catch (error) {
     if ((error as { status?: unknown }).status !== FLOCK_CONFLICT_STATUS) throw error;
-    throw new Error(`another krgd is running with ${runDirectory}`);
+    throw new Error(`another krgd is already using ${runDirectory}`);
   }
 }

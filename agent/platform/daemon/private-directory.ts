@@ -37,7 +37,7 @@ export function diskFullReason(
   for (const directory of [run, state]) {
     const freeBytes = freeBytesIn(directory);
     if (freeBytes < needed)
-      return `has ${formatBytes(freeBytes)} left in ${directory}, and this takes up to ${formatBytes(needed)}`;
+      return `has only ${formatBytes(freeBytes)} free in ${directory}, but up to ${formatBytes(needed)} is needed`;
   }
   return undefined;
 }

@@ -42,7 +42,7 @@ export function every(
     try {
       await work();
     } catch (error) {
-      log.error({ error: String(error) }, 'periodic work failed');
+      log.error({ error: String(error) }, 'periodic task failed');
     } finally {
       busy = false;
     }

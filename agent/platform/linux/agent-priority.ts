@@ -70,11 +70,11 @@ export function raiseAgentPriority(log: Logger): void {
     } catch (error) {
       log.warn(
         { error: error instanceof Error ? error.message : String(error) },
-        `the agent goes without ${feature}`,
+        `the agent runs without ${feature}`,
       );
     }
   };
-  attempt('a cgroup of its own', () => {
+  attempt('a dedicated cgroup', () => {
     const mount = findCgroup2Mount();
     const currentCgroup = readCgroupPath('self') ?? '';
     originalProcsFile =
@@ -82,7 +82,7 @@ export function raiseAgentPriority(log: Logger): void {
         ? undefined
         : enterAgentCgroup(mount, join(mount, currentCgroup));
   });
-  attempt('precedence over busy programs', useRealtimePolicy);
+  attempt('real-time priority', useRealtimePolicy);
   attempt('protection from the out-of-memory killer', () => {
     runWithOriginalOomScore = exemptFromOomKiller(OOM_FILE);
   });

@@ -139,7 +139,7 @@ export async function startDaemon(
   const { code, signal } = await ended;
   if (code !== 0) await drainOutput([stderr]);
   stderr.destroy();
-  if (code !== 0) throw new Error(readStderr().trim() || `${name} ended with status ${code ?? signal}`);
+  if (code !== 0) throw new Error(readStderr().trim() || `${name} exited with status ${code ?? signal}`);
 }
 
 /** As node:child_process has it; for what ends soon and leaves nothing behind. */

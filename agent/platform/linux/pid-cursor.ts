@@ -95,7 +95,7 @@ export class PidCursor {
       const limit = wantedPidMax(this.range, hasPerNamespacePidMax(release()), readPidMax());
       if (limit !== undefined) writePidMax(limit);
     } catch (error) {
-      this.log.error({ error: String(error) }, 'cannot set the largest PID of this node');
+      this.log.error({ error: String(error) }, 'cannot set the maximum PID of this node');
     }
     this.poll();
     every(IDLE_INTERVAL_MS, this.log, () => this.poll());
@@ -127,7 +127,7 @@ export class PidCursor {
     } catch (error) {
       this.log.error(
         { error: String(error) },
-        'cannot keep the PID cursor; new processes may not be able to move',
+        "cannot keep the PID cursor in this node's range; new processes may not be migratable",
       );
     }
     clearTimeout(this.timer);

@@ -11,7 +11,7 @@ const INODE_COLUMN: Readonly<Record<SocketFamily, number>> = {
   netlink: 9,
 };
 /** What is at the other end of such a connection, in a sentence. */
-export const SERVICE_DESCRIPTION = 'a connection to a service of its home';
+export const SERVICE_DESCRIPTION = 'a connection to a service on the home node';
 const PING_DESCRIPTION = 'a ping socket';
 export const NETLINK_DESCRIPTION = 'a netlink socket';
 const PACKET_TYPES = new Map([
@@ -139,7 +139,7 @@ export function describeUnmigratableUnixSocket({
   packetType,
   path,
 }: UnixSocket): string | undefined {
-  if (isListening) return `a Unix socket listening on ${path || 'no name'}`;
+  if (isListening) return `a Unix socket listening on ${path || 'an unnamed address'}`;
   return packetType === 'datagram' && path !== '' ? `a Unix datagram socket (${path})` : undefined;
 }
 

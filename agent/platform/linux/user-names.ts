@@ -6,7 +6,7 @@ import { refusal, type Refusal } from '../../../proto/errors';
 
 const PASSWD = '/etc/passwd'; // what a directory service adds is the same on all its machines
 /** What a number is called that nobody has. */
-const UNKNOWN_USER_NAME = '-';
+export const UNKNOWN_USER_NAME = '-';
 const FIRST_LOGIN_UID = 1000;
 const NOBODY = 65_534;
 const MAX_REPORTED_USERS = 100;
@@ -38,7 +38,7 @@ export async function homeDirectory(uid: number): Promise<string | undefined> {
       ({ stdout }) => stdout,
       (error: { readonly code?: unknown }) => {
         if (error.code === GETENT_NOT_FOUND || error.code === 'ENOENT') return '';
-        throw new Error(`nobody says where the home directory of user ${uid} is`);
+        throw new Error(`cannot look up the home directory of user ${uid}: getent failed`);
       },
     ),
   );
@@ -56,7 +56,7 @@ export async function lookUpAccountId(kind: 'user' | 'group', name: string): Pro
     ({ stdout }) => stdout,
     (error: { readonly code?: unknown }) => {
       if (error.code === GETENT_NOT_FOUND) return '';
-      throw new Error(`nobody says who the ${kind} ${name} is`);
+      throw new Error(`cannot look up the ${kind} ${name}: getent failed`);
     },
   );
   return line === '' ? undefined : Number(line.split(':')[2]);

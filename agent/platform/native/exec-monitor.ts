@@ -45,7 +45,7 @@ export class ExecMonitor extends EventEmitter<ExecMonitorEvents> {
       );
       this.child.once('error', (error) => this.close(resolve, error.message));
       this.child.once('exit', (code, signal) =>
-        this.close(resolve, readStderr() || `krg-exec-watch ended with ${code ?? signal}`),
+        this.close(resolve, readStderr() || `krg-exec-watch exited with ${code ?? signal}`),
       );
     });
   }

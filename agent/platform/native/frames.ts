@@ -137,7 +137,7 @@ function readFrameLength(header: Buffer, offset: number): number {
   const length = header.readUInt32LE(offset);
   const type = header.readUInt8(offset + 4);
   if (length < 1 || length > MAX_FRAME_BYTES)
-    throw new Error(`frame of type ${type} with impossible length ${length}`);
+    throw new Error(`frame of type ${type} has invalid length ${length}`);
   return 4 + length;
 }
 

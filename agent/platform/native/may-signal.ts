@@ -3,7 +3,7 @@ import { constants } from 'node:os';
 import { join } from 'node:path';
 import type { Actor__Output, Refusal } from '../../../proto';
 import { execFile } from '../linux/child-process';
-import { legacyRefusal, failure } from '../../../proto/errors';
+import { failure, refusal } from '../../../proto/errors';
 
 const CHECK_TIMEOUT_MS = 5_000;
 const { EPERM } = constants.errno;
@@ -28,7 +28,7 @@ export async function checkSignalPermission(
   actor: Actor__Output | null,
   processes: readonly SignalTarget[],
 ): Promise<Refusal | undefined> {
-  if (actor === null) return legacyRefusal('not-permitted', 'nobody says in whose name this is asked');
+  if (actor === null) return refusal('request-without-user');
   if (actor.uid === 0 || processes.length === 0) return undefined;
   const pidArguments = processes.map(({ outerPid }) => String(outerPid));
   try {
@@ -42,12 +42,10 @@ export async function checkSignalPermission(
       .split('\n')
       .map((line) => Number.parseInt(line, 10));
     if (errors.length < processes.length || errors.some(Number.isNaN))
-      throw new Error('krg-procctl did not answer for all of them');
+      throw new Error('krg-procctl returned an incomplete reply');
     const forbidden = processes.find((_, index) => errors[index] === EPERM);
-    return forbidden === undefined
-      ? undefined
-      : legacyRefusal('not-permitted', `(${forbidden.pid}): Operation not permitted`);
+    return forbidden === undefined ? undefined : refusal('process-not-permitted', { pid: forbidden.pid });
   } catch (error) {
-    return failure(`nobody could say whether user ${actor.uid} may do this`, error);
+    return failure(`cannot check the permissions of user ${actor.uid}`, error);
   }
 }

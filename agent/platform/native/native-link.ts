@@ -22,7 +22,7 @@ export class NativeLink extends FramedSocket {
       };
       const onClose = (): void => finish(() => reject(new Error('the connection closed')));
       const timer = setTimeout(
-        () => finish(() => reject(new Error(`no answer within ${timeoutMs} ms`))),
+        () => finish(() => reject(new Error(`no reply within ${timeoutMs} ms`))),
         timeoutMs,
       );
       this.on('frame', onFrame).on('close', onClose);

@@ -91,7 +91,7 @@ export class NativeSockets {
     ) {
       const socket = await this.connect(`${namespacePrefix}${this.address(kind, id)}`, isExpectedPeer);
       if (socket !== undefined) return new NativeLink(socket);
-      if (attemptsLeft <= 1) throw new Error(`the krg-${kind} of ${id} does not listen`);
+      if (attemptsLeft <= 1) throw new Error(`krg-${kind} for ${id} is not listening`);
       await delay(pauseMs);
     }
   }
@@ -109,7 +109,7 @@ export class NativeSockets {
         if (result.socket !== undefined && isExpectedPeer(result.peer)) return result.socket;
         return void result.socket?.destroy();
       }
-      throw new Error('krg-listener does not answer');
+      throw new Error('krg-listener is not responding');
     });
     this.queue = attempt.catch(() => undefined); // it answers one question at a time
     return attempt;

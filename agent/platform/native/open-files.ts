@@ -93,6 +93,8 @@ function enableAppend(
         return ended;
       }),
     );
-    child.once('error', reject).once('exit', () => reject(new Error(readStderr() || 'krg-user-files ended')));
+    child
+      .once('error', reject)
+      .once('exit', () => reject(new Error(readStderr() || 'krg-user-files exited')));
   });
 }

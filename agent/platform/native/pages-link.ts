@@ -48,7 +48,7 @@ export class PagesLink extends EventEmitter<PagesEvents> {
     link
       .on('frame', (frame) => this.handleFrame(frame))
       .on('close', () => {
-        this.failure ??= 'krg-pages has ended';
+        this.failure ??= 'krg-pages exited';
         this.emit('changed');
       });
   }
@@ -157,7 +157,7 @@ export class PagesLink extends EventEmitter<PagesEvents> {
    * first.
    */
   end(): void {
-    this.failure ??= 'it was given up'; // whoever still waits for something of it need not
+    this.failure ??= 'the page transfer was aborted'; // whoever still waits for something of it need not
     this.emit('changed');
     this.removeAllListeners('changed');
     this.link.send(FRAME.shutdown);

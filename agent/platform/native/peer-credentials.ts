@@ -38,7 +38,7 @@ export class ConnectionCounter {
 
   /** What whoever has too many is told. */
   static limitMessage({ uid }: Pick<Caller, 'uid'>): string {
-    return `user ${uid} has ${connectionLimitOf(uid)} connections to the agent of this node, which is as many as one user may have at a time`;
+    return `user ${uid} has ${connectionLimitOf(uid)} connections to this node's agent, which is the limit per user`;
   }
 }
 

@@ -64,7 +64,7 @@ export class ProcMemoryReader {
   ): Promise<[number, Buffer][]> {
     if (processes.length === 0) return [];
     const pids = processes.map(({ outerPid }) => String(outerPid));
-    const texts = await this.query(['texts', `${file} ${maxBytes}`, ...pids]);
+    const texts = await this.query(['proc-files', `${file} ${maxBytes}`, ...pids]);
     return processes.map(({ outerPid }, at) => [outerPid, Buffer.from((texts[at] ?? '').slice(1), 'hex')]);
   }
 

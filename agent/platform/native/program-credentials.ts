@@ -1,6 +1,6 @@
 // The rights of a program that begins on another node, as the kernel tells them of the krgrun that becomes
 // it. Of krgrun's own text only what gives nobody anything is believed. Pure.
-import { ok, legacyRefuse, type Result } from '../../../proto';
+import { ok, refuse, refusal, refused, type Refusal, type Result } from '../../../proto/errors';
 import type { Caller } from './peer-credentials';
 import { bytesOf } from '../../../proto/byte-text';
 import { HARMLESS_CAPABILITIES } from '../linux/proc/credentials';
@@ -40,7 +40,7 @@ export function withKernelCredentials(
     /^secure=(-?\d+):/.exec(strings.find((string) => string.startsWith('secure=')) ?? '')?.[1] ?? 0,
   );
   if (secure !== 0 && (BigInt(`0x${statusField(snapshot.status, 'CapPrm')}`) & CAN_SET_SECUREBITS) === 0n)
-    return legacyRefuse('cannot-move', 'it has securebits, which the kernel tells nobody but itself');
+    return refuse('securebits-unverifiable');
   const credentials = kernelCredentials(snapshot, caller, secure);
   if (!credentials.ok) return credentials;
   const allowedKeys = caller.uid === 0 ? ROOT_REPORTED_KEYS : SELF_REPORTED_KEYS;
@@ -60,22 +60,22 @@ export function kernelCredentials(
   secure: number,
 ): Result<string[]> {
   const mismatch = callerMismatchReason(status, caller);
-  return mismatch === undefined ? ok(credentialLines(status, secure)) : legacyRefuse('cannot-move', mismatch);
+  return mismatch === undefined ? ok(credentialLines(status, secure)) : refused(mismatch);
 }
 
 // A program that has another user's or group's rights, or capabilities, was executed since: whoever still
 // holds the connection may not speak for it.
-function callerMismatchReason(status: string, { uid, gid }: Caller): string | undefined {
+function callerMismatchReason(status: string, { uid, gid }: Caller): Refusal | undefined {
   if (uid === 0) return undefined;
   if (
     statusNumbers(status, 'Uid').some((other) => other !== String(uid)) ||
     statusNumbers(status, 'Gid').some((other) => other !== String(gid))
   )
-    return 'it has rights of several users or groups';
+    return refusal('mixed-credentials');
   return ['CapPrm', 'CapEff', 'CapAmb'].some(
     (set) => (BigInt(`0x${statusField(status, set)}`) & ~HARMLESS_CAPABILITIES) !== 0n,
   )
-    ? 'it has capabilities that its user has not'
+    ? refusal('extra-linux-capabilities')
     : undefined;
 }
 

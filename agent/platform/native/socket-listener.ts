@@ -60,7 +60,9 @@ export class SocketListener {
       child.once('error', (error) => reject(error));
       child.once('exit', () => {
         clearTimeout(timer);
-        reject(new Error(`nobody can reach this agent: ${readStderr() || 'krg-listener has ended'}`));
+        reject(
+          new Error(`the agent cannot accept local connections: ${readStderr() || 'krg-listener exited'}`),
+        );
         this.scheduleRestart(readStderr());
       });
     });
@@ -68,13 +70,13 @@ export class SocketListener {
 
   private scheduleRestart(message: string): void {
     if (this.isClosed) return;
-    this.log.error({ sentence: message }, 'krg-listener has ended');
+    this.log.error({ error: message }, 'krg-listener exited');
     setTimeout(
       () =>
         this.isClosed
           ? undefined
           : void this.open().catch((error: unknown) =>
-              this.log.error({ error: String(error) }, 'nobody can come in'),
+              this.log.error({ error: String(error) }, 'cannot restart krg-listener'),
             ),
       RESTART_DELAY_MS,
     ).unref();

@@ -6,7 +6,7 @@ import { constants } from 'node:os';
 import { join } from 'node:path';
 import { getSystemErrorName } from 'node:util';
 import type { FileRange__Output } from '../../../proto';
-import { refusal, type Refusal } from '../../../proto/errors';
+import { refusal, RefusalError, type Refusal } from '../../../proto/errors';
 import { captureStderr, spawn } from '../linux/child-process';
 import { ProcMemoryReader } from './proc-memory-reader';
 import { readStat, type ProcFd } from '../linux/proc/proc';
@@ -52,9 +52,9 @@ export interface FoundFile {
 }
 
 /** Did not answer in time. `heard`: what it said until then. */
-class HelperTimeout extends Error {
+class HelperTimeout extends RefusalError {
   constructor(readonly partialRecords: readonly string[]) {
-    super('the file system of one of its files does not answer');
+    super(refusal('file-query-timeout'));
   }
 }
 
@@ -79,7 +79,7 @@ export class UserFiles {
       if (!(error instanceof HelperTimeout)) throw error;
       const mount = Number(
         error.partialRecords
-          .filter((record) => record.startsWith('asking '))
+          .filter((record) => record.startsWith('checking '))
           .at(-1)
           ?.split(' ')[1] ?? -1,
       );
@@ -97,7 +97,7 @@ export class UserFiles {
   /** Of each group "PID FD PID FD ...", for every descriptor, the index of the first with the same open file. */
   async compare(groups: readonly string[]): Promise<number[][]> {
     if (groups.length === 0) return [];
-    return (await this.query(['same', ...groups])).map((line) => line.split(' ').map(Number));
+    return (await this.query(['same-files', ...groups])).map((line) => line.split(' ').map(Number));
   }
 
   /**
@@ -119,7 +119,7 @@ export class UserFiles {
    */
   async findForRoot(root: string, names: readonly string[]): Promise<(FoundFile | undefined)[]> {
     if (names.length === 0) return [];
-    return readFound(await this.query(['entrusted', '0 0', root === '' ? '/' : root, ...names]));
+    return readFound(await this.query(['root-opened', '0 0', root === '' ? '/' : root, ...names]));
   }
 
   /** The same for names in /proc that lead to the very file (`at` of ProcFd), with root's rights. */
@@ -130,7 +130,7 @@ export class UserFiles {
   /** Settings of the terminal behind a descriptor, as START's tty= wants them. Rejects when it is none. */
   async terminal(outerPid: number, fd: number): Promise<string> {
     const [settings = ''] = await this.query(['terminals', `${outerPid} ${fd}`]);
-    if (settings === '') throw new Error(`its descriptor ${fd} is no terminal any more`);
+    if (settings === '') throw new Error(`descriptor ${fd} is no longer a terminal`);
     return settings;
   }
 
@@ -148,13 +148,13 @@ export class UserFiles {
    * user alone; else 0. The paths are those that this process has.
    */
   async privateSince(outerPid: number, sockets: readonly string[]): Promise<number[]> {
-    const replies = await this.query(['sockets', ...sockets.map((path) => `${outerPid} look ${path}`)]);
+    const replies = await this.query(['sockets', ...sockets.map((path) => `${outerPid} inspect ${path}`)]);
     return replies.map(Number);
   }
 
   /** Gives socket files of a process other names, `aside`, or takes that `back`, or makes an `end` of them. */
   async changeSockets(
-    how: 'aside' | 'back' | 'end',
+    how: 'park' | 'restore' | 'unlink',
     outerPid: number,
     paths: readonly string[],
   ): Promise<void> {
@@ -162,7 +162,7 @@ export class UserFiles {
     const failed = replies.findIndex((error) => error !== '0');
     if (failed < 0) return;
     const errorName = getSystemErrorName(-Number(replies[failed] || constants.errno.ESRCH));
-    throw new Error(`its socket ${paths[failed] ?? ''} cannot get another name (${errorName})`);
+    throw new Error(`cannot rename the socket file ${paths[failed] ?? ''} (${errorName})`);
   }
 
   /** Of the network that this process has. */
@@ -192,7 +192,9 @@ export class UserFiles {
   async run(args: readonly string[], timeoutMs = RUN_TIMEOUT_MS): Promise<string> {
     const line = ['krg-user-files', ...args].map((arg) => `=${arg}`);
     const replies = await this.query(['run', ...line], timeoutMs).catch((error: unknown) => {
-      throw error instanceof HelperTimeout ? new Error('handing it over takes too long') : error;
+      throw error instanceof HelperTimeout
+        ? new Error(`krg-user-files timed out after ${timeoutMs} ms`)
+        : error;
     });
     const [output = ''] = replies;
     const messages = output
@@ -200,7 +202,7 @@ export class UserFiles {
       .trim()
       .replaceAll(/^krg-user-files: /gm, '')
       .replaceAll('\n', '; ');
-    if (!DONE.test(output)) throw new Error(messages || 'krg-user-files was ended');
+    if (!DONE.test(output)) throw new Error(messages || 'krg-user-files was killed');
     return messages;
   }
 
@@ -209,7 +211,8 @@ export class UserFiles {
    * memory which they share has died.
    */
   async clearRobustLists(outerPids: readonly number[]): Promise<void> {
-    if (outerPids.length > 0) await this.run(['forget', ...outerPids.map(String)]).catch(() => undefined);
+    if (outerPids.length > 0)
+      await this.run(['clear-robust-lists', ...outerPids.map(String)]).catch(() => undefined);
   }
 
   /** The times of so many ms that stand in the memory of processes; undefined where there is none. */
@@ -218,7 +221,7 @@ export class UserFiles {
   ): Promise<(number | undefined)[]> {
     if (addresses.length === 0) return [];
     const replies = await this.query([
-      'times',
+      'timespecs',
       ...addresses.map(({ outerPid, address }) => `${outerPid} ${address}`),
     ]);
     return replies.map((ms) => (ms === '' ? undefined : Number(ms)));
@@ -226,7 +229,7 @@ export class UserFiles {
 
   /** Names the kernel that runs here, which several nodes of one machine have in common. */
   kernel(): Promise<string> {
-    return (this.kernelId ??= this.query(['kernel']).then(([id = '']) => id));
+    return (this.kernelId ??= this.query(['boot-id']).then(([id = '']) => id));
   }
 
   private async statFiles(
@@ -242,7 +245,8 @@ export class UserFiles {
 
   // What other nodes say of a program is among the words, and behind a NUL would stand a question of theirs to root.
   private async query(args: readonly string[], timeoutMs = QUERY_TIMEOUT_MS): Promise<string[]> {
-    if (args.some((arg) => arg.includes('\0'))) throw new Error('krg-user-files cannot be asked with a NUL');
+    if (args.some((arg) => arg.includes('\0')))
+      throw new Error('an argument for krg-user-files contains a NUL byte');
     const helper = await this.acquireHelper();
     try {
       return await helper.query(args, timeoutMs);
@@ -255,7 +259,7 @@ export class UserFiles {
   }
 
   private async acquireHelper(): Promise<Helper> {
-    if (this.stuckCount >= MAX_STUCK_HELPERS) throw new Error('too many file systems do not answer');
+    if (this.stuckCount >= MAX_STUCK_HELPERS) throw new Error('too many file systems are not responding');
     const [idle] = this.idle;
     if (idle !== undefined) this.idle.delete(idle);
     if (idle !== undefined || this.helpers.size < MAX_HELPERS) return idle ?? this.startHelper();
@@ -297,7 +301,7 @@ class Helper {
   private onData: () => void = () => undefined;
 
   constructor(program: string, ended: () => void) {
-    this.child = spawn(program, ['answer'], { stdio: 'pipe' });
+    this.child = spawn(program, ['serve'], { stdio: 'pipe' });
     this.readStderr = captureStderr(this.child);
     this.child.stdin.on('error', () => undefined); // its end is heard of by `exit`
     this.child.once('exit', ended).once('error', ended);
@@ -313,7 +317,7 @@ class Helper {
     return new Promise((resolve, reject) => {
       const fail = (): void => {
         clearTimeout(timer);
-        reject(new Error(this.readStderr() || 'krg-user-files ended'));
+        reject(new Error(this.readStderr() || 'krg-user-files exited'));
       };
       const startedMs = performance.now();
       let wasWaiting = false;

@@ -82,7 +82,10 @@ export class AutoMigration implements AutoMigrationPolicy {
   evaluate(process: NodeProcess): MigrationRule {
     const mode = process.kind === 'local' ? this.modeFor(process) : 'opt-in';
     return mode === undefined
-      ? { mayMigrate: false, reason: 'it is being found out whom krgadm scheduler automatic means' }
+      ? {
+          mayMigrate: false,
+          reason: 'the users and groups of `krgadm scheduler automatic` are still being looked up',
+        }
       : classifyProgram(readProgramTraits(process, this.table().treeOf(process)), mode);
   }
 

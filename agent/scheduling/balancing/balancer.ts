@@ -93,7 +93,7 @@ export class Balancer {
     if (droppedNames.length > 0)
       this.agent.journal.add(
         'note',
-        `of what krgadm scheduler set, this does not hold any more: ${droppedNames.join(', ')}`,
+        `dropped stored scheduler settings that are no longer valid: ${droppedNames.join(', ')}`,
       );
     const { gossip, peers } = this.agent;
     const syncMembers = (): void =>
@@ -223,12 +223,12 @@ export class Balancer {
       case 'placed':
         return this.resolvePlacement(decision);
       case 'reserve':
-        return void this.reservations.reserve(decision).catch(logFailure('asking for room'));
+        return void this.reservations.reserve(decision).catch(logFailure('reservation request'));
       case 'steal':
-        return void this.reservations.steal(decision).catch(logFailure('asking for work'));
+        return void this.reservations.steal(decision).catch(logFailure('work-stealing request'));
       case 'migrate':
         this.agent.journal.add('decision', decision.reason, { pid: decision.pid });
-        return void this.executeMigration(decision).catch(logFailure('a decided move'));
+        return void this.executeMigration(decision).catch(logFailure('automatic migration'));
       default:
     }
   }

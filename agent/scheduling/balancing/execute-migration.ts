@@ -41,7 +41,7 @@ export async function executeMigrationDecision(
     pid,
     target,
     ok: refusal === undefined,
-    code: refusal?.kind,
+    refusalKind: refusal?.kind,
     targetRunnable: runnableOf(refusal),
   });
   if (refusal === undefined) return;
@@ -51,7 +51,7 @@ export async function executeMigrationDecision(
     timeMs: Date.now(),
     wasAttempted: true,
   });
-  context.log.warn({ pid, home: homeOf(pid), sentence: refusal.message }, 'a decided move was refused');
+  context.log.warn({ pid, home: homeOf(pid), reason: formatRefusal(refusal) }, 'automatic migration refused');
 }
 
 function runnableOf(refusal: Refusal | undefined): number | undefined {

@@ -39,7 +39,7 @@ type Dependencies = Pick<
 
 const BLOCKER_TTL_MS = 5000; // obstacles are looked up at most this often; the move itself checks again
 const TRAFFIC_RECHECK_MS = 1000; // only then it is known how much a program talks
-const NOT_INSPECTED_YET = 'it has just begun to compute';
+const NOT_INSPECTED_YET = 'it became busy too recently to be inspected';
 const BUSY_CPUS = 0.05; // an idle process is no candidate, so nothing of it needs to be read
 
 interface CachedBlocker {
@@ -220,7 +220,7 @@ export class MigratableProcesses {
 
   private jobBlocker(root: NodeProcess): string | undefined {
     const job = findEnclosingJob(this.agent.table, this.capabilities, root);
-    return job && `it is saved as one with ${job.pid} (${job.stat.comm}), and moves with that (SURVIVE)`;
+    return job && `it is part of job ${job.pid} (${job.stat.comm}) and migrates with the job (SURVIVE)`;
   }
 
   private remoteExecBlocker(
@@ -238,7 +238,7 @@ export class MigratableProcesses {
       tree.map(({ stat }) => stat.comm),
       running,
     )
-      ? 'what it starts finds places of its own (DISTANT_FORK)'
+      ? 'its children are placed individually (DISTANT_FORK)'
       : undefined;
   }
 
@@ -267,7 +267,7 @@ export class MigratableProcesses {
           (cachedBlocker && formatRefusal(cachedBlocker)) ?? trafficReason ?? this.fileLockBlocker(root);
         storeBlocker(text, nowMs + (isInspected ? BLOCKER_TTL_MS : TRAFFIC_RECHECK_MS), traffic);
       },
-      () => storeBlocker('it could not be looked at', nowMs + BLOCKER_TTL_MS),
+      () => storeBlocker('it could not be inspected', nowMs + BLOCKER_TTL_MS),
     );
     return text;
   }
@@ -277,7 +277,9 @@ export class MigratableProcesses {
     if (root.kind !== 'local') return undefined;
     const writers = readPosixLocks();
     const holdsLock = this.agent.table.treeOf(root).some(({ outerPid }) => writers.get(outerPid) === true);
-    return holdsLock ? 'it has a file locked, and could come home only when it has let go' : undefined;
+    return holdsLock
+      ? 'it holds a file lock and could not return home until it releases the lock'
+      : undefined;
   }
 
   private pruneExited(present: ReadonlySet<number>): void {
@@ -292,6 +294,6 @@ function trafficBlocker(last: Traffic | undefined, now: Traffic): string | undef
   if (last === undefined) return now.bytes > 0 ? NOT_INSPECTED_YET : undefined;
   const rate = trafficRate(last, now);
   return isNetworkBound(rate)
-    ? `what it sends and receives, which would go by way of its home, costs as much as ${formatRate(rate)}`
+    ? `its network traffic would be relayed through its home node, at a cost equivalent to ${formatRate(rate)}`
     : undefined;
 }

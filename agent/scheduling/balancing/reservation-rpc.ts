@@ -42,10 +42,10 @@ export class ReservationRpc {
         id,
         granted: false,
         runnable: 0,
-        code: 'unreachable',
+        refusalKind: 'unreachable',
         reason: response.error.message,
       });
-    const { granted, runnable, code, reason, updates: reports } = response.value;
+    const { granted, runnable, refusalKind, reason, updates: reports } = response.value;
     const hints = this.clusterLoad.decodeUpdates([], { reports }, performance.now());
     this.handleReserveResponse(pid, {
       kind: 'reserve-response',
@@ -53,7 +53,7 @@ export class ReservationRpc {
       id,
       granted,
       runnable,
-      code: granted || !isRefusalKind(code) ? undefined : code,
+      refusalKind: granted || !isRefusalKind(refusalKind) ? undefined : refusalKind,
       reason,
       hints,
     });
@@ -79,7 +79,7 @@ export class ReservationRpc {
     const { pid, reason } = response.ok ? response.value : { pid: 0, reason: response.error.message };
     this.step({ kind: 'steal-response', from: to, id, pid, reason });
     if (pid !== 0)
-      journal.add('decision', `${peers.self.name} asked ${peers.name(to)} for work and gets ${pid}`);
+      journal.add('decision', `${peers.self.name} requested work from ${peers.name(to)} and receives ${pid}`);
   }
 
   /** A peer asks for room. What is granted is held from now on. */
@@ -103,12 +103,12 @@ export class ReservationRpc {
       limitRunnable,
     });
     const reply = decisions.find((decision) => decision.kind === 'reserve-reply');
-    if (reply === undefined) throw new Error('the scheduler answers every question for room');
-    const { granted, runnable, code = '', reason, hints } = reply;
+    if (reply === undefined) throw new Error('the scheduler did not reply to a reservation request');
+    const { granted, runnable, refusalKind = '', reason, hints } = reply;
     return {
       granted,
       runnable,
-      code,
+      refusalKind,
       reason,
       updates: this.clusterLoad.encodeUpdates(hints, new Map()).reports,
     };
@@ -119,7 +119,7 @@ export class ReservationRpc {
     const reply = this.step({ kind: 'steal-request', from, id, report }).find(
       (decision) => decision.kind === 'steal-reply',
     );
-    if (reply === undefined) throw new Error('the scheduler answers every question for work');
+    if (reply === undefined) throw new Error('the scheduler did not reply to a work-stealing request');
     return { pid: reply.pid, reason: reply.reason };
   }
 }
@@ -168,10 +168,7 @@ export class RejectionLog {
     for (const [other, atMs] of this.loggedAtMs)
       if (timeMs - atMs >= LOG_DEDUP_WINDOW_MS) this.loggedAtMs.delete(other);
     this.loggedAtMs.set(key, timeMs);
-    this.journal.add(
-      'refused',
-      `${node} did not take ${pid === 0 ? 'a program that was about to begin' : pid}: ${reason}`,
-    );
+    this.journal.add('refused', `${node} rejected ${pid === 0 ? 'a launch' : pid}: ${reason}`);
   }
 
   /** What was answered about a process, the oldest first. */

@@ -1,16 +1,8 @@
 // Answers to tools and peers about the scheduler of a machine: how it is set, and why a process is where it
 // is.
-import {
-  homeNode,
-  homeOf,
-  isClusterPid,
-  parseAlias,
-  legacyRefuse,
-  type Result,
-  type WhyReply,
-} from '../../../proto';
+import { homeNode, homeOf, isClusterPid, parseAlias, type Result, type WhyReply } from '../../../proto';
 import { intersectNodeSets, formatNodeSets } from '../../../proto/node-sets';
-import { legacyRefusal } from '../../../proto/errors';
+import { refusal, refuse } from '../../../proto/errors';
 import { formatMs } from '../../../scheduler/state/format';
 import type { RootAgentContext } from '../../root-context';
 import type { Balancer } from './balancer';
@@ -87,11 +79,9 @@ export class SchedulerRequests extends SettingsRequests {
 
   private async locate(pid: number): Promise<Result<number>> {
     const { peers } = this.agent;
-    const notFound = (explain: string): Result<number> =>
-      legacyRefuse('not-found', `there is no process ${pid}: ${explain}`);
     const home = parseAlias(pid)?.node ?? homeNode(pid) ?? this.nodeOfPreexisting(pid);
     if (home === undefined || !peers.nodes.some(({ id }) => id === home))
-      return notFound('its home would be no node of this cluster');
+      return refuse('pid-outside-cluster', { pid });
     this.agent.table.refreshChanged();
     const taskNode = this.agent.tasks.nodeOf(pid);
     if (taskNode !== undefined) return { ok: true, value: taskNode };
@@ -127,7 +117,7 @@ export class SchedulerRequests extends SettingsRequests {
     const node = agent.tasks.nodeOf(pid);
     if (node !== undefined && node !== agent.peers.self.id) return this.requestExplanation(node, pid);
     if (agent.taskHost.isExpecting(pid) || node !== undefined)
-      return { reasons: [`${pid} is on its way to ${agent.peers.self.name}`] };
+      return { reasons: [`${pid} is migrating to ${agent.peers.self.name}`] };
     agent.table.refreshChanged();
     const process = this.findProcess(pid);
     if (process === undefined) return this.explainMissing(pid);
@@ -147,10 +137,8 @@ export class SchedulerRequests extends SettingsRequests {
     const lost = remoteTrees.findByProcess(pid);
     const explain = lost?.describeOutage();
     if (explain !== undefined) return { reasons: [`${pid} (${lost?.record.comm ?? ''}): ${explain}`] };
-    const message = this.isKrgProcess(pid)
-      ? `${pid} is part of krg on ${peers.self.name} and does not move`
-      : `there is no process ${pid} on ${peers.self.name}`;
-    return { refusal: legacyRefusal('not-found', message) };
+    const code = this.isKrgProcess(pid) ? 'krg-process-not-scheduled' : 'pid-not-found-on-node';
+    return { refusal: toRefusalMessage(refusal(code, { pid, node: peers.self.name })) };
   }
 
   // Where its files are read and its packets go.
@@ -163,8 +151,8 @@ export class SchedulerRequests extends SettingsRequests {
     const network = peers.name(sandbox?.hasNetwork === true ? filesNode : peers.self.id);
     return [
       files === network
-        ? `It has the files and network of ${files}`
-        : `It has the files of ${files} and the network of ${network}`,
+        ? `The process uses the files and network of ${files}`
+        : `The process uses the files of ${files} and the network of ${network}`,
     ];
   }
 
@@ -173,7 +161,7 @@ export class SchedulerRequests extends SettingsRequests {
       this.agent.table.treeOf(process).map((treeProcess) => this.capabilities.nodeSets(treeProcess)),
     );
     const description = formatNodeSets(sets, (id) => this.agent.peers.name(id));
-    return description === undefined ? [] : [`Its user ${description}`];
+    return description === undefined ? [] : [`The user of the process ${description}`];
   }
 
   private describeRejections(pid: number): string[] {
@@ -181,8 +169,8 @@ export class SchedulerRequests extends SettingsRequests {
     return this.balancer.reservations.rejections.get(pid).map(({ node, reason, timeMs, wasAttempted }) => {
       const ago = `${formatMs(nowMs - timeMs)} ago`;
       return wasAttempted === true
-        ? `It was to go to ${node} ${ago} and did not: ${reason}`
-        : `${node} was asked ${ago} and did not take it: ${reason}`;
+        ? `A migration to ${node} failed ${ago}: ${reason}`
+        : `${node} rejected the process ${ago}: ${reason}`;
     });
   }
 
@@ -208,7 +196,7 @@ export class SchedulerRequests extends SettingsRequests {
     return lacking === undefined
       ? []
       : [
-          `It cannot go home: it has begun a program or loaded code here, and ${peers.name(guest.home)}'s ${lacking}`,
+          `The process cannot return home: it has executed a program or loaded code on this node, and ${peers.name(guest.home)}'s ${lacking}`,
         ];
   }
 
@@ -218,10 +206,10 @@ export class SchedulerRequests extends SettingsRequests {
     const subject = `${clusterVisiblePid(this.agent, process)} (${process.stat.comm}) is on ${self.name}`;
     const home = this.agent.guests.awaitedHome(process.outerPid);
     if (home !== undefined)
-      return [`${subject} and stands still until its home ${this.agent.peers.name(home)} answers`];
+      return [`${subject} and is frozen until its home node ${this.agent.peers.name(home)} responds`];
     if (!isClusterPid(process.pid))
       return [
-        `${subject}, where its PID is ${process.outerPid}: it was started before krg, so that is not unique in the cluster and it cannot move`,
+        `${subject}, where its PID is ${process.outerPid}: it started before krg, so its PID is not unique in the cluster and it cannot migrate`,
       ];
     const guest = this.agent.guests.ofCgroup(this.agent.cgroups.nameOf(process.outerPid));
     // what it has left here is on its own
@@ -229,18 +217,18 @@ export class SchedulerRequests extends SettingsRequests {
       guest !== undefined && guest.record.generation >= 0 && guest.record.pid !== process.pid;
     if (process.kind === 'guest' && isDescendant)
       return [
-        `${subject}: it belongs to the unit of ${guest.record.pid} and moves with it`,
+        `${subject}: it belongs to the process tree of ${guest.record.pid} and migrates with the tree`,
         ...this.balancer.explain(guest.record.pid),
       ];
     const { mayMigrate, reason: explain } = this.capabilities.migrationRule(process);
     return mayMigrate
       ? undefined
       : [
-          `${subject}: ${explain}, so nothing moves it by itself; krgrun or krgcapset would give it CAN_MIGRATE`,
+          `${subject}: ${explain}, so it does not migrate automatically; grant CAN_MIGRATE with krgrun or krgcapset`,
         ];
   }
 
   private describeRule(process: NodeProcess): string {
-    return `The rule for it: ${this.capabilities.migrationRule(process).reason}`;
+    return `Automatic migration rule: ${this.capabilities.migrationRule(process).reason}`;
   }
 }

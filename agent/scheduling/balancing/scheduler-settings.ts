@@ -51,7 +51,7 @@ export class SchedulerSettings {
     try {
       return dropInvalidSettings(this.recordStore.readAll()[0] ?? { options: {} });
     } catch (error) {
-      return { settings: { options: {} }, droppedNames: [`everything (${String(error)})`] };
+      return { settings: { options: {} }, droppedNames: [`all settings (${String(error)})`] };
     }
   }
 
@@ -78,7 +78,7 @@ export class SchedulerSettings {
   }
 
   get speed(): Speed {
-    if (this.settings.speed !== undefined) return { speed: this.settings.speed, reason: 'set by hand' };
+    if (this.settings.speed !== undefined) return { speed: this.settings.speed, reason: 'set manually' };
     if (this.config.balance.speed !== undefined)
       return { speed: this.config.balance.speed, reason: 'from the configuration' };
     return (this.measured ??= this.measure(this.config.paths.state));

@@ -1,20 +1,18 @@
 // Answers to tools and peers about how the scheduler is set, on one node or on all.
 import {
-  legacyRefuse,
   type NodeScheduler__Output,
   type Result,
   type SchedulerReply,
   type SchedulerReply__Output,
   type SchedulerRequest__Output,
 } from '../../../proto';
-import { failure } from '../../../proto/errors';
+import { failure, refusal } from '../../../proto/errors';
 import type { ClusterContext } from '../../cluster/membership/cluster-context';
 import type { Balancer } from './balancer';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { toRefusalMessage } from '../../cluster/rpc/peer-client';
 
 const RPC_TIMEOUT_MS = 2000;
-const ROOTLESS_SCOPE_MESSAGE = 'this agent runs without root (krgd --user), and sets its own scheduler alone';
 
 export class SettingsRequests {
   constructor(
@@ -31,13 +29,13 @@ export class SettingsRequests {
       try {
         balancer.settings.save(changed.value);
       } catch (error) {
-        const failureMessage = `${context.peers.self.name} goes on as before, for it cannot write down what is set`;
+        const failureMessage = `${context.peers.self.name} cannot save the scheduler settings, so they remain unchanged`;
         return { refusal: toRefusalMessage(failure(failureMessage, error)) };
       }
       balancer.configure();
       context.journal.add(
         'note',
-        `the scheduler of ${context.peers.self.name} was set: ${settings.map(({ name, value }) => `${name}=${value}`).join(' ')}`,
+        `scheduler settings changed on ${context.peers.self.name}: ${settings.map(({ name, value }) => `${name}=${value}`).join(' ')}`,
       );
     }
     return { nodes: [balancer.settings.describe(balancer.schedulerState.balance)] };
@@ -53,7 +51,7 @@ export class SettingsRequests {
     if (self.owner !== undefined)
       return ['', self.name, String(self.id)].includes(nodeName)
         ? this.handleLocal({ settings })
-        : { refusal: toRefusalMessage(legacyRefuse('not-permitted', ROOTLESS_SCOPE_MESSAGE).error) };
+        : { refusal: toRefusalMessage(refusal('rootless-scheduler-scope', { node: nodeName })) };
     const selected = nodeName === '' ? undefined : peers.find(nodeName);
     if (selected !== undefined && !selected.ok) return { refusal: toRefusalMessage(selected.error) };
     const checked = this.balancer.settings.validate(settings);

@@ -93,7 +93,7 @@ export async function gatherHome(
   };
   for (let round = 0; round < MAX_ROUNDS && !abortSignal.aborted; round++) {
     const wasSettled = isSettled(deps);
-    await bringHome(deps, 'all processes go home', onEvent, abortSignal, stuckPids);
+    await bringHome(deps, 'all processes are returning home', onEvent, abortSignal, stuckPids);
     if (wasSettled) break; // nobody has left since
     await pause(POLL_INTERVAL_MS);
   }
@@ -131,7 +131,7 @@ function reportOrphanedGuests(
       report({
         pid,
         comm: agent.table.byPid(pid)?.stat.comm ?? 'process',
-        reason: `its home ${agent.peers.name(home)} does not answer`,
+        reason: `its home node ${agent.peers.name(home)} is unreachable`,
         migratable: true,
       });
   }

@@ -5,8 +5,8 @@ import type { DrainEvent, DrainEvent__Output, DrainRequest__Output, Refusal } fr
 import { bringHome, gatherHome } from './bring-home';
 import { Drain, type DrainDeps } from './drain';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
-import { refusalIn, describeCallError, toRefusalMessage } from '../../cluster/rpc/peer-client';
-import { legacyRefusal, failure } from '../../../proto/errors';
+import { refusalIn, callRefusal, toRefusalMessage } from '../../cluster/rpc/peer-client';
+import { failure, formatRefusal, refusal } from '../../../proto/errors';
 
 const UNTRUSTED_DRAIN_TIMEOUT_MS = 600_000; // as long as a move may take
 const UNTRUSTED_GATHER_TIMEOUT_MS = 60_000; // nothing that is at home on a host is elsewhere
@@ -49,7 +49,7 @@ export class DrainService {
         endWithRefusal(
           stream,
           failure(
-            `${request.bringHome ? 'bringing home what is away from' : 'emptying'} ${peers.self.name} failed`,
+            `${request.bringHome ? 'bringing home the processes of' : 'draining'} ${peers.self.name} failed`,
             error,
           ),
         ),
@@ -58,14 +58,13 @@ export class DrainService {
 
   private async serveBringHome(stream: ExpelStream): Promise<void> {
     const { name } = this.deps.agent.peers.self;
-    if (this.isBringingHome)
-      return endWithRefusal(stream, legacyRefusal('busy', `${name} is bringing its processes home already`));
+    if (this.isBringingHome) return endWithRefusal(stream, refusal('bring-home-in-progress', { node: name }));
     this.isBringingHome = true;
     try {
       stream.write({ nodeName: name });
       await bringHome(
         this.deps,
-        `${name} brings its processes home`,
+        `${name} is bringing its processes home`,
         (event) => void stream.write(event),
         abortSignalOf(stream),
       );
@@ -78,17 +77,17 @@ export class DrainService {
     const { leavingCluster, allGoHome, cordon } = request;
     const { agent, balancer } = this.deps;
     const { name } = agent.peers.self;
-    if (this.isDrainActive)
-      return endWithRefusal(stream, legacyRefusal('busy', `${name} is being emptied already`));
+    if (this.isDrainActive) return endWithRefusal(stream, refusal('drain-in-progress', { node: name }));
     this.isDrainActive = true;
     const abortSignal = abortSignalOf(stream);
     balancer.setAdmission('draining');
-    agent.journal.add('note', `${name} is being emptied; it takes no processes meanwhile`);
+    agent.journal.add('note', `${name} is draining and does not accept processes`);
     try {
       stream.write({ nodeName: name });
       const report = (event: DrainEvent): void => void stream.write(event);
       if (allGoHome) await gatherHome(this.deps, report, abortSignal);
-      if (leavingCluster) await bringHome(this.deps, 'its home leaves the cluster', report, abortSignal);
+      if (leavingCluster)
+        await bringHome(this.deps, 'its home node is leaving the cluster', report, abortSignal);
       if (!allGoHome) await new Drain(this.deps, drainScopeOf(request), report, abortSignal).run();
       if ((leavingCluster || allGoHome || cordon) && !abortSignal.aborted) {
         stream.write({ done: true });
@@ -100,7 +99,7 @@ export class DrainService {
         balancer.setAdmission('open');
         agent.journal.add(
           'note',
-          `${name} ${balancer.acceptsProcesses(agent.peers.self.id) ? 'takes processes again' : 'is no longer being emptied'}`,
+          `${name} ${balancer.acceptsProcesses(agent.peers.self.id) ? 'accepts processes again' : 'is no longer draining'}`,
         );
       }
     }
@@ -126,11 +125,11 @@ export class DrainService {
       clearTimeout(timer);
       timer = undefined;
     };
-    const fail = (refusal: Refusal): void => {
+    const fail = (cause: Refusal): void => {
       const canSkipNode = timer !== undefined && request.allGoHome;
       clearTimer();
-      if (!canSkipNode) return endWithRefusal(stream, refusal);
-      journal.add('note', `the others do not wait for ${name}: ${refusal.message}`);
+      if (!canSkipNode) return endWithRefusal(stream, cause);
+      journal.add('note', `continuing without ${name}: ${formatRefusal(cause)}`);
       stream.write({ done: true });
       stream.end();
     };
@@ -141,19 +140,16 @@ export class DrainService {
     });
     upstream.on('data', (event: DrainEvent__Output) => {
       if (event.done) clearTimer();
-      const refusal = refusalIn(event);
-      if (refusal === undefined) stream.write(event);
-      else fail(refusal);
+      const cause = refusalIn(event);
+      if (cause === undefined) stream.write(event);
+      else fail(cause);
     });
     upstream.on('error', (error: ServiceError) => {
-      const message = hasTimedOut
-        ? `${name} has not finished within ${timeoutMs / 60_000} min`
-        : describeCallError(error, name, 0);
-      fail(legacyRefusal('unreachable', message));
+      if (hasTimedOut) fail(refusal('drain-timeout', { node: name, minutes: timeoutMs / 60_000 }));
+      else fail(callRefusal(error, name, 0));
     });
     upstream.on('end', () => {
-      if (timer !== undefined && request.allGoHome)
-        return fail(legacyRefusal('failed', `${name} has not finished`));
+      if (timer !== undefined && request.allGoHome) return fail(refusal('drain-incomplete', { node: name }));
       clearTimer();
       stream.end();
     });

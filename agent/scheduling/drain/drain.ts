@@ -118,7 +118,7 @@ export class Drain {
   private async migrateTree(migration: DrainMigration): Promise<void> {
     const { agent, migrations } = this.deps;
     const { pid, name } = migration.tree;
-    const reason = `${agent.peers.self.name} is emptied`;
+    const reason = `draining ${agent.peers.self.name}`;
     const rejection = await migrations.migrateAsSystem(pid, String(migration.node), reason);
     const refusal = rejection && formatRefusal(rejection);
     this.state = finishDrainMigration(this.state, migration, refusal, performance.now(), DEFAULT_POLICY);
@@ -151,7 +151,7 @@ export class Drain {
     const { peers } = this.deps.agent;
     const sets = this.allowedNodeSets(process);
     if (peers.otherNodes.some(({ id }) => mayRunOn(sets, id))) return undefined;
-    return `it may run on no other node: its user ${formatNodeSets(sets, (id) => peers.name(id)) ?? ''}`;
+    return `no other node is allowed: its user ${formatNodeSets(sets, (id) => peers.name(id)) ?? ''}`;
   }
 
   // Which nodes were not even asked.

@@ -1,7 +1,7 @@
 // A machine that runs in memory starts a new image without its firmware and without asking anybody anew: the same node,
 // with another boot. What it fetches is checked against a sum that came from another node.
 import { existsSync, readFileSync } from 'node:fs';
-import { legacyRefuse, type Refusal } from '../../../proto/errors';
+import { refusal, type Refusal } from '../../../proto/errors';
 import { execFile } from '../../platform/linux/child-process';
 
 const LOADER_PATH = '/usr/local/sbin/krg-next'; // scripts/image/root
@@ -11,12 +11,11 @@ const LOAD_TIMEOUT_MS = 600_000; // a whole room may fetch it from one machine
 
 /** Why this node does not start it; `image`: where it is (HOST:PORT), its version, and the SHA-256 of kernel and initramfs. */
 export function checkBootImage(image: string, nodeName: string): Refusal | undefined {
-  if (!IMAGE_SPEC_PATTERN.test(image))
-    return legacyRefuse('bad-input', `${JSON.stringify(image)} names no image`).error;
-  if (!existsSync(LOADER_PATH)) return legacyRefuse('not-found', `${nodeName} does not run in memory`).error;
+  if (!IMAGE_SPEC_PATTERN.test(image)) return refusal('invalid-boot-image-spec', { image });
+  if (!existsSync(LOADER_PATH)) return refusal('not-booted-from-image', { node: nodeName });
   const version = readFileSync(VERSION_FILE, 'utf8').trim();
   return image.split(' ')[1] === version
-    ? legacyRefuse('not-found', `${nodeName} runs ${version} already`).error
+    ? refusal('boot-image-up-to-date', { node: nodeName, version })
     : undefined;
 }
 

@@ -2,7 +2,6 @@
 // either all go or none.
 import { setTimeout as pause } from 'node:timers/promises';
 import {
-  legacyRefuse,
   type BalanceReply,
   type Outcome,
   type Outcome__Output,
@@ -10,6 +9,7 @@ import {
   type Refusal,
   type Result,
 } from '../../../proto';
+import { refusal, withContext } from '../../../proto/errors';
 import type { ClusterContext } from '../../cluster/membership/cluster-context';
 import type { DrainService } from './drain-service';
 import { shutDownNode, POWER_ACTIONS, detectShutdownMethod, type PowerAction } from './shutdown';
@@ -36,10 +36,10 @@ export class PowerControl {
    */
   shutDownLocal({ action, dryRun, image }: PowerRequest__Output): Outcome {
     const imageRefusal = image === '' ? undefined : checkBootImage(image, this.agent.peers.self.name);
-    const refusal = imageRefusal ?? (dryRun && image !== '' ? undefined : this.findObstacle(action));
-    if (refusal === undefined && !dryRun)
+    const obstacle = imageRefusal ?? (dryRun && image !== '' ? undefined : this.findObstacle(action));
+    if (obstacle === undefined && !dryRun)
       void this.shutDown(action as PowerAction, pause(REPLY_FLUSH_MS), image);
-    return { refusal: toRefusalMessage(refusal) };
+    return { refusal: toRefusalMessage(obstacle) };
   }
 
   /** One other node, which somebody has emptied. */
@@ -80,15 +80,11 @@ export class PowerControl {
 
   private findObstacle(action: string): Refusal | undefined {
     if (!POWER_ACTIONS.some((validAction) => validAction === action))
-      return legacyRefuse('bad-input', `${JSON.stringify(action)} is no way to end a node`).error;
+      return refusal('invalid-power-action', { action });
     const { name } = this.agent.peers.self;
-    if (!this.drainService.isDraining)
-      return legacyRefuse(
-        'busy',
-        `${name} runs, but was not emptied: try again when krgadm nodes shows it online`,
-      ).error;
+    if (!this.drainService.isDraining) return refusal('node-not-drained', { node: name });
     const method = detectShutdownMethod();
-    return method.ok ? undefined : { ...method.error, message: `${name}: ${method.error.message}` };
+    return method.ok ? undefined : withContext(name, method.error);
   }
 
   private callPower(
@@ -108,7 +104,7 @@ export class PowerControl {
       log,
       peers: { self },
     } = this.agent;
-    journal.add('node', `${self.name} ends: krgadm ${action}`);
+    journal.add('node', `${self.name} is shutting down: krgadm ${action}`);
     this.drainService.setShuttingDown(true);
     await lastReply;
     await this.checkpointJobs();
@@ -117,7 +113,7 @@ export class PowerControl {
       await shutDownNode(action);
     } catch (error) {
       log.error({ error: String(error) }, `${action} failed`);
-      journal.add('error', `${self.name} runs on: ${String(error)}`);
+      journal.add('error', `${action} of ${self.name} failed: ${String(error)}`);
       this.drainService.setShuttingDown(false);
     }
   }

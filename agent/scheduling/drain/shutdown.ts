@@ -1,7 +1,7 @@
 // Switches this node off or starts it anew, a machine or a node of a lab, by its own first process. Where
 // that is unknown, as in a container, it is refused.
 import { existsSync } from 'node:fs';
-import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { formatRefusal, ok, refuse, type Result } from '../../../proto/errors';
 import { execFile } from '../../platform/linux/child-process';
 import { readProcLink, readStat } from '../../platform/linux/proc/proc';
 
@@ -41,14 +41,14 @@ export function chooseShutdownMethod({
 }: InitProcess): Result<ShutdownMethod> {
   if (isInOwnPidNamespace && name === 'krg-init' && !isInitialPidNamespace) return ok('lab');
   if (isInOwnPidNamespace && name === 'systemd' && hasSystemd) return ok('systemd');
-  return legacyRefuse('failed', `krg cannot switch it off: ${name} runs it, and neither systemd nor a lab`);
+  return refuse('unsupported-init-system', { name });
 }
 
 /** Why the node cannot be ended; nothing is done. */
 export function detectShutdownMethod(): Result<ShutdownMethod> {
   const ownNamespace = readProcLink('self', 'ns/pid');
   return chooseShutdownMethod({
-    name: readStat(1)?.comm ?? 'something unknown',
+    name: readStat(1)?.comm ?? 'unknown',
     isInOwnPidNamespace: ownNamespace !== undefined && ownNamespace === readProcLink(1, 'ns/pid'),
     isInitialPidNamespace: ownNamespace === INITIAL_PID_NAMESPACE,
     hasSystemd: existsSync('/run/systemd/system'),
@@ -61,6 +61,6 @@ export function detectShutdownMethod(): Result<ShutdownMethod> {
  */
 export async function shutDownNode(action: PowerAction): Promise<void> {
   const method = detectShutdownMethod();
-  if (!method.ok) throw new Error(method.error.message);
+  if (!method.ok) throw new Error(formatRefusal(method.error));
   await SHUTDOWN_METHODS[method.value](action);
 }

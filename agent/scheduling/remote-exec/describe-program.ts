@@ -1,6 +1,6 @@
 // Whether and how a program can begin on another node, from the krgrun that is about to execute it. What the
 // exec closes and what krgrun has in memory does not count.
-import { legacyRefuse, ok, type Result, type TreeDescription } from '../../../proto';
+import { ok, refusal, type Result, type TreeDescription, type Refusal } from '../../../proto';
 import { decodeSets, encodeSets } from '../../../proto/capability-cgroup';
 import { refused } from '../../../proto/errors';
 import type { HomeRecord } from '../../platform/daemon/record-store';
@@ -60,12 +60,11 @@ export async function gatherLaunchFacts(
     nodeName: (pid: number) => agent.remoteTrees.nodeNameOf(pid),
   };
   const blocker =
-    (process.kind === 'local' ? undefined : 'it was born in the guest namespace') ??
+    (process.kind === 'local' ? undefined : refusal('launch-from-guest')) ??
     childrenReason(agent, process) ??
     processesReason([process], context) ??
     namespaceReason(process);
-  if (blocker !== undefined)
-    return typeof blocker === 'string' ? legacyRefuse('cannot-move', blocker) : refused(blocker);
+  if (blocker !== undefined) return refused(blocker);
   const found = await agent.files.descriptors([process.outerPid]);
   if ('reason' in found) return refused(found.reason);
   const inheritedFds = found.open.flat().filter(({ fd }) => fd !== connection);
@@ -95,16 +94,18 @@ export async function gatherLaunchFacts(
 function childrenReason(
   { table }: Pick<AgentContext, 'table'>,
   { outerPid }: NodeProcess,
-): string | undefined {
+): Refusal | undefined {
   const child = table.all().find((other) => other.parentOuterPid === outerPid);
-  return child === undefined ? undefined : `it has a child already, ${child.pid} (${child.stat.comm})`;
+  return child === undefined
+    ? undefined
+    : refusal('launch-has-child', { pid: child.pid, comm: child.stat.comm });
 }
 
-function namespaceReason({ outerPid }: NodeProcess): string | undefined {
+function namespaceReason({ outerPid }: NodeProcess): Refusal | undefined {
   const foreign = ['ipc', 'time', 'time_for_children', 'pid_for_children'].find(
     (name) => readProcLink(outerPid, `ns/${name}`) !== readProcLink('self', `ns/${name}`),
   );
-  return foreign === undefined ? undefined : `it runs in a namespace of its own (${foreign})`;
+  return foreign === undefined ? undefined : refusal('launch-private-namespace', { name: foreign });
 }
 
 async function findDuplicatedFds(

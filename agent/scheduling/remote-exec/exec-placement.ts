@@ -79,7 +79,7 @@ export class ExecPlacement {
     this.reservations.clear();
     this.placedLocally.clear();
     const logFailure = (error: unknown): boolean => (
-      log.error({ error: String(error) }, 'placing a program failed'),
+      log.error({ error: String(error) }, 'program placement failed'),
       false
     );
     monitor.on(
@@ -102,7 +102,7 @@ export class ExecPlacement {
     if (this.monitor !== monitor) return;
     this.monitor = undefined;
     this.notBeforeMs = performance.now() + waitMs;
-    this.agent.journal.add('note', `programs are not placed when they are executed: ${message}`);
+    this.agent.journal.add('note', `placement at exec is disabled: ${message}`);
   }
 
   /** Ends krg-exec-watch; whatever waits for it goes on here. */
@@ -153,7 +153,7 @@ export class ExecPlacement {
     if (reservation === undefined) return;
     this.reservations.delete(pid);
     this.programStats.recordRefusal(reservation.name, performance.now());
-    this.agent.log.info({ pid, sentence: message }, 'a program was not born elsewhere');
+    this.agent.log.info({ pid, reason: message }, 'remote exec was refused');
   }
 
   private onEnded(pid: number): void {

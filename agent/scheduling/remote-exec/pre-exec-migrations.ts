@@ -2,7 +2,7 @@
 // Each waits for a signal, and is on disk, since without one it would wait for ever.
 import { join } from 'node:path';
 import type { Refusal } from '../../../proto';
-import { formatRefusal, legacyRefusal } from '../../../proto/errors';
+import { refuse } from '../../../proto/errors';
 import { RecordStore, type NodeLocalResources } from '../../platform/daemon/record-store';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { readProcLink, readStat } from '../../platform/linux/proc/proc';
@@ -12,6 +12,7 @@ import type { CapabilityChanger, Migrator } from '../../migration/common/operati
 import type { AgentContext } from '../../context';
 import type { RunClient } from './run-client';
 import type { RunRequest } from './run-request';
+import { refusalIn } from '../../cluster/rpc/peer-client';
 
 const MIGRATED_SIGNAL = 'SIGUSR1'; // the process runs on the node it asked for: exec now
 const NOT_MIGRATED_SIGNAL = 'SIGUSR2'; // it is where it was: ask why
@@ -31,7 +32,7 @@ interface PreExecRequest extends NodeLocalResources, Pick<RunRequest, 'pid' | 'l
 }
 
 export class PreExecMigrations {
-  private readonly reasons = new Map<number, string>();
+  private readonly reasons = new Map<number, Refusal>();
   private readonly waitingStore: RecordStore<WaitingRecord>;
 
   constructor(
@@ -57,15 +58,15 @@ export class PreExecMigrations {
     const isRemote = this.agent.remoteTrees.locate(record.pid).node !== 0;
     void this.lockAndNotify(
       record,
-      isRemote ? '' : `${this.agent.peers.self.name}'s agent was restarted in the middle of its move`,
+      isRemote ? undefined : refuse('launch-interrupted', { node: this.agent.peers.self.name }).error,
     );
   }
 
   /** Why a krgrun was not moved; told once. */
   takeFailureReason(pid: number): Refusal {
-    const message = this.reasons.get(pid) ?? 'nothing is known about it';
+    const reason = this.reasons.get(pid) ?? refuse('launch-failure-unknown', { pid }).error;
     this.reasons.delete(pid);
-    return legacyRefusal('failed', message);
+    return { ...reason, kind: 'failed' };
   }
 
   /**
@@ -93,30 +94,30 @@ export class PreExecMigrations {
   ): Promise<void> {
     const actor = { uid, gid, pid: 0 };
     const refusal = await this.migrations.migrateAs(actor, record.pid, node, 'krgrun', nodeOptions);
-    await this.lockAndNotify(record, refusal === undefined ? '' : formatRefusal(refusal));
+    await this.lockAndNotify(record, refusal);
   }
 
   // What is locked cannot be moved, so the lock comes last.
-  private async lockAndNotify(record: WaitingRecord, message: string): Promise<void> {
-    if (message !== '' || !record.locked) return this.notify(record, message);
+  private async lockAndNotify(record: WaitingRecord, reason: Refusal | undefined): Promise<void> {
+    if (reason !== undefined || !record.locked) return this.notify(record, reason);
     const locked = await this.processes.changeCapabilities({
       pid: record.pid,
       changes: [{ set: 'lock', spec: 'on' }],
       actor: SYSTEM_ACTOR,
     });
-    this.notify(record, locked.refusal?.message ?? '');
+    this.notify(record, refusalIn(locked));
   }
 
-  private notify({ pid, outerPid, startTicks }: WaitingRecord, message: string): void {
+  private notify({ pid, outerPid, startTicks }: WaitingRecord, reason: Refusal | undefined): void {
     this.waitingStore.remove(pid); // before: a second signal would meet the program itself
     if (!isWaiting({ outerPid, startTicks })) return;
-    if (message !== '') {
+    if (reason !== undefined) {
       if (this.reasons.size >= MAX_STORED_REASONS) this.reasons.clear();
-      this.reasons.set(pid, message);
+      this.reasons.set(pid, reason);
     }
     try {
       // after a move this is the deputy, which passes it on
-      process.kill(outerPid, message === '' ? MIGRATED_SIGNAL : NOT_MIGRATED_SIGNAL);
+      process.kill(outerPid, reason === undefined ? MIGRATED_SIGNAL : NOT_MIGRATED_SIGNAL);
     } catch {
       // it was killed meanwhile: nobody is waiting
     }

@@ -1,7 +1,7 @@
 // How the descriptors of a program that is born on another node are made there, in the words of PROGRAM
 // (docs/native-protocol.md): as ends of channels, or opened by name. Pure.
 import { constants } from 'node:fs';
-import { ok, legacyRefuse, type Result } from '../../../proto';
+import { ok, refuse, type Result } from '../../../proto';
 import { refused } from '../../../proto/errors';
 import {
   channelKey,
@@ -83,7 +83,7 @@ export function encodeDescriptors(
 ): Result<string[]> {
   const lines: string[] = [];
   if (inheritedFds.length > MAX_DESCRIPTORS)
-    return legacyRefuse('cannot-move', `it has ${inheritedFds.length} open descriptors`);
+    return refuse('launch-too-many-descriptors', { count: inheritedFds.length, max: MAX_DESCRIPTORS });
   for (const fd of inheritedFds) {
     const earlier = duplicateOf.get(fd.fd);
     const channel = channels.find((candidate) => belongsToChannel(candidate, fd, earlier ?? fd.fd));
@@ -92,11 +92,7 @@ export function encodeDescriptors(
     else if (canOpenByPath(fd)) {
       const flags = fd.flags | (isWrittenByOthers(fd, channels) ? constants.O_APPEND : 0);
       lines.push(`open=${fd.fd}:${flags.toString(8)}:${isRegular(fd) ? fd.pos : 0}:${fd.link}`);
-    } else
-      return legacyRefuse(
-        'cannot-move',
-        `it has ${fd.link} open, which cannot be opened by name (descriptor ${fd.fd})`,
-      );
+    } else return refuse('launch-descriptor-without-path', { path: fd.link, fd: fd.fd });
   }
   return ok(lines);
 }
@@ -113,13 +109,9 @@ export function planFileStreams(
 ): Result<ChannelPlan[]> {
   const files = inheritedFds.filter(({ fd }) => isRegular(fd) && !duplicateOf.has(fd.fd));
   const readWriteFile = files.find(({ fd }) => streamDirection(fd, duplicateOf) === 'io');
-  if (readWriteFile !== undefined)
-    return legacyRefuse(
-      'cannot-move',
-      `it has ${readWriteFile.fd.link} open for reading and writing, which is at its home`,
-    );
+  if (readWriteFile !== undefined) return refuse('launch-read-write-file', { path: readWriteFile.fd.link });
   if (channels.length + files.length > MAX_CHANNELS)
-    return legacyRefuse('cannot-move', `it has ${files.length} files of its home open`);
+    return refuse('launch-too-many-files', { count: files.length });
   const streams = files.map(({ pid, fd }, index): ChannelPlan => {
     const key = channelKey('file', fd);
     const isShared = shared.has(descriptorKey({ pid, fd }));

@@ -1,5 +1,5 @@
 // Hears from krgrun which program is to be born elsewhere, and has the kernel say which rights it has.
-import { ok, legacyRefuse, type Result } from '../../../proto';
+import { ok, refuse, type Result } from '../../../proto';
 import { parseProgram, type ProgramSpec } from './program';
 import { withKernelCredentials } from '../../platform/native/program-credentials';
 import type { Caller } from '../../platform/native/peer-credentials';
@@ -21,15 +21,12 @@ export async function receiveProgram(
 ): Promise<Result<ProgramSpec>> {
   const line = (await client.readLine(RECEIVE_TIMEOUT_MS, true)) ?? '';
   const bytes = Number(/^program (\d+)$/.exec(line)?.[1] ?? 0); // 0: it could not say
-  if (!quota.reserve(caller.uid, bytes, client))
-    return legacyRefuse('busy', 'too much of its user is about to begin elsewhere');
+  if (!quota.reserve(caller.uid, bytes, client)) return refuse('launch-quota-exceeded', { uid: caller.uid });
   const text = await client.readBytes(bytes, RECEIVE_TIMEOUT_MS);
   const kernel = readProcessSnapshot(outerPid);
   const verified =
     text === undefined || kernel === undefined ? undefined : withKernelCredentials(text, kernel, caller);
   if (verified?.ok === false) return verified;
   const program = verified === undefined ? undefined : parseProgram(verified.value);
-  return program === undefined
-    ? legacyRefuse('cannot-move', 'it cannot say what it begins with')
-    : ok(program);
+  return program === undefined ? refuse('launch-description-invalid') : ok(program);
 }

@@ -16,7 +16,7 @@ import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { isKrgrun, readStat } from '../../platform/linux/proc/proc';
 import type { HomeRecord, NodeLocalResources } from '../../platform/daemon/record-store';
 import { refusalOfResult } from '../../cluster/rpc/peer-client';
-import { legacyRefusal, failure } from '../../../proto/errors';
+import { failure, refuse } from '../../../proto/errors';
 import type { RunClient } from './run-client';
 
 type Dependencies = Pick<
@@ -78,7 +78,7 @@ export class RemoteExec {
   ): Promise<Refusal | undefined> {
     const { pid } = remoteProgram.facts.process;
     const { remoteTrees } = this.agent;
-    if (!remoteTrees.lock(pid)) return legacyRefusal('busy', `${pid} is being moved already`);
+    if (!remoteTrees.lock(pid)) return refuse('migration-in-progress', { pid }).error;
     const launching = this.launchLocked(remoteProgram, target, client).finally(() => {
       remoteTrees.unlock(pid);
       remoteTrees.activeLaunches.delete(pid);
@@ -252,7 +252,7 @@ export class RemoteExec {
       agent.table.invalidate(facts.process.outerPid);
       agent.journal.add(
         'launch',
-        `${tree.pid} (${program.comm}) was born on ${target.name}: ${reason}`,
+        `${tree.pid} (${program.comm}) was launched on ${target.name}: ${reason}`,
         tree,
       );
       const remoteTree = agent.remoteTrees.get(tree.pid);
@@ -264,7 +264,7 @@ export class RemoteExec {
       ]);
       await agent.failpoints.trigger('launch-done');
     } catch (error) {
-      agent.log.error({ pid: tree.pid, error: String(error) }, 'after the commit of a birth');
+      agent.log.error({ pid: tree.pid, error: String(error) }, 'launch failed after the commit');
     }
   }
 
@@ -274,6 +274,6 @@ export class RemoteExec {
   }
 }
 
-function clientGoneRefusal({ tree, program }: Launch): Refusal {
-  return legacyRefusal('not-found', `${tree.pid} (${program.comm}) was ended before it began`);
+function clientGoneRefusal({ tree }: Launch): Refusal {
+  return refuse('launch-canceled', { pid: tree.pid }).error;
 }

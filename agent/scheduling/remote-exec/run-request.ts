@@ -1,5 +1,5 @@
 // What krgrun asks for, read from its line, and who says where that begins. Pure.
-import { ok, legacyRefuse, type Result } from '../../../proto';
+import { ok, refuse, refused, withContext, type Result } from '../../../proto';
 import type { CapabilityName } from '../../../proto/capabilities';
 import { mayRunOn, formatNodeSets, withNodes, type NodeSets } from '../../../proto/node-sets';
 import { parseNodeList } from '../../../proto/node-list';
@@ -79,7 +79,7 @@ function nodeSpec(setName: 'allow' | 'deny', text: string, nodes: readonly Clust
   const list = parseNodeList(text, nodes);
   return list.ok
     ? ok(list.value.map(({ id }) => id).join(','))
-    : legacyRefuse('bad-input', `--${setName} ${text}: ${list.error.message}`);
+    : refused({ ...withContext(`--${setName} ${text}`, list.error), kind: 'bad-input' });
 }
 
 /**
@@ -120,8 +120,8 @@ export function checkNamedNodeAllowed(
   if (mayRunOn(sets, node.id)) return ok(undefined);
   const isTyped = allow !== '' || deny !== '';
   const option = placement === 'home' ? '--home' : `--node ${node.name}`;
-  return legacyRefuse(
-    isTyped ? 'bad-input' : 'not-permitted',
-    `${option}: it may not run on ${node.name}, its user ${formatNodeSets(sets, (id) => peers.name(id)) ?? ''}${isTyped ? '' : ' (inherited; --allow or --deny would change that)'}`,
-  );
+  const values = { option, node: node.name, nodeSets: formatNodeSets(sets, (id) => peers.name(id)) ?? '' };
+  return isTyped
+    ? refuse('placement-contradicts-node-sets', values)
+    : refuse('placement-denied-by-node-sets', values);
 }

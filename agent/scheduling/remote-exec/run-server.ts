@@ -3,7 +3,7 @@
 import type { Socket } from 'node:net';
 import { basename, join } from 'node:path';
 import { mayRunOn, formatNodeSets, type NodeSets } from '../../../proto/node-sets';
-import { exitCodeOf, ok, legacyRefuse, type Refusal, type Result } from '../../../proto';
+import { exitCodeOf, ok, refuse, refused, type Refusal, type Result } from '../../../proto';
 import type { PlacedDecision } from '../../../scheduler/state/decisions';
 import { isLauncher } from '../../../scheduler/load/program-lifetimes';
 import { homeNode } from '../../../proto/pid';
@@ -26,7 +26,7 @@ import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { readFileCredentials, readProcLink, readStatus } from '../../platform/linux/proc/proc';
 import { execFile } from '../../platform/linux/child-process';
 import { isHidden, type NodeProcess } from '../../platform/linux/process-table';
-import { failure, formatRefusal, legacyRefusal } from '../../../proto/errors';
+import { failure, formatRefusal } from '../../../proto/errors';
 import type { PreExecMigrations } from './pre-exec-migrations';
 import { RunClient } from './run-client';
 import {
@@ -107,13 +107,13 @@ export class RunServer {
   serve(socket: Socket, caller: Caller): void {
     const client = new RunClient(socket);
     this.handleRequest(client, caller).catch((error: unknown) =>
-      client.end(answerOf(failure('the agent failed', error))),
+      client.end(answerOf(failure('the agent could not handle the request', error))),
     );
   }
 
   /** Tells a krgrun why it is not answered. */
   refuse(socket: Socket, message: string): void {
-    new RunClient(socket).end(answerOf(legacyRefusal('busy', message)));
+    new RunClient(socket).end(answerOf(refuse('krgrun-connection-limit', { limit: message }).error));
   }
 
   private async handleRequest(client: RunClient, caller: Caller): Promise<void> {
@@ -127,11 +127,9 @@ export class RunServer {
     this.agent.table.refreshChanged();
     const process = caller.pid > 0 ? this.agent.table.byOuterPid(caller.pid) : undefined;
     if (process === undefined || isHidden(process))
-      return client.end(answerOf(legacyRefusal('not-found', 'this is no process of this node')));
+      return client.end(answerOf(refuse('caller-not-on-node').error));
     if (!isOwnedByCaller(process, caller))
-      return client.end(
-        answerOf(legacyRefusal('not-permitted', `(${process.pid}): Operation not permitted`)),
-      );
+      return client.end(answerOf(refuse('caller-credentials-changed', { pid: process.pid }).error));
     if (line.startsWith('why '))
       return client.end(answerOf(this.preExecMigrations.takeFailureReason(process.pid)));
     if (line.startsWith('late '))
@@ -141,8 +139,7 @@ export class RunServer {
       const refusal = await this.restarts.serve(client, process, caller, request);
       return refusal === undefined ? undefined : client.end(answerOf(refusal));
     }
-    if (!line.startsWith('run '))
-      return client.end(answerOf(legacyRefusal('bad-input', 'this is no question of krgrun')));
+    if (!line.startsWith('run ')) return client.end(answerOf(refuse('invalid-krgrun-request').error));
     const runRequest = parseRunRequest(fields);
     await this.run(
       client,
@@ -179,7 +176,7 @@ export class RunServer {
     const { pid, locked, capabilities } = runRequest;
     const process = table.byPid(pid);
     if (process === undefined || !isOwnedByCaller(process, caller) || !sharePidNamespace(process, helper))
-      return answerOf(legacyRefusal('not-found', `no process ${pid} of this user began without an agent`));
+      return answerOf(refuse('unregistered-process-not-found', { pid }).error);
     const filtered = await this.isFiltered(runRequest, process, caller);
     const callerProcesses = table.treeOf(process).filter((process) => isOwnedByCaller(process, caller)); // sudo may have made others root's
     const nodes = this.capabilities.nodeSets(process);
@@ -215,9 +212,9 @@ export class RunServer {
     const request = { pid, changes, deputy: true, actor: { uid: caller.uid, gid: caller.gid, pid } };
     const refusal =
       guests.get(pid) === undefined
-        ? { message: 'what has started it has been moved, and is no job' }
+        ? { message: 'its parent was migrated and is not a job' }
         : refusalOfResult(await peers.call(homeNode(pid) ?? 0, 'Capabilities', request, REQUEST_TIMEOUT_MS));
-    if (refusal !== undefined) journal.add('refused', `${pid} is not saved: ${refusal.message}`);
+    if (refusal !== undefined) journal.add('refused', `${pid} is not checkpointed: ${refusal.message}`);
   }
 
   // It is born there; else it begins here if it may, or CRIU carries it there if that can be.
@@ -292,11 +289,8 @@ export class RunServer {
     const best = findLeastLoadedNode(this.balancer, (id) => mayRunOn(sets, id));
     const node = peers.nodes.find(({ id }) => id === best);
     return node === undefined
-      ? legacyRefuse(
-          'no-room',
-          `no node that it may run on takes it now: its user ${formatNodeSets(sets, (id) => peers.name(id)) ?? ''}`,
-        )
-      : ok({ node, reason: 'it may not run at home', limitRunnable: 0 });
+      ? refuse('no-allowed-node-available', { nodeSets: formatNodeSets(sets, (id) => peers.name(id)) ?? '' })
+      : ok({ node, reason: 'node sets exclude the home node', limitRunnable: 0 });
   }
 
   // Without a decision: here.
@@ -312,7 +306,7 @@ export class RunServer {
   private namedPlacement(runRequest: CallerRunRequest, sets: NodeSets): Result<Placement> {
     const { peers } = this.agent;
     const found = runRequest.placement === 'home' ? ok(peers.self) : peers.find(runRequest.node);
-    if (!found.ok) return legacyRefuse('bad-input', found.error.message);
+    if (!found.ok) return refused({ ...found.error, kind: 'bad-input' });
     const allowed = checkNamedNodeAllowed(runRequest, sets, found.value, peers);
     return allowed.ok
       ? ok({
@@ -332,12 +326,13 @@ export class RunServer {
     const facts = await gatherLaunchFacts(this.agent, process, runRequest);
     if (!facts.ok) return needsMigrationFailure(facts.error);
     if (!(await client.send('tell\n')))
-      return { needsMigration: false, refusal: legacyRefusal('not-found', 'it was ended before it began') };
+      return { needsMigration: false, refusal: refuse('launch-canceled', { pid: process.pid }).error };
     const program = await receiveProgram(client, process.outerPid, runRequest.caller, this.quota);
     if (!program.ok) return needsMigrationFailure(program.error);
     const missing =
       runRequest.placement === 'node' ? undefined : await this.whyNotExecutable(process, program.value);
-    if (missing !== undefined) return needsMigrationFailure(legacyRefusal('cannot-move', missing));
+    if (missing !== undefined)
+      return needsMigrationFailure(refuse('launch-executable-not-found', { error: missing }).error);
     const refusal = await this.activeLaunches.launch(
       {
         facts: facts.value,
@@ -360,7 +355,7 @@ export class RunServer {
   ): Promise<string | undefined> {
     try {
       const found = await resolveExecutables(this.agent.files, readFileCredentials(outerPid), program);
-      return found.length === 0 ? `there is no ${program.args[0] ?? ''} here` : undefined;
+      return found.length === 0 ? `${program.args[0] ?? ''} not found` : undefined;
     } catch (error) {
       return error instanceof Error ? error.message : String(error);
     }
@@ -375,7 +370,7 @@ export class RunServer {
   ): void {
     const { pid } = runRequest;
     if (runRequest.placement === 'distant') this.execPlacement.onRefused(pid, refusal.message);
-    this.agent.journal.add('note', `${pid} begins here, not on ${node}: ${refusal.message}`);
+    this.agent.journal.add('note', `${pid} starts locally instead of on ${node}: ${refusal.message}`);
     const allowed = this.grantCapabilities(
       runRequest,
       process,

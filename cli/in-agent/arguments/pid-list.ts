@@ -1,5 +1,5 @@
 // Reads the PIDs a user typed.
-import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { ok, refuse, type Result } from '../../../proto/errors';
 
 /** The largest number the protocol carries; aliases of processes from before krg lie above 2^22. */
 const MAX_PID = 2 ** 32 - 1;
@@ -9,7 +9,7 @@ export function parsePid(text: string): Result<number> {
   const pid = /^\d{1,10}$/.test(text) ? Number(text) : Number.NaN;
   if (pid >= 1 && pid <= MAX_PID) return ok(pid);
   const shown = text.length > 40 ? `${text.slice(0, 40)}...` : text;
-  return legacyRefuse('bad-input', `${JSON.stringify(shown)} is not a PID; write a number such as 65601`);
+  return refuse('invalid-pid', { value: JSON.stringify(shown) });
 }
 
 /** The PIDs of several lists `1,2 3`, each once. */

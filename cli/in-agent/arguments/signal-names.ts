@@ -1,6 +1,6 @@
 // Signals as kill(1) reads and writes them: TERM, SIGTERM, 15, RTMIN+1.
 import { constants } from 'node:os';
-import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { ok, refuse, type Result } from '../../../proto/errors';
 
 /** The signals Linux has names for, by number. SIGIO, SIGCLD, SIGIOT and the like are second names. */
 const NAMES: ReadonlyMap<number, string> = new Map(
@@ -31,10 +31,7 @@ const TABLE_COLUMNS = 7;
 export function parseSignal(text: string): Result<number> {
   const number = /^\d{1,3}$/.test(text) ? Number(text) : numberOf(text.toUpperCase().replace(/^SIG/, ''));
   if (number !== undefined && number <= RTMAX) return ok(number);
-  return legacyRefuse(
-    'bad-input',
-    `${JSON.stringify(text)} is no signal; write a name or number that -l lists, such as TERM or 15`,
-  );
+  return refuse('invalid-signal', { value: JSON.stringify(text) });
 }
 
 function numberOf(name: string): number | undefined {

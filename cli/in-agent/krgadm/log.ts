@@ -31,14 +31,12 @@ export async function showLog(
   const lines = options.lines === undefined ? MAX_LINES : Number(options.lines);
   if (!(Number.isInteger(lines) && lines >= 1 && lines <= MAX_LINES)) {
     terminal.printError(
-      `${JSON.stringify(options.lines)} is not a number of lines; write a number from 1 to ${MAX_LINES}`,
+      `invalid line count ${JSON.stringify(options.lines)}; use a number from 1 to ${MAX_LINES}`,
     );
     return 2;
   }
   if (subject !== undefined && !/^(\d+|m[0-9a-z]+)$/.test(subject)) {
-    terminal.printError(
-      `${JSON.stringify(subject)} is neither a PID nor the id of a move, such as m8kq2x0c1f`,
-    );
+    terminal.printError(`${JSON.stringify(subject)} is neither a PID nor a migration ID, such as m8kq2x0c1f`);
     return 2;
   }
   const limit = options.lines === undefined || subject !== undefined ? 0 : lines;
@@ -71,7 +69,7 @@ async function follow(
     const log = await agent.log({ last: POLLED_ENTRIES });
     if (log.ok) show(follower.takeNew(log.value.entries));
     // Said once: the agent may be restarted at any moment, and the log goes on with the next one.
-    else if (!isUnreachable) terminal.printError(`${log.error.message} (trying again every second)`);
+    else if (!isUnreachable) terminal.printError(`${log.error.message} (retrying every second)`);
     isUnreachable = !log.ok;
   }
 }

@@ -1,6 +1,6 @@
 // krgadm allow and krgadm deny: on which nodes a process and what it starts from now on may run.
 import { parseNodeList } from '../../../proto/node-list';
-import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { ok, refused, type Result } from '../../../proto/errors';
 import type { LocalAgent } from '../agent-client';
 import { parsePid } from '../arguments/pid-list';
 import { printable } from '../../format/printable';
@@ -38,5 +38,5 @@ async function specOf(setName: 'allow' | 'deny', list: string, agent: LocalAgent
   if (!reply.ok) return reply;
   const nodes = parseNodeList(list, reply.value.nodes);
   if (nodes.ok) return ok(nodes.value.map(({ id }) => id).join(','));
-  return legacyRefuse('bad-input', nodes.error.message);
+  return refused({ ...nodes.error, kind: 'bad-input' });
 }

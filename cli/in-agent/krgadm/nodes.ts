@@ -44,8 +44,7 @@ async function printInventories(
   terminal: Terminal,
 ): Promise<void> {
   const reply = await agent.inventories();
-  if (!reply.ok)
-    return terminal.printError(`what the nodes are made of is not known: ${reply.error.message}`);
+  if (!reply.ok) return terminal.printError(`cannot get the hardware inventory: ${reply.error.message}`);
   const names = new Map(nodes.map(({ id, name }) => [id, name]));
   const selected = reply.value.nodes.filter(({ node }) => names.has(node));
   const lines = inventoryLines(selected, (id) => names.get(id) ?? String(id));
@@ -53,5 +52,5 @@ async function printInventories(
   for (const line of userMismatchWarnings(selected, (id) => names.get(id) ?? String(id)))
     terminal.printError(line);
   for (const name of reply.value.unreachable)
-    terminal.printError(`node ${name} did not say in time what it is made of; ask again`);
+    terminal.printError(`node ${name} did not report its hardware in time; try again`);
 }

@@ -23,7 +23,7 @@ export async function runVerb(
   addVerbs: AddVerbs,
 ): Promise<number> {
   let chosen: Verb | undefined;
-  const command = newCommand('krgadm', 'Look after the cluster.', terminal);
+  const command = newCommand('krgadm', 'Administer the cluster.', terminal);
   command.hook('preAction', (_krgadm, subcommand) => rejectForeignOptions(subcommand));
   addVerbs(command, (verb) => {
     chosen = verb;
@@ -75,34 +75,28 @@ export function addNodesVerb<Options extends NodesOptions>(
   command
     .command('nodes')
     .description(
-      'the nodes: status (default), one line for each such as 1:online; add, which waits for some; del, which removes some for good; expel, which empties one; reboot; or wake, which switches some on',
+      'manage nodes: status (default), add (wait for nodes), del (remove permanently), expel (drain), reboot, or wake (power on)',
     )
     .addArgument(
-      new Argument('[verb]', 'what to do')
+      new Argument('[verb]', 'the action')
         .choices(['status', 'add', 'del', 'expel', 'reboot', 'wake'])
         .default('status'),
     )
-    .argument(
-      '[node...]',
-      'the node to empty, by default this one, or to reboot; those to switch on; of status the only ones shown',
-    )
+    .argument('[node...]', 'the nodes to show, drain (default: this node), reboot or wake')
     .option('-n, --nodes <list>', 'status, add, del, wake: these nodes, such as 1,3-5,node7')
-    .option('-c, --count <number>', 'add, del: so many nodes')
-    .option('-t, --total <number>', 'add, del: until there are so many')
-    .option(
-      '-l, --long',
-      'status: tables with load, speed, memory and moved processes, and what the nodes are made of',
-    )
-    .option('--json', 'status: for programs, with all that is known of each')
+    .option('-c, --count <number>', 'add, del: number of nodes to add or remove')
+    .option('-t, --total <number>', 'add, del: number of nodes to end up with')
+    .option('-l, --long', 'status: show load, speed, memory, migrated processes and hardware')
+    .option('--json', 'status: print all details as JSON')
     .option(
       '-a, --all',
-      'add: all that are there; del: all but this one; expel: also processes that may not move by themselves',
+      'add: all available nodes; del: all other nodes; expel: include processes excluded from automatic migration',
     )
     .option(
       '-f, --force',
-      'del: also a node that is down, or that something cannot leave: what it keeps is lost; reboot: the same',
+      'del, reboot: proceed even if the node is down or cannot be drained; its remaining processes are lost',
     )
-    .option('--wait <seconds>', 'reboot: how long the machine may take to come back (default: 900)')
+    .option('--wait <seconds>', 'reboot: timeout for the node to come back online (default: 900)')
     .action((verb: string, names: readonly string[], options: Options) => {
       const node = names.length === 0 ? undefined : names.join(',');
       selectVerb(() => run(verb, node, node === undefined ? options : { nodes: node, ...options }));
@@ -113,17 +107,17 @@ export function addScheduler(command: Command, terminal: Terminal, selectVerb: S
   command
     .command('scheduler')
     .description(
-      'how the nodes decide: show (default); set policy, speed and knobs; or automatic: what moves by itself',
+      'scheduler settings: show (default), set (policy, speed and tunables), or automatic (which processes migrate automatically)',
     )
-    .addArgument(new Argument('[verb]', 'what to do').choices(['show', 'set', 'automatic']).default('show'))
+    .addArgument(new Argument('[verb]', 'the action').choices(['show', 'set', 'automatic']).default('show'))
     .argument(
       '[settings...]',
-      'of set: such as policy=mosix or reservation-ms=2000; of automatic: everything (but system services), sessions (what people start in theirs, by cron or at) or opt-in (what has CAN_MIGRATE); default takes one back',
+      'set: NAME=VALUE, such as policy=mosix or reservation-ms=2000; automatic: everything (except system services), sessions (login sessions, cron and at) or opt-in (processes with CAN_MIGRATE); the value default resets a setting',
     )
     .option('--node <node>', 'only this node, instead of all')
-    .option('--user <name>', 'automatic: only what this user runs')
-    .option('--group <name>', 'automatic: only what users of this group run')
-    .option('--json', 'show: for programs')
+    .option('--user <name>', 'automatic: only processes of this user')
+    .option('--group <name>', 'automatic: only processes of members of this group')
+    .option('--json', 'show: print JSON')
     .action((verb: SchedulerVerb, settings: string[], options: SchedulerOptions) =>
       selectVerb(() => scheduler(verb, settings, options, terminal)),
     );
@@ -132,25 +126,25 @@ export function addScheduler(command: Command, terminal: Terminal, selectVerb: S
 export function addNodeSets(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
   command
     .command('allow')
-    .description('the only nodes a process, and what it starts from now on, may run on')
-    .argument('<pid>', 'the process, by its PID in the cluster')
+    .description('restrict a process and its future children to these nodes')
+    .argument('<pid>', 'the cluster-wide PID of the process')
     .argument('<nodes>', 'such as 1,3-5,node7; all: any node')
     .action((pid: string, nodes: string) => selectVerb(() => setNodes('allow', pid, nodes, terminal)));
 
   command
     .command('deny')
-    .description('nodes a process, and what it starts from now on, may not run on')
-    .argument('<pid>', 'the process, by its PID in the cluster')
-    .argument('<nodes>', 'such as 1,3-5,node7; none: takes it back')
+    .description('keep a process and its future children off these nodes')
+    .argument('<pid>', 'the cluster-wide PID of the process')
+    .argument('<nodes>', 'such as 1,3-5,node7; none: clear the list')
     .action((pid: string, nodes: string) => selectVerb(() => setNodes('deny', pid, nodes, terminal)));
 }
 
 export function addConfig(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
   command
     .command('config')
-    .description('what the agent of this node goes by, and where each value came from')
-    .addArgument(new Argument('[verb]', 'what to do').choices(['show']).default('show'))
-    .option('--json', 'for programs')
+    .description('show the configuration of the local agent, and the source of each value')
+    .addArgument(new Argument('[verb]', 'the action').choices(['show']).default('show'))
+    .option('--json', 'print JSON')
     .action((_verb: string, options: ConfigOptions) => selectVerb(() => showConfig(options, terminal)));
 }
 
@@ -158,25 +152,23 @@ export function addConfig(command: Command, terminal: Terminal, selectVerb: Sele
 export function addDiagnostics(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
   command
     .command('why')
-    .description('why a process is where it is, and what would have to change for it to move')
-    .argument('<pid>', 'the process, by its PID in the cluster')
+    .description('explain why a process runs on its current node, and what would make it migrate')
+    .argument('<pid>', 'the cluster-wide PID of the process')
     .action((pid: string) => selectVerb(() => why(pid, terminal)));
 
   command
     .command('jobs')
-    .description(
-      'programs that are saved while they run and begun again: where, when, how large, and what they wait for',
-    )
-    .option('--json', 'for programs')
+    .description('list fault-tolerant jobs with their node, latest checkpoint and status')
+    .option('--json', 'print JSON')
     .action((options: JobsOptions) => selectVerb(() => showJobs(options, terminal)));
 
   command
     .command('log')
-    .description('what the agents of all nodes decided and did')
+    .description('show the event log of all nodes')
     .option('-n, --lines <number>', 'only the newest entries')
-    .option('-f, --follow', 'go on printing what is added')
-    .option('--json', 'for programs: one object a line')
-    .argument('[subject]', 'only what is about a process, by its PID, or about a move, by its id')
+    .option('-f, --follow', 'keep printing new entries')
+    .option('--json', 'print one JSON object per line')
+    .argument('[subject]', 'only entries about this PID or migration ID')
     .action((subject: string | undefined, options: LogOptions) =>
       selectVerb(() => showLog(options, terminal, Infinity, subject)),
     );

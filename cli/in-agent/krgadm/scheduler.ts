@@ -1,6 +1,6 @@
 // krgadm scheduler and krgadm why: how the nodes decide, and why a process is where it is.
 import type { SchedulerReply__Output as SchedulerReply, SchedulerSetting } from '../../../proto';
-import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { ok, refuse, type Result } from '../../../proto/errors';
 import {
   AUTOMATIC,
   AUTOMATIC_MODES,
@@ -47,7 +47,7 @@ export async function scheduler(
   const problem =
     verb === 'show'
       ? 'did not answer'
-      : 'did not answer and goes on as before, so repeat this when it is back';
+      : 'did not answer and keeps its old settings; repeat the command when the node is back';
   for (const name of reply.value.unreachable) terminal.printError(`node ${name} ${problem}`);
   return reply.value.unreachable.length > 0 ? 1 : 0;
 }
@@ -72,32 +72,26 @@ function readAutomatic(
 ): Result<SchedulerSetting[]> {
   const [value] = args;
   if (value === undefined || args.length > 1)
-    return legacyRefuse('bad-input', `wanted one of ${AUTOMATIC_MODES.join(', ')} or default`);
+    return refuse('invalid-automatic-mode', { modes: AUTOMATIC_MODES.join(', ') });
   if (user !== undefined && group !== undefined)
-    return legacyRefuse('bad-input', 'only one of --user and --group can be given');
+    return refuse('exclusive-options', { options: '--user and --group' });
   const [kind, account] = user === undefined ? (['group', group] as const) : (['user', user] as const);
   const name = account === undefined ? AUTOMATIC : automaticNameFor(kind, account);
   return isAutomaticName(name)
     ? ok([{ name, value }])
-    : legacyRefuse('bad-input', `${JSON.stringify(account)} is no name of a ${kind}`);
+    : refuse('invalid-account-name', { accountType: kind, value: JSON.stringify(account) });
 }
 
 function expectNoArguments(args: readonly string[]): Result<SchedulerSetting[]> {
-  return args.length === 0
-    ? ok([])
-    : legacyRefuse('bad-input', `show takes no settings; wanted krgadm scheduler set ${args.join(' ')}`);
+  return args.length === 0 ? ok([]) : refuse('unexpected-scheduler-settings', { settings: args.join(' ') });
 }
 
 function readSettings(args: readonly string[]): Result<SchedulerSetting[]> {
-  if (args.length === 0)
-    return legacyRefuse('bad-input', 'nothing to set; wanted a name and a value such as policy=mosix');
+  if (args.length === 0) return refuse('missing-scheduler-setting');
   const pairs = args.map((arg) => /^([^=]+)=(.+)$/.exec(arg));
   const invalidIndex = pairs.indexOf(null);
   if (invalidIndex >= 0)
-    return legacyRefuse(
-      'bad-input',
-      `${JSON.stringify(args[invalidIndex])} sets nothing; wanted a name and a value such as policy=mosix`,
-    );
+    return refuse('malformed-scheduler-setting', { value: JSON.stringify(args[invalidIndex]) });
   return ok(pairs.map((pair) => ({ name: pair?.[1] ?? '', value: pair?.[2] ?? '' })));
 }
 

@@ -1,14 +1,13 @@
 // Users as people type them, by name or number.
 import { execFileSync } from 'node:child_process';
-import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { ok, refuse, type Result } from '../../../proto/errors';
 
 /** The uids of a list `ann,1001`. */
 export function parseUsers(list: string): Result<readonly number[]> {
   const uids: number[] = [];
   for (const user of list.split(',')) {
     const uid = /^\d{1,10}$/.test(user) ? Number(user) : uidOf(user);
-    if (uid === undefined)
-      return legacyRefuse('bad-input', `there is no user ${JSON.stringify(user)}; write a name or a uid`);
+    if (uid === undefined) return refuse('invalid-user', { value: JSON.stringify(user) });
     uids.push(uid);
   }
   return ok(uids);

@@ -1,7 +1,6 @@
 // krgadm nodes add and cluster wait_start: wait until nodes are there, as Kerrighed's did. Nodes come by
 // krgadm join.
 import { setTimeout as pause } from 'node:timers/promises';
-import { legacyRefuse } from '../../../proto/errors';
 import type { LocalAgent } from '../../in-agent/agent-client';
 import { withAgent } from '../connection';
 import {
@@ -18,7 +17,7 @@ const POLL_INTERVAL_MS = 1000; // as Kerrighed's
 /** Waits as long as it takes. */
 export async function addNodes(options: NodeSelection, terminal: Terminal): Promise<number> {
   const obstacle = validateSelection(options);
-  if (obstacle !== undefined) return reportRefusal(legacyRefuse('failed', obstacle).error, terminal);
+  if (obstacle !== undefined) return reportRefusal(obstacle, terminal);
   return withAgent(async (agent) => {
     const reply = await agent.nodes();
     if (!reply.ok) return reportRefusal(reply.error, terminal);

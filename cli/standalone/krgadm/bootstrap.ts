@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
-import { legacyRefuse, type Result } from '../../../proto/errors';
+import { refuse, type Result } from '../../../proto/errors';
 import type { ClusterSize } from '../../../proto/pid';
 
 const PROGRAM = join(__dirname, '../../../agent/cluster/membership/bootstrap-main.js');
@@ -58,7 +58,7 @@ export async function runBootstrap(
   } finally {
     child.stdin.end();
   }
-  return legacyRefuse('failed', `this machine could not be made a node: ${findErrorLine(await stderr)}`);
+  return refuse('node-setup-failed', { error: findErrorLine(await stderr) });
 }
 
 function findErrorLine(stderr: string): string {
@@ -66,6 +66,6 @@ function findErrorLine(stderr: string): string {
     stderr
       .split('\n')
       .find((line) => /Error/.test(line))
-      ?.trim() ?? 'the program for it ended without an answer'
+      ?.trim() ?? 'the setup program exited without a result'
   );
 }

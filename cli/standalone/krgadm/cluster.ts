@@ -1,5 +1,5 @@
 // krgadm cluster: is it up, and may processes move by themselves. The texts are Kerrighed's, to the letter.
-import { legacyRefuse, type Refusal } from '../../../proto/errors';
+import { refusal, type Refusal } from '../../../proto/errors';
 import { withAgent } from '../connection';
 import { awaitNodes } from './add';
 import { selectAwaitedNodes, validateSelection } from './node-selection';
@@ -48,11 +48,10 @@ export async function startCluster(
       ...(nodes === undefined ? {} : { nodes }),
       ...(count === undefined ? {} : { total: count }),
     };
-    const obstacle =
-      nodes !== undefined && count !== undefined
-        ? 'only one of --nodes and --await can be waited for'
-        : validateSelection(choice);
-    if (obstacle !== undefined) return reportRefusal(legacyRefuse('bad-input', obstacle).error, terminal);
+    if (nodes !== undefined && count !== undefined)
+      return reportRefusal(refusal('nodes-and-await'), terminal);
+    if (validateSelection(choice) !== undefined)
+      return reportRefusal(refusal('invalid-await-count', { count: JSON.stringify(count) }), terminal);
     const awaited = selectAwaitedNodes(choice, []);
     if (!awaited.ok) return reportRefusal(awaited.error, terminal);
     const { value } = awaited;
@@ -82,7 +81,9 @@ export async function setBalance(on: boolean, terminal: Terminal): Promise<numbe
 export function reportDone(label: string, unreachable: readonly string[], terminal: Terminal): number {
   terminal.print(`${label}done\n`);
   for (const name of unreachable)
-    terminal.printError(`node ${name} did not answer; it goes on as before, so repeat this when it is back`);
+    terminal.printError(
+      `node ${name} did not answer; its setting is unchanged, so repeat this command when it is online`,
+    );
   return unreachable.length > 0 ? 1 : 0;
 }
 

@@ -1,6 +1,6 @@
 // krgadm nodes del: nodes leave the cluster for good, one after the other, each emptied first. Until a node
 // is removed everything is taken back by an interrupt.
-import { exitCodeOf, legacyRefuse, type Result } from '../../../proto/errors';
+import { refuse, type Result } from '../../../proto/errors';
 import type { LocalAgent } from '../../in-agent/agent-client';
 import { withAgent } from '../connection';
 import { whileDrained } from './drain';
@@ -18,7 +18,7 @@ const AUTHORITY_NODE_ID = 1; // the first node has it, and only there a node can
 /** Exit status 0 when all were removed, 1 when one was not: it and those after it go on as before. */
 export async function removeNodes(options: DelOptions, terminal: Terminal): Promise<number> {
   const obstacle = validateSelection(options);
-  if (obstacle !== undefined) return reportRefusal(legacyRefuse('failed', obstacle).error, terminal);
+  if (obstacle !== undefined) return reportRefusal(obstacle, terminal);
   return withAgent(async (agent) => {
     const [all, permission] = [await agent.nodes(), await agent.listTokens()];
     if (!all.ok) return reportRefusal(all.error, terminal);
@@ -37,8 +37,7 @@ export async function removeNodes(options: DelOptions, terminal: Terminal): Prom
         terminal,
       );
       if (!removal.ok) {
-        terminal.printError(removal.error.message);
-        return exitCodeOf(removal.error);
+        return reportRefusal(removal.error, terminal);
       }
     }
     terminal.print(
@@ -65,14 +64,12 @@ function removeNode(
 ): Promise<Result<undefined>> {
   const requests = isOnline ? [{ node: name, leavingCluster: true }] : [];
   return whileDrained(agent, requests, terminal, async ({ obstacle, isInterrupted }) => {
-    if (isInterrupted)
-      return legacyRefuse('failed', `interrupted: ${name} stays in the cluster, and takes processes again`);
-    if (obstacle !== undefined && !force)
-      return legacyRefuse('failed', `${name} stays in the cluster, and takes processes again: ${obstacle}`);
+    if (isInterrupted) return refuse('removal-interrupted', { node: name });
+    if (obstacle !== undefined && !force) return refuse('removal-drain-incomplete', { node: name, obstacle });
     const removed = await agent.remove(id);
     if (!removed.ok) return removed;
     for (const peer of removed.value.unreachable.filter((unreachableName) => unreachableName !== name))
-      terminal.printError(`node ${peer} did not answer; it hears of this when it is back`);
+      terminal.printError(`node ${peer} did not answer; it will learn of the removal when it reconnects`);
     return { ok: true, value: undefined };
   });
 }

@@ -3,7 +3,7 @@
 import { networkInterfaces } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseClusters, SERVICE, type DiscoveredCluster } from '../../../proto/discovery';
-import { legacyRefuse } from '../../../proto/errors';
+import { refusal, type Refusal } from '../../../proto/errors';
 import { layoutTable, type TableColumn } from '../../format/table';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
 
@@ -20,8 +20,7 @@ const COLUMNS: readonly TableColumn[] = ['CLUSTER', 'JOIN AT', 'AUTHORITY'].map(
 export async function discover(terminal: Terminal): Promise<number> {
   const errors = new Set<string>();
   const found = await queryClusters((error) => errors.add(error));
-  if (found.length === 0)
-    return reportRefusal(legacyRefuse('not-found', noClusterMessage(errors)).error, terminal);
+  if (found.length === 0) return reportRefusal(noClusterRefusal(errors), terminal);
   terminal.print(
     `${layoutTable(
       COLUMNS,
@@ -29,15 +28,15 @@ export async function discover(terminal: Terminal): Promise<number> {
     ).join('\n')}\n`,
   );
   terminal.print(
-    'To join, with a token that krgadm token create prints on the first node of the cluster; it ends in what stands below AUTHORITY:\n\n',
+    "To join, get a token from `krgadm token create` on the cluster's first node. The token ends with the\nfingerprint shown under AUTHORITY. Then run:\n\n",
   );
   terminal.print(`${found.map(({ at }) => `  krgadm join ${at} --token TOKEN\n`).join('')}\n`);
   return 0;
 }
 
-function noClusterMessage(errors: ReadonlySet<string>): string {
+function noClusterRefusal(errors: ReadonlySet<string>): Refusal {
   const details = errors.size === 0 ? '' : ` (${[...errors].join('; ')})`;
-  return `no cluster answered${details}: one does while machines may join it, so type krgadm token create on its first node; or, to found one here, krgadm init`;
+  return refusal('no-cluster-discovered', { details });
 }
 
 // On every network that this machine is in: a question leaves by one only.

@@ -1,8 +1,7 @@
 // Has nodes emptied and keeps them so while something is done about them. Until they are empty an interrupt
 // takes everything back.
 import type { DrainEvent__Output as ExpelEvent, DrainRequest } from '../../../proto';
-import type { Refusal } from '../../../proto/errors';
-import { legacyRefusal } from '../../../proto/errors';
+import { refusal, type Refusal } from '../../../proto/errors';
 import type { LocalAgent } from '../../in-agent/agent-client';
 import type { Terminal } from '../../in-agent/command';
 
@@ -37,7 +36,7 @@ export async function whileDrained<T>(
     if (isDrained) return; // what is being done by now is not left half done
     process.off('SIGINT', interrupt); // a second one ends us at once, and the agents let go as well
     isInterrupted = true;
-    terminal.print('no further moves begin; waiting for those under way\n');
+    terminal.print('interrupted; waiting for migrations in progress\n');
     release.abort();
   };
   process.on('SIGINT', interrupt);
@@ -70,7 +69,7 @@ function summarizeObstacles(outcomes: readonly (number | Refusal)[]): string | u
   const messages = new Set(
     outcomes.flatMap((outcome) => (typeof outcome === 'number' ? [] : [outcome.message])),
   );
-  if (stuck > 0) messages.add(`${stuck} ${stuck === 1 ? 'process' : 'processes'} could not be moved`);
+  if (stuck > 0) messages.add(`${stuck} ${stuck === 1 ? 'process' : 'processes'} could not be migrated`);
   return messages.size === 0 ? undefined : [...messages].join(', ');
 }
 
@@ -90,14 +89,14 @@ function drainNode(
       if (event.target !== '') migrated.push(event);
       if (event.pid !== 0)
         terminal.print(
-          `${event.pid} (${event.comm}) ${event.target === '' ? `stays: ${event.reason}` : `runs on ${event.target}`}\n`,
+          `${event.pid} (${event.comm}) ${event.target === '' ? `not migrated: ${event.reason}` : `migrated to ${event.target}`}\n`,
         );
       if (event.done) resolve(stuck);
     };
     void agent
       .drain(request, onEvent, release)
       .then((ended) =>
-        resolve(ended.ok ? legacyRefusal('failed', `${request.node} was not emptied`) : ended.error),
+        resolve(ended.ok ? refusal('drain-ended-early', { node: request.node }) : ended.error),
       );
   });
 }

@@ -21,7 +21,7 @@ export async function withDurableTerminal<T>(
     if (isDisconnected) return;
     isDisconnected = true;
     appendToLog(
-      `${new Date().toISOString()} the connection is lost; krgadm finishes the machine that it is at\n`,
+      `${new Date().toISOString()} terminal disconnected; krgadm will finish the current node and then stop\n`,
     );
   };
   const { stdout, stderr } = process;

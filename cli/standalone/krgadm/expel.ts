@@ -14,27 +14,26 @@ interface OutcomeLabels {
   readonly done: string;
   readonly notDone: string;
   /** What is said of so many that did not move. */
-  readonly staying: (count: number) => string;
+  readonly staying: string;
 }
 
-const stayVerb = (count: number): string => (count === 1 ? 'stays' : 'stay');
 const DRAINED: OutcomeLabels = {
-  migratedVerb: 'left',
-  done: 'is empty',
-  notDone: 'is not empty',
-  staying: (count) => `that could move ${stayVerb(count)}`,
+  migratedVerb: 'migrated',
+  done: 'drained',
+  notDone: 'not drained',
+  staying: 'remaining',
 };
 const WITHOUT_GUESTS: OutcomeLabels = {
-  migratedVerb: 'left',
+  migratedVerb: 'migrated',
   done: 'has no guests',
-  notDone: 'has guests',
-  staying: stayVerb,
+  notDone: 'still has guests',
+  staying: 'remaining',
 };
 const AT_HOME: OutcomeLabels = {
-  migratedVerb: 'came',
-  done: 'has its processes home',
-  notDone: 'has processes elsewhere',
-  staying: (count) => `${stayVerb(count)} away`,
+  migratedVerb: 'returned',
+  done: 'has no remote processes',
+  notDone: 'still has remote processes',
+  staying: 'still remote',
 };
 
 /** What has happened so far. */
@@ -74,7 +73,7 @@ async function runDrain(
   const stop = new AbortController();
   const interrupt = (): void => {
     stop.abort();
-    terminal.print('no further moves begin; waiting for those under way\n');
+    terminal.print('interrupted; waiting for migrations in progress\n');
   };
   // a second one ends us at once, as by default; the agent then stops as well
   process.once('SIGINT', interrupt);
@@ -97,12 +96,12 @@ function printEvent(event: ExpelEvent, progress: Progress, terminal: Terminal): 
   if (event.target !== '') {
     progress.migratedCount += 1;
     terminal.print(
-      `${progress.migratedCount}/${progress.treeCount} ${event.pid} (${event.comm}) runs on ${event.target}\n`,
+      `${progress.migratedCount}/${progress.treeCount} ${event.pid} (${event.comm}) migrated to ${event.target}\n`,
     );
     return;
   }
   progress[event.migratable ? 'migratable' : 'pinned'] += 1;
-  terminal.print(`${event.pid} (${event.comm}) stays: ${event.reason}\n`);
+  terminal.print(`${event.pid} (${event.comm}) not migrated: ${event.reason}\n`);
 }
 
 function printSummary(
@@ -113,10 +112,8 @@ function printSummary(
 ): number {
   const summary = `${migratedCount} ${migratedCount === 1 ? 'process' : 'processes'} ${migratedVerb}`;
   if (interrupted) terminal.print(`${node}: interrupted, ${summary}\n`);
-  else if (migratable > 0)
-    terminal.print(`${node} ${notDone}: ${summary}, ${migratable} ${staying(migratable)}\n`);
-  else if (pinned > 0)
-    terminal.print(`${node}: ${summary}, ${pinned} that cannot move ${stayVerb(pinned)}\n`);
+  else if (migratable > 0) terminal.print(`${node} ${notDone}: ${summary}, ${migratable} ${staying}\n`);
+  else if (pinned > 0) terminal.print(`${node}: ${summary}, ${pinned} not migratable\n`);
   else terminal.print(`${node} ${done}: ${summary}\n`);
   return interrupted || migratable > 0 ? 1 : 0;
 }

@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { createReadStream, existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { NodeStatus__Output as NodeStatus } from '../../../proto';
-import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { ok, refuse, type Result } from '../../../proto/errors';
 import type { LocalAgent } from '../../in-agent/agent-client';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
 import { withAgent } from '../connection';
@@ -38,7 +38,7 @@ async function runUpdate(
     if (!image.ok) return reportRefusal(image.error, terminal);
     const outdated = await findOutdatedNodes(agent, nodes, self, image.value);
     if (outdated.length === 0) {
-      terminal.print(`no machine that is there runs an older image than ${image.value.split(' ')[1]}\n`);
+      terminal.print(`no online node needs an update to image ${image.value.split(' ')[1]}\n`);
       return 0;
     }
     const work = { image: image.value, reboots: 'always', force, waitS: waitS.value } as const;
@@ -80,16 +80,11 @@ async function findOutdatedNodes(
 
 // As a node is told of it (agent/scheduling/drain/kexec-image.ts).
 async function findImage(agent: LocalAgent): Promise<Result<string>> {
-  if (!existsSync(join(IMAGE, 'version')))
-    return legacyRefuse('not-found', 'there is no image here yet: krgadm image makes one');
+  if (!existsSync(join(IMAGE, 'version'))) return refuse('no-update-image');
   const version = readFileSync(join(IMAGE, 'version'), 'utf8').trim();
   const netboot = await agent.netboot({});
   if (!netboot.ok) return netboot;
-  if (netboot.value.filesAddress === '')
-    return legacyRefuse(
-      'failed',
-      'the image is not served, and machines fetch it by the network: krgadm netboot start',
-    );
+  if (netboot.value.filesAddress === '') return refuse('netboot-not-running');
   const hash = createHash('sha256');
   for (const name of ['vmlinuz', 'initrd.img'])
     for await (const part of createReadStream(join(IMAGE, name))) hash.update(part as Buffer);

@@ -2,7 +2,7 @@
 // machine's krg and CRIU. For the network it stays here, and the same goes on a stick or CD.
 import { spawnSync } from 'node:child_process';
 import { join, resolve } from 'node:path';
-import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { ok, refusal, type Result } from '../../../proto/errors';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
 import { withAgent } from '../connection';
 
@@ -20,8 +20,7 @@ export async function image(
   { add = [] }: ImageOptions,
   terminal: Terminal,
 ): Promise<number> {
-  if (process.geteuid?.() !== 0)
-    return reportRefusal(legacyRefuse('not-permitted', 'only root can make an image').error, terminal);
+  if (process.geteuid?.() !== 0) return reportRefusal(refusal('image-needs-root'), terminal);
   const args = file === undefined ? ok('') : await kernelArguments();
   if (!args.ok) return reportRefusal(args.error, terminal);
   const status = runScript('make-image', [IMAGE, ...add]);

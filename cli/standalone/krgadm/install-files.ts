@@ -2,7 +2,7 @@
 // again.
 import { existsSync, mkdirSync, readFileSync, renameSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { ok, refuse, type Result } from '../../../proto/errors';
 import { underRoot, type PlannedFile } from './install-plan';
 
 const MANIFEST = '/var/lib/krg/installed.json';
@@ -24,10 +24,7 @@ export function readManifest(root: string): Result<Manifest | undefined> {
     const { files, folders } = JSON.parse(readFileSync(path, 'utf8')) as Manifest;
     return ok({ files: files.map(String), folders: folders.map(String) });
   } catch {
-    return legacyRefuse(
-      'failed',
-      `${path} does not say what is installed; remove what krgadm(1) lists by hand, and it as well`,
-    );
+    return refuse('install-manifest-damaged', { path });
   }
 }
 
@@ -43,11 +40,7 @@ export function installFiles(
   const foreign = planned.find(
     ({ target }) => !previous.files.includes(target) && existsSync(underRoot(root, target)),
   );
-  if (foreign !== undefined)
-    return legacyRefuse(
-      'failed',
-      `${underRoot(root, foreign.target)} is there and was not put there by krgadm install: move it away`,
-    );
+  if (foreign !== undefined) return refuse('install-file-exists', { path: underRoot(root, foreign.target) });
   const folders = [...previous.folders];
   const files = planned.map(({ target }) => target);
   for (const folder of [dirname(MANIFEST), ...new Set(files.map(dirname))]) makeFolder(root, folder, folders);

@@ -12,7 +12,7 @@ import {
   type InstallInputs,
 } from './install-plan';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
-import { legacyRefusal } from '../../../proto/errors';
+import { refusal, type Refusal } from '../../../proto/errors';
 
 export interface InstallOptions {
   readonly root?: string;
@@ -38,13 +38,13 @@ const JOBS = '/var/lib/krg/jobs';
 const RUN = '/run/krg';
 /** Folders with records of units that need krg here, and what their programs are. */
 const STATE_DIRS = [
-  ['homes', 'is away'],
+  ['homes', 'runs on another node'],
   ['guests', 'is a guest'],
-  ['frozen', 'is on the way'],
-  ['following', 'has memory here'],
-  ['waiting', 'is on the way'],
+  ['frozen', 'is migrating'],
+  ['following', 'still has memory on this node'],
+  ['waiting', 'is migrating'],
 ] as const;
-const RETURNED_HOME = 'was away and is home again, and needs krg until it ends';
+const RETURNED_HOME = 'has returned home and needs krg until it exits';
 
 /**
  * Exit status 1 when something is in the way, with what it is; nothing is changed then but what `done` lines
@@ -53,14 +53,17 @@ const RETURNED_HOME = 'was away and is home again, and needs krg until it ends';
 export async function install(options: InstallOptions, terminal: Terminal): Promise<number> {
   const root = resolve(options.root ?? '/');
   if (isAptInstall && root === '/') {
-    terminal.print('apt has installed krg; krgadm init or krgadm join makes this machine a node\n');
+    terminal.print(
+      'krg is already installed by apt; run `krgadm init` or `krgadm join` to make this machine a node\n',
+    );
     return 0;
   }
   return installUnder(root, options, terminal);
 }
 
 async function installUnder(root: string, options: InstallOptions, terminal: Terminal): Promise<number> {
-  if (root === '/' && process.geteuid?.() !== 0) return reportFailure('only root can install krg', terminal);
+  if (root === '/' && process.geteuid?.() !== 0)
+    return reportRefusal(refusal('install-needs-root'), terminal);
   const previous = readManifest(root);
   if (!previous.ok) return reportRefusal(previous.error, terminal);
   const { files = [], folders = [] } = previous.value ?? {};
@@ -73,7 +76,7 @@ async function installUnder(root: string, options: InstallOptions, terminal: Ter
   });
   if (!installed.ok) return reportRefusal(installed.error, terminal);
   terminal.print(
-    `${installed.value.files.length} files are in place below ${underRoot(root, '/usr/local')}: units, tmpfiles, sysctl, manual pages and completion\n`,
+    `installed ${installed.value.files.length} files under ${underRoot(root, '/usr/local')}: systemd units, tmpfiles and sysctl settings, man pages and bash completion\n`,
   );
   if (root === '/') activateInstallation(terminal);
   return 0;
@@ -85,10 +88,9 @@ export async function uninstall(options: UninstallOptions, terminal: Terminal): 
   if (isAptInstall && root === '/') return prepareRemoval(terminal);
   const installed = readManifest(root);
   if (!installed.ok) return reportRefusal(installed.error, terminal);
-  if (installed.value === undefined)
-    return reportFailure(`nothing was installed below ${root} by krgadm install`, terminal);
+  if (installed.value === undefined) return reportRefusal(refusal('not-installed', { root }), terminal);
   const obstacle = await findUninstallObstacle(root);
-  if (obstacle !== undefined) return reportFailure(obstacle, terminal);
+  if (obstacle !== undefined) return reportRefusal(obstacle, terminal);
   if (root === '/') stopService({ permanently: true });
   for (const path of [CRIU, RUN, ...(options.purge === true ? PRESERVED_DIRS : [])])
     rmSync(underRoot(root, path), { recursive: true, force: true });
@@ -101,18 +103,15 @@ export async function uninstall(options: UninstallOptions, terminal: Terminal): 
 // Called by the package that apt is about to remove (scripts/debian/prerm).
 async function prepareRemoval(terminal: Terminal): Promise<number> {
   if (process.env['DPKG_MAINTSCRIPT_NAME'] !== 'prerm')
-    return reportFailure(
-      'apt has installed krg: "apt remove krg" takes it away, "apt purge krg" its keys as well',
-      terminal,
-    );
+    return reportRefusal(refusal('installed-by-apt'), terminal);
   const obstacle = await findUninstallObstacle('/');
-  if (obstacle !== undefined) return reportFailure(obstacle, terminal);
+  if (obstacle !== undefined) return reportRefusal(obstacle, terminal);
   stopService({ permanently: false }); // who installs it again has the same node
   rmSync(RUN, { recursive: true, force: true });
   return 0;
 }
 
-async function findUninstallObstacle(root: string): Promise<string | undefined> {
+async function findUninstallObstacle(root: string): Promise<Refusal | undefined> {
   const dependents = new Map<string, string>();
   for (const [folder, description] of STATE_DIRS)
     for (const program of listPrograms(underRoot(root, `${RUN}/state/${folder}`))) {
@@ -120,20 +119,22 @@ async function findUninstallObstacle(root: string): Promise<string | undefined> 
       if (isBack || !dependents.has(program)) dependents.set(program, isBack ? RETURNED_HOME : description);
     }
   if (dependents.size > 0)
-    return `programs need krg here: ${[...dependents].map((parts) => parts.join(' ')).join(', ')}; krgadm nodes expel sends guests away, migrate PID home brings its own back`;
+    return refusal('uninstall-processes-remain', {
+      processes: [...dependents].map((parts) => parts.join(' ')).join(', '),
+    });
   const isRunning = root === '/' && !hasSystemd() && (await isServing());
-  return isRunning ? 'krgd is running, and no systemd is here that could stop it: end it first' : undefined;
+  return isRunning ? refusal('uninstall-agent-running') : undefined;
 }
 
 function uninstallSummary(root: string): string {
   const left = PRESERVED_DIRS.map((path) => underRoot(root, path)).filter((path) => existsSync(path));
   const jobs = countJobs(underRoot(root, JOBS));
-  if (left.length === 0) return 'krg is gone from here; nothing of it is left but its package\n';
+  if (left.length === 0) return 'krg uninstalled; only its package remains\n';
   const jobNote =
     jobs === 0
       ? ''
-      : `${jobs === 1 ? 'a job is' : `${jobs} jobs are`} saved no more; what was saved begins again if krg is installed here anew\n`;
-  return `krg is gone from here; kept: ${left.join(', ')} (--purge removes them: keys, and what was set)\n${jobNote}`;
+      : `${jobs === 1 ? '1 job is' : `${jobs} jobs are`} no longer checkpointed; jobs restart from their checkpoints if krg is reinstalled here\n`;
+  return `krg uninstalled; kept ${left.join(', ')} (keys and settings; --purge deletes them)\n${jobNote}`;
 }
 
 function countJobs(directory: string): number {
@@ -152,21 +153,15 @@ function provideCriu(root: string, { criu = true, criuFrom }: InstallOptions, te
       stdio: ['ignore', 'inherit', 'inherit'],
     });
     if (status === 0 || status === INTERRUPTED) return status;
-    return reportFailure(
-      `there is no CRIU yet: copy ${CRIU} of a machine that has krg to this one, and name it by krgadm install --criu-from DIRECTORY`,
-      terminal,
-    );
+    return reportRefusal(refusal('criu-install-failed', { directory: CRIU }), terminal);
   }
   if (!existsSync(join(criuFrom, 'criu')))
-    return reportFailure(
-      `${criuFrom} is no directory with a CRIU: there is no ${join(criuFrom, 'criu')}`,
-      terminal,
-    );
+    return reportRefusal(refusal('criu-source-missing', { path: join(criuFrom, 'criu') }), terminal);
   if (resolve(criuFrom) !== target) {
     rmSync(target, { recursive: true, force: true });
     cpSync(criuFrom, target, { recursive: true, verbatimSymlinks: true });
   }
-  terminal.print(`CRIU of ${criuFrom} is in ${target}\n`);
+  terminal.print(`copied CRIU from ${criuFrom} to ${target}\n`);
   return 0;
 }
 
@@ -189,17 +184,20 @@ function readFilesIn(folder: string): Record<string, string> {
 
 function activateInstallation(terminal: Terminal): void {
   if (!hasSystemd()) {
-    terminal.print('no systemd runs here: krgd has to be started in another way, and /run/krg to be there\n');
+    terminal.print('systemd is not running: create /run/krg and start krgd by other means\n');
     return;
   }
   runIgnoringErrors('systemctl', ['daemon-reload']);
   runIgnoringErrors('systemd-tmpfiles', ['--create', '/usr/local/lib/tmpfiles.d/krg.conf']);
   // A running agent has put its fence there (docs/pids.md).
   if (!isActive()) runIgnoringErrors('sysctl', ['-q', '-p', '/usr/local/lib/sysctl.d/60-krg.conf']);
-  if (isActive()) terminal.print('krgd runs on; systemctl restart krgd makes it the new one\n');
+  if (isActive())
+    terminal.print(
+      'krgd is still running the previous version; run `systemctl restart krgd` to upgrade it\n',
+    );
   else if (existsSync('/etc/krg/krg.toml'))
-    terminal.print('this machine is a node already; systemctl enable --now krgd starts its agent\n');
-  else terminal.print('krgd is ready to be started; krgadm init or krgadm join makes this machine a node\n');
+    terminal.print('this machine is already a node; run `systemctl enable --now krgd` to start its agent\n');
+  else terminal.print('krg is installed; run `krgadm init` or `krgadm join` to make this machine a node\n');
 }
 
 // What the agent left behind on purpose ends with krg: nobody needs it any more.
@@ -242,8 +240,4 @@ function listPrograms(folder: string): string[] {
       const [, comm] = /"comm":\s*"([^"\\]+)"/.exec(readFileSync(join(folder, name), 'utf8')) ?? [];
       return `${name.replace(/\..*$/, '')}${comm === undefined ? '' : ` (${comm})`}`;
     });
-}
-
-function reportFailure(message: string, terminal: Terminal): number {
-  return reportRefusal(legacyRefusal('failed', message), terminal);
 }

@@ -1,6 +1,6 @@
 // krgadm netboot: machines that ask to join without a token, as the root of the first node answers them.
 import type { PendingJoin__Output, PendingJoinsReply__Output } from '../../../proto';
-import { legacyRefuse } from '../../../proto/errors';
+import { refusal } from '../../../proto/errors';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
 import { formatBytes } from '../../format/printable';
 import { layoutTable, type TableColumn } from '../../format/table';
@@ -15,13 +15,13 @@ export interface ApprovalOptions {
   readonly remember?: boolean;
 }
 
-const REMEMBERED = 'When it starts the same again its TPM lets it in.';
+const REMEMBERED = 'After a reboot with the same boot chain, TPM attestation approves it automatically.';
 const NOT_REMEMBERED =
-  'Nothing vouches for it, which takes a TPM 2.0 and a start by UEFI: approve it again after each start.';
+  'It cannot be remembered, which requires TPM 2.0 and UEFI boot. Approve it again after each reboot.';
 const ALL_REMEMBERED =
-  'Those with a TPM that vouches for them are let in by that from then on; the others are approved again after each start.';
+  'From then on, machines with a TPM are approved by attestation; the others need approval after each reboot.';
 
-const COLUMNS: readonly TableColumn[] = ['NUMBER', 'ADDRESS', 'MAC', 'WAITS', 'NODE', 'SAYS OF ITSELF'].map(
+const COLUMNS: readonly TableColumn[] = ['CODE', 'ADDRESS', 'MAC', 'WAITING', 'NODE', 'SELF-REPORTED'].map(
   (header) => ({ header, align: 'left' }),
 );
 
@@ -32,8 +32,8 @@ export async function setJoinRequestsAllowed(isAllowed: boolean, terminal: Termi
   const { address, authority } = reply.value;
   terminal.print(
     isAllowed
-      ? `Machines may ask to join from now on. Root types on each:\n\n  krgadm join ${address} --request --authority ${authority}\n\nkrgadm netboot list shows who asks.\n`
-      : 'Machines may not ask to join any more; those that waited were sent away.\n',
+      ? `Join requests are now allowed. Run this as root on each new machine:\n\n  krgadm join ${address} --request --authority ${authority}\n\nThen run \`krgadm netboot list\` here to see the pending requests.\n`
+      : 'Join requests are now disabled. All pending requests were denied.\n',
   );
   return 0;
 }
@@ -43,14 +43,12 @@ export async function listJoinRequests(terminal: Terminal): Promise<number> {
   if (!reply.ok) return reportRefusal(reply.error, terminal);
   const { allowed, machines, autoApprovalsLeft, untilMs, remembered } = reply.value;
   terminal.print(`${layoutTable(COLUMNS, machines.map(rowOf)).join('\n')}\n`);
-  if (!allowed) terminal.warn('Machines may not ask now: krgadm netboot allow\n');
+  if (!allowed) terminal.warn('Join requests are disabled. Enable them with `krgadm netboot allow`.\n');
   if (autoApprovalsLeft > 0)
-    terminal.warn(
-      `Until ${formatClock(untilMs)} the next ${autoApprovalsLeft} are taken in by themselves.\n`,
-    );
+    terminal.warn(`Automatic approvals left: ${autoApprovalsLeft}, until ${formatClock(untilMs)}.\n`);
   if (remembered.length > 0)
     terminal.warn(
-      `Remembered, and let in when their TPM vouches for them: ${remembered.join(', ')}. krgadm netboot forget ends that.\n`,
+      `Approved automatically by TPM attestation: ${remembered.join(', ')}. Revoke this with \`krgadm netboot forget\`.\n`,
     );
   return 0;
 }
@@ -63,12 +61,7 @@ export async function answerJoinRequest(
 ): Promise<number> {
   if ((approvalCode === undefined) === (options.all === undefined))
     return reportRefusal(
-      legacyRefuse(
-        'bad-input',
-        action === 'forget'
-          ? 'wanted a node, such as krgadm netboot forget krg-990002, or --all'
-          : `wanted the number on the machine's screen, such as krgadm netboot ${action} 4816, or --all`,
-      ).error,
+      action === 'forget' ? refusal('forget-needs-node') : refusal('approval-code-required', { action }),
       terminal,
     );
   if (action === 'approve' && approvalCode === undefined) return approveAll(options, terminal);
@@ -87,15 +80,9 @@ async function approveAll(
 ): Promise<number> {
   const [machineCount, forMs] = [Number(all), parseDuration(span ?? '')];
   if (!(Number.isInteger(machineCount) && machineCount > 0) || forMs === undefined || forMs < 1000)
-    return reportRefusal(
-      legacyRefuse(
-        'bad-input',
-        'wanted how many machines, and for how long: krgadm netboot approve --all 30 --for 10m',
-      ).error,
-      terminal,
-    );
+    return reportRefusal(refusal('approval-window-required'), terminal);
   terminal.print(
-    `Whoever asks in this network becomes part of the cluster, whatever its number, and sees the programs that come to it: ${machineCount} machines, or those of the next ${formatAge(forMs)}. krgadm netboot deny --all ends it; krgadm log names each that came.${remember ? ` ${ALL_REMEMBERED}` : ''}\n`,
+    `Approving up to ${machineCount} machines automatically for the next ${formatAge(forMs)}.\nWarning: any machine on this network can join without a code check, and can then inspect the processes that migrate to it.\nStop with \`krgadm netboot deny --all\`. \`krgadm log\` lists the machines that joined.${remember ? `\n${ALL_REMEMBERED}` : ''}\n`,
   );
   const reply = await withAgent((agent) =>
     agent.pendingJoins({ action: 'approve', machineCount, seconds: Math.round(forMs / 1000), remember }),

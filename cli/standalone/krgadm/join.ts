@@ -3,7 +3,7 @@ import { hostname, networkInterfaces } from 'node:os';
 import { text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { NodeStatus__Output } from '../../../proto';
-import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { ok, refusal, refuse, type Result } from '../../../proto/errors';
 import { readClusterSize } from '../../../proto/pid';
 import { AUTOMATIC, isAutomaticName } from '../../../proto/automatic-modes';
 import { runBootstrap, type BootstrapOptions, type CreatedNode } from './bootstrap';
@@ -42,20 +42,17 @@ const JOIN_PORT = 7701;
 const TOKEN_HOURS = 24; // as long as somebody goes from machine to machine
 const PEER_WAIT_TIMEOUT_MS = 15_000;
 const POLL_INTERVAL_MS = 100;
-const AUTOMATIC_MIGRATION_NOTICE =
-  'What users start in login sessions, by cron or at, and computes for long moves by itself to nodes with more room; what root starts does with krgrun. A program ends with the machine that it runs on. With krgadm scheduler automatic opt-in only what krgrun starts moves.';
+const AUTOMATIC_MIGRATION_NOTICE = `Automatic migration is on:
+  - CPU-intensive processes that users start from a login session, cron or at migrate to less
+    loaded nodes.
+  - Processes started by root migrate only when launched with krgrun.
+  - A migrated process dies if the node that runs it, or its home node, fails.
+  - To migrate only programs launched with krgrun, run: krgadm scheduler automatic opt-in`;
 
 /** Founds a cluster. Prints the line that makes other machines nodes of it. */
 export async function init(options: CreateClusterOptions, terminal: Terminal): Promise<number> {
   const address = options.address ?? findLocalAddress();
-  if (address === undefined)
-    return reportRefusal(
-      legacyRefuse(
-        'bad-input',
-        'this machine has no IPv4 address of its own: give what the others shall dial with --address',
-      ).error,
-      terminal,
-    );
+  if (address === undefined) return reportRefusal(refusal('no-local-address'), terminal);
   const size = readClusterSize(options.maxNodes ?? '63');
   if (!size.ok) return reportRefusal(size.error, terminal);
   const installStatus = await installIfNeeded(options, terminal);
@@ -65,13 +62,13 @@ export async function init(options: CreateClusterOptions, terminal: Terminal): P
   if (options.user === true)
     return printRootlessHint(
       created.value,
-      'node 1 of a new cluster of yours',
-      'krgadm token create prints the line that takes other machines in',
+      'node 1 of a new rootless cluster',
+      'run `krgadm token create` to get the join command for other machines',
       terminal,
     );
   const { name, port } = created.value;
   terminal.print(
-    `${name} (${address}:${port}) is node 1 of a new cluster. /etc/krg/krg.toml says how it is set, /etc/krg/authority/key.pem decides who belongs to it.\n`,
+    `Created a new cluster: ${name} (${address}:${port}) is node 1.\n  Configuration:  /etc/krg/krg.toml\n  Authority key:  /etc/krg/authority/key.pem (keep it secret: it can add and remove nodes)\n`,
   );
   const started = await startService();
   if (!started.ok) return reportRefusal(started.error, terminal);
@@ -80,11 +77,11 @@ export async function init(options: CreateClusterOptions, terminal: Terminal): P
     agent.scheduler({ node: '', settings: [{ name: AUTOMATIC, value: 'sessions' }] }),
   );
   if (!set.ok) return reportRefusal(set.error, terminal);
-  terminal.print(`${AUTOMATIC_MIGRATION_NOTICE}\n`);
+  terminal.print(`\n${AUTOMATIC_MIGRATION_NOTICE}\n\n`);
   const token = await withAgent((agent) => agent.createToken({ hours: TOKEN_HOURS, once: false }));
   if (!token.ok) return reportRefusal(token.error, terminal);
   terminal.print(
-    `On every other machine, within ${TOKEN_HOURS} hours:\n\n  krgadm join ${token.value.address} --token ${token.value.token}\n\n`,
+    `To add a node, run this as root on the other machine within ${TOKEN_HOURS} hours:\n\n  krgadm join ${token.value.address} --token ${token.value.token}\n\nList the nodes with \`krgadm nodes\`. Get a new token with \`krgadm token create\`.\n`,
   );
   return 0;
 }
@@ -99,19 +96,19 @@ export async function join(seedAddress: string, options: JoinOptions, terminal: 
   if (installStatus !== 0) return installStatus;
   const created = await createNode(options, { seed: seed.value, ...credentials.value }, (number) =>
     terminal.print(
-      `This machine (${nameOf(options)}) asks to join the cluster at ${seed.value.host}. There, root types: krgadm netboot approve ${number}\n`,
+      `This machine (${nameOf(options)}) is waiting for approval to join the cluster at ${seed.value.host}.\nRun this as root on the first node: krgadm netboot approve ${number}\n`,
     ),
   );
   if (!created.ok) return reportRefusal(created.error, terminal);
   if (options.user === true)
     return printRootlessHint(
       created.value,
-      `node ${created.value.id} of your cluster`,
-      'krgadm nodes shows who is there',
+      `node ${created.value.id} of the cluster, with a rootless agent`,
+      'run `krgadm nodes` to list the nodes',
       terminal,
     );
   const { id, name, address, port } = created.value;
-  terminal.print(`${name} (${address}:${port}) is node ${id} of the cluster.\n`);
+  terminal.print(`Joined the cluster: ${name} (${address}:${port}) is node ${id}.\n`);
   const started = await startService();
   if (!started.ok) return reportRefusal(started.error, terminal);
   terminal.print(`${started.value}\n`);
@@ -124,29 +121,15 @@ type Credentials = Result<Pick<BootstrapOptions, 'token' | 'asking'>>;
 async function readCredentials(options: JoinOptions): Promise<Credentials> {
   const { token, request, authority, setClock, tpm } = options;
   if (request === true) return readApprovalOptions(options);
-  if ((authority ?? setClock ?? tpm) !== undefined)
-    return legacyRefuse('bad-input', '--authority, --set-clock and --tpm are for krgadm join --request');
-  if (token === undefined)
-    return legacyRefuse(
-      'bad-input',
-      '--token is missing: krgadm init and krgadm token create print one; --token - reads it from stdin; --request does without',
-    );
+  if ((authority ?? setClock ?? tpm) !== undefined) return refuse('option-needs-request');
+  if (token === undefined) return refuse('token-required');
   return ok({ token: (token === '-' ? await text(process.stdin) : token).trim() });
 }
 
 function readApprovalOptions({ token, authority, setClock = false, tpm, user }: JoinOptions): Credentials {
-  if (token !== undefined || user === true)
-    return legacyRefuse(
-      'bad-input',
-      '--request is for a machine without a token: leave out --token and --user',
-    );
-  if (!AUTHORITY.test(authority ?? ''))
-    return legacyRefuse(
-      'bad-input',
-      '--request wants --authority with the 43 letters that krgadm netboot allow and krgadm discover print',
-    );
-  if (tpm !== undefined && !REGISTERS.test(tpm))
-    return legacyRefuse('bad-input', `--tpm ${tpm}: wanted registers of the TPM, such as 4+8+9`);
+  if (token !== undefined || user === true) return refuse('request-with-token');
+  if (!AUTHORITY.test(authority ?? '')) return refuse('authority-required');
+  if (tpm !== undefined && !REGISTERS.test(tpm)) return refuse('invalid-tpm-registers', { registers: tpm });
   return ok({ asking: { authority: authority ?? '', setClock, registers: tpm } });
 }
 
@@ -175,8 +158,7 @@ async function createNode(
 ): ReturnType<typeof runBootstrap> {
   const { address, port, user } = options;
   const number = port === undefined ? PORT : Number(port);
-  if (!Number.isInteger(number) || number < 1)
-    return legacyRefuse('bad-input', `--port ${port}: wanted a number from 1 to 65534`);
+  if (!Number.isInteger(number) || number < 1) return refuse('invalid-agent-port', { port: String(port) });
   const request = {
     name: nameOf(options),
     address,
@@ -197,14 +179,14 @@ async function awaitPeers(name: string, terminal: Terminal): Promise<number> {
     const nodes = await withAgent((agent) => agent.nodes());
     const online = nodes.ok ? countOnline(nodes.value.nodes) : 0;
     if (nodes.ok && online > 1) {
-      terminal.print(`${name} sees ${online} of ${nodes.value.nodes.length} nodes.\n`);
+      terminal.print(`${name} is connected: ${online} of ${nodes.value.nodes.length} nodes are online.\n`);
       await warnAboutUserMismatch(nodes.value.nodes, terminal);
       return copyAutomaticSettings(name, terminal);
     }
     await pause(POLL_INTERVAL_MS);
   }
   terminal.printError(
-    `${name} belongs to the cluster and sees no other node yet: can they reach each other at the addresses that krgadm nodes status --long shows?`,
+    `${name} joined the cluster but cannot reach any other node yet. Check that the nodes can connect to each other at the addresses shown by \`krgadm nodes status --long\`.`,
   );
   return 1;
 }
@@ -235,10 +217,7 @@ function readSeed(seedAddress: string): Result<{ host: string; port: number }> {
   const [, host, port] = /^([A-Za-z0-9.-]+)(?::(\d{1,5}))?$/.exec(seedAddress) ?? [];
   const number = port === undefined ? JOIN_PORT : Number(port);
   if (host === undefined || number < 1 || number > 65_535)
-    return legacyRefuse(
-      'bad-input',
-      `${JSON.stringify(seedAddress)} is no HOST:PORT; krgadm init and krgadm token create print it`,
-    );
+    return refuse('invalid-join-address', { address: JSON.stringify(seedAddress) });
   return ok({ host, port: number });
 }
 

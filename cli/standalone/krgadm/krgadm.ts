@@ -33,10 +33,8 @@ export function krgadm(argv: readonly string[], terminal: Terminal): Promise<num
 function addAttach(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
   command
     .command('attach')
-    .description(
-      'give a job that was begun again after a start of its machine this terminal, or this input and output',
-    )
-    .argument('<pid>', 'the job, as krgadm jobs shows it')
+    .description('connect this terminal, or stdin and stdout, to a job that was restarted after a reboot')
+    .argument('<pid>', 'PID of the job, as shown by krgadm jobs')
     .action((pid: string) => selectVerb(() => attach(pid, terminal)));
 }
 
@@ -44,15 +42,12 @@ function addInstallation(command: Command, terminal: Terminal, selectVerb: Selec
   command
     .command('image')
     .description(
-      "make what other machines run in memory to join this cluster, with this machine's krg: for the network, or as a stick or CD",
+      "build a diskless boot image with this machine's krg, for network boot or for a USB stick or CD",
     )
-    .argument(
-      '[file]',
-      'the stick or CD to be, such as krg.iso; without it the image is for krgadm netboot start',
-    )
+    .argument('[file]', 'ISO file to write, such as krg.iso; omit it to build only for krgadm netboot start')
     .option(
       '--add <package|file>',
-      'a package of Debian, or a file of this machine that everybody may read, to be in it; may be repeated',
+      'add a Debian package or a world-readable local file to the image (repeatable)',
       (addition: string, previous: readonly string[]) => [...previous, addition],
       [],
     )
@@ -62,19 +57,19 @@ function addInstallation(command: Command, terminal: Terminal, selectVerb: Selec
 
   command
     .command('install')
-    .description('make this machine ready to be a node: units of systemd, CRIU, manual pages, completion')
-    .option('--root <directory>', 'put everything below this directory, and start nothing', '/')
+    .description('install the systemd units, CRIU, man pages and bash completion')
+    .option('--root <directory>', 'install under this directory and start nothing', '/')
     .option(
       '--criu-from <directory>',
-      'copy this CRIU, such as /opt/krg/criu of another node, and fetch none',
+      'copy CRIU from this directory (/opt/krg/criu of another node) instead of downloading it',
     )
-    .option('--no-criu', 'leave CRIU to somebody else')
+    .option('--no-criu', 'do not install CRIU')
     .action((options: InstallOptions) => selectVerb(() => install(options, terminal)));
 
   command
     .command('uninstall')
-    .description('take all of that away again; refused while programs need krg here')
-    .option('--root <directory>', 'what was put below this directory', '/')
-    .option('--purge', 'also the configuration, the keys, and what was set')
+    .description('remove the installed files; fails while processes depend on krg on this node')
+    .option('--root <directory>', 'uninstall from this directory', '/')
+    .option('--purge', 'also delete the configuration, keys and settings')
     .action((options: UninstallOptions) => selectVerb(() => uninstall(options, terminal)));
 }

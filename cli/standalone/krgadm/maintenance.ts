@@ -7,14 +7,7 @@ import type {
   Job__Output as Job,
   NodeStatus__Output as NodeStatus,
 } from '../../../proto';
-import {
-  formatRefusal,
-  legacyRefusal,
-  legacyRefuse,
-  ok,
-  type Refusal,
-  type Result,
-} from '../../../proto/errors';
+import { formatRefusal, ok, refusal, refuse, type Refusal, type Result } from '../../../proto/errors';
 import { parseNode, parseNodeList } from '../../../proto/node-list';
 import { homeNode } from '../../../proto/pid';
 import type { LocalAgent } from '../../in-agent/agent-client';
@@ -72,11 +65,7 @@ async function runReboot(
 ): Promise<number> {
   const waitS = parseWaitSeconds(wait);
   if (!waitS.ok) return reportRefusal(waitS.error, terminal);
-  if (name === undefined)
-    return reportRefusal(
-      legacyRefuse('bad-input', 'which node? write krgadm nodes reboot NODE').error,
-      terminal,
-    );
+  if (name === undefined) return reportRefusal(refusal('reboot-needs-node'), terminal);
   return withAgent(async (agent) => {
     const cluster = await listNodesAndSelf(agent);
     if (!cluster.ok) return reportRefusal(cluster.error, terminal);
@@ -108,10 +97,7 @@ async function runUpgrade(
   const waitS = parseWaitSeconds(wait);
   if (!waitS.ok) return reportRefusal(waitS.error, terminal);
   if (command === undefined || command.trim() === '')
-    return reportRefusal(
-      legacyRefuse('bad-input', "what is to be run is missing: --command 'apt-get -y upgrade'").error,
-      terminal,
-    );
+    return reportRefusal(refusal('upgrade-needs-command'), terminal);
   return withAgent(async (agent) => {
     const cluster = await listNodesAndSelf(agent);
     if (!cluster.ok) return reportRefusal(cluster.error, terminal);
@@ -130,7 +116,7 @@ async function runUpgrade(
       waitS: waitS.value,
     };
     const status = await maintainSequentially(agent, waiting, self, plan, terminal);
-    for (const { name, state } of down) terminal.printError(`${name} is ${state} and was left as it is`);
+    for (const { name, state } of down) terminal.printError(`${name} is ${state} and was skipped`);
     return down.length > 0 ? 1 : status;
   });
 }
@@ -159,14 +145,14 @@ export async function maintainSequentially(
     if (outcome.ok) done.push(node.name);
     else {
       failed.set(node.name, outcome.error);
-      terminal.printError(outcome.error.message);
+      terminal.printError(formatRefusal(outcome.error));
     }
     if (!outcome.ok || outcome.value === 'wants-reboot') status = 1;
   }
   const summary = [
     `done: ${formatNames(done)}`,
     ...(failed.size > 0 ? [`failed: ${formatNames([...failed.keys()])}`] : []),
-    ...(waiting.length > 0 ? [`not begun: ${formatNames(waiting.map(({ name }) => name))}`] : []),
+    ...(waiting.length > 0 ? [`not started: ${formatNames(waiting.map(({ name }) => name))}`] : []),
   ];
   if (summary.length === 1) terminal.print(`${summary.join('')}\n`);
   else terminal.printError(summary.join('; '));
@@ -177,7 +163,7 @@ export function parseWaitSeconds(text: string | undefined): Result<number> {
   if (text === undefined) return ok(DEFAULT_WAIT_S);
   return /^[1-9]\d{0,5}$/.test(text)
     ? ok(Number(text))
-    : legacyRefuse('bad-input', `--wait ${JSON.stringify(text)}: wanted a whole number of seconds`);
+    : refuse('invalid-reboot-wait', { value: JSON.stringify(text) });
 }
 
 function formatNames(names: readonly string[]): string {
@@ -237,7 +223,7 @@ async function maintainNode(
     for (const guest of guests) await migrateBack(agent, guest, node, untilMs, stop, terminal);
     return stop.aborted;
   });
-  return isInterrupted && outcome.ok ? legacyRefuse('failed', 'interrupted') : outcome;
+  return isInterrupted && outcome.ok ? refuse('guest-return-interrupted', { node: name }) : outcome;
 }
 
 // A second interrupt ends us at once.
@@ -260,8 +246,8 @@ async function checkMaintainable(
   { command, reboots, force }: MaintenancePlan,
 ): Promise<Refusal | undefined> {
   const { name, state } = node;
-  if (state !== 'online') return legacyRefusal('unreachable', `${name} is ${state}`);
-  if (isRootlessNode(node)) return legacyRefusal('cannot-move', `${name} hosts tasks only`);
+  if (state !== 'online') return refusal('maintenance-node-offline', { node: name, state });
+  if (isRootlessNode(node)) return refusal('rootless-node', { node: name });
   const willReboot = command === undefined || (reboots === 'always' && node.id !== self);
   return willReboot ? checkRebootSafe(agent, node, self, force) : undefined;
 }
@@ -271,11 +257,10 @@ function checkDrained(
   { obstacle, forbidden, isInterrupted }: DrainResult,
   force: boolean,
 ): Refusal | undefined {
-  const stillRunning = `${name} runs on and takes processes again`;
   if (forbidden !== undefined) return forbidden;
-  if (isInterrupted) return legacyRefusal('failed', `interrupted: ${stillRunning}`);
+  if (isInterrupted) return refusal('maintenance-interrupted', { node: name });
   if (obstacle === undefined || force) return undefined;
-  return legacyRefusal('failed', `${stillRunning}: ${obstacle}; --force goes on all the same`);
+  return refusal('maintenance-drain-incomplete', { node: name, obstacle });
 }
 
 async function runUpgradeCommand(
@@ -287,16 +272,12 @@ async function runUpgradeCommand(
   const { id, name } = node;
   const status = await runOn(node, command, terminal, terminal.isDisconnected() ? 'ignore' : 'inherit');
   if (status !== 0)
-    return legacyRefuse(
-      'failed',
-      typeof status === 'string'
-        ? `the command was ended by ${status} on ${name}`
-        : `the command ended with status ${status} on ${name}`,
-    );
+    return typeof status === 'string'
+      ? refuse('upgrade-command-killed', { signal: status, node: name })
+      : refuse('upgrade-command-failed', { status, node: name });
   if (reboots === 'always') return ok('wants-reboot');
   const nodeState = await waitUntilOnline(agent, id, STARTUP_GRACE_MS); // a new krg has its agent started anew
-  if (nodeState === 'interrupted')
-    return legacyRefuse('failed', `interrupted: the command has ended on ${name}`);
+  if (nodeState === 'interrupted') return refuse('upgrade-interrupted', { node: name });
   const rebootStatus = await runOn(
     node,
     `[ ! -e ${REBOOT_REQUIRED_FILE} ] || exit ${REBOOT_REQUIRED_STATUS}`,
@@ -306,7 +287,7 @@ async function runUpgradeCommand(
   if (rebootStatus === 0) return ok('done');
   return rebootStatus === REBOOT_REQUIRED_STATUS
     ? ok('wants-reboot')
-    : legacyRefuse('failed', `${name} could not be asked whether it wants a reboot`);
+    : refuse('reboot-check-failed', { node: name });
 }
 
 // Without guests once more: an agent that was started anew has forgotten that it takes none.
@@ -321,17 +302,16 @@ async function reboot(
   const obstacle = await checkRebootSafe(agent, node, self, force);
   if (obstacle !== undefined && (node.id !== self || command === undefined)) return refused(obstacle);
   if (obstacle !== undefined) {
-    terminal.printError(obstacle.message); // what was to be run is done
+    terminal.printError(formatRefusal(obstacle)); // what was to be run is done
     return ok('wants-reboot');
   }
   const nodeState = await waitUntilOnline(agent, node.id, STARTUP_GRACE_MS);
-  if (nodeState === 'interrupted')
-    return legacyRefuse('failed', `interrupted: ${node.name} was not rebooted`);
+  if (nodeState === 'interrupted') return refuse('reboot-interrupted', { node: node.name });
   const jobs = (await restartableJobs(agent)).filter(({ pid }) => homeNode(pid) === node.id);
   const rebootResult = await withoutGuests(async () => {
     if (jobs.length > 0)
       terminal.print(
-        `saved, and begun again when ${node.name} is back: ${jobs.map(({ pid }) => pid).join(', ')}\n`,
+        `jobs that will restart from a checkpoint when ${node.name} is back: ${jobs.map(({ pid }) => pid).join(', ')}\n`,
       );
     const reply = await agent.power('reboot', String(node.id), image === undefined ? undefined : { image });
     return reply.ok ? ok('done') : reply;
@@ -350,12 +330,7 @@ async function checkRebootSafe(
   self: number,
   force: boolean,
 ): Promise<Refusal | undefined> {
-  const prefix = `${name} was not rebooted`;
-  if (id === self)
-    return legacyRefusal(
-      'failed',
-      `${prefix}: this is it, and nobody would be left to wait for it; say krgadm nodes reboot ${name} on another node`,
-    );
+  if (id === self) return refusal('reboot-own-node', { node: name });
   if (force) return undefined;
   const reply = await agent.listProcesses({ pids: [], withReasons: false, node: 0 });
   if (!reply.ok) return reply.error;
@@ -368,10 +343,7 @@ async function checkRebootSafe(
   if (roots.length === 0) return undefined;
   const named = roots.slice(0, MAX_LISTED_PROGRAMS).map(({ pid, comm }) => `${pid} (${comm})`);
   const more = roots.length > MAX_LISTED_PROGRAMS ? [`${roots.length - MAX_LISTED_PROGRAMS} more`] : [];
-  return legacyRefusal(
-    'failed',
-    `${prefix}: ${[...named, ...more].join(', ')} began there and would end with it; wait for them, or save them with checkpoint; --force ends them`,
-  );
+  return refusal('reboot-would-kill', { node: name, processes: [...named, ...more].join(', ') });
 }
 
 // Those of users begin again by themselves when their home is back. Of an agent that does not answer there are none.
@@ -417,21 +389,17 @@ async function awaitBoot(
   terminal: Terminal,
 ): Promise<Result<MaintenanceOutcome>> {
   const sinceMs = performance.now();
-  terminal.print(`${name} reboots\n`);
+  terminal.print(`${name} is rebooting\n`);
   const nodeState = await waitUntilOnline(agent, id, 1000 * waitS, bootId);
   if (nodeState === 'there') {
     terminal.print(`${name} is back after ${Math.round((performance.now() - sinceMs) / 1000)} s\n`);
     return ok('done');
   }
-  const guestNote = 'what was on it runs where it is now';
-  if (nodeState === 'interrupted')
-    return legacyRefuse('unreachable', `interrupted: ${name} reboots; ${guestNote}`);
-  return legacyRefuse(
-    'unreachable',
-    nodeState === 'as before'
-      ? `${name} was told to reboot and still runs after ${waitS} s; its journal may say why`
-      : `${name} has not come back within ${waitS} s; ${guestNote}`,
-  );
+  if (nodeState === 'interrupted') return refuse('reboot-wait-interrupted', { node: name });
+  return refuse(nodeState === 'as before' ? 'reboot-not-started' : 'reboot-timeout', {
+    node: name,
+    seconds: waitS,
+  });
 }
 
 // Until the node is online, and its kernel another one than `before`. Agents that are started anew are awaited as well.
@@ -464,13 +432,13 @@ async function migrateBack(
   terminal: Terminal,
 ): Promise<void> {
   for (;;) {
-    if (stop.aborted) return terminal.print(`${pid} (${comm}) stays where it is: interrupted\n`);
-    const done = await agent.migrate({ pid, target: String(id), reason: `${name} has been looked after` });
-    if (done.ok) return terminal.print(`${pid} (${comm}) runs on ${name}\n`);
+    if (stop.aborted) return terminal.print(`${pid} (${comm}) not migrated back: interrupted\n`);
+    const done = await agent.migrate({ pid, target: String(id), reason: `maintenance of ${name} finished` });
+    if (done.ok) return terminal.print(`${pid} (${comm}) migrated back to ${name}\n`);
     const { kind } = done.error;
     if (kind === 'not-found') return; // it has ended
     if ((kind !== 'busy' && kind !== 'unreachable') || performance.now() > untilMs)
-      return terminal.print(`${pid} (${comm}) stays where it is: ${printable(formatRefusal(done.error))}\n`);
+      return terminal.print(`${pid} (${comm}) not migrated back: ${printable(formatRefusal(done.error))}\n`);
     await pause(POLL_INTERVAL_MS);
   }
 }

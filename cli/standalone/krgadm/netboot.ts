@@ -24,8 +24,7 @@ export async function netboot(
 }
 
 function statusText({ on, interface: name, problem, version }: NetbootReply__Output): string {
-  if (!on) return 'machines that boot from the network are not served';
-  if (problem !== '')
-    return `machines on ${name} are not served at the moment, which is tried again: ${problem}`;
-  return `machines on ${name} that boot from the network get krg ${version} and ask to join: krgadm netboot list shows them`;
+  if (!on) return 'network boot is off';
+  if (problem !== '') return `network boot on ${name} has failed and will be retried: ${problem}`;
+  return `network boot is serving krg ${version} on ${name}; run \`krgadm netboot list\` to see join requests`;
 }

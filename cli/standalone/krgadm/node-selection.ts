@@ -1,6 +1,6 @@
 // Which nodes `krgadm nodes add` and `nodes del` are about, in Kerrighed's grammar: one of -n LIST, -c COUNT,
 // -t TOTAL and -a. Pure.
-import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { ok, refusal, refuse, type Refusal, type Result } from '../../../proto/errors';
 import { parseNodeList, type NamedNode } from '../../../proto/node-list';
 import { isNodeId } from '../../../proto/pid';
 
@@ -22,18 +22,16 @@ export type AwaitedNodes = { readonly ids: readonly number[] } | { readonly onli
 const MAX_LIST_LENGTH = 4096;
 
 /** Why the options do not choose; the words are Kerrighed's. */
-export function validateSelection({ nodes, count, total, all }: NodeSelection): string | undefined {
+export function validateSelection({ nodes, count, total, all }: NodeSelection): Refusal | undefined {
   const given = [nodes, count, total, all === true ? 'all' : undefined].filter(
     (option) => option !== undefined,
   );
-  if (given.length > 1)
-    return 'Only one of --all, --count, --total or --nodes option is supported. Aborting.';
-  if (given.length === 0)
-    return 'One and only one of the options --nodes, --count, --total and --all must be used.';
+  if (given.length > 1) return refusal('conflicting-node-selection');
+  if (given.length === 0) return refusal('missing-node-selection');
   const number = count ?? total;
   return number === undefined || /^\d{1,5}$/.test(number)
     ? undefined
-    : `${JSON.stringify(number)} is not a number of nodes.`;
+    : refusal('invalid-node-count', { count: JSON.stringify(number) });
 }
 
 /**
@@ -51,20 +49,15 @@ export function selectNodesToRemove<Node extends SelectableNode>(
   if (selection.nodes !== undefined) {
     const named = parseNodeList(selection.nodes, nodes);
     if (!named.ok) return named;
-    if (named.value.some(({ id }) => id === self))
-      return legacyRefuse('failed', 'Unable to suppress current node.');
+    if (named.value.some(({ id }) => id === self)) return refuse('remove-first-node');
     const offline = force ? undefined : named.value.find(({ state }) => state !== 'online');
-    return offline === undefined
-      ? named
-      : legacyRefuse('failed', `Unable to suppress node ${offline.id} (must be 'online').`);
+    return offline === undefined ? named : refuse('remove-offline-node', { id: offline.id });
   }
-  if (peers.length === 0) return legacyRefuse('failed', 'No online node to remove.');
+  if (peers.length === 0) return refuse('no-node-to-remove');
   if (selection.all === true) return ok(peers);
   const count =
     selection.count === undefined ? online.length - Number(selection.total) : Number(selection.count);
-  return count > peers.length || count < 0
-    ? legacyRefuse('failed', 'Not enough nodes to remove. Aborting.')
-    : ok(peers.slice(0, count));
+  return count > peers.length || count < 0 ? refuse('too-few-nodes-to-remove') : ok(peers.slice(0, count));
 }
 
 /** What `nodes add` waits for; nodes that are not known yet are named by their ids. */
@@ -75,10 +68,7 @@ export function selectAwaitedNodes(
   if (selection.nodes !== undefined) {
     const ids = readIds(selection.nodes);
     return ids === undefined
-      ? legacyRefuse(
-          'bad-input',
-          `${JSON.stringify(selection.nodes.slice(0, 40))} is not a list of node ids; write ids and ranges such as 1,3-5`,
-        )
+      ? refuse('invalid-node-id-list', { list: JSON.stringify(selection.nodes.slice(0, 40)) })
       : ok({ ids });
   }
   if (selection.all === true) return ok(undefined);

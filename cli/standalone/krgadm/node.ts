@@ -1,7 +1,7 @@
 // krgadm node, and mosctl as openMosix had it: the switches of one node, and what there is to know of it.
 import { Argument, type Command } from 'commander';
 import type { NodeStatus__Output as NodeStatus } from '../../../proto';
-import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { ok, refusal, type Result } from '../../../proto/errors';
 import { parseNode } from '../../../proto/node-list';
 import type { LocalAgent } from '../../in-agent/agent-client';
 import { newCommand, parseArguments } from '../../in-agent/command-line';
@@ -54,7 +54,7 @@ const ALL_VERBS = [...Object.keys(VERBS), 'setspeed', 'whois'];
 /** openMosix's name for it. */
 export async function mosctl(argv: readonly string[], terminal: Terminal): Promise<number> {
   const command = addNodeArguments(
-    newCommand('mosctl', 'Look after one node: krgadm node under the name that openMosix gave it.', terminal),
+    newCommand('mosctl', 'Control one node. This is the openMosix name for krgadm node.', terminal),
   );
   const done = parseArguments(command, argv.length === 0 ? ['--help'] : argv, terminal);
   return done ?? node(command.args, terminal);
@@ -63,10 +63,10 @@ export async function mosctl(argv: readonly string[], terminal: Terminal): Promi
 /** The arguments of `krgadm node`. */
 export function addNodeArguments(command: Command): Command {
   return command
-    .addArgument(new Argument('<verb>', 'what to do').choices(ALL_VERBS))
+    .addArgument(new Argument('<verb>', 'action to perform').choices(ALL_VERBS))
     .argument(
-      '[words...]',
-      'the node, by default this one; of setspeed first the speed, 1 being the standard node',
+      '[args...]',
+      'node (default: this node); for setspeed, first the speed, where 1 is the standard node',
     );
 }
 
@@ -77,22 +77,9 @@ export function addNodeArguments(command: Command): Command {
 export async function node([verb = '', ...args]: readonly string[], terminal: Terminal): Promise<number> {
   const speed = verb === 'setspeed' ? args[0] : undefined;
   const [named, extra] = verb === 'setspeed' ? args.slice(1) : args;
-  if (verb === 'setspeed' && speed === undefined)
-    return reportRefusal(
-      legacyRefuse(
-        'bad-input',
-        'setspeed wants the speed, 1 being the standard node, or default for the one that was measured',
-      ).error,
-      terminal,
-    );
+  if (verb === 'setspeed' && speed === undefined) return reportRefusal(refusal('speed-required'), terminal);
   if (extra !== undefined)
-    return reportRefusal(
-      legacyRefuse(
-        'bad-input',
-        `${JSON.stringify(extra)} is one word too many; wanted one node, or none for this one`,
-      ).error,
-      terminal,
-    );
+    return reportRefusal(refusal('too-many-node-arguments', { argument: JSON.stringify(extra) }), terminal);
   const found = await withAgent((agent) => findNode(agent, named));
   if (!found.ok) return reportRefusal(found.error, terminal);
   if (verb === 'whois') return printLine(whois(found.value, named), terminal);
@@ -134,10 +121,9 @@ function printMetric(text: (node: NodeStatus) => string): NodeAction {
   return (node, terminal) => {
     if (node.state === 'online' && !hidesLoad(node)) return printLine(text(node), terminal);
     return reportRefusal(
-      legacyRefuse(
-        'failed',
-        node.state === 'online' ? `${node.name} is quiet: ask there` : `${node.name} is ${node.state}`,
-      ).error,
+      node.state === 'online'
+        ? refusal('node-load-hidden', { node: node.name })
+        : refusal('node-load-unavailable', { node: node.name, state: node.state }),
       terminal,
     );
   };

@@ -4,7 +4,7 @@ import { spawn, spawnSync } from 'node:child_process';
 import { closeSync, existsSync, mkdirSync, openSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { ok, refuse, type Result } from '../../../proto/errors';
 import { withAgent } from '../connection';
 import { APT_PACKAGE_DIR, SYSTEMD_TARGETS } from './install-plan';
 
@@ -31,20 +31,17 @@ export async function startService(): Promise<Result<string>> {
     if ((await withAgent((agent) => agent.nodes())).ok) return started;
     await pause(POLL_INTERVAL_MS);
   }
-  return legacyRefuse(
-    'failed',
-    `krgd does not serve after ${START_TIMEOUT_MS / 1000} s; ${existsSync(SYSTEMD) ? 'journalctl -u krgd' : LOG_FILE} says why`,
-  );
+  return refuse('agent-start-timeout', {
+    seconds: START_TIMEOUT_MS / 1000,
+    log: existsSync(SYSTEMD) ? 'journalctl -u krgd' : LOG_FILE,
+  });
 }
 
 function startUnit(): Result<string> {
   const done = spawnSync('systemctl', ['enable', '--now', 'krgd.service'], { encoding: 'utf8' });
   if (done.status !== 0)
-    return legacyRefuse(
-      'failed',
-      `systemctl enable --now krgd.service failed: ${(done.error?.message ?? done.stderr).trim()}`,
-    );
-  return ok('The service krgd is enabled and runs.');
+    return refuse('agent-service-failed', { error: (done.error?.message ?? done.stderr).trim() });
+  return ok('The krgd service is running and will start at boot.');
 }
 
 function startBackground(): Result<string> {
@@ -56,6 +53,6 @@ function startBackground(): Result<string> {
   child.unref();
   closeSync(log);
   return ok(
-    `There is no systemd here: krgd runs in the background, and has to be started again after a boot. Its log is ${LOG_FILE}.`,
+    `krgd is running in the background and logs to ${LOG_FILE}.\nThis machine has no systemd, so you must start krgd again after each reboot.`,
   );
 }

@@ -1,6 +1,6 @@
 // krgadm cluster stop, poweroff and reboot: all processes of the cluster come home first, and until they are
 // there an interrupt takes it back. The texts are Kerrighed's.
-import { legacyRefuse } from '../../../proto/errors';
+import { refusal } from '../../../proto/errors';
 import type { LocalAgent } from '../../in-agent/agent-client';
 import { withAgent } from '../connection';
 import { whileDrained } from './drain';
@@ -19,7 +19,9 @@ export async function stopCluster(terminal: Terminal): Promise<number> {
     if (!reply.ok) return reportFailed(label, reply.error, terminal);
     const status = reportDone(label, reply.value.unreachable, terminal);
     if (obstacleText !== undefined)
-      terminal.printError(`${obstacleText}: what is not home runs on where it is`);
+      terminal.printError(
+        `${obstacleText}; processes that did not return home keep running on their current nodes`,
+      );
     return obstacleText === undefined ? status : 1;
   });
 }
@@ -36,19 +38,12 @@ export async function shutDownCluster(
   const label = action === 'poweroff' ? 'Shutting down cluster... ' : 'Rebooting cluster... ';
   return whileAllHome(terminal, label, async (agent, obstacleText) => {
     if (obstacleText !== undefined && !force)
-      return reportFailed(
-        label,
-        legacyRefuse(
-          'failed',
-          `${obstacleText}: the cluster runs on, and its nodes take processes again; --force ends it all the same`,
-        ).error,
-        terminal,
-      );
+      return reportFailed(label, refusal('shutdown-drain-incomplete', { obstacle: obstacleText }), terminal);
     const reply = await agent.power(action);
     if (!reply.ok) return reportFailed(label, reply.error, terminal);
     terminal.print(`${label}done\n`);
     for (const name of reply.value.unreachable)
-      terminal.printError(`node ${name} did not say that it ends; it is left as it is`);
+      terminal.printError(`node ${name} did not acknowledge the ${action} request and may still be running`);
     return reply.value.unreachable.length > 0 ? 1 : 0;
   });
 }
@@ -63,19 +58,13 @@ function whileAllHome(
     const reply = await agent.nodes();
     if (!reply.ok) return reportFailed(label, reply.error, terminal);
     for (const { name } of reply.value.nodes.filter(isRootlessNode))
-      terminal.print(`${name} hosts tasks only and is left alone\n`);
+      terminal.print(`${name} skipped: rootless agent\n`);
     const requests = reply.value.nodes
       .filter((node) => node.state === 'online' && !isRootlessNode(node))
       .map(({ id }) => ({ node: String(id), allGoHome: true }));
     return whileDrained(agent, requests, terminal, async ({ obstacle, forbidden, isInterrupted }) => {
       if (forbidden !== undefined) return reportFailed(label, forbidden, terminal);
-      if (isInterrupted)
-        return reportFailed(
-          label,
-          legacyRefuse('failed', 'interrupted: the cluster runs on, and its nodes take processes again')
-            .error,
-          terminal,
-        );
+      if (isInterrupted) return reportFailed(label, refusal('shutdown-interrupted'), terminal);
       return callback(agent, obstacle);
     });
   });

@@ -2,7 +2,7 @@
 // when it is made.
 import { formatTimestamp } from '../../format/time';
 import { isRootlessAgent, withAgent } from '../connection';
-import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { ok, refusal, refuse, type Result } from '../../../proto/errors';
 import { layoutTable, type TableColumn } from '../../format/table';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
 import { groupOf, parseUsers } from '../arguments/user-names';
@@ -24,16 +24,9 @@ const COLUMNS: readonly TableColumn[] = ['ID', 'EXPIRES', 'USED', 'FOR'].map((he
 export async function createToken(options: TokenOptions, terminal: Terminal): Promise<number> {
   const hours = options.hours === undefined ? DEFAULT_HOURS : Number(options.hours);
   if (!(hours > 0))
-    return reportRefusal(
-      legacyRefuse('bad-input', `--hours ${options.hours}: wanted a number above 0`).error,
-      terminal,
-    );
+    return reportRefusal(refusal('invalid-token-hours', { hours: String(options.hours) }), terminal);
   const untrusted = options.untrusted === true;
-  if (untrusted && options.user !== undefined)
-    return reportRefusal(
-      legacyRefuse('bad-input', 'a token is for hosts (--untrusted) or for one user (--user)').error,
-      terminal,
-    );
+  if (untrusted && options.user !== undefined) return reportRefusal(refusal('untrusted-and-user'), terminal);
   const owner = ownerOf(options.user);
   if (!owner.ok) return reportRefusal(owner.error, terminal);
   const reply = await withAgent((agent) =>
@@ -51,12 +44,9 @@ function ownerOf(user: string | undefined): Result<{ uid: number; gid: number }>
   const found = parseUsers(user);
   if (!found.ok) return found;
   const [uid = 0, ...more] = found.value;
-  if (uid === 0 || more.length > 0)
-    return legacyRefuse('bad-input', `--user ${user}: wanted one user who is not root`);
+  if (uid === 0 || more.length > 0) return refuse('invalid-token-user', { user });
   const gid = groupOf(uid);
-  return gid === undefined
-    ? legacyRefuse('bad-input', `there is no user ${user} on this machine`)
-    : ok({ uid, gid });
+  return gid === undefined ? refuse('token-user-not-found', { user }) : ok({ uid, gid });
 }
 
 /** Those that are good; nothing but the headings when there are none. */
@@ -74,11 +64,7 @@ export async function listTokens(terminal: Terminal): Promise<number> {
 }
 
 export async function revokeToken(id: string | undefined, terminal: Terminal): Promise<number> {
-  if (id === undefined)
-    return reportRefusal(
-      legacyRefuse('bad-input', 'which token is missing; krgadm token list shows those that are good').error,
-      terminal,
-    );
+  if (id === undefined) return reportRefusal(refusal('token-id-required'), terminal);
   const tokenId = /^krg1\.([A-Za-z0-9]+)\./.exec(id)?.[1] ?? id; // people paste what they have
   const reply = await withAgent((agent) => agent.revokeToken(tokenId));
   return reply.ok ? 0 : reportRefusal(reply.error, terminal);

@@ -36,24 +36,27 @@ export function addCluster(command: Command, terminal: Terminal, selectVerb: Sel
   command
     .command('cluster')
     .description(
-      'the cluster: status (default); start moving processes by itself; stop that, with all processes at home; poweroff or reboot all nodes; upgrade one after the other; or wait_start until it is there',
+      'manage the cluster: show its status (default), start automatic migration, stop it and bring all processes home, poweroff or reboot all nodes, upgrade them one at a time, or wait_start until the agent is up',
     )
     .addArgument(
-      new Argument('[verb]', 'what to do')
+      new Argument('[verb]', 'action to perform')
         .choices(['status', 'start', 'stop', 'wait_start', 'poweroff', 'reboot', 'upgrade'])
         .default('status'),
     )
-    .option('--json', 'status: for programs')
-    .option('-n, --nodes <list>', 'start: when these are there, such as 1,3-5; upgrade: only these')
-    .option('-a, --await <number>', 'start: when so many are there')
-    .option('--stay', 'stop: processes that have moved stay where they are')
+    .option('--json', 'status: print JSON')
+    .option('-n, --nodes <list>', 'start: wait for these nodes, such as 1,3-5; upgrade: only these nodes')
+    .option('-a, --await <number>', 'start: wait until this many nodes are online')
+    .option('--stay', 'stop: leave migrated processes on their current nodes')
     .option(
       '-f, --force',
-      'poweroff, reboot: also when some processes cannot come home; upgrade: also when some end',
+      'poweroff, reboot: continue if processes cannot return home; upgrade: continue if processes would be killed',
     )
-    .option('--command <command>', "upgrade: what root runs on each, such as 'apt-get -y upgrade'")
-    .option('--reboot', 'upgrade: reboot each after it, not only those that want it')
-    .option('--wait <seconds>', 'upgrade: how long a machine may take to come back (default: 900)')
+    .option(
+      '--command <command>',
+      "upgrade: command to run as root on each node, such as 'apt-get -y upgrade'",
+    )
+    .option('--reboot', 'upgrade: reboot every node, not only those that require it')
+    .option('--wait <seconds>', 'upgrade: timeout for each reboot (default: 900)')
     .action((verb: ClusterVerb, options: ClusterFlags) => selectVerb(() => cluster(verb, options, terminal)));
 
   addNodesVerb<NodesFlags>(command, selectVerb, (verb, node, options) =>
@@ -83,7 +86,7 @@ export function addNode(command: Command, terminal: Terminal, selectVerb: Select
     command
       .command('node')
       .description(
-        'one node: who may leave it and come to it by itself (stay, lstay, block, quiet, each taken back by no...), expel, bring, and what there is to know of it; mosctl does the same',
+        'control one node: restrict automatic migration (stay, lstay, block, quiet; prefix "no" to undo), expel guests, bring processes home, or query its state; same as mosctl',
       ),
   ).action((verb: string, args: string[]) => selectVerb(() => node([verb, ...args], terminal)));
 }
@@ -102,28 +105,30 @@ function nodes(
 }
 
 export function addMembership(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
-  addNodeOptions(command.command('init').description('make this machine the first node of a new cluster'))
+  addNodeOptions(
+    command.command('init').description('create a new cluster with this machine as its first node'),
+  )
     .option(
       '--max-nodes <63|127|255>',
-      'how many nodes it can ever have, by default 63; with more each has fewer PIDs to give (docs/pids.md)',
+      'maximum number of node IDs, fixed for the life of the cluster (default: 63); more nodes leave fewer PIDs for each',
     )
     .action((options: CreateClusterOptions) => selectVerb(() => init(options, terminal)));
 
   addNodeOptions(
     command
       .command('join')
-      .description('make this machine a node of a cluster that is there')
-      .argument('<host:port>', 'its first node, as krgadm init and krgadm token create print it')
-      .option('--token <token>', 'what lets it in; - reads it from stdin')
-      .option('--request', 'without a token: root of the first node lets it in, by the number that is shown')
+      .description('join this machine to an existing cluster')
+      .argument('<host:port>', 'address of the first node, as printed by krgadm init or krgadm token create')
+      .option('--token <token>', 'join token; - reads it from stdin')
+      .option('--request', 'join without a token: show a code and wait for approval on the first node')
       .option(
         '--authority <fingerprint>',
-        'with --request: of the cluster, as krgadm netboot allow prints it',
+        "with --request: fingerprint of the cluster's authority, as printed by krgadm netboot allow",
       )
-      .option('--set-clock', 'with --request: where the clock is far off, set it by that of the cluster')
+      .option('--set-clock', 'with --request: set the clock from the first node if it is far off')
       .option(
         '--tpm <registers>',
-        'with --request: what the TPM has of the start, such as 4+8+9, by which root can have this machine remembered',
+        'with --request: TPM PCRs, such as 4+8+9, that attest this machine for krgadm netboot approve --remember',
       ),
   ).action((seedAddress: string, options: JoinOptions) =>
     selectVerb(() => join(seedAddress, options, terminal)),
@@ -131,23 +136,25 @@ export function addMembership(command: Command, terminal: Terminal, selectVerb: 
 
   command
     .command('discover')
-    .description('find the clusters on the local network that take machines in')
+    .description('find clusters on the local network that accept new nodes')
     .action(() => selectVerb(() => discover(terminal)));
 
   command
     .command('token')
-    .description('what machines need to join: list (default), create or revoke; on the first node')
-    .addArgument(new Argument('[verb]', 'what to do').choices(['list', 'create', 'revoke']).default('list'))
-    .argument('[id]', 'of revoke: which')
-    .option('--hours <hours>', 'create: how long it is good, by default 24')
-    .option('--once', 'create: for one machine')
+    .description('list (default), create or revoke join tokens; run on the first node')
+    .addArgument(
+      new Argument('[verb]', 'action to perform').choices(['list', 'create', 'revoke']).default('list'),
+    )
+    .argument('[id]', 'revoke: the token or its ID')
+    .option('--hours <hours>', 'create: lifetime of the token (default: 24)')
+    .option('--once', 'create: admit only one machine')
     .option(
       '--user <name>',
-      'create: not for machines, but for agents of this user without root (krgd --user), which host his tasks and nothing else',
+      "create: admit rootless agents of this user (krgd --user), which run only that user's tasks",
     )
     .option(
       '--untrusted',
-      'create: for machines that compute for others and have no say, such as those in a classroom',
+      'create: admit untrusted nodes, such as classroom PCs, which run guests but cannot control other nodes',
     )
     .action((verb: string, id: string | undefined, options: TokenOptions) =>
       selectVerb(() => {
@@ -161,26 +168,32 @@ export function addNetboot(command: Command, terminal: Terminal, selectVerb: Sel
   command
     .command('netboot')
     .description(
-      'machines that boot from the network, and others that ask to join without a token: start serving them, stop that, status (default); list those that ask, approve or deny one; forget a node that was approved once for all; allow machines to ask, or forbid it; update those that run an older image; on the first node',
+      'manage network boot and join requests, on the first node: start, stop or show the status (default) of network boot; list, approve or deny requests; allow or forbid new requests; forget a remembered machine; update nodes that run an older image',
     )
     .addArgument(
-      new Argument('[verb]', 'what to do')
+      new Argument('[verb]', 'action to perform')
         .choices([
           ...['status', 'start', 'stop', 'list', 'approve', 'deny', 'forget'],
           ...['allow', 'forbid', 'update'],
         ])
         .default('status'),
     )
-    .argument('[number]', 'of approve and deny: what the machine shows; of forget: the node')
-    .option('--interface <name>', 'start: where they are; by default where the address of this node is')
-    .option('--all [count]', 'approve, deny, forget: whoever asks, or all; of approve so many')
-    .option('--for <span>', 'approve: with --all, for how long, such as 10m')
+    .argument('[code]', 'approve, deny: the approval code that the machine shows; forget: the node')
+    .option(
+      '--interface <name>',
+      "start: network interface to serve (default: the one with this node's address)",
+    )
+    .option(
+      '--all [count]',
+      'deny, forget: apply to all machines; approve: approve up to this many machines automatically',
+    )
+    .option('--for <span>', 'approve: with --all, how long to approve automatically, such as 10m')
     .option(
       '--remember',
-      'approve: after its next starts the machine is let in by itself, if its TPM vouches for it',
+      'approve: approve the machine automatically after later reboots, by TPM attestation',
     )
-    .option('-f, --force', 'update: also when some programs end with a machine')
-    .option('--wait <seconds>', 'update: how long a machine may take to come back (default: 900)')
+    .option('-f, --force', 'update: continue if the reboot would kill processes')
+    .option('--wait <seconds>', 'update: timeout for each reboot (default: 900)')
     .action(
       (
         verb: string,
@@ -202,11 +215,11 @@ export function addNetboot(command: Command, terminal: Terminal, selectVerb: Sel
 
 function addNodeOptions(command: Command): Command {
   return command
-    .option('--name <name>', 'of the node; by default the host name')
+    .option('--name <name>', 'node name (default: the host name)')
     .option(
       '--address <address>',
-      'what the others dial; by default the address of this machine, when it joins the one by which it reaches the first node',
+      "address at which other nodes reach this node (default: this machine's address; for join, the one that reaches the first node)",
     )
-    .option('--port <port>', 'of the agent, by default 7700; machines join on the next one')
-    .option('--user', 'not the machine: an agent of your own (krgd --user), without root, for tasks');
+    .option('--port <port>', 'port of the agent (default: 7700); the join port is this port plus 1')
+    .option('--user', 'set up a rootless agent (krgd --user), which migrates only tasks');
 }

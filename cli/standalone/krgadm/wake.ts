@@ -3,7 +3,7 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { networkInterfaces } from 'node:os';
 import { parseNodeList } from '../../../proto/node-list';
-import { legacyRefuse } from '../../../proto/errors';
+import { refusal } from '../../../proto/errors';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
 import { withAgent } from '../connection';
 
@@ -13,24 +13,20 @@ const MAC_REPETITIONS = 16;
 
 /** Exit status 1 when one of them cannot be switched on; the others are. */
 export async function wakeNodes(nodes: string | undefined, terminal: Terminal): Promise<number> {
-  if (nodes === undefined)
-    return reportRefusal(
-      legacyRefuse('bad-input', 'which node is missing, such as krgadm nodes wake node7').error,
-      terminal,
-    );
+  if (nodes === undefined) return reportRefusal(refusal('wake-needs-node'), terminal);
   const reply = await withAgent((agent) => agent.nodes());
   if (!reply.ok) return reportRefusal(reply.error, terminal);
   const selected = parseNodeList(nodes, reply.value.nodes);
   if (!selected.ok) return reportRefusal(selected.error, terminal);
   let status = 0;
   for (const { name, mac, state } of selected.value) {
-    if (state === 'online') terminal.print(`${name} is on\n`);
+    if (state === 'online') terminal.print(`${name} is already online\n`);
     else if (mac === '') {
-      terminal.printError(`${name} cannot be switched on: it has never told which network card it has`);
+      terminal.printError(`cannot wake ${name}: its MAC address is unknown`);
       status = 1;
     } else {
       await broadcast(magicPacket(mac));
-      terminal.print(`${name} is told to switch on, by its network card ${mac}\n`);
+      terminal.print(`sent a Wake-on-LAN packet to ${name} (${mac})\n`);
     }
   }
   return status;

@@ -42,7 +42,7 @@ export class ClusterWatcher {
     while (!signal.aborted) {
       const done = await this.agent.watch((change) => this.onChange(change), signal);
       if (signal.aborted) return;
-      this.listener.onError(done.ok ? 'it has ended' : done.error.message);
+      this.listener.onError(done.ok ? 'connection closed' : done.error.message);
       await this.pause(RETRY_DELAY_MS);
     }
   }

@@ -20,7 +20,7 @@ const NARROW_COLUMNS = columnsOf('pid home load comm');
 const MIN_WIDE_WIDTH = 64;
 /** Enough for four lines about the node and some processes. */
 const MIN_TALL_ROWS = 14;
-const KEYS = 'up down process  M move  [ ] node  Esc back  h help  q quit';
+const KEYS = 'up down process  M migrate  [ ] node  Esc back  h help  q quit';
 
 /** How many processes a screen of this size shows at once. */
 export function listCapacity({ rows }: Size): number {
@@ -34,7 +34,7 @@ export function drawDetail(state: State, detail: Detail, size: Size): Line[] {
   const names = createNameResolver(state.nodes, readUsers);
   const head =
     node === undefined
-      ? [line(`node ${detail.nodeId} is not in the cluster any more`, 'alert')]
+      ? [line(`node ${detail.nodeId} is no longer in the cluster`, 'alert')]
       : describe(node);
   const lines = [...head.slice(0, headRows(size.rows)), ...table(detail, names, size)].slice(
     0,
@@ -54,7 +54,7 @@ function headRows(rows: number): number {
 }
 
 function describe(node: NodeStatus): Line[] {
-  const age = isDown(node) ? `heard of ${seconds(node.ageMs)} ago; ` : '';
+  const age = isDown(node) ? `last seen ${seconds(node.ageMs)} ago; ` : '';
   const stateTone: Tone = isOnline(node) ? 'idle' : 'alert';
   const used = (freeBytes: number): string => formatBytes(Math.max(0, node.memTotalBytes - freeBytes));
   return [
@@ -65,14 +65,14 @@ function describe(node: NodeStatus): Line[] {
     ],
     [
       { text: `load ${node.load.toFixed(2)}`, tone: toneOf(node) },
-      { text: `, ${node.guestLoad.toFixed(2)} of it guests`, tone: 'guest' },
+      { text: `, ${node.guestLoad.toFixed(2)} from guests`, tone: 'guest' },
       {
-        text: `; ${node.cpus} CPU${node.cpus === 1 ? '' : 's'} of speed ${node.speed.toFixed(2)}, ${node.usedCpus.toFixed(2)} computing`,
+        text: `; ${node.cpus} CPU${node.cpus === 1 ? '' : 's'} of speed ${node.speed.toFixed(2)}, ${node.usedCpus.toFixed(2)} busy`,
         tone: 'plain',
       },
     ],
     line(
-      `memory ${used(node.memFreeBytes)} of ${formatBytes(node.memTotalBytes)}, ${used(node.memUnusedBytes)} with caches; guests ${node.guests}, away ${node.remoteCount}`,
+      `memory ${used(node.memFreeBytes)} of ${formatBytes(node.memTotalBytes)}, ${used(node.memUnusedBytes)} with caches; guests ${node.guests}, remote ${node.remoteCount}`,
     ),
     line(
       `${age}automatic migration ${node.balance ? 'on' : 'off'}; krg ${printable(node.version)}, boot ${printable(node.bootId.slice(0, 8))}`,
@@ -109,9 +109,9 @@ function table(detail: Detail, names: NameResolver, size: Size): Line[] {
 }
 
 const EMPTY: Readonly<Record<Detail['source'], string>> = {
-  asked: 'asking for its processes ...',
+  asked: 'loading processes ...',
   answered: 'no processes',
-  silent: 'it did not answer when asked for its processes',
+  silent: 'cannot list processes: the node did not answer',
 };
 
 function drawProcess(
@@ -127,7 +127,7 @@ function drawProcess(
 // The whole reason, for which its column has no room; or that what is shown is old.
 function footerLine(detail: Detail): Line {
   if (detail.source === 'silent' && detail.processes.length > 0)
-    return line('it did not answer when asked last; these are old', 'alert');
+    return line('the node did not answer; this list is stale', 'alert');
   const process = detail.processes[cursorOf(detail)];
   const reason = process === undefined ? '' : stayReason(process);
   return reason === '' ? [] : line(printable(`${process?.pid}: ${reason}`), 'faint');

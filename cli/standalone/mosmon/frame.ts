@@ -48,7 +48,7 @@ function draw(state: State, size: Size, nowMs: number): Line[] {
       ? drawNodes(state, layout, availableRows, nowMs)
       : blank(
           availableRows,
-          state.nodes.length > 0 ? 'no node answers; press d to see which' : 'no node is known yet',
+          state.nodes.length > 0 ? 'no node is online; press d to show dead nodes' : 'no nodes yet',
         );
   return [withCorner(title(state), corner(state, layout, nowMs), columns), ...picture, ...below];
 }
@@ -62,7 +62,7 @@ function title({ view }: State): Line {
 
 function corner(state: State, { ids, first, visible }: Layout, nowMs: number): Line {
   if (state.agentError !== '')
-    return line(`figures ${Math.round((nowMs - state.lastUpdateMs) / 1000)} s old`, 'alert');
+    return line(`data ${Math.round((nowMs - state.lastUpdateMs) / 1000)} s old`, 'alert');
   return ids.length > visible.length
     ? line(`${first + 1}-${first + visible.length} of ${ids.length}`, 'title')
     : [];
@@ -139,13 +139,13 @@ function eventRows(rows: number): number {
 function lastLine({ prompt, statusMessage, agentError }: State, keys: Line): Line {
   if (prompt !== undefined)
     return line(
-      printable(`move ${prompt.pid} (${prompt.comm}) to: ${prompt.text}_  node, b best, h home, Esc no`),
+      printable(
+        `migrate ${prompt.pid} (${prompt.comm}) to: ${prompt.text}_  node, b best, h home, Esc cancel`,
+      ),
       'title',
     );
   if (statusMessage !== '') return line(printable(statusMessage), 'title');
-  return agentError === ''
-    ? keys
-    : line(printable(`agent not reachable, trying again (${agentError})`), 'alert');
+  return agentError === '' ? keys : line(printable(`agent unreachable, retrying (${agentError})`), 'alert');
 }
 
 function blank(rows: number, message: string): Line[] {
@@ -157,7 +157,7 @@ function summary(node: NodeStatus): string {
   const memory = `${formatBytes(Math.max(0, node.memTotalBytes - node.memFreeBytes))}/${formatBytes(node.memTotalBytes)}`;
   const load = `load ${standardLoad(node).toFixed(2)}`;
   return printable(
-    `${node.name} (${node.id}) ${node.state}, ${load}, ${node.cpus}x${node.speed.toFixed(2)}, memory ${memory}, guests ${node.guests}, away ${node.remoteCount}`,
+    `${node.name} (${node.id}) ${node.state}, ${load}, ${node.cpus}x${node.speed.toFixed(2)}, memory ${memory}, guests ${node.guests}, remote ${node.remoteCount}`,
   );
 }
 

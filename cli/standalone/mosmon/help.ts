@@ -4,8 +4,8 @@ import { KEY_HELP, type View } from './view';
 import type { Size } from './state';
 
 const legendOf = ({ smooth }: View): ReadonlyArray<readonly [string, string]> => [
-  [smooth ? '█  ▒' : '#  o', "in a bar of load: the node's own processes, and guests on top"],
-  ['^  v', 'on the axis: something just left, something just came'],
+  [smooth ? '█  ▒' : '#  o', 'in a load bar: local processes, with guests on top'],
+  ['^  v', 'on the axis: a process just left, a process just arrived'],
 ];
 /** The title, the keys, and the marks. */
 const LINES = 1 + KEY_HELP.length + 2;
@@ -15,7 +15,7 @@ export function drawHelp(view: View, { rows }: Size): Line[] {
   const first = Math.min(view.helpFirst, maxScroll(rows));
   const entries = [...KEY_HELP, ...legendOf(view)];
   const text = [
-    line('mosmon: the load of the cluster', 'title'),
+    line('mosmon: cluster load monitor', 'title'),
     ...entries.map(([keys, meaning]): Line => [
       { text: `  ${keys.padEnd(12)}`, tone: 'title' },
       { text: meaning, tone: 'plain' },

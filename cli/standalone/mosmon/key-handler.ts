@@ -125,7 +125,7 @@ function submitPrompt(before: State, { pid, comm, text }: Prompt): KeyResult {
   const resolved =
     isName || !Object.hasOwn(TARGET_SHORTCUTS, target) ? target : (TARGET_SHORTCUTS[target] ?? target);
   return {
-    state: { ...state, statusMessage: `moving ${pid} (${comm}) ...` },
+    state: { ...state, statusMessage: `migrating ${pid} (${comm}) ...` },
     effect: { kind: 'move', pid, target: resolved },
   };
 }

@@ -22,10 +22,10 @@ export interface Measurement {
 
 export const TITLES: Readonly<Record<Metric, string>> = {
   load: 'LOAD  runnable threads per standard processor',
-  memory: 'MEMORY  used (solid) of all there is (+)',
-  raw: 'RAW MEMORY  used, caches too (solid), of all there is (+)',
-  speed: 'SPEED  of a processor, 1.00 is the standard node',
-  utilization: 'UTILIZATION  of the processors of a node',
+  memory: 'MEMORY  used (solid) of total (+)',
+  raw: 'RAW MEMORY  used including caches (solid) of total (+)',
+  speed: 'SPEED  per processor, 1.00 is the standard node',
+  utilization: 'UTILIZATION  CPU usage per node',
 };
 
 /** Load per processor from which nobody finds a free one, and from which a third of all threads wait. */

@@ -40,7 +40,7 @@ export async function mosmon(argv: readonly string[], terminal: Terminal): Promi
   const command = describeOptions(
     newCommand(
       'mosmon',
-      'Watch load, memory, speed and use of all nodes, and moves as they happen.',
+      'Monitor the load, memory, speed and utilization of all nodes, and migrations.',
       terminal,
     ),
   );
@@ -49,16 +49,12 @@ export async function mosmon(argv: readonly string[], terminal: Terminal): Promi
   const options = command.opts<Options>();
   const [start = '+0'] = command.args;
   if (!/^\+\d{1,9}$/.test(start)) {
-    terminal.printError(
-      `${JSON.stringify(start)} is not a node to begin with; write + and its number, such as +5`,
-    );
+    terminal.printError(`invalid first node ${JSON.stringify(start)}; use + and a node ID, such as +5`);
     return 2;
   }
   const intervalMs = Number(options.interval) * 1000;
   if (!(intervalMs >= 100 && intervalMs <= 3_600_000)) {
-    terminal.printError(
-      `${JSON.stringify(options.interval)} is not an interval; write seconds from 0.1 to 3600`,
-    );
+    terminal.printError(`invalid interval ${JSON.stringify(options.interval)}; use 0.1 to 3600 seconds`);
     return 2;
   }
   // Nobody can watch a file or a pipe: it gets one picture, as other programs for screens do in batch mode.
@@ -73,20 +69,20 @@ export async function mosmon(argv: readonly string[], terminal: Terminal): Promi
 function describeOptions(command: Command): Command {
   return command
     .argument('[+node]', 'number of the first node to show, such as +5')
-    .option('--once', 'print one picture as plain text and exit; so it does where stdout is no terminal')
-    .option('-i, --interval <seconds>', 'least seconds between two pictures', '1')
-    .option('-l, --load', 'begin with the load (the default)')
-    .option('-L, --logarithmic', 'begin with the load on a logarithmic axis')
-    .option('-m, --memory', 'begin with the memory')
-    .option('-r, --raw', 'begin with the memory, caches counted as used')
-    .option('-s, --speed', 'begin with the speed')
-    .option('-u, --utilization', 'begin with the utilization of the processors')
-    .option('-t, --totals', 'begin with the line of totals')
-    .option('-d, --dead', 'begin with dead nodes shown')
-    .option('-a, --auto', 'label nodes by name or number, as it fits (the default)')
+    .option('--once', 'print one frame as plain text and exit (the default if stdout is not a terminal)')
+    .option('-i, --interval <seconds>', 'minimum time between screen updates', '1')
+    .option('-l, --load', 'show load (the default)')
+    .option('-L, --logarithmic', 'show load on a logarithmic axis')
+    .option('-m, --memory', 'show memory')
+    .option('-r, --raw', 'show memory, counting caches as used')
+    .option('-s, --speed', 'show speed')
+    .option('-u, --utilization', 'show CPU utilization')
+    .option('-t, --totals', 'show the totals line')
+    .option('-d, --dead', 'show dead nodes')
+    .option('-a, --auto', 'label nodes by name or number, whichever fits (the default)')
     .option('-w, --wide', 'label nodes by number, side by side')
     .option('-v, --vertical', 'label nodes by number, from top to bottom')
-    .option('-V, --tight', 'the same without room between the bars')
+    .option('-V, --tight', 'like -v, without space between the bars')
     .addHelpText(
       'after',
       `\nKeys:\n${KEY_HELP.map(([key, meaning]) => `  ${key.padEnd(12)}${meaning}`).join('\n')}`,

@@ -5,7 +5,7 @@ import { withAgent } from '../connection';
 import { parsePid } from '../../in-agent/arguments/pid-list';
 import { checkpointLines, checkpointText } from '../../format/checkpoint-table';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
-import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { ok, refusal, refuse, type Result } from '../../../proto/errors';
 
 interface CheckpointOptions {
   readonly dir?: string;
@@ -22,32 +22,28 @@ interface CheckpointOptions {
 export async function checkpoint(argv: readonly string[], terminal: Terminal): Promise<number> {
   const command = newCommand(
     'checkpoint',
-    'Save a running program and its descendants to disk, to start them again with restart.',
+    'Checkpoint a running process tree to disk. Use restart to restore it.',
     terminal,
   )
-    .argument('[pid]', 'the program; it goes on')
-    .argument('[version]', 'with --remove: which of them')
-    .option('-d, --dir <directory>', 'where; one that all nodes share lets any of them start it again')
-    .option('-k, --kill', 'end it with what was saved')
-    .option('-l, --list', 'show what was saved')
-    .option('-q, --quiet', 'do not say what was saved')
-    .option('-r, --remove', 'remove what was saved of it, or one version of that');
+    .argument('[pid]', 'the root of the process tree, which keeps running')
+    .argument('[version]', 'with --remove: the version to remove')
+    .option('-d, --dir <directory>', 'checkpoint directory; a shared one lets any node restart the tree')
+    .option('-k, --kill', 'kill the process tree after the checkpoint')
+    .option('-l, --list', 'list checkpoints')
+    .option('-q, --quiet', "do not print the checkpoint's details")
+    .option('-r, --remove', "remove the process's checkpoints, or one version");
   const done = parseArguments(command, argv, terminal);
   if (done !== undefined) return done;
   const options = command.opts<CheckpointOptions>();
   const directory = options.dir === undefined ? '' : resolve(options.dir);
   if (options.list === true) return listCheckpoints(directory, terminal);
   const [program, version] = command.args;
-  if (program === undefined)
-    return reportRefusal(
-      legacyRefuse('bad-input', 'no program was named; write its PID, or --list').error,
-      terminal,
-    );
+  if (program === undefined) return reportRefusal(refusal('checkpoint-pid-missing'), terminal);
   const pid = parsePid(program);
   if (!pid.ok) return reportRefusal(pid.error, terminal);
   if (options.remove === true) return removeCheckpoints(pid.value, version, directory, terminal);
   if (version !== undefined)
-    return reportRefusal(legacyRefuse('bad-input', `a version, ${version}, is for --remove`).error, terminal);
+    return reportRefusal(refusal('checkpoint-version-unexpected', { text: version }), terminal);
   return withAgent(async (agent) => {
     const reply = await agent.checkpoint({ pid: pid.value, directory, kill: options.kill === true });
     if (!reply.ok) return reportRefusal(reply.error, terminal);
@@ -55,7 +51,7 @@ export async function checkpoint(argv: readonly string[], terminal: Terminal): P
       terminal.print(checkpointText(reply.value.checkpoint));
     if (options.quiet !== true && reply.value.noPrecopyReason !== '')
       terminal.printError(
-        `${pid.value} stood still for ${Math.round(reply.value.downtimeMs)} ms, since its memory could not be copied while it ran: ${reply.value.noPrecopyReason}`,
+        `${pid.value} was frozen for ${Math.round(reply.value.downtimeMs)} ms; pre-copy was not used: ${reply.value.noPrecopyReason}`,
       );
     return 0;
   });
@@ -79,10 +75,7 @@ async function removeCheckpoints(
 export function parseVersion(text: string): Result<number> {
   return /^\d{1,9}$/.test(text)
     ? ok(Number(text))
-    : legacyRefuse(
-        'bad-input',
-        `${JSON.stringify(text)} is no version; write a number that restart --list shows`,
-      );
+    : refuse('invalid-checkpoint-version', { text: JSON.stringify(text) });
 }
 
 /** Shows what was saved below a directory of this node; empty: the agent's own. */

@@ -1,5 +1,5 @@
 // krgpkill: signals the processes of the cluster that fit a pattern, with the options of pkill(1).
-import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { ok, refuse, type Result } from '../../../proto/errors';
 import { requestControl, succeeded, describeFailure } from '../../in-agent/process-control';
 import type { LocalAgent } from '../../in-agent/agent-client';
 import { newCommand, parseArguments } from '../../in-agent/command-line';
@@ -37,21 +37,21 @@ interface KillRequest {
 /** Signals those that fit. Exit status 0 when any was signalled, 1 when none was, 2 for bad arguments. */
 export async function krgpkill(argv: readonly string[], terminal: Terminal): Promise<number> {
   const { signal, rest } = takeSignal(argv);
-  const command = newCommand('krgpkill', 'Signal the processes of the cluster that fit a pattern.', terminal)
-    .argument('[pattern]', 'an extended regular expression, held against the names of processes')
+  const command = newCommand('krgpkill', 'Signal the processes on all nodes that match a pattern.', terminal)
+    .argument('[pattern]', 'an extended regular expression, matched against process names')
     .option('--signal <signal>', 'the signal to send, also written -SIGNAL (default: TERM)')
-    .option('-f, --full', 'hold the pattern against the whole command line')
-    .option('-x, --exact', 'it must fit the whole name or command line')
-    .option('-i, --ignore-case', 'capitals and small letters are the same')
-    .option('-n, --newest', 'only the newest of them')
-    .option('-o, --oldest', 'only the oldest of them')
-    .option('-v, --inverse', 'all that do not fit')
-    .option('-O, --older <seconds>', 'only those that are at least so old')
+    .option('-f, --full', 'match against the full command line')
+    .option('-x, --exact', 'match the whole name or command line exactly')
+    .option('-i, --ignore-case', 'match case-insensitively')
+    .option('-n, --newest', 'only the newest matching process')
+    .option('-o, --oldest', 'only the oldest matching process')
+    .option('-v, --inverse', 'select processes that do not match')
+    .option('-O, --older <seconds>', 'only processes at least this old')
     .option('-u, --euid <users>', 'only processes of these users, by name or uid')
-    .option('-U, --uid <users>', 'the same')
+    .option('-U, --uid <users>', 'same as -u')
     .option('-P, --parent <pids>', 'only children of these processes')
-    .option('-e, --echo', 'say what is signalled')
-    .option('-c, --count', 'print how many fit');
+    .option('-e, --echo', 'print each signaled process')
+    .option('-c, --count', 'print the number of matching processes');
   const done = parseArguments(command, rest, terminal);
   if (done !== undefined) return done;
   const request = buildRequest(command.args, {
@@ -93,8 +93,7 @@ function buildRequest(patterns: readonly string[], options: Options): Result<Kil
     pattern.uids.length === 0 &&
     pattern.parents.length === 0 &&
     pattern.only === undefined;
-  if (matchesEverything)
-    return legacyRefuse('bad-input', 'nobody to signal: name a pattern, or -u, -P, -n or -o');
+  if (matchesEverything) return refuse('missing-match-criteria');
   return ok({ signal: signal.value, pattern, echo: options.echo === true, count: options.count === true });
 }
 
@@ -107,22 +106,13 @@ function readName(
   text: string | undefined,
   { exact, ignoreCase, full, newest, oldest, older = '0' }: Options,
 ): Result<RegExp | undefined> {
-  if (!/^\d{1,9}$/.test(older))
-    return legacyRefuse('bad-input', `--older ${older}: wanted a number of seconds`);
+  if (!/^\d{1,9}$/.test(older)) return refuse('invalid-process-age', { value: older });
   if (newest === true && oldest === true)
-    return legacyRefuse('bad-input', '--newest and --oldest at once; choose one');
+    return refuse('exclusive-options', { options: '--newest and --oldest' });
   if (text === undefined) return ok(undefined);
   const name = compile(text, exact === true, ignoreCase === true);
-  if (name === undefined)
-    return legacyRefuse(
-      'bad-input',
-      `${JSON.stringify(text)} is no regular expression; put a \\ before what stands for itself`,
-    );
-  if (full !== true && isTooLong(text))
-    return legacyRefuse(
-      'bad-input',
-      `${JSON.stringify(text)} is longer than the 15 characters a name has; use --full to search command lines`,
-    );
+  if (name === undefined) return refuse('invalid-pattern', { value: JSON.stringify(text) });
+  if (full !== true && isTooLong(text)) return refuse('pattern-too-long', { value: JSON.stringify(text) });
   return ok(name);
 }
 
@@ -139,7 +129,7 @@ async function signalMatching(
   const listed = await agent.listProcesses({ pids: [], withReasons: false, node: 0 });
   if (!listed.ok) return reportRefusal(listed.error, terminal);
   for (const name of listed.value.unreachable)
-    terminal.printError(`node ${name} did not answer; its processes are not among those signalled`);
+    terminal.printError(`node ${name} did not answer; its processes were not signaled`);
   const matched = selectProcesses(listed.value.processes, pattern, process.pid);
   const results =
     matched.length === 0

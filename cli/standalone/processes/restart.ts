@@ -2,7 +2,7 @@
 // whose child the program is.
 import { join, resolve } from 'node:path';
 import type { RestartRequest } from '../../../proto';
-import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { ok, refuse, type Result } from '../../../proto/errors';
 import { listCheckpoints, parseVersion } from './checkpoint';
 import { newCommand, parseArguments } from '../../in-agent/command-line';
 import { withAgent } from '../connection';
@@ -24,13 +24,13 @@ export async function restart(argv: readonly string[], terminal: Terminal): Prom
   };
   const command = newCommand(
     'restart',
-    'Start a saved program again: it has its old PIDs, and the streams and the terminal of this command.',
+    'Restart a process tree from a checkpoint, with its original PIDs and the streams and terminal of this command.',
     quotingTerminal,
   )
-    .argument('[program]', 'the PID it had, or the directory it was saved in')
-    .argument('[version]', 'which of its checkpoints; default the last')
-    .option('-d, --dir <directory>', 'where it was saved, as for checkpoint')
-    .option('-l, --list', 'show what was saved');
+    .argument('[program]', 'the original PID, or the directory of the checkpoint')
+    .argument('[version]', 'checkpoint version (default: the latest)')
+    .option('-d, --dir <directory>', 'the directory that was given to checkpoint --dir')
+    .option('-l, --list', 'list checkpoints');
   const done = parseArguments(command, argv, quotingTerminal);
   if (done !== undefined) return done;
   const { dir, list } = command.opts<{ dir?: string; list?: boolean }>();
@@ -50,11 +50,7 @@ export function requestFor(
   [program = '', version = '0']: readonly string[],
   dir: string | undefined,
 ): Result<RestartRequest> {
-  if (program === '')
-    return legacyRefuse(
-      'bad-input',
-      'no program was named; write its PID, the directory it was saved in, or --list',
-    );
+  if (program === '') return refuse('restart-argument-missing');
   const parsedVersion = parseVersion(version);
   if (!parsedVersion.ok) return parsedVersion;
   if (program.includes('/') || program.startsWith('.'))

@@ -1,6 +1,6 @@
 // BProc's bpsh and bpstat in krg's terms. Pure. It refuses BProc's master, -1, which krg has none of.
 import type { NodeStatus__Output } from '../../../proto';
-import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { ok, refuse, type Result } from '../../../proto/errors';
 
 /** Arguments of krgsh for `bpsh [-nspdaAL] NODES COMMAND...`. */
 export function bpshArguments(argv: readonly string[]): Result<readonly string[]> {
@@ -9,18 +9,14 @@ export function bpshArguments(argv: readonly string[]): Result<readonly string[]
   const args = first < 0 ? [] : argv.slice(first);
   const unsupported = letters.find((letter) => !'aApsnNLd'.includes(letter));
   if (unsupported !== undefined)
-    return legacyRefuse(
-      'bad-input',
-      `-${unsupported}: krg's bpsh knows -a -A -p -s, and -n -N -L -d, which change nothing`,
-    );
-  if (args[0]?.startsWith('-') === true)
-    return legacyRefuse(
-      'bad-input',
-      `${args[0]}: krg has no master node; name nodes such as 1,3-5, or -a for all`,
-    );
+    return refuse('unsupported-classic-option', {
+      option: `-${unsupported}`,
+      supported: '-a -A -p -s (-n -N -L -d are ignored)',
+    });
+  if (args[0]?.startsWith('-') === true) return refuse('no-master-node', { node: args[0] });
   const isAll = letters.some((letter) => letter === 'a' || letter === 'A');
   if (args.length < (isAll ? 1 : 2))
-    return legacyRefuse('bad-input', 'wanted nodes and a command: bpsh [-a | NODES] COMMAND...');
+    return refuse('missing-command-argument', { usage: 'bpsh {-a | NODES} COMMAND...' });
   return ok([
     ...letters.filter((letter) => letter === 'p' || letter === 's').map((letter) => `-${letter}`),
     ...(isAll ? ['-a'] : []),

@@ -50,7 +50,7 @@ function withNodes(
 
 function bpstat(argv: readonly string[], terminal: Terminal): Promise<number> {
   if (argv.length > 0) {
-    terminal.printError(`${argv[0]}: bpstat takes no options here; krgadm nodes status --long says more`);
+    terminal.printError(`${argv[0]}: options are not supported; for details, run krgadm nodes status --long`);
     return Promise.resolve(2);
   }
   return withNodes(terminal, (nodes) => {

@@ -10,6 +10,6 @@ const PLANNERS: Readonly<Record<string, Tool>> = { krgsh, restart, ...CLASSIC_NA
 
 const [, , name = '', ...rest] = process.argv;
 const planner = PLANNERS[name];
-if (planner === undefined) throw new Error(`${name} is no command of krg's`);
+if (planner === undefined) throw new Error(`unknown krg command ${name}`);
 process.argv.splice(2, process.argv.length, ...rest);
 run(name, planner);

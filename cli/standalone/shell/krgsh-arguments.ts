@@ -1,6 +1,6 @@
 // Reads a krgsh command line: its own form, that of rsh and ssh, and the fan-out of bpsh. Pure; the nodes are
 // passed in.
-import { ok, legacyRefuse, type Refused, type Result } from '../../../proto/errors';
+import { ok, refuse, type Refused, type Result } from '../../../proto/errors';
 import { parseNode, parseNodeList, type NamedNode } from '../../../proto/node-list';
 
 /** A node as people may name it: by id, name or address. */
@@ -76,23 +76,16 @@ function anyNodeRequest(
   { isPrefixed, isSequential, files, network }: ParsedOptions,
   command: readonly string[],
 ): Result<KrgshRequest> {
-  if (isPrefixed || isSequential)
-    return legacyRefuse('bad-input', '-p and -s are about several nodes; name them, or -a for all');
+  if (isPrefixed || isSequential) return refuse('options-need-node-list');
   if (files === 'node' || network === 'node')
-    return legacyRefuse(
-      'bad-input',
-      `--${files === 'node' ? 'files' : 'network'} node is about a node; name one`,
-    );
+    return refuse('option-needs-node', { option: `--${files === 'node' ? 'files' : 'network'} node` });
   return ok({ form: 'one', node: undefined, isRemote: false, files: 'home', network: 'home', command });
 }
 
 // As with ssh: whatever files it sees, what is started on a node is heard there.
 function resolveSources({ files = 'node', network = 'node' }: ParsedOptions): Result<ResourceSources> {
   return files === 'node' && network === 'home'
-    ? legacyRefuse(
-        'bad-input',
-        '--network home wants --files home: what sees the files of a node has its network',
-      )
+    ? refuse('home-network-needs-home-files')
     : ok({ files, network });
 }
 
@@ -146,7 +139,7 @@ function takeSource(
 ): Refused | undefined {
   const source = args.shift();
   if (source !== 'home' && source !== 'node')
-    return legacyRefuse('bad-input', `--${resource} wants home or node: whose ${resource} the command has`);
+    return refuse('invalid-resource-source', { option: `--${resource}` });
   parsed[resource] = source;
   return undefined;
 }
@@ -159,8 +152,7 @@ function takeNode(
 ): Refused | undefined {
   const [next] = args;
   if (parsed.node !== undefined || next === undefined || next.startsWith('-')) return undefined;
-  if (!isNodes(next, nodes))
-    return legacyRefuse('bad-input', `-n ${next}: there is no such node; krgadm nodes lists them`);
+  if (!isNodes(next, nodes)) return refuse('unknown-node-argument', { node: next });
   parsed.node = args.shift() ?? '';
   return undefined;
 }
@@ -168,7 +160,7 @@ function takeNode(
 function skipSshOption(arg: string, args: string[]): Refused | undefined {
   if (IGNORED_WITH_VALUE.test(arg)) args.shift();
   else if (!IGNORED.test(arg) && !/^-[lpo]./.test(arg))
-    return legacyRefuse('bad-input', `${arg} is no option of krgsh; see krgsh --help`);
+    return refuse('unrecognized-option', { option: arg, command: 'krgsh' });
   return undefined;
 }
 
@@ -215,11 +207,7 @@ function multiNodeRequest(
   command: readonly string[],
 ): Result<KrgshRequest> {
   const { isPrefixed, isSequential } = parsed;
-  if (command.length === 0)
-    return legacyRefuse(
-      'bad-input',
-      'a command is missing: on several nodes at once krgsh runs commands, not shells',
-    );
+  if (command.length === 0) return refuse('shell-on-several-nodes');
   const sources = resolveSources(parsed);
   return sources.ok
     ? ok({ form: 'many', nodes, isPrefixed, isSequential, ...sources.value, command })

@@ -11,18 +11,18 @@ import { reportRefusal, type Terminal } from '../../in-agent/command';
 import { toolVersion } from '../version';
 
 const USAGE = `Usage: krgsh [-n NODE] [COMMAND [ARGUMENT]...]
-  or:  krgsh NODE [COMMAND...]          as rsh and ssh take it
+  or:  krgsh NODE [COMMAND...]          like rsh and ssh
   or:  krgsh {-a | NODES} [-p] [-s] COMMAND...
-  -n NODE        there, by id, name or address; else where there is room
-  -a             on all nodes that are up; or on those listed, such as 1,3-5
-  -p             with several nodes: each line after the name of its node
-  -s             with several nodes: the output of one after that of another
-  --files home   see the files of this node there; else those of the node
-  --network home with --files home: have the network of this node, too
+  -n NODE        run on NODE (ID, name or address); default: krg chooses
+  -a             run on all online nodes; NODES is a list such as 1,3-5
+  -p             with several nodes: prefix each line with the node name
+  -s             with several nodes: print the output one node at a time
+  --files home   use the files of this node instead of the remote node
+  --network home with --files home: also use the network of this node
   -h, --help     print this help and exit
   --version      print the version and exit
-Without a command it is a login shell, and all that it starts may move. Other
-options of rsh and ssh are accepted and have no meaning.
+Without a command, krgsh starts a login shell whose children may migrate. Other
+options of rsh and ssh are accepted and ignored.
 `;
 
 // As ssh begins: launchers leave their listening sockets open, with which nothing can go elsewhere.

@@ -1,5 +1,5 @@
 // openMosix's mosrun, as arguments of krgrun. Pure: nodes and chance are passed in.
-import { ok, legacyRefuse, type Refused, type Result } from '../../../proto/errors';
+import { ok, refuse, type Refused, type Result } from '../../../proto/errors';
 import { parseNode, parseNodeList, type NamedNode } from '../../../proto/node-list';
 
 export interface NodeWithState extends NamedNode {
@@ -10,17 +10,17 @@ export interface NodeWithState extends NamedNode {
 const ADVICE = new Set(['-c', '-i', '-n', '-s', '-f', '-q', '-Q']);
 const ADVICE_WITH_VALUE = new Set(['-t', '-d']);
 const UNSUPPORTED_OPTIONS: ReadonlyMap<string, string> = new Map([
-  ['-k', '-k: krg does not keep the lock of the shell; say -l (may move) or -L (stays)'],
-  ['-e', '-e: krg needs no exception for system calls; all of them work'],
-  ['-E', '-E: krg has no batch jobs; leave it out'],
-  ['-r', '-r: use -N or the name of a node'],
-  ['-R', '-R: krg cannot resume from a file'],
-  ['-z', '-z: krg starts a command under its own name only'],
-  ['-m', '-m: krg sees for itself how much memory a program uses; leave it out'],
-  ['-G', '-G: there is one cluster only; leave it out'],
-  ['-S', '-S: krg has no queue; xargs -P starts so many at once'],
-  ['-P', '-P: krg has no queue; leave it out'],
-  ['-J', '-J: krg has no job numbers; use PIDs'],
+  ['-k', 'The lock is not inherited from the shell: use -l (unlocked) or -L (locked).'],
+  ['-e', 'Remove it: krg supports all system calls.'],
+  ['-E', 'Remove it: krg has no batch jobs.'],
+  ['-r', 'Select the node with -NODE or -jNODES.'],
+  ['-R', 'Use `restart` to resume from a checkpoint.'],
+  ['-z', 'Remove it: krg cannot change argv[0].'],
+  ['-m', 'Remove it: krg measures the memory use of programs.'],
+  ['-G', 'Remove it: krg manages a single cluster.'],
+  ['-S', 'Use `xargs -P` to limit concurrency: krg has no queue.'],
+  ['-P', 'Remove it: krg has no queue.'],
+  ['-J', 'Use PIDs: krg has no job numbers.'],
 ]);
 
 interface MosrunOptions {
@@ -49,10 +49,9 @@ export function mosrunArguments(
     if (refused !== undefined) return refused;
   }
   if (args.length === 0)
-    return legacyRefuse(
-      'bad-input',
-      'a command is missing: mosrun [-h | -NODE | -jNODES [-F] | -b] [-l | -L] COMMAND...',
-    );
+    return refuse('missing-command-argument', {
+      usage: 'mosrun [-h | -NODE | -jNODES [-F] | -b] [-l | -L] COMMAND...',
+    });
   const placement = placementArguments(options, rng);
   if (!placement.ok) return placement;
   // As openMosix had it: who says where does not want it elsewhere.
@@ -81,13 +80,16 @@ function takeOption(
       nodes,
     );
   else if (ADVICE_WITH_VALUE.has(arg)) args.shift();
-  else if (!ADVICE.has(arg))
-    return legacyRefuse(
-      'bad-input',
-      UNSUPPORTED_OPTIONS.get(arg.slice(0, 2)) ??
-        `${arg} is no option of mosrun that krg knows; it knows -h -NODE -jNODES -F -b -l -L`,
-    );
+  else if (!ADVICE.has(arg)) return unsupportedOption(arg);
   return undefined;
+}
+
+function unsupportedOption(arg: string): Refused {
+  const option = arg.slice(0, 2);
+  const hint = UNSUPPORTED_OPTIONS.get(option);
+  return hint === undefined
+    ? refuse('unsupported-classic-option', { option: arg, supported: '-h -NODE -jNODES -F -b -l -L' })
+    : refuse('unsupported-mosrun-feature', { option, hint });
 }
 
 function takeNodes(
@@ -106,7 +108,7 @@ function placementArguments(
   rng: () => number,
 ): Result<readonly string[]> {
   if ([home, best, nodes.length > 0].filter(Boolean).length > 1)
-    return legacyRefuse('bad-input', '-h, -b and a node exclude each other: wanted one place to begin');
+    return refuse('exclusive-options', { options: '-h, -b and a node' });
   if (home) return ok(['--home']);
   if (best) return ok(['--best']);
   if (nodes.length === 0) return ok([]);
@@ -115,10 +117,7 @@ function placementArguments(
   if (chosen !== undefined) return ok(['--node', String(chosen.id)]);
   return force
     ? ok(['--best'])
-    : legacyRefuse(
-        'unreachable',
-        `${nodes.map(({ name }) => name).join(', ')}: not up; -F would start it anywhere`,
-      );
+    : refuse('requested-nodes-down', { nodes: nodes.map(({ name }) => name).join(', ') });
 }
 
 /** Arguments of krgrun for `runon NODE COMMAND...`. */
@@ -128,7 +127,7 @@ export function runonArguments(
 ): Result<readonly string[]> {
   const found = parseNode(node, nodes);
   if (!found.ok) return found;
-  if (command.length === 0) return legacyRefuse('bad-input', 'a command is missing: runon NODE COMMAND...');
+  if (command.length === 0) return refuse('missing-command-argument', { usage: 'runon NODE COMMAND...' });
   return ok(['--node', String(found.value.id), '--files', 'node', '--lock', '--', ...command]);
 }
 
@@ -137,7 +136,8 @@ export function runonArguments(
  * begins at home.
  */
 export function homeArguments(command: readonly string[]): Result<readonly string[]> {
-  if (command[0] === '-z') return legacyRefuse('bad-input', UNSUPPORTED_OPTIONS.get('-z') ?? '');
-  if (command.length === 0) return legacyRefuse('bad-input', 'a command is missing');
+  if (command[0] === '-z') return unsupportedOption('-z');
+  if (command.length === 0)
+    return refuse('missing-command-argument', { usage: '{nomig | runhome} COMMAND...' });
   return ok(['--home', '--lock', '--', ...command]);
 }

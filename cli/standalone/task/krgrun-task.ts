@@ -3,7 +3,7 @@
 import { basename } from 'node:path';
 import { Option } from 'commander';
 import type { TaskChunk__Output } from '../../../proto';
-import { legacyRefuse, ok, type Result } from '../../../proto/errors';
+import { ok, refuse, type Result } from '../../../proto/errors';
 import { newCommand, parseArguments } from '../../in-agent/command-line';
 import { socketPath } from '../connection';
 import { TaskCheckpoints } from './task-checkpoints';
@@ -41,27 +41,27 @@ export async function krgrunTask(argv: readonly string[], terminal: Terminal): P
   const at = argv.indexOf('--task');
   const command = newCommand(
     'krgrun',
-    'Run a JavaScript or TypeScript task that may move to other nodes; krgrun(1).',
+    'Run a JavaScript or TypeScript task that can migrate to other nodes. See krgrun(1).',
     terminal,
   )
     .usage(USAGE.slice('krgrun '.length))
     .addOption(
       new Option(
         '--node <node>',
-        'begin on this node; default: here unless all processors are taken',
+        'start on the given node (default: the local node, unless all its CPUs are busy)',
       ).conflicts(['best', 'home']),
     )
-    .addOption(new Option('--best', 'begin where it runs fastest').conflicts('home'))
-    .option('--home', 'begin here')
+    .addOption(new Option('--best', 'start on the fastest available node').conflicts('home'))
+    .option('--home', 'start on the local node')
     .option(
       '--checkpoint-every <time>',
-      'keep its state here so often, such as 10s or 5m, so that it survives its node',
+      'checkpoint to the home node at this interval (such as 10s or 5m), to survive a remote node failure',
     )
     .option(
       '--checkpoint-dir <directory>',
-      'write it to this directory, too, so that it survives all nodes; default every 10s',
+      'also write checkpoints to this directory, to survive a home node failure (default interval: 10s)',
     )
-    .option('--restart', 'go on from what is in that directory, if there is anything');
+    .option('--restart', 'resume from the checkpoint in --checkpoint-dir, if there is one');
   const done = parseArguments(command, argv.slice(0, at), terminal);
   if (done !== undefined) return done;
   const options = parseTaskOptions(command.opts(), argv.slice(at + 1));
@@ -110,10 +110,8 @@ interface TaskFlags {
 
 function parseTaskOptions(flags: TaskFlags, [file, ...args]: readonly string[]): Result<TaskOptions> {
   const { node = '', best, home, checkpointDir: directory, restart: isRestart = false } = flags;
-  if (file === undefined || file.startsWith('-'))
-    return legacyRefuse('bad-input', `--task wants the file of a task behind it: ${USAGE}`);
-  if (isRestart && directory === undefined)
-    return legacyRefuse('bad-input', '--restart wants to know from where: --checkpoint-dir DIRECTORY');
+  if (file === undefined || file.startsWith('-')) return refuse('task-file-missing', { usage: USAGE });
+  if (isRestart && directory === undefined) return refuse('task-restart-without-directory');
   const checkpointMs = intervalOf(flags);
   return checkpointMs.ok
     ? ok({
@@ -136,10 +134,7 @@ function intervalOf({
   const ms = parseDuration(checkpointEvery) ?? 0;
   return ms >= MIN_CHECKPOINT_MS && ms <= MAX_CHECKPOINT_MS
     ? ok(ms)
-    : legacyRefuse(
-        'bad-input',
-        `--checkpoint-every ${checkpointEvery}: wanted a time from 100ms to 1d, such as 10s`,
-      );
+    : refuse('invalid-checkpoint-interval', { text: checkpointEvery });
 }
 
 function placementOf(best = false, home = false): TaskOptions['placement'] {
@@ -154,7 +149,7 @@ async function bundleOf(file: string): Promise<Result<{ readonly code: Buffer; r
   try {
     return ok(await bundling.bundleTask(file));
   } catch (error) {
-    if (error instanceof bundling.BundleError) return legacyRefuse('bad-input', error.message);
+    if (error instanceof bundling.BundleError) return refuse('task-bundle-failed', { error: error.message });
     throw error;
   } finally {
     await bundling.stopBundler();

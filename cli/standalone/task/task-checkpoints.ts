@@ -14,7 +14,7 @@ import {
   writeSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { ok, legacyRefuse, type Result } from '../../../proto/errors';
+import { ok, refuse, type Result } from '../../../proto/errors';
 
 const KEY_BYTES = 32;
 
@@ -33,20 +33,12 @@ export class TaskCheckpoints {
     const path = join(directory, `${file}.checkpoint`);
     try {
       mkdirSync(directory, { recursive: true, mode: 0o700 });
-      if (!isPrivate(directory, 0o022))
-        return legacyRefuse('not-permitted', `${directory} has to be yours, and nobody else may write there`);
-      if (!isRestart && existsSync(path))
-        return legacyRefuse(
-          'bad-input',
-          `there is a checkpoint already: go on from it with --restart, or remove ${path}`,
-        );
+      if (!isPrivate(directory, 0o022)) return refuse('task-directory-unsafe', { directory });
+      if (!isRestart && existsSync(path)) return refuse('task-checkpoint-exists', { path });
       const key = loadOrCreateKey(directory);
       return key.ok ? ok(new TaskCheckpoints(directory, path, key.value)) : key;
     } catch (error) {
-      return legacyRefuse(
-        'failed',
-        `no checkpoints can be kept in ${directory}: ${(error as Error).message}`,
-      );
+      return refuse('task-directory-unusable', { directory, error: (error as Error).message });
     }
   }
 
@@ -79,10 +71,7 @@ function loadOrCreateKey(directory: string): Result<Buffer> {
   }
   const key = readFileSync(path);
   if (key.length !== KEY_BYTES || !isPrivate(path, 0o077))
-    return legacyRefuse(
-      'not-permitted',
-      `${path} has to have ${KEY_BYTES} bytes, and nobody but you may read it`,
-    );
+    return refuse('task-key-invalid', { path, bytes: KEY_BYTES });
   return ok(key);
 }
 

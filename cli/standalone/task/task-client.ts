@@ -54,7 +54,9 @@ export function persistCheckpoints(
     } catch (error) {
       if (!hasFailed)
         // once, for the next one comes soon
-        terminal.printError(`the last checkpoint on disk is an old one: ${(error as Error).message}`);
+        terminal.printError(
+          `cannot write the checkpoint, so the one on disk is stale: ${(error as Error).message}`,
+        );
       hasFailed = true;
     }
   };

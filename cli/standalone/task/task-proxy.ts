@@ -48,7 +48,7 @@ export function proxyTask(stream: TaskStream, name: string, terminal: Terminal):
       }
     });
     stream.on('error', (error: ServiceError) => end(1, describeError(error)));
-    stream.on('end', () => end(1, 'the agent of this node has ended, and the task with it'));
+    stream.on('end', () => end(1, 'the local agent exited, which terminated the task'));
   });
 }
 
@@ -70,7 +70,7 @@ function write(stream: TaskStream, bar: ProgressBar, { kind, data }: TaskChunk__
 
 function describeError({ code, details }: ServiceError): string {
   if (/No connection established|ENOENT|ECONNREFUSED/.test(details))
-    return 'no krg agent runs here: krgd --user starts one without root';
-  if (code === status.UNIMPLEMENTED) return 'the agent of this node does not host tasks';
-  return `lost the agent of this node, and the task with it: ${details}`;
+    return 'no krg agent is running on this node; start a rootless agent with krgd --user';
+  if (code === status.UNIMPLEMENTED) return 'the local agent does not support tasks';
+  return `lost the connection to the local agent, which terminated the task: ${details}`;
 }

@@ -307,7 +307,7 @@ void start_invalidation(bool is_restart) {
     }
     state->invalidation_count += is_restart; /* one that nobody has heard */
     oldest_invalidation = state->invalidation_count + 1;
-    if (pthread_create(&thread, NULL, read_events, NULL) != 0) die(EXIT_REFUSED, "no threads");
+    if (pthread_create(&thread, NULL, read_events, NULL) != 0) die(EXIT_REFUSED, "cannot create a thread");
 }
 
 bool resume_session(struct tls_link *connection, struct hello *hello) {

@@ -52,13 +52,13 @@ static bool parse_config_pair(const char *key, char *value) {
     if (strcmp(key, "address") == 0) config.address = value;
     if (strcmp(key, "locks") == 0) config.locks = value;
     if (strcmp(key, "port") == 0 && !parse_number(value, 0, 65535, &config.port))
-        return fail("port=%.20s is no port", value);
+        return fail("port=%.20s: invalid port number", value);
     if (strcmp(key, "token") == 0) config.has_token = parse_hex(value, config.token, sizeof config.token);
     if (strcmp(key, "user") == 0) config.has_user = parse_user(value, &config.user);
     if (strcmp(key, "exports_only") == 0) config.exports_only = true;
     if (strcmp(key, "home") == 0) config.home = value;
     if (strcmp(key, "hide") != 0) return true;
-    if (config.hidden_count == MAX_HIDDEN) return fail("more than %d paths are hidden", MAX_HIDDEN);
+    if (config.hidden_count == MAX_HIDDEN) return fail("too many hidden paths (limit %d)", MAX_HIDDEN);
     config.hidden[config.hidden_count++] = value;
     return true;
 }
@@ -71,7 +71,7 @@ static void handle_config_frame(void *context, const struct frame *frame) {
     struct pairs pairs = make_pairs(frame->payload, frame->size); /* the order keeps its strings */
     while (next_pair(&pairs, &key, &value))
         if (!parse_config_pair(key, value)) report_fatal(failure());
-    if (!config.has_token || !config.has_user) report_fatal("token= and user= must be given");
+    if (!config.has_token || !config.has_user) report_fatal("token= and user= are required");
     config.is_set = true;
 }
 
@@ -117,8 +117,9 @@ static void handle_agent_frame(void *context, const struct frame *frame) {
 static void init_home(void) {
     umask(0); /* the kernel there has applied that of the program */
     if (!open_listener(config.address, config.port, config.token)) report_fatal(failure());
-    if (config.locks != NULL && !open_lock_listener(config.locks)) report_fatal("cannot listen for locks");
-    if (!init_invalidation()) report_fatal("this kernel does not tell of changes (fanotify)");
+    if (config.locks != NULL && !open_lock_listener(config.locks))
+        report_fatal("cannot listen on the lock handover socket");
+    if (!init_invalidation()) report_fatal("cannot watch for file changes: fanotify is unavailable");
     int empty, home_root = mask_files(config.hidden, config.hidden_count, &config.user, &empty);
     if (home_root < 0) report_fatal(failure());
     init_nodes(home_root, empty);
@@ -131,7 +132,7 @@ static void init_home(void) {
     if (config.exports_only) init_exports(config.home);
     if (!switch_credentials(&config.user, config.user.uid == 0 ? FILE_CAPABILITIES : 0) ||
         !restrict_syscalls(false))
-        report_fatal("cannot take the rights of the user");
+        report_fatal("cannot switch to the user's credentials");
     init_content_log();
 }
 

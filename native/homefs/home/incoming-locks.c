@@ -151,5 +151,6 @@ static void *serve_lock_clients(void *unused) {
 
 void start_lock_listener(void) {
     pthread_t thread;
-    if (pthread_create(&thread, NULL, serve_lock_clients, NULL) != 0) die(EXIT_REFUSED, "no threads");
+    if (pthread_create(&thread, NULL, serve_lock_clients, NULL) != 0)
+        die(EXIT_REFUSED, "cannot create a thread");
 }

@@ -248,7 +248,8 @@ static void *run_retry_thread(void *unused) {
 
 void start_lock_retries(void) {
     pthread_t thread;
-    if (pthread_create(&thread, NULL, run_retry_thread, NULL) != 0) die(EXIT_REFUSED, "no threads");
+    if (pthread_create(&thread, NULL, run_retry_thread, NULL) != 0)
+        die(EXIT_REFUSED, "cannot create a thread");
 }
 
 /* Answers with the number of this owner's locks, if it has any. */

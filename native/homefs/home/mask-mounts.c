@@ -53,7 +53,7 @@ static bool mask_path(int mask_source, const char *path, struct stat *mask_stat)
 static bool hide_path(int mask_source, const char *path) {
     struct stat mask_stat = {0};
     char found[PATH_MAX];
-    if (path[0] != '/') return fail("cannot hide %s: it does not begin with /", path);
+    if (path[0] != '/') return fail("cannot hide %s: not an absolute path", path);
     if (resolve_hidden_path(path, found) && !mask_path(mask_source, found, &mask_stat)) return false;
     add_hidden_path(path, mask_stat.st_dev);
     return true;
@@ -80,7 +80,7 @@ static bool mask_proc_mounts(int mask_source) {
     size_t size = 0;
     bool ok = true;
     FILE *mounts = fopen("self/mountinfo", "re");
-    if (mounts == NULL) return fail("cannot read the mounts: %m");
+    if (mounts == NULL) return fail("cannot read the mount table: %m");
     while (ok && getline(&line, &size, mounts) > 0) {
         if (strstr(line, " - proc ") == NULL || sscanf(line, "%*s %*s %*s %*s %4095s", path) != 1) continue;
         unescape(path);
@@ -100,7 +100,8 @@ static bool unmask_shm(int shm_mount) {
 
 /* As their user finds them, for root may be kept out of his home directory by a file server. */
 static bool hide_all(int mask_source, char *const *paths, size_t count, const struct user *user) {
-    bool ok = setgroups(user->group_count, user->groups) == 0 || fail("cannot take the user's groups: %m");
+    bool ok =
+        setgroups(user->group_count, user->groups) == 0 || fail("cannot switch to the user's groups: %m");
     setfsgid(user->gid);
     setfsuid(user->uid);
     init_hidden_paths();
@@ -115,7 +116,7 @@ int mask_files(char *const *paths, size_t count, const struct user *user, int *e
     /* Private: what is mounted at home later would otherwise come to lie on top. */
     if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
         chdir("/proc") != 0)
-        return fail("cannot make a mount namespace: %m") - 1;
+        return fail("cannot create a mount namespace: %m") - 1;
     int shm_mount = clone_mount(AT_FDCWD, SHM_PATH, false); /* -1: there is none */
     int mask_source = make_mask_source(), mount_point = open_mount_point(AT_FDCWD, "/proc"),
         source_copy = dup(mask_source);
@@ -127,7 +128,7 @@ int mask_files(char *const *paths, size_t count, const struct user *user, int *e
     close(source_copy);
     *empty = make_empty_mount();
     ok = ok && ((*empty >= 0 && restrict_mount(*empty, MOUNT_ATTR_RDONLY, false)) ||
-                fail("cannot make an empty directory: %m"));
+                fail("cannot create an empty directory: %m"));
     int root = ok ? open("/", O_PATH | O_DIRECTORY | O_CLOEXEC) : -1;
     return root >= 0 || !ok ? root : fail("cannot open /: %m") - 1;
 }

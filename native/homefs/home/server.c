@@ -52,10 +52,10 @@ bool open_listener(const char *address, long port, const unsigned char *token) {
     socklen_t size = sizeof bound;
     bool is_ipv4 = address == NULL || inet_pton(AF_INET, address, &ipv4_address.sin_addr) == 1;
     if (!is_ipv4 && inet_pton(AF_INET6, address, &bound.sin6_addr) != 1)
-        return fail("address=%.64s is not numeric", address);
+        return fail("address=%.64s: expected a numeric IP address", address);
     const void *at = is_ipv4 ? (void *)&ipv4_address : (void *)&bound;
     listener = socket(is_ipv4 ? AF_INET : AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    if (listener < 0) return fail("cannot make a socket: %m");
+    if (listener < 0) return fail("cannot create a socket: %m");
     setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &ENABLED, sizeof ENABLED);
     if (bind(listener, at, is_ipv4 ? sizeof ipv4_address : sizeof bound) != 0 ||
         listen(listener, MAX_HANDSHAKES) != 0 || getsockname(listener, (struct sockaddr *)&bound, &size) != 0)
@@ -133,7 +133,7 @@ static void *serve_requests(void *unused) {
         pthread_mutex_lock(&receive_lock);
         while (current.fd < 0) pthread_cond_wait(&linked, &receive_lock);
         bool is_accepted = receive_request(&request, frame);
-        if (!is_accepted) disconnect_locked("the connection broke");
+        if (!is_accepted) disconnect_locked("connection lost");
         /* Noted while no other connection can take its place: or it could be done twice. */
         is_accepted = is_accepted && begin_request(&request);
         idle -= is_accepted;
@@ -152,7 +152,7 @@ static void adopt_link(struct tls_link *connection, struct hello *hello) {
     tls_link_shutdown(&current);
     pthread_mutex_unlock(&link_lock);
     pthread_mutex_lock(&receive_lock);
-    disconnect_locked("there is a new connection");
+    disconnect_locked("replaced by a new connection");
     pthread_mutex_lock(&link_lock);
     current.fd = connection->fd;
     current.session = connection->session;
@@ -223,5 +223,5 @@ void start_serving(void) {
     ensure_idle_thread();
     pthread_mutex_unlock(&receive_lock);
     if (threads == 0 || pthread_create(&thread, NULL, accept_connections, NULL) != 0)
-        die(EXIT_REFUSED, "no threads");
+        die(EXIT_REFUSED, "cannot create a thread");
 }

@@ -200,7 +200,7 @@ static void *read_requests(void *unused) {
         ssize_t length = read(device, in, MAX_MESSAGE_BYTES);
         is_reading_device = false;
         if (length > 0) handle_request(in);
-        else if (errno == ENODEV) report_fatal("the room is not mounted any more");
+        else if (errno == ENODEV) report_fatal("the sandbox's file system was unmounted");
         else if (errno == EPERM) poll(NULL, 0, MOUNT_RETRY_MS); /* it is not mounted yet */
         else if (errno != EINTR && errno != EAGAIN && errno != ENOENT)
             report_fatal("cannot read from /dev/fuse");
@@ -371,9 +371,9 @@ void start_fuse_threads(bool is_restart) {
     const struct fuse_out_header resend = {.len = sizeof resend, .error = NOTIFY_RESEND};
     pthread_t thread;
     if (is_restart && write(device, &resend, sizeof resend) < 0)
-        report_fatal("the room's server was killed, and this kernel does not ask again (Linux 6.9 does)");
+        report_fatal("the sandbox's FUSE server was killed, and resending its requests requires Linux 6.9");
     for (size_t i = 0; i < sizeof THREADS / sizeof *THREADS; i++)
-        if (pthread_create(&thread, NULL, THREADS[i], NULL) != 0) die(EXIT_REFUSED, "no threads");
+        if (pthread_create(&thread, NULL, THREADS[i], NULL) != 0) die(EXIT_REFUSED, "cannot create a thread");
 }
 
 struct request_key {

@@ -39,11 +39,12 @@ bool init_home_link(const char *host, long port, const unsigned char *token) {
         address.ipv6.sin6_family = AF_INET6;
         address.ipv6.sin6_port = number;
     } else {
-        return fail("host=%.64s is not numeric", host);
+        return fail("host=%.64s: expected a numeric IP address", host);
     }
     context = tls_token_context(token, false);
     while (hello.session == 0)
-        if (getrandom(&hello.session, sizeof hello.session, 0) < 0) return fail("no random numbers: %m");
+        if (getrandom(&hello.session, sizeof hello.session, 0) < 0)
+            return fail("cannot generate random bytes: %m");
     return true;
 }
 
@@ -75,10 +76,10 @@ static const char *connect_home(void) {
                         tls_link_receive(&current, &response, sizeof response, HANDSHAKE_TIMEOUT_MS) &&
                         response.magic == HELLO_MAGIC;
     if (has_response && response.session != hello.session)
-        report_fatal("the home does not know this room any more");
+        report_fatal("the home node no longer recognizes this sandbox");
     if (has_response) hello.invalidation_count = response.invalidation_count;
     else tls_link_close(&current);
-    return has_response ? NULL : "the home does not answer";
+    return has_response ? NULL : "the home node is not responding";
 }
 
 static void *resend_pending(void *unused) {
@@ -95,7 +96,7 @@ static void receive_replies(struct fuse_out_header *message) {
             deliver_reply(message);
             continue;
         }
-        if (message->error == NOTIFY_GOODBYE) report_fatal("its home has ended it");
+        if (message->error == NOTIFY_GOODBYE) report_fatal("the home node closed the session");
         queue_invalidation(message);
         hello.invalidation_count++;
     }
@@ -118,13 +119,14 @@ static void *run_link_thread(void *unused) {
         report_status(FRAME_CONNECTED, NULL, 0);
         last_reported = NULL;
         /* By another thread: the home may want to answer before it hears more. */
-        if (pthread_create(&sender, NULL, resend_pending, NULL) != 0) die(EXIT_REFUSED, "no threads");
+        if (pthread_create(&sender, NULL, resend_pending, NULL) != 0)
+            die(EXIT_REFUSED, "cannot create a thread");
         receive_replies(message);
         tls_link_shutdown(&current);
         pthread_join(sender, NULL);
         set_request_link(NULL);
         tls_link_close(&current);
-        report_status_text(FRAME_DISCONNECTED, "the connection broke");
+        report_status_text(FRAME_DISCONNECTED, "connection lost");
     }
     return unused;
 }
@@ -132,5 +134,6 @@ static void *run_link_thread(void *unused) {
 void start_home_link(bool is_restart) {
     pthread_t thread;
     if (is_restart) hello.invalidation_count = UINT64_MAX; /* what a killed one has heard may be lost */
-    if (pthread_create(&thread, NULL, run_link_thread, NULL) != 0) die(EXIT_REFUSED, "no threads");
+    if (pthread_create(&thread, NULL, run_link_thread, NULL) != 0)
+        die(EXIT_REFUSED, "cannot create a thread");
 }

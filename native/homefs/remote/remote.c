@@ -43,14 +43,14 @@ static bool *is_sandbox_ready; /* shared: the room is there */
 static bool parse_config_pair(const char *key, char *value) {
     if (strcmp(key, "host") == 0) config.host = value;
     if (strcmp(key, "port") == 0 && !parse_number(value, 1, 65535, &config.port))
-        return fail("port=%.20s is no port", value);
+        return fail("port=%.20s: invalid port number", value);
     if (strcmp(key, "token") == 0) config.has_token = parse_hex(value, config.token, sizeof config.token);
     if (strcmp(key, "user") == 0) config.has_user = parse_user(value, &config.user);
     if (strcmp(key, "name") == 0) config.sandbox.name = value;
     if (strcmp(key, "network") == 0) config.sandbox.has_network = strcmp(value, "own") == 0;
     if (strcmp(key, "share") != 0) return true;
     if (config.sandbox.shared_count == MAX_SHARED)
-        return fail("more than %d file systems are shared", MAX_SHARED);
+        return fail("too many shared file systems (limit %d)", MAX_SHARED);
     config.shared[config.sandbox.shared_count++] = value;
     return true;
 }
@@ -65,7 +65,7 @@ static void handle_config_frame(void *context, const struct frame *frame) {
         if (!parse_config_pair(key, value)) report_fatal(failure());
     if (!config.has_token || !config.has_user || config.host == NULL || config.port == 0 ||
         config.sandbox.name == NULL)
-        report_fatal("host=, port=, token=, user= and name= must be given");
+        report_fatal("host=, port=, token=, user= and name= are required");
     config.is_set = true;
 }
 
@@ -108,7 +108,7 @@ static void init_remote(void) {
     protect_from_reclaim();
     limit_memory();
     if (!switch_credentials(&UNPRIVILEGED_USER, 1ULL << CAP_IPC_LOCK) || !restrict_syscalls(true))
-        report_fatal("cannot lay down the rights of root");
+        report_fatal("cannot drop root privileges");
 }
 
 /* Waits for the room to be there, or for the reason why not. */
@@ -143,7 +143,8 @@ void run_remote(void) {
     start_fuse_threads(is_restart);
     start_home_link(is_restart);
     if (*is_sandbox_ready) report_status(FRAME_SANDBOX, &holder, sizeof holder);
-    else if (pthread_create(&thread, NULL, await_holder, NULL) != 0) die(EXIT_REFUSED, "no threads");
+    else if (pthread_create(&thread, NULL, await_holder, NULL) != 0)
+        die(EXIT_REFUSED, "cannot create a thread");
     serve_agent(handle_agent_frame, NULL);
     exit(0);
 }

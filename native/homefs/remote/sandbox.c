@@ -39,7 +39,8 @@ static int run_mount;
 static const unsigned NOSUID_NODEV = MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV;
 
 static void add_layer(const char *path, int mount) {
-    if (mount < 0 || layer_count == MAX_LAYERS) die(EXIT_REFUSED, "cannot mount %s of this node: %m", path);
+    if (mount < 0 || layer_count == MAX_LAYERS)
+        die(EXIT_REFUSED, "cannot mount this node's %s in the sandbox: %m", path);
     snprintf(layers[layer_count].path, sizeof layers->path, "%s", path);
     layers[layer_count++].mount = mount;
 }
@@ -125,7 +126,7 @@ static int mount_home(const struct sandbox_config *sandbox) {
     int mount = make_mount("fuse", NOSUID_NODEV,
                            (const char *const[]){"source", sandbox->name, "subtype", "krg", "fd", device,
                                                  "rootmode", "40755", "user_id", uid, "group_id", gid, NULL});
-    if (mount < 0) die(EXIT_REFUSED, "cannot mount the home's files: %m");
+    if (mount < 0) die(EXIT_REFUSED, "cannot mount the home node's file system: %m");
     return mount;
 }
 
@@ -161,7 +162,7 @@ static void attach_layers(int root) {
         const char *path = layers[i].path;
         int mount_point = open_mount_point(root, path[1] == '\0' ? "." : path + 1);
         if ((mount_point < 0 || !attach_mount(layers[i].mount, mount_point)) && !layers[i].is_shared)
-            die(EXIT_REFUSED, "cannot mount %s on the home's files: %m", path);
+            die(EXIT_REFUSED, "cannot mount %s in the sandbox: %m", path);
     }
 }
 
@@ -176,7 +177,7 @@ static int mount_home_root(int mount) {
 /* The home's files become /, and what was there is gone. */
 static void pivot_to_home(int mount, int read_ahead) {
     int root = mount_home_root(mount);
-    if (root < 0) die(EXIT_REFUSED, "cannot mount the home's files: %m");
+    if (root < 0) die(EXIT_REFUSED, "cannot mount the home node's file system: %m");
     int shm_mount = clone_mount(root, "dev/shm", false); /* the home's, on top of this node's /dev */
     attach_layers(root);
     if (shm_mount >= 0 && !attach_mount(shm_mount, open_mount_point(root, "dev/shm")))
@@ -185,7 +186,7 @@ static void pivot_to_home(int mount, int read_ahead) {
     (void)set; /* else it is slower */
     if (fchdir(root) != 0 || syscall(SYS_pivot_root, ".", ".") != 0 || umount2(".", MNT_DETACH) != 0 ||
         chdir("/") != 0)
-        die(EXIT_REFUSED, "cannot make the home's files the root: %m");
+        die(EXIT_REFUSED, "cannot make the home node's file system the root directory: %m");
 }
 
 /* Root of no rights, whom a user's `kill -9 -1` does not reach. Lasts as long as those who answer. A killed
@@ -195,7 +196,7 @@ static _Noreturn void hold_sandbox(int lifeline_fd, int supervisor_fd, int abort
     static const struct user UNPRIVILEGED_USER = {0};
     struct pollfd poll_entries[] = {{.fd = 0, .events = POLLIN}, {.fd = 1, .events = POLLIN}};
     if (!switch_credentials(&UNPRIVILEGED_USER, 0) || !restrict_syscalls(false))
-        die(EXIT_REFUSED, "cannot lay down the rights: %m");
+        die(EXIT_REFUSED, "cannot drop privileges: %m");
     dup2(lifeline_fd, 0);
     dup2(supervisor_fd, 1);
     dup2(abort, 2);
@@ -215,12 +216,12 @@ static _Noreturn void build_sandbox(const struct sandbox_config *sandbox, int li
     int namespace_flags = CLONE_NEWNS | CLONE_NEWUTS | (sandbox->has_network ? CLONE_NEWNET : 0);
     if (unshare(namespace_flags) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
         sethostname(sandbox->name, strlen(sandbox->name)) != 0)
-        die(EXIT_REFUSED, "cannot make namespaces: %m");
+        die(EXIT_REFUSED, "cannot create namespaces: %m");
     int mount = mount_home(sandbox), read_ahead = open_read_ahead(mount), abort = open_abort(mount);
     close(sandbox->device); /* or this would wait for ever when those who answer are gone */
     collect_layers(sandbox);
     if (!switch_credentials(sandbox->user, setup_capabilities))
-        die(EXIT_REFUSED, "cannot become its user: %m");
+        die(EXIT_REFUSED, "cannot switch to the sandbox's user: %m");
     pivot_to_home(mount, read_ahead);
     hold_sandbox(lifeline_fd, supervisor_fd, abort);
 }

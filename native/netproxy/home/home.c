@@ -45,10 +45,10 @@ static bool parse_config_pair(const char *key, char *value) {
     if (strcmp(key, "address") == 0) config.address = value;
     if (strcmp(key, "sockets") == 0) config.sockets = value;
     if (strcmp(key, "port") == 0 && !parse_number(value, 0, 65535, &config.port))
-        return fail("port=%.20s is no port", value);
+        return fail("port=%.20s: invalid port number", value);
     if (strcmp(key, "token") == 0) config.has_token = parse_hex(value, config.token, sizeof config.token);
     if (strcmp(key, "user") == 0) config.has_user = parse_user(value, &config.user);
-    if (strcmp(key, "limited") == 0) enable_address_filter();
+    if (strcmp(key, "filter-addresses") == 0) enable_address_filter();
     return true;
 }
 
@@ -60,7 +60,7 @@ static void handle_config_frame(void *unused, const struct frame *frame) {
     struct pairs pairs = make_pairs(frame->payload, frame->size); /* the order keeps its strings */
     while (next_pair(&pairs, &key, &value))
         if (!parse_config_pair(key, value)) report_fatal(failure());
-    if (!config.has_token || !config.has_user) report_fatal("token= and user= must be given");
+    if (!config.has_token || !config.has_user) report_fatal("token= and user= are required");
     config.is_set = true;
 }
 
@@ -90,7 +90,7 @@ static uint16_t open_listener(void) {
             (struct sockaddr_in6){.sin6_family = AF_INET6, .sin6_port = htons((uint16_t)config.port)};
         size = sizeof bind_address.ipv6;
         if (inet_pton(AF_INET6, config.address, &bind_address.ipv6.sin6_addr) != 1)
-            report_fatal("address= is not numeric");
+            report_fatal("address=: expected a numeric IP address");
     }
     listener = socket(bind_address.any.sa_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &ENABLED, sizeof ENABLED);
@@ -227,12 +227,13 @@ static int tick(void) {
 static void init_home(void) {
     context = tls_token_context(config.token, true);
     uint16_t port = open_listener();
-    if (config.sockets != NULL && !open_migration_listener(config.sockets)) report_fatal("sockets= is taken");
-    if (!init_listening_ports()) report_fatal("this kernel does not tell of sockets (sock_diag)");
+    if (config.sockets != NULL && !open_migration_listener(config.sockets))
+        report_fatal("sockets=: address already in use");
+    if (!init_listening_ports()) report_fatal("cannot list sockets: sock_diag is unavailable");
     /* Root's programs may listen on any port here. */
     if (!switch_credentials(&config.user, config.user.uid == 0 ? 1ULL << CAP_NET_BIND_SERVICE : 0) ||
         !restrict_syscalls(true))
-        report_fatal("cannot take the rights of the user");
+        report_fatal("cannot switch to the user's credentials");
     epoll_fd = create_loop(handle_message, handle_agent_frame);
     for (int i = 0; i < MAX_HANDSHAKES; i++) handshakes[i].link.fd = -1;
     init_flows(epoll_fd, 1);

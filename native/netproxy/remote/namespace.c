@@ -34,7 +34,7 @@ static int open_tun(void) {
     if (fd >= 0 && ioctl(fd, TUNSETIFF, &request) == 0 && ioctl(fd, TUNSETVNETHDRSZ, &size) == 0 &&
         ioctl(fd, TUNSETOFFLOAD, TUN_F_CSUM | TUN_F_TSO4 | TUN_F_TSO6) == 0)
         return fd;
-    fail("this node has no TUN: %m");
+    fail("TUN devices are unavailable on this node: %m");
     if (fd >= 0) close(fd);
     return -1;
 }
@@ -90,7 +90,7 @@ static int open_loopback(void) {
     if (fd >= 0 && setsockopt(fd, IPPROTO_IPV6, IPV6_HDRINCL, &ENABLED, sizeof ENABLED) == 0 &&
         setsockopt(fd, SOL_SOCKET, SO_MARK, &MARK, sizeof MARK) == 0)
         return fd;
-    fail("this kernel has no IPv6: %m");
+    fail("IPv6 is unavailable in this kernel: %m");
     return -1;
 }
 
@@ -100,9 +100,9 @@ bool open_network(struct network *network, char *const *addresses, size_t count)
     if (network->tun < 0) return false;
     apply_sysctls();
     if (!bring_up_device("lo", 0) || !bring_up_device(TUN_DEVICE, TUN_MTU))
-        return fail("cannot set up its TUN: %m");
+        return fail("cannot set up the sandbox's TUN device: %m");
     add_addresses(addresses, count);
-    return (set_routes(4) && set_routes(6)) || fail("cannot set up its routes: %m");
+    return (set_routes(4) && set_routes(6)) || fail("cannot set up the sandbox's routes: %m");
 }
 
 void inject_packet(const struct network *network, unsigned char *packet, size_t size) {

@@ -66,11 +66,11 @@ static bool parse_config_pair(const char *key, char *value) {
     if (strcmp(key, "host") == 0) config.host = value;
     if (strcmp(key, "sockets") == 0) config.sockets = value;
     if (strcmp(key, "port") == 0 && !parse_number(value, 1, 65535, &config.port))
-        return fail("port=%.20s is no port", value);
+        return fail("port=%.20s: invalid port number", value);
     if (strcmp(key, "sandbox") == 0 && !parse_number(value, 1, 4194304, &config.sandbox_pid))
-        return fail("sandbox=%.20s is no process", value);
+        return fail("sandbox=%.20s: invalid PID", value);
     if (strcmp(key, "token") == 0) config.has_token = parse_hex(value, config.token, sizeof config.token);
-    if (strcmp(key, "own") == 0 && config.address_count < MAX_ADDRESSES)
+    if (strcmp(key, "home-address") == 0 && config.address_count < MAX_ADDRESSES)
         config.addresses[config.address_count++] = value;
     return true;
 }
@@ -84,7 +84,7 @@ static void handle_config_frame(void *unused, const struct frame *frame) {
     while (next_pair(&pairs, &key, &value))
         if (!parse_config_pair(key, value)) report_fatal(failure());
     if (!config.has_token || config.host == NULL || config.port == 0)
-        report_fatal("host=, port= and token= must be given");
+        report_fatal("host=, port= and token= are required");
     config.is_set = true;
 }
 
@@ -390,7 +390,7 @@ static void enter_network(void) {
     snprintf(path, sizeof path, "/proc/%ld/ns/net", config.sandbox_pid);
     int netns_fd = config.sandbox_pid == 0 ? -1 : open(path, O_RDONLY | O_CLOEXEC);
     if ((config.sandbox_pid == 0 ? unshare(CLONE_NEWNET) : setns(netns_fd, CLONE_NEWNET)) != 0)
-        report_fatal("cannot enter the room's network");
+        report_fatal("cannot enter the sandbox's network namespace");
     if (netns_fd >= 0) close(netns_fd);
 }
 
@@ -399,25 +399,28 @@ static void init_remote(void) {
     static const struct user UNPRIVILEGED_USER = {.uid = UNPRIVILEGED_UID, .gid = UNPRIVILEGED_UID};
     struct address address = {.family = strchr(config.host, ':') == NULL ? 4 : 6,
                               .port = htons((uint16_t)config.port)};
-    if (inet_pton(family_of(&address), config.host, address.bytes) != 1) report_fatal("host= is not numeric");
+    if (inet_pton(family_of(&address), config.host, address.bytes) != 1)
+        report_fatal("host=: expected a numeric IP address");
     home_size = to_sockaddr(&address, &home);
     home_socket = socket(family_of(&address), SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     tune_socket(home_socket);
-    if (config.sockets != NULL && !open_departure_listener(config.sockets)) report_fatal("sockets= is taken");
+    if (config.sockets != NULL && !open_departure_listener(config.sockets))
+        report_fatal("sockets=: address already in use");
     if (config.sandbox_pid != 0) init_services(config.sandbox_pid);
     enter_network();
-    if (!open_reconnect_listener()) report_fatal("the name krg-netproxy is taken in the room's network");
-    if (!init_listening_ports()) report_fatal("this kernel does not tell of sockets (sock_diag)");
-    if (!start_port_holder()) report_fatal("cannot start another process");
+    if (!open_reconnect_listener())
+        report_fatal("the socket name krg-netproxy is already in use in the sandbox");
+    if (!init_listening_ports()) report_fatal("cannot list sockets: sock_diag is unavailable");
+    if (!start_port_holder()) report_fatal("cannot fork");
     int holder = config.sandbox_pid == 0 ? start_namespace_holder() : (int)config.sandbox_pid;
     if (holder < 0 || !open_network(&guest_network, config.addresses, config.address_count) ||
         unshare(CLONE_NEWNET) != 0 || !open_network(&peer_network, NULL, 0))
         report_fatal(failure());
     context = tls_token_context(config.token, false);
     while (session == 0)
-        if (getrandom(&session, sizeof session, 0) < 0) report_fatal("no random numbers");
+        if (getrandom(&session, sizeof session, 0) < 0) report_fatal("cannot generate random bytes");
     if (!switch_credentials(&UNPRIVILEGED_USER, 1ULL << CAP_NET_ADMIN) || !restrict_syscalls(true))
-        report_fatal("cannot lay down the rights of root");
+        report_fatal("cannot drop root privileges");
     peer.keeps_descriptor = true;
     epoll_fd = create_loop(handle_message, handle_agent_frame);
     init_flows(epoll_fd, 2);

@@ -78,5 +78,5 @@ test('nodes that are saturated on purpose are alive', async () => {
   agent.close();
   for (const loop of loops) loop.stdin.end('done\n');
   await Promise.all(loops.map((loop) => loop.result()));
-  expect(await lab.output('n1', ['krgadm', 'log'])).not.toContain('taken for dead');
+  expect(await lab.output('n1', ['krgadm', 'log'])).not.toContain('declared dead');
 }, 120_000);

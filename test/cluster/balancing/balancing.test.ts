@@ -66,7 +66,7 @@ test('loops of one node spread over all, each asked for', async () => {
   const pids = await startLoops(LOOPS);
   await eventually(() => locations(pids), isSpread, SPREAD_TIMEOUT_MS);
   expect(await crashLab.shell('n1').run('krgadm log')).toMatch(
-    /decision n1 has .*: moving \d+ \(awk\), which would save/,
+    /decision n1 has .*: migrating \d+ \(awk\), which would save/,
   );
 }, 300_000);
 
@@ -119,7 +119,7 @@ test('an idle node sends for work where the busy one cannot offer it', async () 
   // who had its answer late does not say so, though the process comes
   await eventually(
     () => crashLab.shell('n1').run('krgadm log'),
-    (log) => /n[23] asked n1 for work and gets \d+/.test(log),
+    (log) => /n[23] requested work from n1 and receives \d+/.test(log),
     40_000,
   );
   crashLab.releaseAll();

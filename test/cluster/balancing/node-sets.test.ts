@@ -3,7 +3,7 @@
 import { connectTo } from '../../helpers/node-client';
 import { CrashLab } from '../../helpers/crash-lab';
 import { eventually, PRINT_NODE } from '../../helpers/migration';
-import { refusalText, refusalTranscript } from '../../helpers/refusal-matchers';
+import { refusalLike, refusalText, refusalTranscript } from '../../helpers/refusal-matchers';
 
 const crashLab = new CrashLab();
 let started: number[] = [];
@@ -69,24 +69,25 @@ test('a program begins only where it may, also when nothing is born away by itse
 });
 
 test.each([
-  ['--deny n9 true', 2, '--deny n9: there is no node called "n9"; the nodes are 1 (n1), 2 (n2), 3 (n3)'],
+  ['--deny n9 true', 2, refusalText('unknown-node-name', '--deny n9', '"n9"', '1 (n1), 2 (n2), 3 (n3)')],
+  ['--allow n2 --deny 2 true', 2, refusalText('empty-node-set')],
   [
-    '--allow n2 --deny 2 true',
+    '--node n2 --deny n2 true',
     2,
-    'no node would be left that it may run on: allow another one, or deny fewer',
+    refusalText('placement-contradicts-node-sets', '--node n2', 'n2', 'denies n2'),
   ],
-  ['--node n2 --deny n2 true', 2, '--node n2: it may not run on n2, its user denies n2'],
-  ['--allow', 2, '--allow wants nodes such as n2,n3, or all'],
+  ['--allow', 2, '--allow requires a list of nodes such as n2,n3, or all'],
   ['--deny n1 krgrun --home true', 0, ''],
   [
     '--home --allow n1 krgrun --node n2 true',
     1,
-    '--node n2: it may not run on n2, its user allows only n1 (inherited; --allow or --deny would change that)',
+    refusalText('placement-denied-by-node-sets', '--node n2', 'n2', 'allows only n1'),
   ],
 ])('krgrun %s', async (options, code, message) => {
-  expect(await runRemotely(`krgrun ${options}`)).toBe(
-    `${message === '' ? '' : `krgrun: ${message}\n`}[${code}]`,
-  );
+  const output = await runRemotely(`krgrun ${options}`);
+  if (typeof message === 'string')
+    expect(output).toBe(`${message === '' ? '' : `krgrun: ${message}\n`}[${code}]`);
+  else expect(output).toMatch(new RegExp(`^krgrun: .*${message.source}\n\\[${code}\\]$`));
 });
 
 test('where no node that it may run on is there, it does not begin at all', async () => {
@@ -96,7 +97,7 @@ test('where no node that it may run on is there, it does not begin at all', asyn
     (text) => text.includes('3:unreachable'),
   );
   expect(await run('n1', 'krgrun --allow n3 echo began')).toMatch(
-    /^krgrun: (no node that it may run on takes it now: its user allows only n3|.*n3.*)\n\[1\]$/,
+    /^krgrun: (no allowed node can accept the program now: the user allows only n3.*|.*n3.*)\n\[1\]$/,
   );
   await crashLab.lab.boot('n3');
   await crashLab.waitUntilSeesAllNodes('n1');
@@ -128,7 +129,7 @@ test('it moves along, is inherited by children, survives agents, and no hand bre
     refusalTranscript('migrate', 'node-not-allowed', pid, 'n3'),
   );
   expect(await crashLab.shell('n3').run(`krgadm why ${pid}`)).toContain(
-    'Its user allows only n1, n2 and denies n3.',
+    'The user of the process allows only n1, n2 and denies n3.',
   );
   // of one member only, and it holds for what moves with it
   expect(await run('n3', `krgadm allow ${child} n2`)).toBe('[0]');
@@ -157,17 +158,17 @@ test('a process on a node that it may no longer run on leaves, from home and fro
   const busy = await start('--home', "awk 'BEGIN { while (1) n++ }'");
   for (const pid of [asleep, busy]) {
     expect(await run('n3', `krgadm deny ${pid} n1,n3`)).toMatch(
-      /\) is on n1, where it may not run now, and leaves as soon as it can and another node takes it\n\[0\]$/,
+      /\) is on n1, where it is no longer allowed to run; it will migrate as soon as possible\n\[0\]$/,
     );
     await waitUntilOnNode(pid, 'n2');
     expect(await run('n3', `krgadm allow ${pid} n3; krgadm deny ${pid} none`)).toMatch(
-      /no node would be left/,
+      refusalText('empty-node-set'),
     ); // in one step it would be nowhere
     await run('n3', `krgadm deny ${pid} none; krgadm allow ${pid} 3`);
     await waitUntilOnNode(pid, 'n3');
   }
   expect(await crashLab.shell('n1').run('krgadm log')).toMatch(
-    /n1 decision \d+ \(sleep\) may not run on n1 by its node sets, n2 takes it/,
+    /n1 decision \d+ \(sleep\) may not run on n1 because of its node sets, so it migrates to n2/,
   );
 });
 
@@ -181,7 +182,7 @@ test('what nothing moves by itself stays, and it is said how it goes', async () 
   );
   started.push(plain);
   expect(await run('n1', `krgadm deny ${plain} n1`)).toBe(
-    `${plain} (sleep) is on n1, where it may not run now; nothing moves it by itself, since it has not CAN_MIGRATE: migrate it\n[0]`,
+    `${plain} (sleep) is on n1, where it is no longer allowed to run; it lacks CAN_MIGRATE, so migrate it manually\n[0]`,
   );
   expect(
     await run(
@@ -201,10 +202,10 @@ test('a node is emptied with regard to them, and what may run nowhere else stays
   const third = await start('--home --deny n2');
   const only = await start('--home --allow n1');
   const done = await run('n2', 'krgadm nodes expel n1');
-  expect(done).toContain(`${third} (sleep) runs on n3\n`);
-  expect(done).toContain(`${only} (sleep) stays: it may run on no other node: its user allows only n1\n`);
+  expect(done).toContain(`${third} (sleep) migrated to n3\n`);
+  expect(done).toContain(`${only} (sleep) not migrated: no other node is allowed: its user allows only n1\n`);
   // other tests' programs may be on their way still
-  expect(done).toMatch(/\nn1: \d+ process(es)? left, \d+ that cannot move stays?\n\[0\]$/);
+  expect(done).toMatch(/\nn1: \d+ process(es)? migrated, \d+ not migratable\n\[0\]$/);
 });
 
 test('a process that is being moved is not touched', async () => {
@@ -229,7 +230,7 @@ test('an agent older than a set is asked nothing it does not know: ids travel, n
   try {
     expect(await agent.capabilities({ pid, changes: [{ set: 'deny', spec: '9' }] })).toMatchObject({
       ok: false,
-      error: { kind: 'bad-input', message: 'there is no node 9' },
+      error: refusalLike('unknown-node-argument', 9),
     });
     expect(
       await agent.capabilities({

@@ -31,7 +31,7 @@ test('with stay nothing leaves by itself, which krgadm why says; with nostay it 
   // on a busy machine a node is suspected for a moment
   await eventually(
     () => run('n2', 'krgadm node status 1'),
-    (text) => text === 'n1 is online\nstay is on: no process leaves the node by itself\n[0]',
+    (text) => text === 'n1 is online\nstay is on: no process migrates off the node automatically\n[0]',
   );
   const loops = [
     await start('n1', "krgrun awk 'BEGIN { while (1) n++ }'"),
@@ -43,7 +43,7 @@ test('with stay nothing leaves by itself, which krgadm why says; with nostay it 
     (text) => text.includes('keeps'),
   );
   expect(explanation).toContain(
-    'n1 keeps its processes (stay): it stays until `krgadm node nostay n1` or a migrate by hand.',
+    'n1 pins all processes (stay): run `krgadm node nostay n1`, or migrate the process manually.',
   );
   expect(await nodes()).toEqual(['n1', 'n1']);
   expect(await run('n1', 'mosctl nostay')).toBe('[0]');
@@ -59,10 +59,10 @@ test('bring fetches what is away and keeps it; expel sends guests away and lets 
     (name) => name === 'sleep\n[0]',
   );
   expect(await run('n1', `migrate ${pid} n2 && mosctl bring; krgadm node status`)).toBe(
-    `1/1 ${pid} (sleep) runs on n1\nn1 has its processes home: 1 process came\nn1 is online\nlstay is on: no process that was born on the node leaves it by itself; guests may\n[0]`,
+    `1/1 ${pid} (sleep) migrated to n1\nn1 has no remote processes: 1 process returned\nn1 is online\nlstay is on: local processes do not migrate off the node automatically; guests still do\n[0]`,
   );
   expect(await run('n1', `migrate ${pid} n2 && mosctl expel n2`)).toBe(
-    `1/1 ${pid} (sleep) runs on n1\nn2 has no guests: 1 process left\n[0]`,
+    `1/1 ${pid} (sleep) migrated to n1\nn2 has no guests: 1 process migrated\n[0]`,
   );
   await lab.kill('n2');
   await lab.boot('n2');
@@ -88,7 +88,8 @@ test('a quiet node is online, and what it tells others of its load is nothing', 
   );
   await eventually(
     () => run('n1', 'mosctl isup n2; mosctl getload n2'),
-    (text) => text === 'yes\nmosctl: n2 is quiet: ask there\n[1]',
+    (text) =>
+      text.startsWith('yes\n') && refusalTranscript('mosctl', 'node-load-hidden', 'n2').test(text.slice(4)),
   );
   expect(await run('n2', 'mosctl getload')).toMatch(/^\d+\.\d\d\n\[0\]$/);
   expect(await run('n1', 'mosctl noquiet n2')).toBe('[0]');

@@ -3,6 +3,7 @@
 import { CrashLab } from '../../helpers/crash-lab';
 import { eventually, PRINT_NODE } from '../../helpers/migration';
 import { connectTo } from '../../helpers/node-client';
+import { refusalTranscript, refusalText } from '../../helpers/refusal-matchers';
 
 const crashLab = new CrashLab();
 let started: string[] = [];
@@ -63,7 +64,7 @@ test('why a process stays tells who declined it, when and why, and so does the l
   );
   started = loops.split('\n');
   await shell.run('krgadm cluster start');
-  const rejectionPattern = /(n[23]) did not take (\d+): \1 .*\[target-memory-pressure\]/;
+  const rejectionPattern = /(n[23]) rejected (\d+): \1 .*\[target-memory-pressure\]/;
   const log = await eventually(
     () => shell.run('krgadm log'),
     (text) => rejectionPattern.test(text),
@@ -72,7 +73,7 @@ test('why a process stays tells who declined it, when and why, and so does the l
   const [, node = '', pid = ''] = rejectionPattern.exec(log) ?? [];
   expect(await crashLab.shell('n3').run(`krgadm why ${pid}`)).toMatch(
     new RegExp(
-      `${node} was asked [\\d.]+ (ms|s|min) ago and did not take it: ${node} .*\\[target-memory-pressure\\]\\.`,
+      `${node} rejected the process [\\d.]+ (ms|s|min) ago: ${node} .*\\[target-memory-pressure\\]\\.`,
     ),
   );
   for (const name of ['n2', 'n3'])
@@ -90,7 +91,7 @@ test('what could not come home, since it has a file locked, does not leave by it
   );
   await eventually(
     () => shell.run(`krgadm why ${started.at(-1) ?? ''}`),
-    (text) => text.includes('it has a file locked, and could come home only when it has let go'),
+    (text) => text.includes('it holds a file lock and could not return home until it releases the lock'),
   );
 });
 
@@ -100,7 +101,7 @@ test('settings outlast the power of a node', async () => {
   await crashLab.lab.boot('n3');
   await crashLab.waitUntilSeesAllNodes('n1');
   expect(await run('n1', 'krgadm scheduler show --node n3')).toMatch(
-    /\npolicy +none +balance [^]*\nspeed of n3 +1.50 +set by hand\n[^]*\nmove-tries +2 +3 /,
+    /\npolicy +none +balance [^]*\nspeed of n3 +1.50 +set manually\n[^]*\nmigration-attempts +2 +3 /,
   );
   await crashLab
     .shell('n1')
@@ -138,22 +139,28 @@ test('a process from before krg is known by the PID that ps shows and by its ali
   started.push(preexistingPid);
   await waitForComm(preexistingPid, 'sleep');
   const alias = String((1 << 22) | Number(preexistingPid));
-  const message = `${alias} (sleep) is on n1, where its PID is ${preexistingPid}: it was started before krg, so that is not unique in the cluster and it cannot move.\n[0]`;
+  const message = `${alias} (sleep) is on n1, where its PID is ${preexistingPid}: it started before krg, so its PID is not unique in the cluster and it cannot migrate.\n[0]`;
   expect(await run('n1', `krgadm why ${preexistingPid}`)).toBe(message);
   expect(await run('n2', `krgadm why ${alias}`)).toBe(message);
-  expect(await run('n1', 'krgadm why 1')).toBe('krgadm: 1 is part of krg on n1 and does not move\n[1]');
-  expect(await run('n1', 'krgadm why 999')).toBe(
-    'krgadm: there is no process 999: its home would be no node of this cluster\n[1]',
+  expect(await run('n1', 'krgadm why 1')).toMatch(
+    refusalTranscript('krgadm', 'krg-process-not-scheduled', 1, 'n1'),
   );
-  expect(await run('n1', 'krgadm why 98304')).toBe('krgadm: there is no process 98304 on n1\n[1]');
+  expect(await run('n1', 'krgadm why 999')).toMatch(refusalTranscript('krgadm', 'pid-outside-cluster', 999));
+  expect(await run('n1', 'krgadm why 98304')).toMatch(
+    refusalTranscript('krgadm', 'pid-not-found-on-node', 98_304, 'n1'),
+  );
 });
 
 test('the way of deciding is shown, set on all nodes or one, refused in a sentence, and survives the agent', async () => {
-  expect(await run('n1', 'krgadm scheduler set policy=best')).toBe(
-    'krgadm: there is no policy "best"; wanted balance, mosix, round-robin or none\n[2]',
+  expect(await run('n1', 'krgadm scheduler set policy=best')).toMatch(
+    new RegExp(
+      `^krgadm: .*${refusalText('invalid-scheduler-choice', '"best"', 'policy', 'balance, mosix, round-robin, none').source}\n\\[2\\]$`,
+    ),
   );
-  expect(await run('n1', 'krgadm scheduler set policy=none reservation-ms=7')).toBe(
-    'krgadm: reservation-ms is "7"; wanted a number from 1000 to 60000, or default\n[2]',
+  expect(await run('n1', 'krgadm scheduler set policy=none reservation-ms=7')).toMatch(
+    new RegExp(
+      `^krgadm: .*${refusalText('invalid-scheduler-number', '"7"', 'reservation-ms', 1000, 60_000).source}\n\\[2\\]$`,
+    ),
   );
   // nothing was changed by half
   expect(await run('n1', 'krgadm scheduler')).toMatch(/^n1, n2, n3:\n[^]*\npolicy +balance +balance +\S/);
@@ -189,13 +196,13 @@ test('why a process is where it is, wherever it runs', async () => {
   await shell.run(`migrate ${migratable} n2`);
   const answer = await eventually(
     () => crashLab.shell('n3').run(`krgadm why ${migratable}`),
-    (text) => text.includes('came to n2'),
+    (text) => text.includes('migrated to n2'),
   );
   expect(answer).toMatch(
-    /it has moved once in .*\.\nn2 has [\d.]+ runnable on \d+ CPUs?[^]*Balancing is off on n2: it stays until `krgadm cluster start`/,
+    /it has migrated once in .*\.\nn2 has [\d.]+ runnable on \d+ CPUs?[^]*Balancing is off on n2: run `krgadm cluster start`/,
   );
   expect(await crashLab.shell('n3').run(`krgadm why ${plain}`)).toContain(
-    'is on n1: it has not CAN_MIGRATE, so nothing moves it by itself',
+    'is on n1: it lacks CAN_MIGRATE, so it does not migrate automatically',
   );
   expect(await shell.run('krgadm why 65000 2>&1; krgadm why x 2>&1; krgadm why 131071 2>&1')).toBe(
     'krgadm: there is no process 65000: its home would be no node of this cluster\nkrgadm: "x" is not a PID; write a number such as 65601\nkrgadm: there is no process 131071 on n1',
@@ -235,7 +242,7 @@ sh -c 'echo $$ > secrets.pid; ${login} sh /tmp/kept/secrets' > /dev/null 2>&1 &`
   };
   // once they have computed for a second
   const isClassified = ([keys = '', lines, secrets = '']: string[]): boolean =>
-    keys.endsWith('[interactive-terminal]') && lines === '' && /keeper\) guards/.test(secrets);
+    keys.endsWith('[interactive-terminal]') && lines === '' && /keeper\) is non-dumpable/.test(secrets);
   await eventually(reasons, isClassified, 60_000);
   agent.close();
 });

@@ -112,8 +112,8 @@ test('what root had opened for a user it opens again, unless it is another file 
   await run.result();
   renameSync(log, `${log}.old`);
   writeFileSync(log, '', { mode: 0o600 });
-  expect((await lab.exec('n1', ['restart', String(pid)])).stderr).toBe(
-    `restart: ${log}, which its user may not open, is not the file any more that it had open\n`,
+  expect((await lab.exec('n1', ['restart', String(pid)])).stderr).toMatch(
+    refusalStderr('restart', 'restricted-file-replaced', log),
   );
   renameSync(`${log}.old`, log);
   const restarted = lab.spawn('n1', ['restart', String(pid)]);
@@ -131,7 +131,9 @@ test('a program that was killed goes on from its checkpoint, with its PID and th
   await waitForGrowth(journal);
   expect(await lab.exec('n1', ['restart', String(pid)])).toMatchObject({
     code: 1,
-    stderr: `restart: ${pid} (counter) cannot have its PIDs back: ${pid} is counter now; end that first\n`,
+    stderr: expect.stringMatching(
+      refusalStderr('restart', 'restart-pid-in-use', `${pid} (counter)`, pid, 'counter'),
+    ) as string,
   });
   await lab.output('n1', ['kill', '-9', String(pid)]);
   await run.result();
@@ -170,8 +172,8 @@ test('a dump that fails leaves the program as it is and nothing on disk', async 
   expect(readdirSync(store)).toEqual([]);
   await waitForGrowth(journal);
   await lab.output('n1', ['krgcapset', '-k', String(pid), '-p', '-CHECKPOINTABLE', '-i', '-CHECKPOINTABLE']);
-  expect((await lab.exec('n1', ['checkpoint', String(pid)])).stderr).toBe(
-    `checkpoint: ${pid} (counter) may not be saved: CHECKPOINTABLE was taken from the permitted set of ${pid}\n`,
+  expect((await lab.exec('n1', ['checkpoint', String(pid)])).stderr).toMatch(
+    refusalStderr('checkpoint', 'not-checkpointable', `${pid} (counter)`, pid),
   );
   await lab.output('n1', ['kill', String(pid)]);
   expect((await run.result()).code).toBe(5);
@@ -205,7 +207,7 @@ test('only who may signal it saves it and starts it again, with the files that i
   ];
   expect(await lab.exec('n1', as(USER + 1, 'checkpoint', String(pid)), { cwd: '/' })).toMatchObject({
     code: 1,
-    stderr: `checkpoint: (${pid}): Operation not permitted\n`,
+    stderr: expect.stringMatching(refusalStderr('checkpoint', 'process-not-permitted', pid)) as string,
   });
   for (const node of ['n2', 'home']) await lab.output('n1', ['migrate', String(pid), node]);
   await lab.output('n1', as(USER, 'checkpoint', '--kill', String(pid)), { cwd: '/' });
@@ -215,7 +217,7 @@ test('only who may signal it saves it and starts it again, with the files that i
   );
   expect(await lab.exec('n1', as(USER + 1, 'restart', String(pid)), { cwd: '/' })).toMatchObject({
     code: 1,
-    stderr: `restart: there is no checkpoint of ${pid} on this node that is yours\n`,
+    stderr: expect.stringMatching(refusalStderr('restart', 'no-own-checkpoint', pid)) as string,
   });
   expect(await lab.output('n1', as(USER, 'restart', '--list'), { cwd: '/' })).toContain(String(pid));
   const secret = join(scratch.path, 'secret');
@@ -225,15 +227,13 @@ test('only who may signal it saves it and starts it again, with the files that i
   expect(await lab.exec('n1', ['restart', String(pid)])).toMatchObject({
     code: 1,
     stderr: expect.stringMatching(
-      /could not be started again: Can't open file .*: Permission denied/,
+      /cannot restart process \d+: Can't open file .*: Permission denied/,
     ) as string,
   });
   expect(readFileSync(secret, 'utf8')).toBe('root\n');
   expect(await lab.exec('n1', as(USER, 'restart', String(pid)), { cwd: '/' })).toMatchObject({
     code: 1,
-    stderr: expect.stringMatching(
-      /^restart: .* could not be started again: .*Permission denied\n$/,
-    ) as string,
+    stderr: expect.stringMatching(/^restart: cannot restart process \d+: .*Permission denied\n$/) as string,
   });
   renameSync(`${journal}.kept`, journal);
   const wrongGroupCommand = [
@@ -246,8 +246,8 @@ test('only who may signal it saves it and starts it again, with the files that i
     'restart',
     String(pid),
   ];
-  expect((await lab.exec('n1', wrongGroupCommand, { cwd: '/' })).stderr).toBe(
-    `restart: ${pid} (counter) had group ${USER}, which you have not: root can start it again\n`,
+  expect((await lab.exec('n1', wrongGroupCommand, { cwd: '/' })).stderr).toMatch(
+    refusalStderr('restart', 'restart-needs-privilege', `${pid} (counter)`, `group ${USER}`),
   );
   const first = lab.spawn('n1', as(USER, 'restart', String(pid)), { stdin: '', cwd: '/' });
   await waitForGrowth(journal);

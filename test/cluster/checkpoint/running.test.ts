@@ -72,7 +72,7 @@ test('a program that writes all the time comes back with all of its memory, but 
     expect(await waitForChecks(logFile)).toEqual(Array(CHECK_COUNT).fill('right empty'));
   }
   const log = await shell.run('krgadm log');
-  expect(log.match(/was saved as version \d.*, frozen for \d+ ms$/gm)).toHaveLength(CHECKPOINT_COUNT);
+  expect(log.match(/was checkpointed as version \d.*, frozen for \d+ ms$/gm)).toHaveLength(CHECKPOINT_COUNT);
   await shell.run(`kill -9 ${pid}`);
 }, 120_000);
 
@@ -92,7 +92,7 @@ test('a save has links to the memory that has not changed since the one before, 
   const { code, stderr } = await lab.exec('n1', ['restart', String(pid)]);
   expect([code, stderr]).toEqual([
     1,
-    expect.stringMatching(/v2 is damaged: 1\/pages-\d+\.img\.zst is not what was written/),
+    expect.stringMatching(/v2 is damaged: 1\/pages-\d+\.img\.zst does not match its checksum/),
   ]);
 }, 120_000);
 
@@ -108,9 +108,7 @@ test.each(['source-round', 'source-frozen', 'source-dumped'])(
       `until [ -e ${file}.reached ]; do sleep 0.02; done; kill -9 $(pgrep -x krg-precopy); rm ${file}`,
     );
     expect((await checkpointing.result()).code).toBe(0); // it is written while it stands still
-    expect(await shell.run('krgadm log')).toMatch(
-      /could not be copied while it ran: krg-precopy has ended$/m,
-    );
+    expect(await shell.run('krgadm log')).toMatch(/pre-copy was not used: krg-precopy exited$/m);
     await shell.run(`echo exit > ${file}`);
     expect((await lab.exec('n1', ['checkpoint', '-q', String(pid)])).code).not.toBe(0);
     // restart asks the next agent

@@ -2,6 +2,7 @@
 // started without any wrapper.
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually, locateProcess } from '../../helpers/migration';
+import { refusalStderr } from '../../helpers/refusal-matchers';
 
 let lab: Lab;
 
@@ -35,7 +36,7 @@ test('krgadm cluster start, krgcapset -d +CAN_MIGRATE, and ordinary loops of tha
     () => Promise.resolve(run.stderr),
     (text) =>
       text ===
-      'krgcapset: USE_REMOTE_MEMORY is kept, inherited and shown, but has no effect: krg does not put pages into the memory of other nodes; a process short of memory moves, which CAN_MIGRATE allows\n',
+      'krgcapset: USE_REMOTE_MEMORY is accepted for compatibility, but has no effect: krg does not swap to other nodes; with CAN_MIGRATE, a process migrates when memory is low\n',
   );
   await eventually(
     async () => (await Promise.all(loops.map((pid) => locateProcess(lab, pid)))).sort().join(),
@@ -60,5 +61,5 @@ test('sets change for whom they are: children inherit, a foreign user is refused
     'setpriv --reuid 65534 --regid 65534 --clear-groups krgcapset -k $$ -d +CAN_MIGRATE; exit $?',
   ]);
   expect(foreign.code).toBe(1);
-  expect(foreign.stderr).toMatch(/^krgcapset: \(\d+\): Operation not permitted\n$/);
+  expect(foreign.stderr).toMatch(refusalStderr('krgcapset', 'process-not-permitted', /\(\d+\)/));
 });

@@ -2,7 +2,7 @@
 import type { Lab } from '../../helpers/lab';
 import { eventually, PRINT_NODE, locateProcess } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
-import { refusalText } from '../../helpers/refusal-matchers';
+import { refusalStderr, refusalText } from '../../helpers/refusal-matchers';
 
 let lab: Lab;
 
@@ -117,15 +117,19 @@ test('the old names put programs where they did, and keep them there', async () 
 });
 
 test.each([
-  ['krgsh -n n9 true', 2, 'krgsh: -n n9: there is no such node; krgadm nodes lists them\n'],
+  [
+    'krgsh -n n9 true',
+    2,
+    expect.stringMatching(refusalStderr('krgsh', 'unknown-node-argument', 'n9')) as string,
+  ],
   ['krgsh nosuchcommand', 127, 'krgrun: nosuchcommand: command not found\n'],
   [
     'mosrun -k true',
     2,
-    'mosrun: -k: krg does not keep the lock of the shell; say -l (may move) or -L (stays)\n',
+    expect.stringMatching(refusalStderr('mosrun', 'unsupported-mosrun-feature', '-k', '-l', '-L')) as string,
   ],
-  ['bpsh -1 true', 2, 'bpsh: -1: krg has no master node; name nodes such as 1,3-5, or -a for all\n'],
-  ['bpstat -l', 2, 'bpstat: -l: bpstat takes no options here; krgadm nodes status --long says more\n'],
+  ['bpsh -1 true', 2, expect.stringMatching(refusalStderr('bpsh', 'no-master-node', '-1')) as string],
+  ['bpstat -l', 2, 'bpstat: -l: options are not supported; for details, run krgadm nodes status --long\n'],
 ])('%s ends with %d and says why', async (command, code, stderr) => {
   expect(await shell(command)).toMatchObject({ code, stdout: '', stderr });
 });

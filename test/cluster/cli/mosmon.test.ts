@@ -104,16 +104,16 @@ test('a process is found on its node and moved from there with a keypress; the m
   await open();
   terminal.type('Enter');
   expect(await terminal.waitForScreen(new RegExp(`^n1  node 1 .*online\\n[^]*\\n *${pid} n1 .*awk`))).toMatch(
-    /of it guests[^]* CANTMOVE +COMMAND\n/,
+    /from guests[^]* CANTMOVE +COMMAND\n/,
   );
   // The agent has computed, too, and comes first for a moment.
   await terminal.waitForScreen(
-    new RegExp(`^n1 [^]*, (?!0\\.00)\\d+\\.\\d\\d computing\\n[^]* COMMAND\\n *${pid} `),
+    new RegExp(`^n1 [^]*, (?!0\\.00)\\d+\\.\\d\\d busy\\n[^]* COMMAND\\n *${pid} `),
   );
   terminal.type('M');
-  await terminal.waitForScreen(new RegExp(`move ${pid} \\(awk\\) to: _`));
+  await terminal.waitForScreen(new RegExp(`migrate ${pid} \\(awk\\) to: _`));
   terminal.type('n9', 'Enter');
-  await terminal.waitForScreen(/there is no node called "n9"; the nodes are 1 \(n1\), 2 \(n2\), 3 \(n3\)/);
+  await terminal.waitForScreen(/there is no node named "n9"\. Known nodes: 1 \(n1\), 2 \(n2\), 3 \(n3\)/);
   terminal.type('m', 'n2', 'Enter');
   await terminal.waitForScreen(new RegExp(`${pid} runs on n2, frozen for \\d+ ms of \\d+ ms`));
   expect(await locateProcess(lab, pid)).toBe('n2');
@@ -197,7 +197,7 @@ test('a bug ends it with a sentence on the screen that stays', async () => {
   writeFileSync(bug, "process.on('SIGUSR2', () => { throw new Error('boom'); });\n");
   await open(`NODE_OPTIONS='--require ${bug}' mosmon`);
   await runInNode('kill', '-USR2', await pidOfMosmon());
-  expect(await expectCleanExit(1)).toContain('mosmon: this is a bug in mosmon: boom\n');
+  expect(await expectCleanExit(1)).toContain('mosmon: internal error in mosmon: boom\n');
 });
 
 test('an agent that does not answer is said to be gone, and asked until it is back', async () => {
@@ -205,7 +205,7 @@ test('an agent that does not answer is said to be gone, and asked until it is ba
   const agent = await runInNode('pgrep', '-o', '-f', AGENT_PATTERN);
   await runInNode('kill', '-STOP', agent);
   await terminal.waitForScreen(
-    /^LOAD [^\n]*figures \d+ s old\n[^]*\nagent not reachable, trying again \(the agent at /,
+    /^LOAD [^\n]*data \d+ s old\n[^]*\nagent unreachable, retrying \(the agent at /,
   );
   terminal.type('m'); // it still listens
   await terminal.waitForScreen(/^MEMORY /);

@@ -1,6 +1,7 @@
 // The tools as a user types them, against real agents.
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually, locateProcess } from '../../helpers/migration';
+import { refusalStderr } from '../../helpers/refusal-matchers';
 
 let lab: Lab;
 
@@ -24,11 +25,15 @@ test('krgrun --node starts a command there: PID, home, output and status are tho
 });
 
 test.each([
-  ['krgrun --node n7 true', 2, 'krgrun: there is no node called "n7"; the nodes are 1 (n1), 2 (n2)\n'],
+  [
+    'krgrun --node n7 true',
+    2,
+    expect.stringMatching(refusalStderr('krgrun', 'unknown-node-name', '"n7"', '1 (n1), 2 (n2)')) as string,
+  ],
   [
     'krgrun --nosuch true',
     2,
-    'krgrun: --nosuch is no option: wanted --node NODE, --best, --home, --files home|node, --network home|node, --allow NODES, --deny NODES, --lock, --survive, --output=held, --io-uring, --no-io-uring or --ipc\n',
+    'krgrun: unknown option --nosuch: expected --node NODE, --best, --home, --files home|node, --network home|node, --allow NODES, --deny NODES, --lock, --survive, --output=held, --io-uring, --no-io-uring or --ipc\n',
   ],
   ['krgrun /nonexistent', 127, 'krgrun: /nonexistent: command not found\n'],
   ['krgrun /etc/passwd', 126, 'krgrun: /etc/passwd: Permission denied\n'],
@@ -70,7 +75,7 @@ test('with balancing on two loops spread by themselves, a locked one stays, and 
   expect(await locateProcess(lab, locked)).toBe('n1');
   expect((await shell('krgadm cluster stop --stay')).stdout).toBe('Stopping cluster... done\n');
   const migrationLogPattern = new RegExp(
-    `n1 decision .*moving ${unlocked} \\(awk\\)[^]*n1 migration ${unlocked} \\(awk\\) moved to n2 \\(balancing\\)`,
+    `n1 decision .*migrating ${unlocked} \\(awk\\)[^]*n1 migration ${unlocked} \\(awk\\) migrated to n2 \\(balancing\\)`,
   );
   // told a moment after it runs there
   await eventually(
@@ -125,6 +130,6 @@ test('a command whose agent ends before it answers says so', async () => {
   );
   expect(done).toMatchObject({
     stdout: '1\n',
-    stderr: 'krgwait: lost the agent before it answered; krgadm log may say what became of it\n',
+    stderr: 'krgwait: lost the connection to the agent before it replied; check krgadm log for the outcome\n',
   });
 });

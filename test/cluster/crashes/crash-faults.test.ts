@@ -160,7 +160,7 @@ describe.each<[MigrationKind]>([['first'], ['onward']])('%s move', (move) => {
       // Let go now it would be frozen for good when CRIU is done.
       await eventually(
         () => crashLab.lab.output(node, ['krgps', '--no-headers', '-o', 'cantmove']),
-        (text) => text.includes('frozen until the CRIU that dumps it has ended'),
+        (text) => text.includes('frozen until the CRIU dump exits'),
       );
       rmSync(pauseFile);
     };
@@ -218,7 +218,7 @@ describe('krg-inject is killed', () => {
       },
       after: () => undefined,
     });
-    expect(await noticed).toMatch(/it runs on n2; .* not its deputy yet/);
+    expect(await noticed).toMatch(/runs on n2, but has no deputy yet/);
     expectOutcome({ expected: 'target' }, observed, true);
     expect(await crashLab.findLeftovers()).toBe('');
   });

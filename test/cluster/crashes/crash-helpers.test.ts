@@ -79,7 +79,7 @@ test('the sender is killed of a program that is held until its memory is across:
   expect(await migration).toMatchObject({ code: 0, stderr: '' });
   expect(await fixture.check()).toBe('right 0');
   expect(await crashLab.shell('n1').run('krgadm log')).toMatch(
-    /krg-pages of \d+ \(lazy\) had ended and was started again/,
+    /krg-pages of \d+ \(lazy\) exited and was restarted/,
   );
   expect(await fixture.stop()).toMatch(/ok\nstatus 0$/);
   expect(await crashLab.findLeftovers()).toBe('');

@@ -43,9 +43,10 @@ test('who cannot know stays frozen until its home is back, and krgps says so', a
   const listProcesses = (): Promise<string> =>
     crashLab.shell('n2').run("krgps --no-headers -o comm,stat,cantmove | grep '^journal'");
   const counts = (text: string): number[] =>
-    [/^journal +F\S* +frozen until its home n1 says/gm, /^journal +F\S* +held until its home n1 says/gm].map(
-      (pattern) => text.match(pattern)?.length ?? 0,
-    );
+    [
+      /^journal +F\S* +frozen until home node n1 reports/gm,
+      /^journal +F\S* +paused until home node n1 reports/gm,
+    ].map((pattern) => text.match(pattern)?.length ?? 0);
   await runScenario(crashLab, program, scratch.path, {
     migration: 'onward',
     cells,

@@ -90,7 +90,7 @@ test('a program whose home is silent for too long stands still, also when its ow
   await crashLab.shell('n1').run(`kill -STOP ${homeAgentPid}`);
   const state = (): Promise<string> =>
     crashLab.shell('n2').run(`krgps --no-headers -o stat,cantmove -p ${pid}`);
-  const isFrozen = (text: string): boolean => /^F\S* +stands still until its home n1 answers/.test(text);
+  const isFrozen = (text: string): boolean => /^F\S* +frozen until home node n1 responds/.test(text);
   await eventually(state, isFrozen, EXIT_TIMEOUT_MS);
   await crashLab.killAgent('n2');
   await eventually(state, isFrozen, EXIT_TIMEOUT_MS);

@@ -6,7 +6,7 @@ import { eventually, migrateTo, locateProcess } from '../../helpers/migration';
 import type { Lab } from '../../helpers/lab';
 import { callAgent } from '../../helpers/node-client';
 import { sharedLab } from '../../helpers/shared-lab';
-import { refusalText, refusalStderr } from '../../helpers/refusal-matchers';
+import { refusalStderr, refusalText } from '../../helpers/refusal-matchers';
 
 let lab: Lab;
 beforeAll(async () => {
@@ -55,14 +55,14 @@ test('own processes that may move leave for the other nodes, others stay and are
   const done = await lab.exec('n1', ['krgadm', 'nodes', 'expel']);
   expect(done).toMatchObject({
     code: 0,
-    stdout: expect.stringContaining('n1 is empty: 8 processes left\n') as string,
+    stdout: expect.stringContaining('n1 drained: 8 processes migrated\n') as string,
   });
   const nodes = await nodeOf(migratable);
   expect([...new Set(nodes)].sort()).toEqual(['n2', 'n3']); // sleepers are spread
   expect(await nodeOf(pinned)).toEqual(['n1']);
   expect(done.stdout).not.toContain(String(pinned[0]));
   const log = await lab.exec('n1', ['krgadm', 'log']);
-  expect(log.stdout).toContain('n1 takes processes again');
+  expect(log.stdout).toContain('n1 accepts processes again');
   await killAll('n1', [...migratable, ...pinned]);
 }, 60_000);
 
@@ -77,7 +77,7 @@ test('guests go home, asked for from anywhere', async () => {
   const done = await lab.exec('n3', ['krgadm', 'nodes', 'expel', 'n2']);
   expect(done).toMatchObject({
     code: 0,
-    stdout: expect.stringContaining('n2 is empty: 3 processes left\n') as string,
+    stdout: expect.stringContaining('n2 drained: 3 processes migrated\n') as string,
   });
   expect(await nodeOf(guests)).toEqual(['n1', 'n1', 'n1']);
   await eventually(
@@ -92,7 +92,7 @@ test('what cannot move stays with its reason, and with --all the rest leaves too
   await lab.exec('n1', ['krgcapset', '--lock', '--pid', String(locked)]);
   const [plain = 0] = await startSleepers('n1', 1, 'sleep 1000');
   const done = await lab.exec('n1', ['krgadm', 'nodes', 'expel', '--all']);
-  expect(done.stdout).toMatch(refusalText('locked-by-user', `${locked} (sleep) stays: `));
+  expect(done.stdout).toMatch(refusalText('locked-by-user', `${locked} (sleep) not migrated: `));
   expect(done.code).toBe(0);
   expect(await nodeOf([locked])).toEqual(['n1']);
   expect((await nodeOf([plain]))[0]).toMatch(/^n[23]$/);
@@ -117,14 +117,14 @@ test('while a node is emptied it takes nobody and is not emptied twice; an inter
   });
   expect(await lab.exec('n2', ['krgadm', 'nodes', 'expel', 'n1'])).toMatchObject({
     code: 1,
-    stderr: 'krgadm: n1 is being emptied already\n',
+    stderr: expect.stringMatching(refusalStderr('krgadm', 'drain-in-progress', 'n1')) as string,
   });
   const toolPid = drain.stdout.split('\n')[0] ?? '';
   await lab.exec('n1', ['kill', '-INT', toolPid]);
-  await drain.waitForOutput(/waiting for those under way/);
+  await drain.waitForOutput(/waiting for migrations in progress/);
   rmSync(failpoint('n1', 'home-prepared'));
   const { code, stdout } = await drain.result();
-  expect([code, /n1: interrupted, (\d+) processes left\n$/.exec(stdout)?.[1]]).toEqual([
+  expect([code, /n1: interrupted, (\d+) processes migrated\n$/.exec(stdout)?.[1]]).toEqual([
     1,
     String((await nodeOf(pids)).filter((node) => node !== 'n1').length),
   ]);
@@ -141,13 +141,15 @@ test('a machine is rebooted without its guests, which come back to it; what woul
   expect(await lab.exec('n1', ['krgadm', 'nodes', 'reboot', 'n2'])).toMatchObject({
     code: 1,
     stdout: '',
-    stderr: expect.stringContaining(`${localPid} (sleep) began there and would end with it`) as string,
+    stderr: expect.stringMatching(refusalText('reboot-would-kill', 'n2', `${localPid} (sleep)`)) as string,
   });
   await killAll('n2', [localPid]);
   const bootId = await lab.output('n2', ['cat', '/proc/sys/kernel/random/boot_id']);
   const done = await lab.exec('n1', ['krgadm', 'nodes', 'reboot', 'n2'], { timeoutMs: 60_000 });
   expect(done).toMatchObject({ code: 0, stderr: '' });
-  expect(done.stdout).toMatch(/\nn2 reboots\nn2 is back after \d+ s\n(\d+ \(sleep\) runs on n2\n){2}$/);
+  expect(done.stdout).toMatch(
+    /\nn2 is rebooting\nn2 is back after \d+ s\n(\d+ \(sleep\) migrated back to n2\n){2}$/,
+  );
   expect(await lab.output('n2', ['cat', '/proc/sys/kernel/random/boot_id'])).not.toBe(bootId);
   expect(await nodeOf(guests)).toEqual(['n2', 'n2']);
   await killAll('n1', guests);
@@ -176,17 +178,19 @@ test('an upgrade goes from machine to machine, this one last, and stops at the f
   expect(done).toMatchObject({ code: 0, stderr: '' });
   expect(done.stdout).toMatch(
     new RegExp(
-      `^n2:\n${guest} .* runs on n[13]\nn2\n${guest} .* runs on n2\nn3:\nn3\nn3 reboots\nn3 is back .*\nn1:\nn1\ndone: n2, n3, n1\n$`,
+      `^n2:\n${guest} .* migrated to n[13]\nn2\n${guest} .* migrated back to n2\nn3:\nn3\nn3 is rebooting\nn3 is back .*\nn1:\nn1\ndone: n2, n3, n1\n$`,
     ),
   );
   expect(await upgrade('test $(readlink /run/krg/node) != n3', '--nodes', '1,3')).toMatchObject({
     code: 1,
-    stderr: 'krgadm: the command ended with status 1 on n3\nkrgadm: done: none; failed: n3; not begun: n1\n',
+    stderr: expect.stringMatching(
+      /^krgadm: .* status 1 on n3\b.*\[upgrade-command-failed\]\nkrgadm: done: none; failed: n3; not started: n1\n$/,
+    ) as string,
   });
   expect(await upgrade('true', '--reboot', '--nodes', 'n1')).toMatchObject({
     code: 1,
     stdout: 'n1:\ndone: n1\n',
-    stderr: expect.stringContaining('say krgadm nodes reboot n1 on another node') as string,
+    stderr: expect.stringMatching(refusalText('reboot-own-node', 'krgadm nodes reboot n1')) as string,
   });
   await killAll('n1', [guest]);
 }, 90_000);
@@ -205,6 +209,6 @@ test('an upgrade whose connection is lost finishes the machine that it is at', a
   await lab.output('n2', ['touch', '/run/go']);
   expect((await upgrading.result()).code).toBe(1);
   expect(await lab.output('n1', ['cat', '/var/log/krgadm.log'])).toMatch(
-    /^\S+ the connection is lost; .*\nended\nkrgadm: done: n2; not begun: n3$/,
+    /^\S+ terminal disconnected; .*\nended\nkrgadm: done: n2; not started: n3$/,
   );
 }, 90_000);

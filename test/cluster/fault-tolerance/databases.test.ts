@@ -92,7 +92,7 @@ const waitForFile = (name: string): Promise<string> =>
   );
 
 /** The line of the log that says that this job goes on, or these words. */
-async function waitForLogLine(name: string, phrase = 'goes on from'): Promise<string> {
+async function waitForLogLine(name: string, phrase = 'restarted from'): Promise<string> {
   const line = new RegExp(`\\b${await waitForFile(`${name}.ready`)} \\(python3\\) ${phrase}.*`);
   const log = await eventually(
     () => runInNode('krgadm log'),
@@ -143,7 +143,7 @@ beforeAll(async () => {
   await runInNode('chage -E 1 anna; chage -E 1 bob'); // none is begun again before he has changed his file
   await lab.kill('n1');
   await lab.boot('n1');
-  await waitForLogLine('later', 'is not begun again');
+  await waitForLogLine('later', 'was not restarted');
   await runInNode('touch /srv/jobs/lost; echo 5 1<> /srv/jobs/later');
   await lab.kill('n1'); // the next start is later than that
   await lab.boot('n1');
@@ -162,7 +162,7 @@ describe.each(['home', 'away'])('a job with SQLite, %s', (name) => {
   }, 120_000);
 
   test("what was found is kept beside as its user's, with its journal", async () => {
-    const backupPattern = new RegExp(`/${name}\\.db is put back, what was there is kept as ([^;\\s]+)`);
+    const backupPattern = new RegExp(`/${name}\\.db was rolled back; its previous content is in ([^;\\s]+)`);
     const backupPath = backupPattern.exec(await waitForLogLine(name))?.[1] ?? '';
     expect(await runInNode(`cd /srv/jobs; stat -c '%U %a' ${backupPath} ${backupPath}-journal`)).toBe(
       'anna 600\nanna 600',
@@ -181,8 +181,8 @@ test.each(['home', 'away'])(
 );
 
 test('one waits where another user has taken the name of its temporary directory', async () => {
-  expect(await waitForLogLine('steps-taken', 'is not begun again: /home')).toContain(
-    "is another user's by now",
+  expect(await waitForLogLine('steps-taken', 'was not restarted: /home')).toContain(
+    'now belongs to another user',
   );
   expect(await runInNode('cat /srv/jobs/steps-taken.out; find ~bob/steps-taken -type f')).toBe('');
 }, 120_000);
@@ -193,16 +193,16 @@ test('one that had come home finds the open file that it has renamed since', asy
 
 test('one whose database has a write-ahead log waits, and no log of its save is put beside that', async () => {
   const count = `python3 -c "import sqlite3; print(*sqlite3.connect('logged.db').execute('select count(*) from rows').fetchone())"`;
-  expect(await waitForLogLine('logged', 'is not begun again: /srv/jobs/logged.db')).toContain(
+  expect(await waitForLogLine('logged', 'was not restarted: /srv/jobs/logged.db')).toContain(
     'has a write-ahead log',
   );
   expect(await asUser('anna', `${count}; ls logged.db*`)).toBe('1\nlogged.db');
 }, 120_000);
 
 test.each([
-  ['shared', '/srv/jobs/shared: left as it is, since others write to it', '2'],
-  ['large', 'left as it is: such files have 65', '2'],
-  ['later', 'left as it is: others have changed /srv/jobs/later since', '6'],
+  ['shared', '/srv/jobs/shared: not rolled back, because of other writers', '2'],
+  ['large', 'not rolled back: the read-write files total 65', '2'],
+  ['later', 'not rolled back: /srv/jobs/later was modified by another process', '6'],
 ])(
   'a file that is not put back is named in the log: %s',
   async (name, message, count) => {

@@ -26,7 +26,9 @@ test('krgadm nodes reboot saves the jobs of the machine first', async () => {
     60_000,
   );
   const done = await lab.output('n2', ['krgadm', 'nodes', 'reboot', 'n1'], { timeoutMs: 100_000 });
-  expect(done).toMatch(/^saved, and begun again when n1 is back: \d+\nn1 reboots\nn1 is back/m);
+  expect(done).toMatch(
+    /^jobs that will restart from a checkpoint when n1 is back: \d+\nn1 is rebooting\nn1 is back/m,
+  );
   await runInNode('touch /srv/jobs/back');
   const expected = [...Array.from({ length: COUNT }, (_, index) => String(index + 1)), 'end'];
   const lines = await eventually(

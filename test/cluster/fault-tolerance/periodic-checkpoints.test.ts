@@ -106,7 +106,7 @@ test('with survive.after what has computed for so long is saved by itself', asyn
   const run = lab.spawn('n1', ['krgrun', '--home', 'bash', '-c', script], { stdin: '' });
   const job = await waitForJob(': busy', (found) => (found?.checkpointAgeMs ?? 0) > 0);
   expect(await runInNode('krgadm log')).toMatch(
-    new RegExp(`${job?.pid ?? 0} \\(bash\\) has computed for [\\d.]+ s: it is saved from now on`),
+    new RegExp(`${job?.pid ?? 0} \\(bash\\) has used [\\d.]+ s of CPU time: periodic checkpoints enabled`),
   );
   expect(await runInNode(`krgps --no-headers -p ${job?.pid ?? 0} -o ckpt,comm`)).toMatch(/^ *\d+s bash$/);
   await runInNode(`kill ${job?.pid ?? 0}`);

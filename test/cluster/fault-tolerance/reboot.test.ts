@@ -2,6 +2,7 @@
 // a person can say.
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/migration';
+import { refusalText } from '../../helpers/refusal-matchers';
 
 const TEAM = 51_077;
 const COUNT = 300;
@@ -91,12 +92,12 @@ test('a program that appends, and writes a result, ends as if nothing had been',
 test('one at the end of a pipe waits for more, and its user alone can give it that', async () => {
   const job = await waitForJob('sort', (found) => found?.state === 'waiting');
   const attach = `krgadm attach ${job?.pid ?? 0}`;
-  expect(job?.reason).toBe(`for input, which came from a pipe that is gone: ${attach} gives it another`);
+  expect(job?.reason).toBe(`input pipe is gone; reconnect with ${attach}`);
   const asOtherUser = ['setpriv', '--reuid', '51099', '--clear-groups', 'sh', '-c', attach];
   const otherUserResult = await lab.exec('n1', asOtherUser, { cwd: '/' });
   expect(otherUserResult).toMatchObject({
     code: 1,
-    stderr: expect.stringContaining('this job is not yours') as string,
+    stderr: expect.stringContaining('the job belongs to another user') as string,
   });
   await lab.output('n1', ['su', 'anna', '-c', attach], { cwd: '/', stdin: 'fig\n' });
   expect(await runInNode('cat /srv/jobs/fruit')).toBe('apple\nfig\npear\nsorted');
@@ -116,18 +117,20 @@ test('what others write to as well is left, and said so', async () => {
     () => runInNode('krgadm log'),
     (text) => text.includes('shared: left'),
   );
-  expect(log).toMatch(/goes on from its save of \d+s ago; \/srv\/jobs\/shared: left as it is, since others/);
+  expect(log).toMatch(
+    /restarted from a checkpoint taken \d+s ago; \/srv\/jobs\/shared: not rolled back, because of other writers/,
+  );
 }, 90_000);
 
 test("nothing begins for an account that is not valid, before it is; root's is for root to begin", async () => {
   const bobJob = await waitForJob('bobs', (job) =>
-    /account bob is not valid: Your account has expired/.test(job?.reason ?? ''),
+    refusalText('job-account-invalid', 'bob', 'Your account has expired').test(job?.reason ?? ''),
   );
   expect(bobJob?.state).toBe('pending');
   await runInNode('chage -E -1 bob');
   await waitForJob('bobs', (job) => job?.state === 'running');
-  const rootJob = await waitForJob('4321', (job) => /root can begin it again/.test(job?.reason ?? ''));
-  const restartCommand = /restart \/\S+$/.exec(rootJob?.reason ?? '')?.[0] ?? '';
+  const rootJob = await waitForJob('4321', (job) => refusalText('job-needs-root').test(job?.reason ?? ''));
+  const restartCommand = /restart \/[^\s`]+/.exec(rootJob?.reason ?? '')?.[0] ?? '';
   lab.spawn('n1', ['sh', '-c', restartCommand], { stdin: '' });
   await waitForJob('4321', (job) => job?.state === 'running');
 }, 90_000);

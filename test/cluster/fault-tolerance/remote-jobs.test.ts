@@ -74,8 +74,10 @@ test.each(['n2', 'n1'])(
 
 test('what a program starts after it has moved runs, and is said not to be saved', async () => {
   const script = 'krgrun --survive echo runs; krgcapset -d +SURVIVE 2>&1; exit';
-  expect(await runInNode(`krgrun --node n2 sh -c '${script}'`)).toMatch(/^runs\n.*is saved only with that/);
-  expect(await runInNode('krgadm log')).toContain('is not saved: what has started it has been moved');
+  expect(await runInNode(`krgrun --node n2 sh -c '${script}'`)).toMatch(
+    /^runs\n.*is checkpointed only as part of that program/,
+  );
+  expect(await runInNode('krgadm log')).toContain('is not checkpointed: its parent was migrated');
 }, 60_000);
 
 test('when its host dies while its home still writes the save, its files are as they were when that was made', async () => {

@@ -11,6 +11,7 @@ import {
   scratchDirectory,
   locateProcess,
 } from '../../helpers/migration';
+import { refusalText } from '../../helpers/refusal-matchers';
 import type { TestProcess } from '../../helpers/running';
 
 // Says each line it reads and notes it in three ways, and says what they add up to in the end.
@@ -273,7 +274,7 @@ test('a job stays together, and the work of a daemon that it has started before 
   await run.waitForOutput(/\d\n/);
   const [pid = '', child = ''] = run.stdout.trim().split(' ');
   await waitForCheckpointOnN3(Number(pid));
-  expect((await lab.exec('n1', ['migrate', child, 'n1'])).stderr).toContain(`is saved as one with ${pid}`);
+  expect((await lab.exec('n1', ['migrate', child, 'n1'])).stderr).toMatch(refusalText('part-of-job', pid));
   writeFileSync(join(directory, 'saved'), '');
   await eventually(
     () => Promise.resolve(readFileOrEmpty(join(directory, 'result'))),

@@ -85,7 +85,7 @@ test('one that is kept waiting holds up nobody else, and is begun once, whatever
   const agent = await runInNode(FIND_AGENT);
   // whoever asks before there is another one is told so
   await runInNode(`kill -9 ${agent}; until krgadm jobs > /dev/null 2>&1; do sleep 0.1; done`);
-  await waitForJob(ANNA, (job) => job?.reason === 'it is being begun again');
+  await waitForJob(ANNA, (job) => job?.reason === 'restart in progress');
   expect(await linesOf('log')).toEqual(before); // nothing is taken from who may not come back
   await runInNode(`echo 0 >> /srv/jobs/kept; rm /srv/hold.${ANNA}`);
   await waitForJob(ANNA, (job) => job?.state === 'running');
@@ -111,7 +111,7 @@ test('what was begun again comes back once more, and from the save before where 
   await lab.boot('n1');
   await waitForJob(ANNA, (job) => job?.state === 'running');
   expect(await runInNode('krgadm log')).toMatch(
-    new RegExp(`${pid} \\(sh\\) is not begun again: \\S+ is damaged: pages-1.img is not what was written`),
+    new RegExp(`${pid} \\(sh\\) was not restarted: \\S+ is damaged: pages-1.img does not match its checksum`),
   );
   const lines = await eventually(
     () => linesOf('log'),

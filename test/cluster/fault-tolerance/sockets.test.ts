@@ -66,7 +66,7 @@ test('when its host has died', async () => {
   await eventually(jobs, (text) => /n2 +\d+s .* running/.test(text), 60_000);
   await lab.kill('n2');
   const reasonPattern =
-    /n2 does not answer: if that lasts, it is begun again elsewhere in \d+ s, from its last save/;
+    /n2 is not responding: the job will restart on another node from its last checkpoint in \d+ s/;
   expect(await eventually(jobs, (text) => reasonPattern.test(text))).toMatch(/ waiting n2 does not/);
   const row = (await runInNode('krgps --no-headers -o pid,stat,node,cantmove')).split('\n');
   const [pid = ''] =

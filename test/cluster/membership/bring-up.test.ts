@@ -3,6 +3,7 @@ import { cpSync, existsSync, readFileSync, rmSync, symlinkSync, writeFileSync } 
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually, migrateTo, scratchDirectory, locateProcess } from '../../helpers/migration';
+import { refusalStderr, refusalText } from '../../helpers/refusal-matchers';
 
 let lab: Lab;
 let joinLine: string[];
@@ -39,16 +40,16 @@ test('before a cluster is made nothing answers, and nobody can be joined', async
   const token = `krg1.AAAAAAAA.${'A'.repeat(22)}.${'A'.repeat(43)}`;
   expect(await lab.exec('n2', ['krgadm', 'join', '10.77.0.1:7701', '--token', token])).toMatchObject({
     code: 1,
-    stderr: expect.stringContaining('cannot reach 10.77.0.1:7701') as string,
+    stderr: expect.stringMatching(refusalText('join-port-unreachable', '10.77.0.1:7701')) as string,
   });
   expect(await lab.exec('n2', ['krgadm', 'join', '10.77.0.1:7701', '--token', 'nonsense'])).toMatchObject({
     code: 2,
-    stderr: expect.stringContaining('that is no token') as string,
+    stderr: expect.stringMatching(refusalText('malformed-token')) as string,
   });
   expect(await lab.exec('n2', ['krgadm', 'join', 'a b', '--token', token])).toMatchObject({ code: 2 });
   expect(await lab.exec('n2', ['krgadm', 'init', '--name', '77'])).toMatchObject({
     code: 2,
-    stderr: expect.stringContaining('is no name for a node') as string,
+    stderr: expect.stringMatching(refusalText('invalid-node-name', 77)) as string,
   });
   expect(await lab.output('n2', ['sh', '-c', 'ls -A /etc/krg 2>/dev/null | wc -l'])).toBe('0');
 });
@@ -56,12 +57,12 @@ test('before a cluster is made nothing answers, and nobody can be joined', async
 test('init makes the first node and prints the line for the others', async () => {
   const done = await lab.exec('n1', ['krgadm', 'init', '--max-nodes', '127']);
   expect(done).toMatchObject({ code: 0, stderr: '' });
-  expect(done.stdout).toContain('n1 (10.77.0.1:7700) is node 1 of a new cluster.');
-  expect(done.stdout).toContain('There is no systemd here: krgd runs in the background');
+  expect(done.stdout).toContain('Created a new cluster: n1 (10.77.0.1:7700) is node 1.');
+  expect(done.stdout).toContain('krgd is running in the background');
   joinLine =
     /^ +(krgadm join 10\.77\.0\.1:7701 --token krg1\.\S+)$/m.exec(done.stdout)?.[1]?.split(' ') ?? [];
   expect(joinLine).toHaveLength(5);
-  expect(done.stdout).toContain('A program ends with the machine that it runs on.');
+  expect(done.stdout).toContain('A migrated process dies if the node that runs it');
   expect(await online('n1')).toBe(onlineList(1));
   const modes = await lab.output('n1', [
     'sh',
@@ -71,7 +72,7 @@ test('init makes the first node and prints the line for the others', async () =>
   expect(modes).toBe('700\n600');
   expect(await lab.exec('n1', ['krgadm', 'init'])).toMatchObject({
     code: 1,
-    stderr: expect.stringContaining('is a node already') as string,
+    stderr: expect.stringMatching(refusalText('already-a-node')) as string,
   });
 });
 
@@ -86,9 +87,7 @@ test('a token of another cluster is told nothing, and one whose secret is wrong 
   ]);
   expect(other).toMatchObject({
     code: 1,
-    stderr: expect.stringContaining(
-      'is not of the cluster that the token is for: nothing was told to it',
-    ) as string,
+    stderr: expect.stringMatching(refusalText('wrong-cluster', 'the token')) as string,
   });
   const wrong = await lab.exec('n2', [
     'krgadm',
@@ -99,7 +98,7 @@ test('a token of another cluster is told nothing, and one whose secret is wrong 
   ]);
   expect(wrong).toMatchObject({
     code: 1,
-    stderr: expect.stringContaining('the token is not good') as string,
+    stderr: expect.stringMatching(refusalText('token-rejected')) as string,
   });
   expect(await online('n1')).toBe(onlineList(1));
 });
@@ -109,9 +108,9 @@ test('machines join, and all see all', async () => {
   expect(first).toMatchObject({
     code: 0,
     stderr: '',
-    stdout: expect.stringContaining('n2 (10.77.0.2:7700) is node 2 of the cluster.') as string,
+    stdout: expect.stringContaining('Joined the cluster: n2 (10.77.0.2:7700) is node 2.') as string,
   });
-  expect(first.stdout).toContain('n2 sees 2 of 2 nodes.');
+  expect(first.stdout).toContain('n2 is connected: 2 of 2 nodes are online.');
   const second = await lab.exec('n3', [...joinLine.slice(0, 4), '-'], { stdin: `${joinLine[4]}\n` });
   expect(second).toMatchObject({ code: 0, stderr: '' });
   await waitForMembers(NODES, 1, 2, 3);
@@ -129,7 +128,7 @@ test('machines join, and all see all', async () => {
 test('tokens are made, used once where they are for one machine, and revoked; elsewhere one is told where', async () => {
   expect(await lab.exec('n2', ['krgadm', 'token', 'create'])).toMatchObject({
     code: 1,
-    stderr: "krgadm: the cluster's authority is on n1: say it there\n",
+    stderr: expect.stringMatching(refusalStderr('krgadm', 'not-first-node', 'n1')) as string,
   });
   expect(await lab.output('n1', ['krgadm', 'token', 'create', '--once', '--hours', '1'])).toMatch(
     /^krgadm join 10\.77\.0\.1:7701 --token krg1\./,
@@ -137,7 +136,7 @@ test('tokens are made, used once where they are for one machine, and revoked; el
   expect(await lab.exec('n1', ['krgadm', 'token', 'create', '--hours', '-1'])).toMatchObject({ code: 2 });
   expect(await lab.exec('n1', ['krgadm', 'token', 'revoke', 'nothing1'])).toMatchObject({
     code: 1,
-    stderr: expect.stringContaining('there is no token "nothing1"') as string,
+    stderr: expect.stringMatching(refusalText('token-not-found', 'nothing1')) as string,
   });
   const ids = (await lab.output('n1', ['krgadm', 'token', 'list']))
     .split('\n')
@@ -239,7 +238,7 @@ test('programs spread by themselves, and go on while the agents under them are r
   expect(stopped).toMatchObject({
     code: 0,
     stderr: '',
-    stdout: expect.stringMatching(/^(\d+ \(\w+\) runs on n1\n)+Stopping cluster\.\.\. done\n$/) as string,
+    stdout: expect.stringMatching(/^(\d+ \(\w+\) migrated to n1\n)+Stopping cluster\.\.\. done\n$/) as string,
   });
   expect(await locations()).toEqual(['n1', 'n1', 'n1']);
   echoProgram.stdin.end('home\n');
@@ -289,11 +288,11 @@ test('an interrupt takes a removal back', async () => {
     (isTrue) => isTrue,
   );
   await lab.output('n1', ['kill', '-INT', toolPid]);
-  await removal.waitForOutput(/waiting for those under way/);
+  await removal.waitForOutput(/waiting for migrations in progress/);
   rmSync(failpoint);
   expect(await removal.result()).toMatchObject({
     code: 1,
-    stderr: 'krgadm: interrupted: n3 stays in the cluster, and takes processes again\n',
+    stderr: expect.stringMatching(refusalStderr('krgadm', 'removal-interrupted', 'n3')) as string,
   });
   await waitForMembers(['n1'], 1, 2, 3);
   await eventually(
@@ -307,11 +306,13 @@ test('an interrupt takes a removal back', async () => {
 test('a node that is removed is emptied first, takes its own along, and is refused from then on', async () => {
   expect(await lab.exec('n2', ['krgadm', 'nodes', 'del', '-n', '3'])).toMatchObject({
     code: 1,
-    stderr: "krgadm: the cluster's authority is on n1: say it there\n",
+    stderr: expect.stringMatching(refusalStderr('krgadm', 'not-first-node', 'n1')) as string,
   });
   expect(await lab.exec('n1', ['krgadm', 'nodes', 'del', '-n', '1'])).toMatchObject({
     code: 1,
-    stderr: 'krgadm: Unable to suppress current node.\n',
+    stderr: expect.stringMatching(
+      refusalStderr('krgadm', 'remove-first-node', 'Unable to suppress current node.'),
+    ) as string,
   });
   expect(await lab.exec('n1', ['krgadm', 'nodes', 'del', '-n', '2', '-a'])).toMatchObject({
     code: 1,
@@ -342,7 +343,12 @@ test('a node that is removed is emptied first, takes its own along, and is refus
   const done = await lab.exec('n1', ['krgadm', 'nodes', 'del', '-n', '3'], { timeoutMs: 60_000 });
   expect(done).toMatchObject({ code: 0, stderr: '' });
   expect(done.stdout.split('\n').sort()).toEqual(
-    ['', `${guestPid} (sh) runs on n1`, `${localPid} (sh) runs on n3`, 'Removing nodes [3]... done'].sort(),
+    [
+      '',
+      `${guestPid} (sh) migrated to n1`,
+      `${localPid} (sh) migrated to n3`,
+      'Removing nodes [3]... done',
+    ].sort(),
   );
   await waitForMembers(['n1', 'n2'], 1, 2);
   expect(await locateProcess(lab, guestPid)).toBe('n1');
@@ -376,7 +382,7 @@ test('the machine may join again, as another node; what a node missed while it w
   const token = (await lab.output('n1', ['krgadm', 'token', 'create', '--once'])).split(' ');
   expect(await lab.exec('n3', [...token, '--name', 'again'])).toMatchObject({
     code: 0,
-    stdout: expect.stringContaining('again (10.77.0.3:7700) is node 4 of the cluster.') as string,
+    stdout: expect.stringContaining('Joined the cluster: again (10.77.0.3:7700) is node 4.') as string,
   });
   await lab.boot('n2');
   await waitForMembers(NODES, 1, 2, 4);
@@ -401,7 +407,7 @@ test('reboot ends all nodes and nothing else, with all programs at home; started
     ({ code }) => code === 0,
   );
   const done = await lab.exec('n2', ['krgadm', 'cluster', 'reboot'], { timeoutMs: 60_000 });
-  expect(done.stdout).toBe(`${pid} (sleep) runs on n1\nRebooting cluster... done\n`);
+  expect(done.stdout).toBe(`${pid} (sleep) migrated to n1\nRebooting cluster... done\n`);
   await program.result();
   await waitForMembers(NODES, 1, 2, 4);
 }, 120_000);
@@ -420,11 +426,11 @@ test('poweroff ends the nodes of the cluster and not the machine that has left i
     ({ stdout }) => stdout === 'Shutting down cluster... fail (cluster not running)\n',
   );
   expect(await lab.output('n3', ['krgadm', 'install', '--no-criu'])).toMatch(
-    /^\d+ files are in place below \/usr\/local/,
+    /^installed \d+ files under \/usr\/local/,
   );
   expect(existsSync('/usr/local/lib/systemd/system/krgd.service')).toBe(false); // the node's own
   expect(await lab.output('n3', ['krgadm', 'uninstall', '--purge'])).toBe(
-    'krg is gone from here; nothing of it is left but its package',
+    'krg uninstalled; only its package remains',
   );
   expect(
     await lab.output('n3', [

@@ -38,7 +38,7 @@ test('installed by dpkg, two machines become a cluster, and a program moves from
   await Promise.all(['n1', 'n2'].map((node) => run(node, `dpkg --force-unsafe-io -i ${file}`)));
   expect(await run('n1', 'readlink -f $(which krgadm)')).toBe('/usr/lib/krg/native/build/krg-command');
   const line = /^ +(krgadm join \S+ --token \S+)$/m.exec(await run('n1', 'krgadm init'))?.[1] ?? '';
-  expect(await run('n2', line)).toContain('n2 sees 2 of 2 nodes.');
+  expect(await run('n2', line)).toContain('n2 is connected: 2 of 2 nodes are online.');
   const running = lab.spawn('n1', withCleanEnvironment('krgrun --home sleep 98765'));
   const pid = await pidOf(lab, 'sleep');
   await migrateTo(lab, pid, 'n2');

@@ -1,6 +1,7 @@
 // Finding clusters from a machine that is in none yet.
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/migration';
+import { refusalStderr } from '../../helpers/refusal-matchers';
 
 let lab: Lab;
 beforeAll(async () => {
@@ -23,7 +24,7 @@ test('a bare machine finds the clusters that take machines in, and joins one by 
     code: 1,
     stdout: '',
     stderr: expect.stringMatching(
-      /^krgadm: no cluster answered: one does while machines may join it/,
+      refusalStderr('krgadm', 'no-cluster-discovered', 'local network. '),
     ) as string,
   });
   const [first, second] = await Promise.all([initCluster('n1'), initCluster('n2')]);
@@ -43,7 +44,7 @@ test('a bare machine finds the clusters that take machines in, and joins one by 
   expect(lines).toEqual(['  krgadm join 10.77.0.2:7701 --token TOKEN']);
   expect(await lab.exec('n3', ['sh', '-c', (lines[0] ?? '').replace('TOKEN', second)])).toMatchObject({
     code: 0,
-    stdout: expect.stringContaining('n3 sees 2 of 2 nodes.') as string,
+    stdout: expect.stringContaining('n3 is connected: 2 of 2 nodes are online.') as string,
   });
 }, 90_000);
 

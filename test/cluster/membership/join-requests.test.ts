@@ -3,6 +3,8 @@ import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/eventually';
 import type { CommandResult, TestProcess } from '../../helpers/running';
+import { refusalStderr } from '../../helpers/refusal-matchers';
+import { refusal } from '../../../proto/errors';
 
 const JOIN_FLOOD = join(__dirname, '../../helpers/join-flood.cjs');
 let lab: Lab;
@@ -16,7 +18,7 @@ const list = async (): Promise<readonly string[]> =>
 
 async function readApprovalCode(machine: TestProcess): Promise<string> {
   const promptPattern =
-    /This machine \(n\d\) asks to join the cluster at 10\.77\.0\.1\. There, root types: krgadm netboot approve (\d{4})\n/;
+    /This machine \(n\d\) is waiting for approval to join the cluster at 10\.77\.0\.1\.\nRun this as root on the first node: krgadm netboot approve (\d{4})\n/;
   const screen = await eventually(
     async () => machine.stdout + machine.stderr,
     (text) => text !== '',
@@ -40,8 +42,9 @@ test('a machine joins when root approves its number, whoever else asks', async (
     (text) => text.endsWith('\n'),
   );
   expect(JSON.parse(replies)).toEqual({
-    [`${JSON.stringify('\u001b[2J\u001b]0;root\u0007 PC-Teacher')} is no name for a node: letters, digits, - . and _, not only digits, at most 63; give another one with --name`]: 1,
-    'too many ask from the address of this machine: ask again': 196,
+    [refusal('invalid-node-name', { name: JSON.stringify('\u001b[2J\u001b]0;root\u0007 PC-Teacher') })
+      .message]: 1,
+    [refusal('too-many-join-requests').message]: 196,
   });
   const [first, ...others] = await list();
   flood.stdin.end(); // from now on it is silent
@@ -57,12 +60,12 @@ test('a machine joins when root approves its number, whoever else asks', async (
   if (!others.some((other) => other.startsWith(wrong)))
     expect(await netboot('approve', wrong)).toMatchObject({
       code: 1,
-      stderr: `krgadm: no machine shows "${wrong}" now; krgadm netboot list has those that ask\n`,
+      stderr: expect.stringMatching(refusalStderr('krgadm', 'unknown-approval-code', wrong)) as string,
     });
   expect((await netboot('approve', approvalCode)).stdout).toBe('n2 (10.77.0.2) joins as node 2.\n');
   expect(await machine.result()).toMatchObject({
     code: 0,
-    stdout: expect.stringContaining('n2 sees 2 of 2 nodes.') as string,
+    stdout: expect.stringContaining('n2 is connected: 2 of 2 nodes are online.') as string,
   });
   expect(await netboot('approve', approvalCode)).toMatchObject({ code: 1 }); // nobody shows it any more
   // who has fallen silent is not waited for
@@ -79,21 +82,19 @@ test('one that comes back with nothing, and by another port, is the same node', 
     (states) => states.includes('2:unreachable'),
   );
   expect((await netboot('approve', '--all', '2', '--for', '10m')).stdout).toMatch(
-    /^Whoever asks in this network becomes part of the cluster, whatever its number, .*: 2 machines, or those of the next 10min\./,
+    /^Approving up to 2 machines automatically for the next 10min\.\nWarning: any machine on this network can join/,
   );
   expect(await lab.exec('n2', [...joinCommand, '--port', '7800'])).toMatchObject({
     code: 0,
-    stdout: expect.stringMatching(/^n2 \(10\.77\.0\.2:7800\) is node 2 of the cluster\.$/m) as string,
+    stdout: expect.stringMatching(/^Joined the cluster: n2 \(10\.77\.0\.2:7800\) is node 2\.$/m) as string,
   });
   await eventually(
     () => lab.output('n1', ['krgadm', 'nodes']),
     (states) => states === '1:online\n2:online',
   );
-  expect((await netboot('list')).stderr).toMatch(
-    /^Until \d\d:\d\d:\d\d the next 1 are taken in by themselves\.\n$/,
-  );
-  expect(await lab.output('n1', ['krgadm', 'log'])).toMatch(/has joined as node 2, a host, /);
+  expect((await netboot('list')).stderr).toMatch(/^Automatic approvals left: 1, until \d\d:\d\d:\d\d\.\n$/);
+  expect(await lab.output('n1', ['krgadm', 'log'])).toMatch(/joined as untrusted node 2 /);
   expect(await lab.output('n1', ['krgadm', 'log'])).toMatch(
-    /n2 asked to join from 10\.77\.0\.2 \(02(:\w\w){5}\) and was let in with all, 1 of 2$/m,
+    /n2 requested to join from 10\.77\.0\.2 \(02(:\w\w){5}\) and was approved by --all \(1 of 2\)$/m,
   );
 }, 120_000);

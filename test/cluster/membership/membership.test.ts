@@ -87,7 +87,7 @@ const waitForTwoLogEntries = (nodes: readonly string[], message: string): Promis
 /** What the journals say since a time of day of nodes that do not answer. */
 const suspicions = async (sinceMs: number): Promise<string[]> =>
   (await journals()).filter(
-    (line) => Number.parseInt(line) >= sinceMs && /: n\d is (suspected|taken)/.test(line),
+    (line) => Number.parseInt(line) >= sinceMs && /: n\d is (suspected|declared dead)/.test(line),
   );
 
 test('an agent that is killed is missed at once by all, and returns as another run of the same boot', async () => {
@@ -104,7 +104,7 @@ test('an agent that is stopped in order takes leave and is not suspected', async
   await waitUntilAllOnline();
   expect((await suspicions(sinceMs)).filter((line) => line.includes(': n2 is'))).toEqual([]);
   await waitForTwoLogEntries(['n1', 'n3'], 'n2 has left');
-  await waitForTwoLogEntries(['n1', 'n3'], 'n2 is back, it was away');
+  await waitForTwoLogEntries(['n1', 'n3'], 'n2 is back (was offline)');
 });
 
 test('a node that loses its power is dead, and is known to be rebooted when it is there again', async () => {

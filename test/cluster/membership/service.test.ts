@@ -57,7 +57,7 @@ afterAll(async () => {
 });
 
 test('it says when it serves and that it is alive', async () => {
-  await manager.waitForOutput(/^told READY=1 STATUS=n1 serves by somebody$/m, 30_000);
+  await manager.waitForOutput(/^told READY=1 STATUS=n1 is ready by somebody$/m, 30_000);
   expect(await lab.output('n1', ['cat', '/run/krg/ready'])).toBe('n1');
   await manager.waitForOutput(/^told WATCHDOG=1 by somebody$/m);
 }, 60_000);
@@ -93,12 +93,12 @@ test('SIGHUP has it read its configuration anew: what can change does, the rest 
   });
   await reload(
     `${text}port = 7702\n[migration]\nmode = "copy"\n[balance2]\n`,
-    /goes on as it was: [^"]*krg.toml: line 17: balance2 is no key krg knows/,
+    /keeping the current settings: [^"]*krg.toml: line 17: unknown key balance2.*\[config-unknown-key\]/,
   );
   expect(await effectiveSetting('migration.mode')).toMatchObject({ value: 'auto' });
   await reload(
     `${text}port = 7703\n[migration]\nmode = "copy"\n`.replace('speed = 1', 'enabled = false'),
-    /was read anew: .*balance.enabled is false instead of true.*metrics.port is 7703 instead of 7702 in the file: that takes effect when krgd is started anew/,
+    /reloaded \S+krg.toml: .*balance.enabled changed from true to false.*metrics.port changed from 7702 to 7703 \(takes effect after krgd restarts\)/,
   );
   expect(await effectiveSetting('migration.mode')).toEqual({
     key: 'migration.mode',

@@ -102,7 +102,7 @@ test('a host that loses power and boots again: the parent sees its child killed'
   await lab.kill('n2');
   await lab.boot('n2');
   expect((await running).stdout).toBe('status 137\n');
-  expect((await lab.exec('n1', ['krgadm', 'log'])).stdout).toMatch(/is lost on n2/);
+  expect((await lab.exec('n1', ['krgadm', 'log'])).stdout).toMatch(/was lost on n2/);
   await eventually(
     () => findLeftovers('n1'),
     (text) => text === '',
@@ -118,7 +118,9 @@ test('a home that loses power and boots again: its bodies elsewhere are ended', 
     () => findLeftovers('n2'),
     (text) => text === '',
   );
-  expect((await lab.exec('n2', ['krgadm', 'log'])).stdout).toMatch(/its home n1 does not know it any more/);
+  expect((await lab.exec('n2', ['krgadm', 'log'])).stdout).toMatch(
+    /home node n1 no longer has a record of the process/,
+  );
   await running;
 });
 

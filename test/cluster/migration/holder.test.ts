@@ -51,7 +51,7 @@ test('the holder of a program with threads has its memory, no descriptors, and i
 test('where no process can be made the program is as it was', async () => {
   expect(await inject('limit')).toEqual({
     status: 3,
-    said: 'krg-inject: cannot make a process that keeps the memory: Resource temporarily unavailable\n',
+    said: 'krg-inject: cannot create the memory holder process: Resource temporarily unavailable\n',
     ranges: true,
     frozen: true,
     same: true,

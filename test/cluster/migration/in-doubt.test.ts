@@ -41,7 +41,7 @@ test('a second agent on a node refuses to start', async () => {
     '--config',
     '/run/krg/krg.toml',
   ]);
-  expect([second.code, second.stderr]).toEqual([1, 'krgd: another krgd is running with /run/krg\n']);
+  expect([second.code, second.stderr]).toEqual([1, 'krgd: another krgd is already using /run/krg\n']);
 });
 
 test('cut off from their home in the middle of a move, both copies wait and say so, and then do what it says', async () => {
@@ -59,15 +59,18 @@ test('cut off from their home in the middle of a move, both copies wait and say 
   const listProcess = async (): Promise<string> =>
     (await lab.exec('n2', ['krgps', '--no-headers', '-o', 'node,stat,cantmove', '-p', String(pid)])).stdout;
   const waiting =
-    /^n2 +F\S* +frozen until its home n1 says whether its move to n3 was made *\nn3 +F\S* +held until its home n1 says whether its move was made *\n$/;
+    /^n2 +F\S* +frozen until home node n1 reports whether the migration to n3 was committed *\nn3 +F\S* +paused until home node n1 reports whether the migration was committed *\n$/;
   await eventually(listProcess, (text) => waiting.test(text), 40_000);
   // a cut that heals sooner is not noticed by the home
-  expect(await migration).toMatchObject({ code: 1, stderr: 'migrate: n3 cannot be reached\n' });
+  expect(await migration).toMatchObject({
+    code: 1,
+    stderr: expect.stringMatching(refusalStderr('migrate', 'peer-unreachable', 'n3')) as string,
+  });
   expect(await listProcess()).toMatch(waiting);
   await lab.heal();
   await eventually(
     listProcess,
-    (text) => /^n2 +S\S* +(-|not by itself: it has not CAN_MIGRATE) *\n$/.test(text),
+    (text) => /^n2 +S\S* +(-|manual only: it lacks CAN_MIGRATE) *\n$/.test(text),
     40_000,
   );
   await lab.exec('n1', ['kill', '-INT', String(pid)]);
@@ -160,7 +163,7 @@ test('krgrun hears what became of its move, where it has to be moved, when the a
   expect(await refused).toMatchObject({
     code: 1,
     stdout: '',
-    stderr: "krgrun: n1's agent was restarted in the middle of its move\n",
+    stderr: expect.stringMatching(refusalStderr('krgrun', 'launch-interrupted', 'n1')) as string,
   });
   writeFileSync(failpoint('n1', 'home-committed'), 'exit');
   const second = await eventually(

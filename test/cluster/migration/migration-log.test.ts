@@ -54,19 +54,19 @@ test('from home to target by way of another node', async () => {
   ); // the last is written when the source's copy has ended
   const messages = (node: string): string[] => readLogLines(node, id).map(({ msg }) => msg);
   expect(messages('n1')).toEqual([
-    expect.stringMatching(new RegExp(`^${pid} is to go to n3 \\(requested by a test\\)$`)) as string,
-    expect.stringMatching(new RegExp(`^${pid} \\(sleep\\) moved to n3 `)) as string,
+    expect.stringMatching(new RegExp(`^migrating ${pid} to n3 \\(requested by a test\\)$`)) as string,
+    expect.stringMatching(new RegExp(`^${pid} \\(sleep\\) migrated to n3 `)) as string,
   ]);
   expect(messages('n2')).toEqual([
-    `${pid} can move`,
-    `${pid} is frozen, and its images are sent`,
-    `${pid} is ended here, for it runs elsewhere`,
+    `${pid} passed preflight`,
+    `${pid} frozen and dumped`,
+    `${pid} discarded on the source`,
   ]);
   expect(messages('n3')).toEqual(
     expect.arrayContaining([
-      `${pid} is expected here`,
-      `${pid} is restored and held`,
-      `${pid} runs here`,
+      `${pid} accepted by the target`,
+      `${pid} restored and paused`,
+      `${pid} resumed on the target`,
     ]) as string[],
   );
   expect((await entriesOf(id)).map(({ kind }) => kind)).toEqual(['migration']);
@@ -82,7 +82,9 @@ test('krgadm log -f of a process shows what is about it as it happens, and nothi
   const pid = Number((await sleeper.waitForOutput(/^(\d+)\n/))[1]);
   const follower = lab.spawn('n2', ['krgadm', 'log', '-f', String(pid)]);
   await migrateTo(lab, pid, 'n3');
-  await follower.waitForOutput(new RegExp(`migration ${pid} \\(sleep\\) moved to n3 .*\\[m[0-9a-z]+\\]\\n`));
+  await follower.waitForOutput(
+    new RegExp(`migration ${pid} \\(sleep\\) migrated to n3 .*\\[m[0-9a-z]+\\]\\n`),
+  );
   await lab.exec('n1', ['kill', '-9', String(pid)]);
   await sleeper.result();
   await follower.waitForOutput(new RegExp(`note ${pid} \\(sleep\\) on n3 `));
@@ -94,6 +96,6 @@ test('krgadm log -f of a process shows what is about it as it happens, and nothi
 test('what is neither a PID nor an id is said to be so', async () => {
   expect(await lab.exec('n1', ['krgadm', 'log', 'sleep'])).toMatchObject({
     code: 2,
-    stderr: 'krgadm: "sleep" is neither a PID nor the id of a move, such as m8kq2x0c1f\n',
+    stderr: 'krgadm: "sleep" is neither a PID nor a migration ID, such as m8kq2x0c1f\n',
   });
 });

@@ -27,16 +27,16 @@ test('the configured mode is taken, a named one goes before it, and the log says
   const running = lab.spawn('n1', ['sleep', '1000']);
   const pid = await pidOf(lab, 'sleep');
   expect(await lab.output('n1', ['migrate', '--trace', String(pid), 'n2'])).toMatch(
-    /\ncopy: it is configured; expected gap: copy \d+ ms/,
+    /\ncopy: set in the configuration; expected downtime: copy \d+ ms/,
   );
   expect(await lab.output('n1', ['migrate', '--trace', '--mode', 'auto', String(pid), 'n1'])).toMatch(
-    /\ncopy: it is configured;/,
+    /\ncopy: set in the configuration;/,
   );
   expect(await lab.output('n1', ['migrate', '--trace', '--mode', 'copy', String(pid), 'n2'])).toMatch(
-    /\ncopy: it was asked for;/,
+    /\ncopy: requested explicitly;/,
   );
   expect(await log()).toMatch(
-    new RegExp(`${pid} \\(sleep\\) moved to n2 .*, frozen for \\d+ ms; copy: it was asked for`),
+    new RegExp(`${pid} \\(sleep\\) migrated to n2 .*, frozen for \\d+ ms; copy: requested explicitly`),
   );
   await lab.exec('n1', ['kill', String(pid)]);
   await running.result();
@@ -45,9 +45,9 @@ test('the configured mode is taken, a named one goes before it, and the log says
 test('every node says at its start whether memory can be sent ahead, and it is refused where it cannot', async () => {
   const canTrack = await canTrackDirtyPages();
   const startupLog = await eventually(log, (text) => text.match(/pre-copy/g)?.length === 2);
-  expect(
-    startupLog.includes('no pre-copy here: the kernel does not tell which pages a process writes to'),
-  ).toBe(!canTrack);
+  expect(startupLog.includes('pre-copy is unavailable: the kernel has no dirty page tracking')).toBe(
+    !canTrack,
+  );
   const running = lab.spawn('n1', ['sleep', '1000']);
   const pid = await pidOf(lab, 'sleep');
   const result = await lab.exec('n1', ['migrate', '--mode', 'precopy', String(pid), 'n2']);

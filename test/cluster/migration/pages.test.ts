@@ -7,7 +7,7 @@ import { NodeShell } from '../../helpers/node-shell';
 import { PAGES, PagesEndpoint, startPages, Transfer, writeCertificates } from '../../helpers/pages-transfer';
 
 const TRANSFER = join(__dirname, '../../../dist/agent/migration/common/round-transfer.js');
-const DISK_FULL_MESSAGE = 'its images would fill the disk';
+const DISK_FULL_MESSAGE = 'not enough disk space for the images';
 let lab: Lab;
 let program: string;
 let shells: [NodeShell, NodeShell];

@@ -78,7 +78,7 @@ async function expectKilled({ fixture }: PostCopyWindow, line: RegExp): Promise<
 
 test('krgps shows that memory follows, and plain ps at home nothing that runs', async () => {
   const window = await enterPostCopyWindow(true);
-  expect(await listProcess(window.fixture)).toMatch(/^n2 +[RSD]m +its memory still follows from n1$/);
+  expect(await listProcess(window.fixture)).toMatch(/^n2 +[RSD]m +post-copy from n1 is in progress$/);
   expect(await crashLab.shell('n1').run('krgps --no-headers -o comm | grep -c -e krg-holder -e lazy')).toBe(
     '1',
   );
@@ -87,7 +87,7 @@ test('krgps shows that memory follows, and plain ps at home nothing that runs', 
   // It wakes every millisecond, and on the CPU of the agent that looks it has to wait for its turn.
   await eventually(
     () => listProcess(window.fixture),
-    (text) => /^n2 +[RS] +(-|not by itself: it has not CAN_MIGRATE)$/.test(text),
+    (text) => /^n2 +[RS] +(-|manual only: it lacks CAN_MIGRATE)$/.test(text),
   );
   await expectIntact(window);
 });
@@ -112,7 +112,7 @@ test.each([
   await crashLab.waitForAgentRestart(window.target, oldAgentPid);
   await eventually(
     () => listProcess(window.fixture),
-    (text) => text.includes('its memory still follows'),
+    (text) => /post-copy from n\d is (in progress|stalled)/.test(text),
   );
   await window.resumeSender();
   await expectIntact(window);
@@ -133,7 +133,7 @@ test('the link cut and healed', async () => {
   await window.resumeSender();
   await eventually(
     () => listProcess(window.fixture),
-    (text) => text.includes('which cannot be reached'),
+    (text) => text.includes('is stalled: the node is unreachable'),
   );
   await crashLab.lab.heal(window.source, window.target);
   await expectIntact(window);
@@ -147,9 +147,7 @@ test('the source cut off for longer than the limit: the program is ended and the
   await window.resumeSender();
   await expectKilled(
     window,
-    new RegExp(
-      `is ended here: the rest of its memory was on n2 and cannot come any more: it has been unreachable for ${TIMEOUT_S} s`,
-    ),
+    new RegExp(`was killed: post-copy from n2 failed: the node has been unreachable for ${TIMEOUT_S} s`),
   );
 });
 
@@ -161,7 +159,7 @@ test('the source loses power and comes back without the memory', async () => {
   await expectKilled(
     window,
     new RegExp(
-      `is ended here: the rest of its memory was on n2 and cannot come any more: (n2 does not have it any more|it has been unreachable for ${TIMEOUT_S} s)`,
+      `was killed: post-copy from n2 failed: (n2 no longer has the memory pages of process .*|the node has been unreachable for ${TIMEOUT_S} s)`,
     ),
   );
 });
@@ -183,7 +181,7 @@ test('the process that fetches killed: the body ends, and never sees a page that
   await crashLab.shell(window.target).run(`kill -9 $(pgrep -n -f '${FETCHER}')`);
   expect(await window.fixture.waitForExit()).toBe('status 137');
   await window.resumeSender();
-  await expectKilled(window, /is ended here: the rest of its memory was on n1 and cannot come any more/);
+  await expectKilled(window, /was killed: post-copy from n1 failed/);
 });
 
 test('kill -9 of the process at home', async () => {
@@ -206,7 +204,7 @@ test('where nobody can be made to hold the memory the deputy comes when it is ac
   const exe = async (): Promise<string> =>
     crashLab.shell('n1').run(`readlink /proc/${window.fixture.pid}/exe`);
   await eventually(log, (text) =>
-    /could not become a deputy: no process\..* its streams and signals wait until its memory is across/.test(
+    /could not be replaced by a deputy: no process\..* its streams and signals are on hold until post-copy completes/.test(
       text,
     ),
   );

@@ -39,7 +39,7 @@ test('a program that writes all the time moves there, on and home with all of it
   for (const target of ['n2', 'home']) {
     const trace = await lab.output('n1', ['migrate', '--trace', '--mode', 'precopy', pid, target]);
     expect(trace).toMatch(/^round 1 .*\n(round .*\n)+/m);
-    expect(trace).toMatch(/^precopy: it was asked for; .*; round \d sent /m);
+    expect(trace).toMatch(/^precopy: requested explicitly; .*; round \d sent /m);
     expect(new Set(await waitForChecks())).toEqual(new Set(['right kept']));
   }
   await lab.output('n1', ['kill', '-9', pid]);

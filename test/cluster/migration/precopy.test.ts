@@ -73,7 +73,7 @@ async function end(): Promise<void> {
 const migrate = (...args: string[]): Promise<CommandResult> =>
   crashLab.lab.exec('n1', ['migrate', '--trace', ...args]);
 const stepsOf = (trace: CommandResult): string[] =>
-  trace.stdout.split('\n').flatMap((line) => /^(round \d|give up|freeze|dump)/.exec(line)?.[1] ?? []);
+  trace.stdout.split('\n').flatMap((line) => /^(round \d|abort precopy|freeze|dump)/.exec(line)?.[1] ?? []);
 
 test('a program moves with its memory sent ahead, and on, and home', async () => {
   const before = await start(32);
@@ -81,7 +81,7 @@ test('a program moves with its memory sent ahead, and on, and home', async () =>
   expect(first.stderr).toBe('');
   expect(stepsOf(first)).toEqual(['round 1', 'round 2', 'freeze', 'dump']);
   expect(first.stdout).toMatch(
-    /\nprecopy: it was asked for; expected gap: .*precopy \d+ ms; round 2 sent [\d.]+ [KM]?i?B, [\d.]+ ms worth\n/,
+    /\nprecopy: requested explicitly; expected downtime: .*precopy \d+ ms; round 2 sent [\d.]+ [KM]?i?B \([\d.]+ ms of transfer\)\n/,
   );
   const [, frozenMs, totalMs] = /frozen for ([\d.]+) ms of ([\d.]+) ms/.exec(first.stdout)?.map(Number) ?? [];
   const roundsMs = [...first.stdout.matchAll(/^round \d +n1 +([\d.]+)/gm)].reduce(
@@ -108,9 +108,9 @@ test.each([1, 2])(
     const result = await migrate('--mode', 'precopy', String(pid), 'n2');
     crashLab.arm('n1', 'criu-predump', `REAL=${CRIU} KRG_CRIU_COMMAND=${FAKE_CRIU}`);
     expect(result.stdout).toMatch(
-      /\n(copy|postcopy): precopy was given up: CRIU: criu pre-dump ended with status unknown; 3\d MiB would be frozen/,
+      /\n(copy|postcopy): precopy was aborted: CRIU: criu pre-dump exited with status unknown; copying 3\d MiB would take/,
     );
-    expect(stepsOf(result)).toEqual([...['round 1'].slice(0, round - 1), 'give up', 'freeze', 'dump']);
+    expect(stepsOf(result)).toEqual([...['round 1'].slice(0, round - 1), 'abort precopy', 'freeze', 'dump']);
     expect(await locateProcess(crashLab.lab, pid)).toBe('n2');
     expect(await checksum()).toBe(before);
     await end();
@@ -128,7 +128,7 @@ test('a program whose main thread always waits with a time limit is left alone b
   ); // before that it is on its way there
   const result = await migrate('--mode', 'precopy', String(sleeper), 'n2');
   expect(result.stdout).toMatch(
-    /\ncopy: precopy was given up: its main thread is always in a wait with a time limit, which a round would end early;/,
+    /\ncopy: precopy was aborted: the main thread is always in a timed wait, which a pre-copy round would interrupt;/,
   );
   await crashLab.shell('n1').run(`kill ${sleeper}`);
   expect(await crashLab.findLeftovers()).toBe('');

@@ -198,7 +198,9 @@ test('one that never leaves vfork stays, with the reason, and goes on', async ()
   );
   const refused = await lab.exec('n1', ['migrate', String(pid), 'n2']);
   expect(refused.code).toBe(1);
-  expect(refused.stderr).toMatch(/\d+ \(vforks\) is always just starting a child \(vfork\)\n$/);
+  expect(refused.stderr).toMatch(
+    /\d+ \(vforks\) was in vfork\(\) at every attempt to freeze it\. .*\[unexpected-error\]\n$/,
+  );
   writeFileSync(stop, '');
   expect(await running).toMatchObject({ code: 0, stdout: 'every child ran\n' });
 });

@@ -29,10 +29,10 @@ async function trace(pid: number, target: string): Promise<Trace> {
   const msOf = (name: string): number => Number(rows.find((row) => row[0] === name)?.[2]);
   const steps = rows.filter((row) => row[1] !== '-');
   const shares = rows.slice(0, -1).reduce((sum, row) => sum + Number(row[3]), 0);
-  expect(lines.at(-2)).toMatch(/^copy: .*; expected gap: copy \d+ ms/);
+  expect(lines.at(-2)).toMatch(/^copy: .*; expected downtime: copy \d+ ms/);
   expect(lines.at(-1)).toMatch(new RegExp(`^${pid} runs on ${target}, frozen for [\\d.]+ ms of [\\d.]+ ms$`));
   // only when the home was kept from going on at once
-  const usual = steps.filter((row) => row[0] !== 'ask again');
+  const usual = steps.filter((row) => row[0] !== 'recheck');
   return {
     names: usual.map((row) => row[0]).join(', '),
     nodes: usual.map((row) => row[1] ?? ''),
@@ -47,12 +47,12 @@ test('all steps of a move from home, onward and back, and they add up to the who
   const pid = await pidOf(lab, 'sleep');
   const first = await trace(pid, 'n2');
   expect(first.names).toBe(
-    'describe, prepare, connect, gather, freeze, examine, dump, images, send, shim, restore, record, commit, go, deputies, join',
+    'describe, prepare, connect, cgroup, freeze, inspect, dump, images, send, shim, restore, record, commit, resume, deputies, relay',
   );
   expect(first.nodes.join(' ')).toBe('n1 n2 n1 n1 n1 n1 n1 n1 n1 n2 n2 n2 n1 n2 n1 n1');
   const onward = await trace(pid, 'n3');
   expect(onward.names).toBe(
-    'describe, prepare, connect, freeze, examine, drain, dump, images, send, shim, restore, record, commit, go, discard, join',
+    'describe, prepare, connect, freeze, inspect, streams, dump, images, send, shim, restore, record, commit, resume, discard, relay',
   );
   expect(onward.nodes.join(' ')).toBe('n2 n3 n2 n2 n2 n2 n2 n2 n2 n3 n3 n3 n1 n3 n2 n1');
   for (const { totalMs, sumMs } of [first, onward]) {

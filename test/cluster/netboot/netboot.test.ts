@@ -6,6 +6,7 @@ import { IMAGE_FILES } from '../../../agent/cluster/netboot/boot-files';
 import { DNSMASQ } from '../../../agent/cluster/netboot/boot-servers';
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/migration';
+import { refusalStderr } from '../../helpers/refusal-matchers';
 
 const CLIENT = join(__dirname, '../../helpers/pxe-client.cjs');
 const [BIOS, UEFI] = ['0', '7'];
@@ -55,7 +56,7 @@ async function serveDhcp(node: string, ...extraArgs: string[]): Promise<() => Pr
 withServers(
   'what is in the way is said before anything is started',
   async () => {
-    expect(await start()).toMatch(/^krgadm: there is no system yet that machines could boot: krgadm image/);
+    expect(await start()).toMatch(refusalStderr('krgadm', 'boot-image-missing'));
     await lab.output('n1', [
       'sh',
       '-c',
@@ -63,12 +64,12 @@ withServers(
     ]);
     // takes some seconds, in which another machine joins
     const [withoutDhcp] = await Promise.all([start(), lab.output('n2', ['sh', '-c', joinLine])]);
-    expect(withoutDhcp).toMatch(/^krgadm: no DHCP server answers on eth0/);
+    expect(withoutDhcp).toMatch(refusalStderr('krgadm', 'no-dhcp-server', 'eth0'));
     const stopLocalDhcp = await serveDhcp('n1');
-    expect(await start()).toMatch(/^krgadm: dnsmasq \(PID \d+\) has port 67 of this machine/);
+    expect(await start()).toMatch(refusalStderr('krgadm', 'netboot-port-in-use', 67, /dnsmasq \(PID \d+\)/));
     await stopLocalDhcp();
     const stopOtherDhcp = await serveDhcp('n2', '--dhcp-boot=pxelinux.0');
-    expect(await start()).toMatch(/^krgadm: 10\.77\.0\.2 already tells machines on eth0 what to boot/);
+    expect(await start()).toMatch(refusalStderr('krgadm', 'other-boot-server', '10.77.0.2', 'eth0'));
     await stopOtherDhcp();
     expect(await servers()).toBe('');
   },
@@ -121,17 +122,17 @@ withServers(
   async () => {
     expect(await lab.exec('n2', ['krgadm', 'netboot', 'start'])).toMatchObject({
       code: 1,
-      stderr: "krgadm: the cluster's authority is on n1: say it there\n",
+      stderr: expect.stringMatching(refusalStderr('krgadm', 'not-first-node', 'n1')) as string,
     });
     const [, , mac = ''] = (await lab.output('n2', ['ip', '-br', 'link', 'show', 'eth0'])).split(/\s+/);
     const listener = lab.spawn('n3', ['node', '-e', LISTEN_SCRIPT]);
     await listener.waitForOutput(/listening/);
     const wake = (): Promise<string> => lab.output('n1', ['krgadm', 'nodes', 'wake', 'n1', 'n2']);
-    await eventually(wake, (output) => output === 'n1 is on\nn2 is on');
+    await eventually(wake, (output) => output === 'n1 is already online\nn2 is already online');
     await lab.kill('n2');
     await eventually(
       wake,
-      (output) => output === `n1 is on\nn2 is told to switch on, by its network card ${mac}`,
+      (output) => output === `n1 is already online\nsent a Wake-on-LAN packet to n2 (${mac})`,
     );
     await listener.waitForOutput(new RegExp(`^f{12}(${mac.replaceAll(':', '')}){16}$`, 'm'));
   },

@@ -52,18 +52,20 @@ async function rebootDiskless(measurement: string): Promise<void> {
     const first = await readApprovalCode();
     expect(await krgadm('netboot', 'list')).toMatch(/, TPM$/m);
     expect(await krgadm('netboot', 'approve', first, '--remember')).toMatch(
-      /^n2 \(10\.77\.0\.2\) joins as node 2\. When it starts the same again its TPM lets it in\.$/,
+      /^n2 \(10\.77\.0\.2\) joins as node 2\. After a reboot with the same boot chain, TPM attestation approves it automatically\.$/,
     );
 
     await rebootDiskless('aa');
-    expect(await lab.output('n2', joinCommand)).toMatch(/^n2 .* is node 2 of the cluster\.$/m);
-    expect(await krgadm('log')).toMatch(/n2 asked to join .* and was let in as its TPM vouches for it$/m);
+    expect(await lab.output('n2', joinCommand)).toMatch(/^Joined the cluster: n2 .* is node 2\.$/m);
+    expect(await krgadm('log')).toMatch(/n2 requested to join .* and was approved by TPM attestation$/m);
 
     await rebootDiskless('bb');
     const other = await readApprovalCode();
     const { stdout, stderr } = await lab.exec('n1', ['krgadm', 'netboot', 'list']);
     expect(stdout).toMatch(new RegExp(`^${other} .* 2 +n2,`, 'm'));
-    expect(stderr).toMatch(/^Remembered, .*: n2\. krgadm netboot forget ends that\.$/m);
+    expect(stderr).toMatch(
+      /^Approved automatically by TPM attestation: n2\. Revoke this with `krgadm netboot forget`\.$/m,
+    );
   },
   120_000,
 );

@@ -166,7 +166,7 @@ test('a CPU without an instruction set', async () => {
   const launched = lab.spawn('n2', ['krgrun', '--node', 'n1', 'bash', '-c', SLEEP_SCRIPT]);
   const remotePid = (await launched.waitForOutput(/^ready (\d+)$/m))[1] ?? '';
   expect(await lab.output('n2', ['krgadm', 'why', remotePid])).toContain(
-    "It cannot go home: it has begun a program or loaded code here, and n2's CPU lacks sse4_2.",
+    "The process cannot return home: it has executed a program or loaded code on this node, and n2's CPU lacks sse4_2.",
   );
   await lab.output('n2', ['kill', remotePid]);
   await launched.result();

@@ -117,7 +117,7 @@ test('a traced process: the tracer is named', async () => {
 test.each([
   [['migrate', '1', 'n2'], 1, refusalText('started-before-krg', 1)],
   [['migrate', '98300', 'n2'], 1, refusalText('process-not-on-node', 98300)],
-  [['migrate', '98300', 'n9'], 1, /there is no node called "n9"; the nodes are 1 \(n1\), 2 \(n2\)/],
+  [['migrate', '98300', 'n9'], 1, refusalText('unknown-node-name', '"n9"', '1 (n1), 2 (n2)')],
   [['migrate', 'x', 'n2'], 2, /migrate: /],
   [['migrate', '98300'], 2, /migrate: /],
 ])('%j', async (argv, code, message) => {

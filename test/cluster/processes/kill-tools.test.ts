@@ -141,14 +141,14 @@ test.each([
   [
     'krgkill -s NOSUCH 130000',
     2,
-    'krgkill: "NOSUCH" is no signal; write a name or number that -l lists, such as TERM or 15\n',
+    expect.stringMatching(refusalStderr('krgkill', 'invalid-signal', '"NOSUCH"')) as string,
   ],
-  ['krgkill abc', 2, 'krgkill: "abc" is not a PID; write a number such as 65601\n'],
-  ['krgkill -- -1', 2, 'krgkill: -1 would signal every process of every node; name those that are meant\n'],
+  ['krgkill abc', 2, expect.stringMatching(refusalStderr('krgkill', 'invalid-pid', '"abc"')) as string],
+  ['krgkill -- -1', 2, expect.stringMatching(refusalStderr('krgkill', 'signal-to-all-processes')) as string],
   ['krgpkill nosuchprogram', 1, ''],
-  ['krgpkill', 2, 'krgpkill: nobody to signal: name a pattern, or -u, -P, -n or -o\n'],
+  ['krgpkill', 2, expect.stringMatching(refusalStderr('krgpkill', 'missing-match-criteria')) as string],
   ['krgrenice 5 130000', 1, 'krgrenice: failed to set priority for 130000 (process ID): No such process\n'],
-  ['krgwait 130000', 127, 'krgwait: there is no process 130000\n'],
+  ['krgwait 130000', 127, expect.stringMatching(refusalStderr('krgwait', 'pid-not-found', 130000)) as string],
 ])('%s ends with %d and says why', async (command, code, stderr) => {
   expect(await shell('n1', command)).toMatchObject({ code, stdout: '', stderr });
 });
@@ -315,7 +315,7 @@ test.each([3000, 812_300])(
     ).stdout.trim();
     expect(Number(pid)).toBeGreaterThan(2 * 2 ** 22);
     const explanationPattern = new RegExp(
-      `^${pid} \\(sleep\\) is on n2, where its PID is ${before / 100}\\d\\d: it was started before krg, so that is not unique in the cluster and it cannot move\\.\n$`,
+      `^${pid} \\(sleep\\) is on n2, where its PID is ${before / 100}\\d\\d: it started before krg, so its PID is not unique in the cluster and it cannot migrate\\.\n$`,
     );
     const table: readonly (readonly [string, number, RegExp, RegExp?])[] = [
       [`krgps --no-headers -o pid,node,home,lock -p ${pid}`, 0, new RegExp(`^ *${pid} n2 +n2 +0 *\n$`)],

@@ -113,8 +113,8 @@ test('a node that was rebooted does not give out a PID that a program of its pas
     () => shell('n1', 'krgadm log'),
     // or it was ended there before anybody asked
     (log) =>
-      /other nodes still have \d+ programs from before n1 was started/.test(log) ||
-      log.includes(`${pid} (sleep) is ended here`),
+      /other nodes still run \d+ processes from before n1 started/.test(log) ||
+      log.includes(`${pid} (sleep) was killed:`),
   );
   const newPids = (await shell('n1', 'for i in $(seq 600); do sh -c "echo \\$\\$"; done'))
     .split('\n')

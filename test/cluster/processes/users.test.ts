@@ -1,4 +1,6 @@
 // What users other than root may do, and see, from every node.
+import { refusalStderr } from '../../helpers/refusal-matchers';
+import { formatRefusal, refusal } from '../../../proto/errors';
 import {
   chmodSync,
   chownSync,
@@ -51,8 +53,8 @@ async function start(node: string, uid: number, script: string): Promise<{ run: 
  * change it either.
  */
 const MEMBERSHIP = {
-  CreateToken: 'no: only root may let machines join',
-  ListTokens: 'no: only root may see the tokens for joining',
+  CreateToken: 'no: only root may add nodes',
+  ListTokens: 'no: only root may list join tokens',
   RevokeToken: 'no: only root may revoke a token',
   Remove: 'no: only root may remove a node',
 };
@@ -88,21 +90,21 @@ test('every question of the tools, as root, as the owner and as somebody else: w
     AwaitExit: 'yes',
   };
   const rootOnly = {
-    'Scheduler, to change': 'no: only root may change how the nodes decide',
+    'Scheduler, to change': 'no: only root may change scheduler settings',
     Balance: 'no: only root may switch automatic migration on or off',
-    Drain: 'no: only root may empty a node',
-    Power: 'no: only root may switch the cluster off',
+    Drain: 'no: only root may drain a node',
+    Power: 'no: only root may power off or reboot nodes',
     ...MEMBERSHIP,
   };
-  const refused = `no: (${pid}): Operation not permitted`;
+  const refused = `no: ${refusal('process-not-permitted', { pid }).message}`;
   const allowedButFailed: unknown = expect.stringMatching(/^yes, but /);
   const refusedForOthers = {
     'Capabilities, to change': refused,
     Migrate: refused,
-    Destinations: refused,
+    Destinations: `no: ${formatRefusal(refusal('process-not-permitted', { pid }))}`,
     'Control, a signal': 'no: errno 1',
     'Control, a priority': 'no: errno 1',
-    AwaitExit: refused,
+    AwaitExit: `no: ${refusal('wait-not-permitted', { pid }).message}`,
   };
   const [root, owner, other] = await Promise.all([callAllAs(0), callAllAs(OWNER), callAllAs(OTHER)]);
   expect(root).toEqual({
@@ -145,16 +147,18 @@ describe('a program that a user starts on another node', () => {
   });
 
   test('is looked at by somebody else, and nothing more', async () => {
+    const notPermitted = formatRefusal(refusal('process-not-permitted', { pid: remote.pid }));
+    const rootOnly = (error: string): string => formatRefusal(refusal('agent-call-denied', { error }));
     const refusals: Readonly<Record<string, string>> = {
-      'migrate PID n3': 'migrate: (PID): Operation not permitted',
+      'migrate PID n3': `migrate: ${notPermitted}`,
       'krgkill PID': 'krgkill: (PID): Operation not permitted',
       'krgrenice 5 PID': 'krgrenice: failed to set priority for PID (process ID): Operation not permitted',
-      'krgwait PID': 'krgwait: (PID): Operation not permitted',
-      'krgcapset -k PID -l': 'krgcapset: (PID): Operation not permitted',
-      'krgadm allow PID n2': 'krgadm: (PID): Operation not permitted',
-      'krgadm scheduler set policy=none': 'krgadm: only root may change how the nodes decide',
-      'krgadm nodes expel n2': 'krgadm: only root may empty a node',
-      'mosctl block n2': 'mosctl: only root may change how the nodes decide',
+      'krgwait PID': `krgwait: ${formatRefusal(refusal('wait-not-permitted', { pid: remote.pid }))}`,
+      'krgcapset -k PID -l': `krgcapset: ${notPermitted}`,
+      'krgadm allow PID n2': `krgadm: ${notPermitted}`,
+      'krgadm scheduler set policy=none': `krgadm: ${rootOnly('only root may change scheduler settings')}`,
+      'krgadm nodes expel n2': `krgadm: ${rootOnly('only root may drain a node')}`,
+      'mosctl block n2': `mosctl: ${rootOnly('only root may change scheduler settings')}`,
     };
     const withPid = (text: string): string => text.replaceAll('PID', String(remote.pid));
     const script = Object.keys(refusals)
@@ -234,7 +238,7 @@ test('while there is no agent krgrun begins a command here, as it is typed, and 
   try {
     const refused = await shell('n1', OWNER, 'krgrun --node n2 hostname');
     expect(refused).toMatchObject({ code: 1, stdout: '' });
-    expect(refused.stderr).toMatch(/^krgrun: --node needs the agent of this node: no krg agent runs/);
+    expect(refused.stderr).toMatch(/^krgrun: --node requires the local agent: krgd is not running/);
     const commandLine = `bash -c 'ps -o comm= --ppid $$; env -u _ | sort; cat; id -u; exit 7'`;
     const [plain, early] = await Promise.all(
       ['', 'krgrun '].map((prefix) => shell('n1', OWNER, `echo input | ${prefix}${commandLine}`)),
@@ -301,7 +305,7 @@ test('a user with too many connections is told so; nobody else minds', async () 
   const hog = await exhaustConnections(OTHER);
   expect(await shell('n1', OTHER, 'krgadm nodes status')).toMatchObject({
     code: 1,
-    stderr: expect.stringContaining(`user ${OTHER} has 64 connections to the agent of this node`) as string,
+    stderr: expect.stringContaining(`user ${OTHER} has 64 connections to this node's agent`) as string,
   });
   expect(await shell('n1', OTHER, 'krgrun true')).toMatchObject({
     code: 1,
@@ -368,7 +372,7 @@ test('a user moves a program of his own, with all that he is, and nobody else do
   const [before = ''] = await run.waitForOutput(/Uid[^]*?\n500\n/);
   expect(await shell('n3', OTHER, `migrate ${pid} n2`)).toMatchObject({
     code: 1,
-    stderr: `migrate: (${pid}): Operation not permitted\n`,
+    stderr: expect.stringMatching(refusalStderr('migrate', 'process-not-permitted', pid)) as string,
   });
   expect(await shell('n3', OWNER, `migrate ${pid} n2`)).toMatchObject({ code: 0, stderr: '' });
   rmSync(failpoint);

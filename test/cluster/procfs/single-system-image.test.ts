@@ -50,7 +50,7 @@ const shellOf = (node: string): NodeShell => shells.get(node) ?? new NodeShell(l
 async function runUntilAllReply(node: string, command: string): Promise<string> {
   return eventually(
     () => shellOf(node).run(`${command} 2>&1`),
-    (text) => !text.includes('did not answer'),
+    (text) => !/did not (answer|respond)/.test(text),
   );
 }
 
@@ -217,7 +217,9 @@ test('a node that does not answer is named, what it said last is marked, and not
   await runUntilAllReply('n1', 'krgps -ef');
   await lab.partition('n1', 'n3');
   const output = await runUntilN2Replies(['krgps', '-ef']);
-  expect(output.stderr).toBe('krgps: node n3 did not answer; what it said last is marked\n');
+  expect(output.stderr).toBe(
+    'krgps: node n3 did not respond; its last known processes are marked as stale\n',
+  );
   const marked = numbers(
     [...output.stdout.matchAll(/^\S+ +(\d+) .*\[n3\?\] (?:sleep|awk)/gm)].map(([, pid = '']) => pid),
   );

@@ -174,8 +174,8 @@ test('what a job starts is neither born elsewhere nor moved by itself', async ()
   const { stdout } = await shell(`
     ${GRANT_CAPABILITIES}; krgcapset -k $$ -e +SURVIVE; ${SIX_JOBS}; krgrun ${PRINT_NODE}
     ./busy 60000 0 < /dev/null > /dev/null &
-    for try in $(seq 60); do krgadm why $! | grep -o 'saved as one with' && break; sleep 0.5; done; kill $!`);
-  expect(stdout).toBe(`${await expectedOutput()}n1\nsaved as one with\n`);
+    for try in $(seq 60); do krgadm why $! | grep -o 'is part of job' && break; sleep 0.5; done; kill $!`);
+  expect(stdout).toBe(`${await expectedOutput()}n1\nis part of job\n`);
   expect(await countLaunches('busy')).toBe(before);
 }, 120_000);
 

@@ -12,7 +12,7 @@ import {
   scratchDirectory,
 } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
-import { refusalText, refusalStderr } from '../../helpers/refusal-matchers';
+import { refusalStderr, refusalText } from '../../helpers/refusal-matchers';
 
 const scratch = scratchDirectory();
 const INHERITED = join(__dirname, '../../fixtures/inherited.py');
@@ -67,7 +67,7 @@ test('everything a program inherits is as at home', async () => {
   expect(observed.stdout).toMatch(/\nenvironment: 13\d{5} /);
   expect(observed.stdout).toMatch(/\n5: \S+\/input 100644 100000 at 3\n6: \S+\/input 100644 100000 at 3\n/);
   expect(observed.stdout).toContain('(6, 5)');
-  expect(await listLaunches()).toMatch(/\(python3\) was born on n2: krgrun --node/);
+  expect(await listLaunches()).toMatch(/\(python3\) was launched on n2: krgrun --node/);
 });
 
 test('as leader of a session with a terminal, of one without, and of a process group', async () => {
@@ -198,25 +198,28 @@ test('signals that come while it is being born reach it', async () => {
 });
 
 test.each([
-  ['--node nowhere true', 'there is no node called "nowhere"; the nodes are 1 (n1), 2 (n2), 3 (n3)'],
-  ['--node 999 true', '999 is not a node id; ids are 1 to 255'],
-  ['--best --home true', '--best and --home exclude each other: wanted one place to begin'],
-  ['--node n2 --best true', '--node and --best exclude each other: wanted one place to begin'],
-  ['--network there true', '--network wants home or node: whose network the command has'],
-  ['--network node true', '--network node is about a node: name it with --node'],
+  [
+    '--node nowhere true',
+    'there is no node named "nowhere". Known nodes: 1 (n1), 2 (n2), 3 (n3). [unknown-node-name]',
+  ],
+  ['--node 999 true', 'node ID 999 is out of range. Use an ID from 1 to 255. [node-id-out-of-range]'],
+  ['--best --home true', '--best and --home are mutually exclusive: choose one placement'],
+  ['--node n2 --best true', '--node and --best are mutually exclusive: choose one placement'],
+  ['--network there true', '--network requires home or node, to select whose network the command uses'],
+  ['--network node true', '--network node requires --node NODE'],
   [
     '--files node --network home --node n2 true',
-    '--network home wants --files home: what sees the files of a node has its network',
+    "--network home requires --files home: a command that uses a node's files also uses that node's network",
   ],
   [
     '--best',
-    'a command is missing: krgrun [--node NODE | --best | --home] [--files home|node] [--network home|node] [--allow NODES] [--deny NODES] [--lock] [--survive [--output=held]] [--io-uring | --no-io-uring] [--ipc] [--] CMD ARGS...',
+    'missing command; usage: krgrun [--node NODE | --best | --home] [--files home|node] [--network home|node] [--allow NODES] [--deny NODES] [--lock] [--survive [--output=held]] [--io-uring | --no-io-uring] [--ipc] [--] CMD ARGS...',
   ],
 ])('krgrun %s is refused', async (options, message) => {
   expect(await shell(`krgrun ${options}`)).toMatchObject({
     code: 2,
     stdout: '',
-    stderr: `krgrun: ${message}\n`,
+    stderr: typeof message === 'string' ? `krgrun: ${message}\n` : (expect.stringMatching(message) as string),
   });
 });
 

@@ -249,13 +249,13 @@ test("root's programs have the home's files as well, unless that is forbidden", 
       '-c',
       `sed -i '${change}' /run/krg/krg.toml; kill -HUP $(pgrep -of '^[^ ]*/node .*dist/agent/main.js --config')`,
     ]);
-  await configure('s/^root = true/root = false/');
+  await configure('s/^allow_root = true/allow_root = false/');
   const forbidden = await eventually(
     () => lab.exec('n1', ['krgrun', '--node', 'n2', 'id', '-u'], { cwd: '/root' }),
     ({ code }) => code !== 0,
   );
   expect(forbidden.stderr).toMatch(refusalStderr('krgrun', 'root-files-not-exported', 'n2', 'n1'));
-  await configure('s/^root = false/root = true/');
+  await configure('s/^allow_root = false/allow_root = true/');
 });
 
 test("root's program moves on from where it was born, and home", async () => {

@@ -170,7 +170,7 @@ while end.send(b'ping'): other.recv(9)`;
   await lab.output('n1', ['krgadm', 'cluster', 'start']);
   await eventually(
     () => lab.output('n1', ['krgadm', 'why', pid]),
-    (text) => text.includes('which would go by way of its home, costs as much as'),
+    (text) => text.includes('relayed through its home node, at a cost equivalent to'),
   );
   await lab.output('n1', ['krgadm', 'cluster', 'stop', '--stay']);
   run.kill();
@@ -476,7 +476,7 @@ while True:
     error: refusalLike('socket-not-migratable', '0.0.0.0:7003'),
   });
   expect(await lab.output('n1', ['krgadm', 'why', String(pid)])).toContain(
-    'It has the files of n1 and the network of n2',
+    'The process uses the files of n1 and the network of n2',
   );
   expect(await lab.output('n1', client('10.77.0.2'))).toBe('10.77.0.2 file of n1');
   await run.waitForOutput(/closed\n/); // with its connection open it would stay there

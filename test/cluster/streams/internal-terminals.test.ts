@@ -160,14 +160,14 @@ test('a number that is taken on the target is said before anything is frozen', a
     code: 1,
     stdout: '',
     stderr: expect.stringMatching(
-      refusalStderr('migrate', 'shim-start-failed', 'n3', pid, '/dev/pts/0 is in use'),
+      refusalStderr('migrate', 'shim-start-failed', 'n3', pid, '/dev/pts/0 is already in use'),
     ) as string,
   });
   expect(await lab.output('n1', ['sh', '-c', state])).toBe(before);
   await migrateTo(lab, pid, 'n2');
   expect(await lab.exec('n1', ['migrate', String(pid), 'n3'])).toMatchObject({
     code: 1,
-    stderr: expect.stringMatching(refusalText('shim-start-failed', '/dev/pts/0 is in use')) as string,
+    stderr: expect.stringMatching(refusalText('shim-start-failed', '/dev/pts/0 is already in use')) as string,
   });
   other.kill('SIGTERM');
   await other.result();

@@ -7,6 +7,7 @@ import { eventually, scratchDirectory } from '../../helpers/migration';
 import { watchOnce } from '../../helpers/node-client';
 import type { CommandResult, TestProcess } from '../../helpers/running';
 import { expectAllLines } from '../../helpers/task-lines';
+import { refusalStderr, refusalText } from '../../helpers/refusal-matchers';
 
 const LINES = join(__dirname, '../../fixtures/lines.mjs');
 const BUSY = join(__dirname, '../../fixtures/busy-task.mjs');
@@ -43,7 +44,7 @@ beforeAll(async () => {
   const machine = await runOnLaptop(...line, '--user', '--name', 'laptop');
   expect(machine).toMatchObject({
     code: 2,
-    stderr: expect.stringContaining('the token is for machines: krgadm token create --user NAME') as string,
+    stderr: expect.stringMatching(refusalText('token-not-for-rootless')) as string,
   });
   const userJoinCommand = (await lab.output('n1', ['krgadm', 'token', 'create', '--user', 'nobody'])).split(
     ' ',
@@ -55,7 +56,7 @@ beforeAll(async () => {
     ),
   ).toMatchObject({
     code: 2,
-    stderr: expect.stringContaining(`the token is for agents of user ${ALICE} without root`) as string,
+    stderr: expect.stringMatching(refusalText('token-for-rootless', ALICE)) as string,
   });
   expect(await runOnLaptop(...userJoinCommand, '--name', 'laptop')).toMatchObject({ code: 0, stderr: '' });
   laptop = lab.spawn(...atLaptop('krgd', '--user'));
@@ -160,7 +161,7 @@ test('a task of the laptop runs on a machine as its user there, is moved from an
     (): Promise<CommandResult> => runOnLaptop('krgadm', 'why', String(pid)),
   ])
     // n2 has to have looked at it
-    await eventually(explain, ({ stdout }) => /\(lines\.mjs\) came to n2 .* ago/.test(stdout));
+    await eventually(explain, ({ stdout }) => /\(lines\.mjs\) migrated to n2 .* ago/.test(stdout));
   const uids = 'stat -c %u $(pgrep -f "[r]unner-main.js" | sed "s,^,/proc/,")';
   // that of an earlier task may still be ending
   await eventually(
@@ -198,7 +199,7 @@ test('tasks end by a signal from either side, and of his own user alone', async 
     await lab.exec('n1', [...as(BOB), 'migrate', String(bobTask.pid), 'laptop'], { cwd: '/' }),
   ).toMatchObject({
     code: 1,
-    stderr: expect.stringContaining(`it hosts the tasks of user ${ALICE} alone`) as string,
+    stderr: expect.stringContaining(`runs only tasks of user ${ALICE}`) as string,
   });
   expect(await lab.exec('n1', [...as(BOB), 'krgwait', String(aliceTask.pid)], { cwd: '/' })).toMatchObject({
     stderr: expect.stringContaining('Operation not permitted') as string,
@@ -250,23 +251,23 @@ test('no process goes there, and what is done to machines leaves it alone', asyn
   const [, pid = ''] = await sleep.waitForOutput(/(\d+)\n/);
   expect(await lab.exec('n1', ['migrate', pid, 'laptop'])).toMatchObject({
     code: 1,
-    stderr: 'migrate: laptop hosts tasks only\n',
+    stderr: expect.stringMatching(refusalStderr('migrate', 'rootless-node', 'laptop')) as string,
   });
   expect(await lab.exec('n1', ['krgrun', '--node', 'laptop', 'sleep', '1'])).toMatchObject({
     code: 2,
-    stderr: 'krgrun: laptop hosts tasks only\n',
+    stderr: expect.stringMatching(refusalStderr('krgrun', 'rootless-node', 'laptop')) as string,
   });
   expect(await lab.exec('n1', ['krgadm', 'nodes', 'expel', 'laptop'])).toMatchObject({
     code: 1,
-    stderr: 'krgadm: laptop hosts tasks only\n',
+    stderr: expect.stringMatching(refusalStderr('krgadm', 'rootless-node', 'laptop')) as string,
   });
   await lab.output('n1', ['krgkill', pid]);
   expect(await runOnLaptop('krgadm', 'token', 'create')).toMatchObject({
     code: 1,
-    stderr: "krgadm: the cluster's authority is on n1: say it there\n",
+    stderr: expect.stringMatching(refusalStderr('krgadm', 'not-first-node', 'n1')) as string,
   });
   expect((await lab.exec('n1', ['krgadm', 'cluster', 'stop'])).stdout).toBe(
-    'laptop hosts tasks only and is left alone\nStopping cluster... done\n',
+    'laptop skipped: rootless agent\nStopping cluster... done\n',
   );
   expect(await lab.output('n1', ['krgadm', 'nodes', 'del', '-n', 'laptop'])).toBe(
     'Removing nodes [3]... done',

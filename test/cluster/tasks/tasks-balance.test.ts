@@ -40,12 +40,12 @@ test('tasks that all begin on one node do not stay there', async () => {
     reasons,
     (explanations) =>
       explanations.some((explanation, index) =>
-        explanation.startsWith(`${tasks[index]!.pid} (busy-task.mjs) came to n2 `),
+        explanation.startsWith(`${tasks[index]!.pid} (busy-task.mjs) migrated to n2 `),
       ),
     TIMEOUT_MS,
   ); // some may have gone back
   expect(await lab.output('n1', ['krgadm', 'log'])).toMatch(
-    /moving \d+ \(busy-task\.mjs\), which would save/,
+    /migrating \d+ \(busy-task\.mjs\), which would save/,
   );
   await lab.output('n1', ['krgadm', 'cluster', 'stop', '--stay']); // or they would go back
   await lab.output('n1', ['krgadm', 'nodes', 'expel', 'n2']);

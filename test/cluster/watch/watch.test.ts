@@ -109,7 +109,7 @@ test('four loops on a node of one CPU want one each, whatever they get; the past
   expect(report.viewer).toMatchObject({ uid: ANNA, node: 2 });
   expect(report.observed.filter((comm) => comm === 'awk')).toHaveLength(4);
   expect(report).toMatchObject({ open: 15, refused: expect.stringMatching(/the most at a time/) as string });
-  expect(report.viewer.refused).toContainEqual({ call: 'Drain', message: 'only root may empty a node' });
+  expect(report.viewer.refused).toContainEqual({ call: 'Drain', message: 'only root may drain a node' });
 });
 
 test('where a process can go is what migrate says when it is told to', async () => {

@@ -84,7 +84,7 @@ withBrowser('krgview', () => {
     await drag('n2');
     await page.locator('.ghost', { hasText: 'to n2' }).waitFor();
     await page.mouse.up();
-    await page.locator('.notes', { hasText: `${NAME} runs on n2` }).waitFor();
+    await page.locator('.notes', { hasText: `${NAME} migrated to n2` }).waitFor();
     await eventually(
       () => lab.exec('n1', ['krgps', '--no-headers', '-o', 'node', '-p', String(pid)]),
       ({ stdout }) => stdout.trim() === 'n2', // a busy n2 may not answer at once
@@ -112,12 +112,12 @@ withBrowser('krgview', () => {
   test('keys do the same, and nothing is hard to read or without a name', async () => {
     await brick().focus();
     await page.keyboard.press('Enter');
-    await page.getByText('Where its output goes').waitFor();
+    await page.getByRole('heading', { name: 'Standard output' }).waitFor();
     await page.evaluate(AXE);
     await expectAccessible('body');
     await page.keyboard.press('ArrowDown');
     await page.keyboard.press('Enter');
-    await page.getByRole('button', { name: 'Empty it' }).waitFor(); // the machine below it
+    await page.getByRole('button', { name: 'Drain', exact: true }).waitFor(); // the machine below it
     await page.keyboard.press('ArrowUp');
     await page.keyboard.press('m');
     await page.getByRole('option', { name: 'n2' }).waitFor();
@@ -132,7 +132,7 @@ withBrowser('krgview', () => {
 
   test('the page says that the agent is silent, and goes on when it has begun anew', async () => {
     const agent = await lab.output('n1', ['pgrep', '-o', '-f', '^[^ ]*/node .*dist/agent/main.js --config']);
-    const banner = page.getByText('The agent does not answer.');
+    const banner = page.getByText('The agent is not responding.');
     await lab.output('n1', ['kill', '-STOP', agent]);
     await banner.waitFor();
     await lab.output('n1', ['kill', '-9', agent]); // the next one is another process
@@ -143,7 +143,7 @@ withBrowser('krgview', () => {
   test('a tab without a key says how to get one, and goes on with the next address', async () => {
     await page.evaluate('sessionStorage.clear()');
     await page.reload();
-    await page.getByText('This page opens with the address that krgview prints').waitFor();
+    await page.getByRole('heading', { name: 'Open the URL that krgview prints' }).waitFor();
     krgview.stdin.write('\n');
     const [, fresh = ''] = await eventually(
       () => Promise.resolve(krgview.stdout.match(/http:\S+/g) ?? []),
@@ -157,10 +157,10 @@ withBrowser('krgview', () => {
     const port = Number(new URL(page.url()).port);
     krgview.kill('SIGINT');
     expect((await krgview.result()).code).toBe(0);
-    await page.locator('.banner', { hasText: 'krgview does not answer.' }).waitFor();
+    await page.locator('.banner', { hasText: 'krgview is not responding.' }).waitFor();
     const other = createServer((_request, response) => response.end('{"isSnapshot":true,"nodes":[]}\n'));
     other.listen(port, '127.0.0.1');
-    await page.locator('.banner', { hasText: 'krgview has ended.' }).waitFor();
+    await page.locator('.banner', { hasText: 'krgview has exited.' }).waitFor();
     other.close();
     await brick().waitFor();
   });

@@ -50,7 +50,7 @@ export class InvariantChecker {
   /** Somebody found out that it is gone. Without an end or an excuse nobody had the right to. */
   recordLoss(pid: number, reason: string): void {
     if (this.isAlive(pid) && this.programs.get(pid)?.lossExcuse === undefined)
-      this.fail(`${pid} was given up: ${reason}`, pid);
+      this.fail(`${pid} was declared lost without a node failure: ${reason}`, pid);
     this.ended(pid, reason);
   }
 
@@ -97,7 +97,7 @@ export class InvariantChecker {
     if (program === undefined) return;
     if (record.generation <= program.committedGeneration)
       this.fail(
-        `${pid} was committed to incarnation ${record.generation} after ${program.committedGeneration}`,
+        `${pid} was committed in generation ${record.generation} after ${program.committedGeneration}`,
         pid,
       );
     program.committedGeneration = record.generation;
@@ -124,18 +124,18 @@ export class InvariantChecker {
     const summary = copies
       .map(({ node, generation, state }) => `${state} ${generation} on ${node}`)
       .join(', ');
-    if (running.length > 1) this.fail(`two copies of ${pid} run: ${summary}`, pid);
+    if (running.length > 1) this.fail(`multiple copies of ${pid} are running: ${summary}`, pid);
     const [runningCopy] = running;
     if (program === undefined) return;
     if (runningCopy !== undefined && runningCopy.generation < program.runningGeneration)
-      this.fail(`${pid} went back from incarnation ${program.runningGeneration}: ${summary}`, pid);
+      this.fail(`${pid} regressed from generation ${program.runningGeneration}: ${summary}`, pid);
     if (runningCopy !== undefined) program.runningGeneration = runningCopy.generation;
     if (
       program.endReason === undefined &&
       program.lossExcuse === undefined &&
       !copies.some(({ state }) => state !== 'deputy')
     )
-      this.fail(`${pid} is lost, and no node with it: ${summary}`, pid);
+      this.fail(`${pid} was lost without a node failure: ${summary}`, pid);
   }
 
   /**
@@ -161,7 +161,7 @@ export class InvariantChecker {
         (program.endReason === undefined && copies.join() === expected.join());
       if (!isConsistent)
         this.fail(
-          `${pid} (${program.endReason ?? program.lossExcuse ?? 'alive'}) ends as: ${copies.join(', ')}; its home said ${JSON.stringify(record)}`,
+          `${pid} (${program.endReason ?? program.lossExcuse ?? 'alive'}) has an inconsistent final state: ${copies.join(', ')}; the home record is ${JSON.stringify(record)}`,
           pid,
         );
     }

@@ -91,7 +91,7 @@ class ScenarioRun {
         ...[...(state?.homes.values() ?? [])].filter(({ attempt }) => attempt !== undefined),
       ];
       if (unfinished.length > 0)
-        this.checker.fail(`node ${id} is not done with ${JSON.stringify(unfinished)}`);
+        this.checker.fail(`node ${id} has unfinished work: ${JSON.stringify(unfinished)}`);
     }
     const { commits, ended, excused } = this.checker.counts;
     const { sent, lost } = this.network.counts;

@@ -36,7 +36,8 @@ export class Timeline {
     for (let first = this.heap[0]; first !== undefined && first.atMs <= limitMs; first = this.heap[0]) {
       this.pop();
       simultaneous = first.atMs > this.now + 0.01 ? 0 : simultaneous + 1;
-      if (simultaneous > MAX_SIMULTANEOUS_EVENTS) throw new Error(`time stands still at ${this.now} ms`);
+      if (simultaneous > MAX_SIMULTANEOUS_EVENTS)
+        throw new Error(`simulated time is stuck at ${this.now} ms`);
       this.now = first.atMs;
       first.run();
       count++;

@@ -14,6 +14,7 @@ import {
   type CapabilitySets,
   type SetName,
 } from '../../../proto/capabilities';
+import { refusalLike } from '../../helpers/refusal-matchers';
 
 /**
  * Any sets Kerrighed's kernel would have accepted: effective and inheritable permitted in permitted, and so
@@ -32,9 +33,9 @@ const legalSets = fc
     };
   });
 
-const describeChange = (sets: CapabilitySets, which: SetName, spec: string): string => {
+const describeChange = (sets: CapabilitySets, which: SetName, spec: string): unknown => {
   const changed = applyChange(sets, which, spec);
-  return changed.ok ? 'accepted' : `${changed.error.kind}: ${changed.error.message}`;
+  return changed.ok ? 'accepted' : changed.error;
 };
 
 test('the bits are Kerrighed 3.x, then krg', () => {
@@ -125,28 +126,46 @@ test.each([
   [
     'effective',
     '+BOGUS',
-    'bad-input: Unrecognized capability: BOGUS. Authorized capability names are: ' +
+    refusalLike(
+      'unrecognized-capability',
+      'BOGUS',
       'CHANGE_KERRIGHED_CAP, CAN_MIGRATE, DISTANT_FORK, CHECKPOINTABLE, USE_REMOTE_MEMORY, SEE_LOCAL_PROC_STAT, SURVIVE',
+    ),
   ],
-  ['effective', '089', 'bad-input: "089" is not a number; write 07 (octal), 0x7 or 7, or capability names'],
-  ['effective', '040000', 'bad-input: 040000 has bits that are no capability; the highest value is 037777'],
+  ['effective', '089', refusalLike('invalid-capability-mask', '"089"')],
+  ['effective', '040000', refusalLike('capability-mask-too-large', '040000', '037777')],
   [
     'permitted',
     '-CAN_MIGRATE',
-    'failed: CAN_MIGRATE would be in the inheritable permitted set but not in the permitted set',
+    refusalLike(
+      'capability-sets-not-nested',
+      'CAN_MIGRATE',
+      'in the inheritable permitted set',
+      'in the permitted set',
+    ),
   ],
   [
     'permitted',
     '-CHANGE_KERRIGHED_CAP',
-    'failed: CHANGE_KERRIGHED_CAP would be in the effective set but not in the permitted set',
+    refusalLike(
+      'capability-sets-not-nested',
+      'CHANGE_KERRIGHED_CAP',
+      'in the effective set',
+      'in the permitted set',
+    ),
   ],
   [
     'inheritablePermitted',
     '-CHANGE_KERRIGHED_CAP',
-    'failed: CHANGE_KERRIGHED_CAP would be in the inheritable effective set but not in the inheritable permitted set',
+    refusalLike(
+      'capability-sets-not-nested',
+      'CHANGE_KERRIGHED_CAP',
+      'in the inheritable effective set',
+      'in the inheritable permitted set',
+    ),
   ],
 ] as const)('%s %s from the defaults is refused', (which, spec, expected) => {
-  expect(describeChange(defaultSets(), which, spec)).toBe(expected);
+  expect(describeChange(defaultSets(), which, spec)).toEqual(expected);
 });
 
 test.each([
@@ -161,7 +180,7 @@ test.each([
   '+ CAN_MIGRATE',
   '-1',
 ])('%j names no capability', (spec) => {
-  expect(describeChange(defaultSets(), 'effective', spec)).toMatch(/^bad-input: Unrecognized capability: /);
+  expect(describeChange(defaultSets(), 'effective', spec)).toEqual(refusalLike('unrecognized-capability'));
 });
 
 test('all changes of one command are judged together', () => {
@@ -179,23 +198,26 @@ test('what was dropped from the permitted set cannot come back, nor be used', ()
     inheritableEffective: 0o1,
     inheritablePermitted: 0o11065,
   };
-  expect(describeChange(reducedSets, 'permitted', '+CAN_MIGRATE')).toBe(
-    'not-permitted: CAN_MIGRATE was dropped from the permitted set, and what is dropped cannot come back',
+  expect(describeChange(reducedSets, 'permitted', '+CAN_MIGRATE')).toEqual(
+    refusalLike('capability-dropped', 'CAN_MIGRATE'),
   );
-  expect(describeChange(reducedSets, 'effective', '+CAN_MIGRATE')).toBe(
-    'failed: CAN_MIGRATE would be in the effective set but not in the permitted set',
+  expect(describeChange(reducedSets, 'effective', '+CAN_MIGRATE')).toEqual(
+    refusalLike('capability-sets-not-nested', 'CAN_MIGRATE', 'in the effective set', 'in the permitted set'),
   );
-  expect(describeChange(reducedSets, 'inheritableEffective', '+CAN_MIGRATE')).toBe(
-    'failed: CAN_MIGRATE would be in the inheritable effective set but not in the inheritable permitted set',
+  expect(describeChange(reducedSets, 'inheritableEffective', '+CAN_MIGRATE')).toEqual(
+    refusalLike(
+      'capability-sets-not-nested',
+      'CAN_MIGRATE',
+      'in the inheritable effective set',
+      'in the inheritable permitted set',
+    ),
   );
 });
 
 test('without CHANGE_KERRIGHED_CAP nothing changes any more', () => {
   const frozenSets = { ...defaultSets(), effective: 0 };
   expect(mayChangeSets(frozenSets)).toBe(false);
-  expect(describeChange(frozenSets, 'effective', '+CAN_MIGRATE')).toBe(
-    'not-permitted: this process has given up CHANGE_KERRIGHED_CAP',
-  );
+  expect(describeChange(frozenSets, 'effective', '+CAN_MIGRATE')).toEqual(refusalLike('capabilities-locked'));
 });
 
 test('whatever is asked, legal sets stay legal and permitted never grows', () => {

@@ -4,9 +4,9 @@ import {
   exitCodeOf,
   formatRefusal,
   isRefusalKind,
-  legacyRefuse,
   ok,
   refusal,
+  refuse,
   REFUSAL_KINDS,
   withContext,
   type Result,
@@ -15,20 +15,20 @@ import { refusalLike } from '../../helpers/refusal-matchers';
 
 test('a result is either a value or a refusal', () => {
   const half = (count: number): Result<number> =>
-    count % 2 === 0 ? ok(count / 2) : legacyRefuse('bad-input', `${count} is odd`, { count });
+    count % 2 === 0 ? ok(count / 2) : refuse('not-tree-root', { pid: count });
   expect(half(4)).toEqual({ ok: true, value: 2 });
   expect(half(3)).toEqual({
     ok: false,
-    error: { kind: 'bad-input', message: '3 is odd', facts: { count: 3 } },
+    error: refusalLike('not-tree-root', 3),
   });
 });
 
 test('a refusal without facts has no such key, so that it survives any serialisation unchanged', () => {
-  expect(Object.keys(legacyRefuse('busy', 'later').error)).toEqual(['kind', 'message']);
+  expect(Object.keys(refusal('images-truncated'))).toEqual(['kind', 'code', 'message']);
 });
 
 test.each(REFUSAL_KINDS)('%s exits with 2 for bad input and 1 for everything else', (code) => {
-  expect(exitCodeOf(legacyRefuse(code, 'no').error)).toBe(code === 'bad-input' ? 2 : 1);
+  expect(exitCodeOf({ kind: code, message: 'no' })).toBe(code === 'bad-input' ? 2 : 1);
 });
 
 test('codes of another version are recognised as unknown', () => {

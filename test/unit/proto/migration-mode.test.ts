@@ -1,5 +1,6 @@
 // The names of the ways to move.
 import { parseRequestedMode, REQUESTED_MODES } from '../../../proto';
+import { refusalLike } from '../../helpers/refusal-matchers';
 
 test('every mode is read, and nothing means auto', () => {
   expect(REQUESTED_MODES.map((mode) => parseRequestedMode(mode))).toEqual(
@@ -11,9 +12,6 @@ test('every mode is read, and nothing means auto', () => {
 test.each(['Copy', 'live', ' auto'])('%j is refused', (text) => {
   expect(parseRequestedMode(text)).toEqual({
     ok: false,
-    error: {
-      kind: 'bad-input',
-      message: `"${text}" is no mode of moving; write auto, copy, postcopy or precopy`,
-    },
+    error: refusalLike('invalid-migration-mode', `"${text}"`),
   });
 });

@@ -1,6 +1,7 @@
 // The node list grammar, and the sentence for every way of getting it wrong.
 import fc from 'fast-check';
 import { parseNode, parseNodeList } from '../../../proto/node-list';
+import { refusalLike } from '../../helpers/refusal-matchers';
 
 const NODES = [
   { id: 1, name: 'n1' },
@@ -31,30 +32,31 @@ test.each([
 });
 
 test.each([
-  ['', 'bad-input', '"" is not a node list; write ids, ranges or names such as 1,3-5'],
-  ['1,,2', 'bad-input', '"1,,2" is not a node list; write ids, ranges or names such as 1,3-5'],
-  ['4-2', 'bad-input', 'the range 4-2 runs backwards; write 2-4'],
-  ['0', 'bad-input', '0 is not a node id; ids are 1 to 255'],
-  ['250-256', 'bad-input', '256 is not a node id; ids are 1 to 255'],
-  ['99999999999999999999', 'bad-input', '100000000000000000000 is not a node id; ids are 1 to 255'],
-  ['twin', 'bad-input', 'nodes 5 and 6 are both called "twin"; give the id instead'],
+  ['', 'bad-input', refusalLike('invalid-node-list', '""')],
+  ['1,,2', 'bad-input', refusalLike('invalid-node-list', '"1,,2"')],
+  ['4-2', 'bad-input', refusalLike('reversed-node-range', '4-2', '2-4')],
+  ['0', 'bad-input', refusalLike('node-id-out-of-range', '0', 1, 255)],
+  ['250-256', 'bad-input', refusalLike('node-id-out-of-range', '256', 1, 255)],
+  ['99999999999999999999', 'bad-input', refusalLike('node-id-out-of-range', '100000000000000000000', 1, 255)],
+  ['twin', 'bad-input', refusalLike('ambiguous-node-name', 5, 6, '"twin"')],
   [
     '7',
     'not-found',
-    'there is no node with id 7; the nodes are 1 (n1), 2 (n2), 3 (big-3), 4 (5-6), 5 (twin), 6 (twin)',
+    refusalLike('unknown-node-id', 7, '1 (n1), 2 (n2), 3 (big-3), 4 (5-6), 5 (twin), 6 (twin)'),
   ],
   [
     '1-7',
     'not-found',
-    'there is no node with id 7; the nodes are 1 (n1), 2 (n2), 3 (big-3), 4 (5-6), 5 (twin), 6 (twin)',
+    refusalLike('unknown-node-id', 7, '1 (n1), 2 (n2), 3 (big-3), 4 (5-6), 5 (twin), 6 (twin)'),
   ],
   [
     '-3',
     'not-found',
-    'there is no node called "-3"; the nodes are 1 (n1), 2 (n2), 3 (big-3), 4 (5-6), 5 (twin), 6 (twin)',
+    refusalLike('unknown-node-name', '"-3"', '1 (n1), 2 (n2), 3 (big-3), 4 (5-6), 5 (twin), 6 (twin)'),
   ],
-])('%j is refused as %s', (text, code, message) => {
-  expect(ids(text)).toMatchObject({ kind: code, message });
+])('%j is refused as %s', (text, kind, expected) => {
+  expect(ids(text)).toMatchObject({ kind });
+  expect(ids(text)).toEqual(expected);
 });
 
 test('one node by id or by name, and the object that was passed comes back', () => {
@@ -73,10 +75,10 @@ test('a number is an id even when a node has it as its name', () => {
 
 test('nothing, an unknown node in an empty cluster, and a huge list are refused with a sentence', () => {
   expect(parseNode('', NODES)).toMatchObject({
-    error: { message: 'no node was named; give an id such as 2 or a name' },
+    error: refusalLike('missing-node-argument'),
   });
   expect(parseNode('4', [])).toMatchObject({
-    error: { message: 'there is no node with id 4; no node is known' },
+    error: refusalLike('unknown-node-id', 4, 'none'),
   });
   expect(parseNodeList('1,'.repeat(3_000), NODES)).toMatchObject({ error: { kind: 'bad-input' } });
 });

@@ -9,6 +9,7 @@ import {
   withNodes,
   type NodeSets,
 } from '../../../proto/node-sets';
+import { refusalLike } from '../../helpers/refusal-matchers';
 
 const node = fc.integer({ min: 1, max: 255 });
 const anyNodeSet = fc.uniqueArray(node, { minLength: 1, maxLength: 10 });
@@ -60,14 +61,14 @@ test('one set is replaced, the other stays, and a word takes it back', () => {
 });
 
 test.each([
-  ['allow', '1', 'no node would be left that it may run on: allow another one, or deny fewer'],
-  ['deny', '1,2,3', 'no node would be left that it may run on: allow another one, or deny fewer'],
-  ['deny', '7', 'there is no node 7'],
-  ['allow', 'none', 'there is no node NaN'],
-] as const)('%s %s is refused where 1 is denied', (which, spec, message) => {
+  ['allow', '1', refusalLike('empty-node-set')],
+  ['deny', '1,2,3', refusalLike('empty-node-set')],
+  ['deny', '7', refusalLike('unknown-node-argument', 7)],
+  ['allow', 'none', refusalLike('unknown-node-argument', 'NaN')],
+] as const)('%s %s is refused where 1 is denied', (which, spec, expected) => {
   expect(withNodes({ deny: [1] }, which, spec, [1, 2, 3])).toEqual({
     ok: false,
-    error: { kind: 'bad-input', message },
+    error: expected,
   });
 });
 

@@ -5,9 +5,9 @@ const tree = { pid: 131_172, generation: 1, migrationId: 12 };
 
 test.each<[string, object, string | undefined]>([
   ['TreeRef', tree, undefined],
-  ['TreeRef', { ...tree, pid: 2 ** 30 }, 'pid is no PID'],
-  ['TreeRef', { ...tree, migrationId: NaN }, 'migrationId is no number of an attempt'],
-  ['TreeRef', { ...tree, migrationId: 0.5 }, 'migrationId is no number of an attempt'],
+  ['TreeRef', { ...tree, pid: 2 ** 30 }, 'pid is not a valid PID'],
+  ['TreeRef', { ...tree, migrationId: NaN }, 'migrationId is not a valid migration ID'],
+  ['TreeRef', { ...tree, migrationId: 0.5 }, 'migrationId is not a valid migration ID'],
   [
     'PrepareRequest',
     {
@@ -23,19 +23,19 @@ test.each<[string, object, string | undefined]>([
   [
     'PrepareRequest',
     { description: { tree, processes: [{ pid: 131_172, args: ['a\0b'] }] } },
-    'description.processes.args has a zero in it',
+    'description.processes.args contains a NUL character',
   ],
   [
     'PrepareRequest',
     { description: { tree, criuVersion: 'x'.repeat(131_073) } },
     'description.criuVersion is too long',
   ],
-  ['PrepareRequest', { limitRunnable: NaN }, 'limitRunnable is no number'],
-  ['TaskStart', { environment: { A: 'a', 'B\0': '' } }, 'environment has a zero in it'],
+  ['PrepareRequest', { limitRunnable: NaN }, 'limitRunnable is not a finite number'],
+  ['TaskStart', { environment: { A: 'a', 'B\0': '' } }, 'environment contains a NUL character'],
   ['TaskStart', { environment: { A: 'a'.repeat(131_073) } }, 'environment is too long'],
-  ['TaskStart', { directory: 'a\ud800' }, 'directory is no text'],
-  ['StealRequest', { cpus: Infinity }, 'cpus is no number'],
-  ['StealRequest', { from: 256 }, 'from is no node'],
+  ['TaskStart', { directory: 'a\ud800' }, 'directory is not valid Unicode'],
+  ['StealRequest', { cpus: Infinity }, 'cpus is not a finite number'],
+  ['StealRequest', { from: 256 }, 'from is not a valid node ID'],
   ['ListRequest', { pids: new Array(65_537).fill(1) }, 'pids has too many entries'],
   ['ListRequest', { pids: [1, 63 * 2 ** 22 + 1] }, undefined], // the alias of a process from before krg
   // a user may have any number

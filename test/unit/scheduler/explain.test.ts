@@ -21,10 +21,10 @@ const explain = ({ state, now }: SchedulerDriver, pid = 65_601): string[] =>
 
 test('where it is since when, what its node has, how the best other node compares, and what would have to change', () => {
   expect(explain(node(busyProcesses(3)))).toEqual([
-    '65601 (awk) was born on n1 63 s ago and has not left it',
-    'n1 has 3.0 runnable on 1 CPU of speed 1.0; it uses 0.3 CPUs, has used 20 s of CPU, and a move would cost it about 100 ms (1.0 MiB)',
-    'The best other node is no better: n2 would have 3.0 on 1 CPU of speed 1.0: a second of work takes 3.0 s here and 3.3 s there, margin included; with 20 s still to do it would lose 5.1 s by moving',
-    'It would go once n2 has fewer than 1.7 runnable; with n2 empty, once n1 has more than 1.5',
+    '65601 (awk) started on n1 63 s ago and has never migrated',
+    'n1 has 3.0 runnable on 1 CPU of speed 1.0; the process uses 0.3 CPUs, has used 20 s of CPU, and its migration would cost about 100 ms (1.0 MiB)',
+    'The best other node is no better: n2 would have 3.0 runnable on 1 CPU of speed 1.0: one second of work takes 3.0 s here and 3.3 s there, margin included; with 20 s of expected work left, the process would lose 5.1 s by migrating',
+    'The process would migrate once n2 has fewer than 1.7 runnable; with n2 idle, it would migrate once n1 has more than 1.5 runnable',
   ]);
 });
 
@@ -33,7 +33,7 @@ test('a gain that is too little where programs are started through the scheduler
   driver.send({ kind: 'place', id: 1, spec: { mode: 'auto', rssBytes: 0 } });
   driver.receiveLoad(2, 0);
   expect(explain(driver)[2]).toMatch(
-    /but with 20 s still to do it would gain 5\.0 s, and a move that costs 10 s is made from 70 s on$/,
+    /but with 20 s of expected work left, the process would gain 5\.0 s, and a migration that costs 10 s requires a gain above 70 s$/,
   );
 });
 
@@ -51,18 +51,18 @@ test.each<[string, Partial<ProcessSample>, string]>([
   [
     'it cannot',
     { migratable: false, blockedReason: 'holds a device open' },
-    'It cannot move: holds a device open',
+    'The process cannot migrate: holds a device open',
   ],
   [
     'it is idle',
     { load: 0 },
-    'It uses hardly any CPU, so moving it would gain nothing: it would have to use 25 % of a fair share',
+    'The process uses almost no CPU, so a migration would gain nothing: it must use at least 25 % of its fair CPU share',
   ],
-  ['it is young', { arrivedAtMs: 2_500 }, 'It is younger than 1 s'],
+  ['it is young', { arrivedAtMs: 2_500 }, 'The process is younger than 1 s'],
   [
     'it came lately',
     { lastMigratedAtMs: 2_000, migrationCount: 3, migrationCostMs: 500 },
-    'It came less than 64 s ago: after 3 moves it stays 64 s where it came to, so until 63 s from now',
+    'The process arrived less than 64 s ago: after 3 migrations, it must stay on a node for 64 s (63 s remaining)',
   ],
 ])('%s', (_, process, message) => {
   expect(explain(node(busyProcesses(1, process)))[2]).toBe(message);
@@ -71,21 +71,19 @@ test.each<[string, Partial<ProcessSample>, string]>([
 test('balancing off, other policies, and strangers are named', () => {
   const driver = node(busyProcesses(3));
   driver.send({ kind: 'configure', policy: 'none', options: {} });
-  expect(explain(driver)[2]).toBe(
-    'The policy is none: it stays until another is set or somebody migrates it',
-  );
+  expect(explain(driver)[2]).toBe('The policy is none: set another policy, or migrate the process manually');
   driver.send({ kind: 'balance', on: false });
   expect(explain(driver)[2]).toBe(
-    'Balancing is off on n1: it stays until `krgadm cluster start` or a migrate by hand',
+    'Balancing is off on n1: run `krgadm cluster start`, or migrate the process manually',
   );
   expect(explain(driver, 1)).toEqual([
-    'n1 does not balance 1: it is not here, has ended, is younger than the last look, or may not move (CAN_MIGRATE)',
+    'n1 does not balance 1: the process is on another node, has exited, started after the last sample, or lacks CAN_MIGRATE',
   ]);
-  expect(explainPlacement(createScheduler(CONFIG), 1, 0)).toEqual(['n1 has not looked at its processes yet']);
+  expect(explainPlacement(createScheduler(CONFIG), 1, 0)).toEqual(['n1 has not sampled its processes yet']);
 });
 
 test('where it may not run is no better node', () => {
   expect(explain(node([aProcess(65_601, { allow: [1] }), ...busyProcesses(3).slice(1)], 0))[2]).toMatch(
-    /^None of the 1 nodes heard of may run it/,
+    /^No available node \(1 checked\) has .* and may run the process/,
   );
 });

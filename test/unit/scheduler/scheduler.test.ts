@@ -44,7 +44,7 @@ test('a sample on a loaded node with an idle peer moves one process, with everyt
   expect(decision).toMatchObject({ kind: 'migrate', pid: 65_602, target: 2 });
   expect(decision?.limitRunnable).toBeCloseTo(1.7, 2);
   expect(decision?.reason).toBe(
-    'n1 has 3.0 runnable per CPU, n2 would have 1.3: moving 65602 (awk), the second busiest',
+    'n1 has 3.0 runnable per CPU, n2 would have 1.3: migrating 65602 (awk), the second busiest',
   );
 });
 
@@ -96,7 +96,7 @@ test('a refused process rests while others get their turn, longer each time', ()
     if (decision === undefined) continue;
     tried.push(decision.pid);
     refusedAt.set(decision.pid, [...(refusedAt.get(decision.pid) ?? []), driver.now]);
-    finish(driver, decision, { code: 'cannot-move' });
+    finish(driver, decision, { refusalKind: 'cannot-move' });
   }
   expect(new Set(tried.slice(0, 3)).size).toBe(3);
   for (const times of refusedAt.values()) {
@@ -110,7 +110,7 @@ test('a target that does not answer is left alone, not the process', () => {
   const driver = settledDriver(4, [2, 3]);
   const first = tick(driver, 4, [2, 3]);
   if (first === undefined) throw new Error('nothing moved');
-  finish(driver, first, { code: 'unreachable' });
+  finish(driver, first, { refusalKind: 'unreachable' });
   const second = tick(driver, 4, [2, 3]);
   expect(second?.pid).toBe(first.pid);
   expect(second?.target).not.toBe(first.target);
@@ -120,7 +120,7 @@ test('a target that declines for load is believed and held against nobody', () =
   const driver = settledDriver(4);
   const first = tick(driver, 4);
   if (first === undefined) throw new Error('nothing moved');
-  finish(driver, first, { code: 'busy', targetRunnable: 4 });
+  finish(driver, first, { refusalKind: 'busy', targetRunnable: 4 });
   expect(driver.state.processBackoffs.size + driver.state.nodeBackoffs.size).toBe(0);
   expect(kindsOf(driver.sampleSecond(busyProcesses(4)))).toEqual(['note']);
   expect(tick(driver, 4)?.pid).toBe(first.pid);
@@ -149,7 +149,7 @@ test('switched off, nothing moves and one note says so', () => {
   const driver = settledDriver(4);
   driver.send({ kind: 'balance', on: false });
   const notes = Array.from({ length: 20 }, () => driver.sampleSecond(busyProcesses(4))).flat();
-  expect(notes).toEqual([{ kind: 'note', reason: 'balancing is off on n1, so nothing moves' }]);
+  expect(notes).toEqual([{ kind: 'note', reason: 'balancing is off on n1, so no process migrates' }]);
 });
 
 test('a note is given when the cause changes, not when its numbers do', () => {
@@ -163,7 +163,7 @@ test('a note is given when the cause changes, not when its numbers do', () => {
   }
   expect(notes).toEqual(['n1 has 3.0 runnable per CPU, and no other node would be better']);
   expect(driver.sampleSecond(busyProcesses(1))).toEqual([
-    { kind: 'note', reason: 'n1 has 1.0 runnable per CPU, too few to move any' },
+    { kind: 'note', reason: 'n1 has 1.0 runnable per CPU, below the migration threshold' },
   ]);
 });
 
@@ -203,7 +203,7 @@ test('a node that left the cluster is neither told, nor told of, nor a target', 
   expect(driver.state.loadTable.size).toBe(0);
   expect(driver.send({ kind: 'gossip-due' })).toEqual([]);
   expect(driver.sampleSecond(busyProcesses(4))).toMatchObject([
-    { kind: 'note', reason: expect.stringContaining('no open node has been heard of') as string },
+    { kind: 'note', reason: expect.stringContaining('no available node has reported its load') as string },
   ]);
 });
 
@@ -220,7 +220,7 @@ test('records of processes that ended are dropped', () => {
   const driver = settledDriver(3);
   const first = tick(driver, 3);
   if (first === undefined) throw new Error('nothing moved');
-  finish(driver, first, { code: 'cannot-move' });
+  finish(driver, first, { refusalKind: 'cannot-move' });
   expect(driver.state.processBackoffs.size).toBe(1);
   driver.sampleSecond([]);
   expect(driver.state.processBackoffs.size + driver.state.smoothedLoads.size).toBe(0);

@@ -47,5 +47,5 @@ test('what cannot become a task is refused in a sentence', async () => {
   await expect(bundleTask(write('bad/three.js', '\nimport "absent"'))).rejects.toThrow(
     'three.js:2: Could not resolve "absent"',
   );
-  await expect(bundleTask(join(directory, 'none.ts'))).rejects.toThrow(/^there is no file .*none\.ts/);
+  await expect(bundleTask(join(directory, 'none.ts'))).rejects.toThrow(/none\.ts: no such file$/);
 });

@@ -13,7 +13,7 @@ test('messages come out whole however their bytes are cut', () => {
   const sent = [
     { type: 'began' },
     { type: 'checkpoint', sealed: Buffer.from('abcdef'), outputBytes: 3, reason: 'move', isStopped: true },
-    { type: 'checkpoint', sealed: Buffer.alloc(0), outputBytes: 0, reason: 'start', stopped: false },
+    { type: 'checkpoint', sealed: Buffer.alloc(0), outputBytes: 0, reason: 'start', isStopped: false },
     { type: 'late', ms: 7 },
   ];
   const bytes = Buffer.concat(sent.flatMap(encodeMessage));
@@ -27,10 +27,10 @@ test('messages come out whole however their bytes are cut', () => {
 });
 
 test('impossible lengths are errors, not a wait for gigabytes', () => {
-  expect(() => new MessageReader().push(Buffer.alloc(4, 0xff))).toThrow('is impossible');
+  expect(() => new MessageReader().push(Buffer.alloc(4, 0xff))).toThrow('invalid message length');
   const large = Buffer.concat(encodeMessage({ type: 'checkpoint', ...{ sealed: Buffer.alloc(100) } }));
   expect(() => new MessageReader(() => 99).push(large)).toThrow(
-    'sealed of 100 bytes is impossible: 99 are allowed',
+    'invalid length of field sealed: 100 bytes (limit 99)',
   );
 });
 
@@ -39,7 +39,7 @@ test('a runner says its texts cut to what the agent reads of them', () => {
   const sent = { type: 'failed', message: text, stack: text, began: true };
   const read = (message: typeof sent): unknown[] =>
     new MessageReader(undefined, MAX_RUNNER_JSON_BYTES).push(Buffer.concat(encodeMessage(message)));
-  expect(() => read(sent)).toThrow('is impossible');
+  expect(() => read(sent)).toThrow(/^invalid (message )?length/);
   expect(read(truncateTexts(sent))).toHaveLength(1);
 });
 
@@ -50,7 +50,7 @@ test('what no runner says is not heard', () => {
     { type: 'error' },
     { type: 'toString' },
     { type: 'late', ms: '1' },
-    { type: 'checkpoint', sealed: {}, outputBytes: 1, reason: 'move', stopped: true },
+    { type: 'checkpoint', sealed: {}, outputBytes: 1, reason: 'move', isStopped: true },
   ]) {
     expect(isValidRunnerMessage(message)).toBe(false);
   }

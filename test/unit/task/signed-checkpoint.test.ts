@@ -9,6 +9,8 @@ import {
   unseal,
 } from '../../../task/signed-checkpoint';
 import { mulberry32 } from '../../helpers/random';
+import { formatRefusal } from '../../../proto/errors';
+import { refusalText } from '../../helpers/refusal-matchers';
 
 const key = deriveKey(Buffer.from('secret of a cluster'), 'uid 1000');
 const bundleHash = 'ab'.repeat(32);
@@ -34,19 +36,19 @@ test('each kind of no is told apart', () => {
   };
   const errorMessageOf = (bytes: Buffer, verifyKey = key): string | undefined => {
     const opened = verifyCheckpoint(bytes, { key: verifyKey });
-    return opened.ok ? undefined : opened.error.message;
+    return opened.ok ? undefined : formatRefusal(opened.error);
   };
-  expect(errorMessageOf(Buffer.from('{}'))).toBe('this is no checkpoint of a task');
-  expect(errorMessageOf(flipBitAt(8 + 1))).toMatch(
-    /^the checkpoint has format 257, and this krg reads formats up to 1/,
-  );
+  expect(errorMessageOf(Buffer.from('{}'))).toMatch(refusalText('not-a-task-checkpoint'));
+  expect(errorMessageOf(flipBitAt(8 + 1))).toMatch(refusalText('task-checkpoint-format-unsupported', 257, 1));
   expect(errorMessageOf(signed, deriveKey(Buffer.from('secret of a cluster'), 'uid 1001'))).toMatch(
-    /^the checkpoint was not written by this cluster/,
+    refusalText('task-checkpoint-signature-invalid'),
   );
-  expect(errorMessageOf(flipBitAt(24))).toMatch(/^the checkpoint was not written by this cluster/);
-  expect(errorMessageOf(flipBitAt(HEADER_BYTES + 9))).toMatch(/^the checkpoint is damaged/);
+  expect(errorMessageOf(flipBitAt(24))).toMatch(refusalText('task-checkpoint-signature-invalid'));
+  expect(errorMessageOf(flipBitAt(HEADER_BYTES + 9))).toMatch(
+    refusalText('task-checkpoint-corrupt', 'authentication'),
+  );
   expect(errorMessageOf(signed.subarray(0, -1))).toMatch(
-    /^the checkpoint is damaged: it should have \d+ bytes of state, and has \d+$/,
+    refusalText('task-checkpoint-corrupt', /expected \d+ bytes of state, found \d+/),
   );
 });
 
@@ -61,7 +63,7 @@ test('what a newer V8 wrote is refused by both versions', () => {
     ok: false,
     error: {
       message: expect.stringContaining(
-        'written by Node.js 40.1.0 (V8 20.1), and Node.js 20.0.0 (V8 11.3) here is too old',
+        'written by Node.js 40.1.0 (V8 20.1), and Node.js 20.0.0 (V8 11.3) on this node is too old',
       ) as string,
     },
   });

@@ -121,7 +121,7 @@ const invalidStates: ReadonlyArray<[unknown, string]> = [
   ],
   [{ on: { 'a-b': () => 1 } }, 'state.on["a-b"] is a function: '],
   [new Map([['x', [Symbol('s')]]]), "state.get('x')[0] is a symbol"],
-  [{ a: { [Symbol('key')]: 1 } }, 'state.a[Symbol(key)] has a symbol for its key'],
+  [{ a: { [Symbol('key')]: 1 } }, 'state.a[Symbol(key)] has a symbol key'],
   [
     [
       {
@@ -154,7 +154,7 @@ const invalidStates: ReadonlyArray<[unknown, string]> = [
     },
     'state.a is a generator',
   ],
-  [{ a: new (class extends Map {})() }, 'state.a is an instance of a class without a name'],
+  [{ a: new (class extends Map {})() }, 'state.a is an instance of an anonymous class'],
   [{ a: new (class Own extends Error {})() }, 'state.a is an instance of Own'],
   [() => 1, 'state is a function'],
 ];
@@ -166,9 +166,9 @@ test.each(invalidStates)('%#: what would be lost is refused with its path', (sta
 test('what toState() gives is looked at as well; two codecs of one name are refused', () => {
   const bad = codec({ type: Parser, toState: () => ({ call: () => 1 }), fromState: () => new Parser('') });
   expect(() => new StateFormat([bad]).write({ a: new Parser('') })).toThrow(
-    /^what toState\(\) gave.*\.call is a function/,
+    /^the result of toState\(\).*\.call is a function/,
   );
-  expect(() => new StateFormat([bad, parserCodec])).toThrow('two codecs are called Parser');
+  expect(() => new StateFormat([bad, parserCodec])).toThrow('duplicate codec name Parser');
 });
 
 test('a chain too long for the stack is a sentence', () => {

@@ -147,10 +147,10 @@ export interface Health {
 
 export function healthOf({ state, admission, silentS }: NodeRow): Health {
   if (state === 'dead' || state === 'left') return { className: 'gone', label: state };
-  if (state === 'unreachable') return { className: 'gone', label: 'not heard of' };
-  if (state === 'suspect') return { className: 'suspect', label: `silent ${silentS} s` };
-  if (admission === 'draining') return { className: 'draining', label: 'emptying' };
-  if (admission === 'blocked') return { className: 'closed', label: 'takes no guests' };
+  if (state === 'unreachable') return { className: 'gone', label: 'unreachable' };
+  if (state === 'suspect') return { className: 'suspect', label: `no reply ${silentS} s` };
+  if (admission === 'draining') return { className: 'draining', label: 'draining' };
+  if (admission === 'blocked') return { className: 'closed', label: 'blocked' };
   return { className: '', label: '' };
 }
 

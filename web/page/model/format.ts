@@ -27,12 +27,13 @@ export function capitalize(phrase: string): string {
 
 /** Where output goes, of what /proc calls it. */
 export function describeOutput(link: string): string {
-  if (link.startsWith('pipe:')) return 'to another program, by a pipe';
-  if (link.startsWith('socket:')) return 'to another program, by a connection';
-  return link === '/dev/null' ? 'nowhere (/dev/null)' : link;
+  if (link.startsWith('pipe:')) return 'pipe to another program';
+  if (link.startsWith('socket:')) return 'socket to another program';
+  return link === '/dev/null' ? 'discarded (/dev/null)' : link;
 }
 
-const CAPITALIZABLE_START = /^(?:it|its|the|there|this|they|no|cannot|another|lost) /;
+const CAPITALIZABLE_START =
+  /^(?:it|its|the|there|this|they|no|cannot|another|lost|a|an|process|only|invalid|permission|timed) /;
 
 /** The agent's words as a sentence. What it begins with may be a name, which stays as it is. */
 export function formatSentence(phrase: string): string {

@@ -1,11 +1,11 @@
 // Which entries of the journal are shown. Pure.
 import type { EntryRow } from '../../wire';
 
-export const TABS = ['All', 'Moves', 'Refused', 'Nodes'] as const;
+export const TABS = ['All', 'Migrations', 'Refused', 'Nodes'] as const;
 export type Tab = (typeof TABS)[number];
 
 const KINDS: Readonly<Record<Exclude<Tab, 'All'>, readonly string[]>> = {
-  Moves: ['migration'],
+  Migrations: ['migration'],
   Refused: ['refused', 'error'],
   Nodes: ['node', 'note'],
 };
@@ -46,6 +46,6 @@ function belongsToTab(kind: string, tab: Tab): boolean {
 }
 
 /** The scheduler's sentence begins with the comparison and ends with names that stand above already. */
-export function reasonOf(reason: string): string {
-  return reason.replace(/: moving .*$/, '');
+export function reasonOf(reason: string, pid: number): string {
+  return reason.replace(new RegExp(`: [^:]*\\b${pid} \\(.*$`), '');
 }

@@ -20,8 +20,8 @@ export function Journal({ cluster, pick, untilMs = Infinity }: JournalProps): JS
   return (
     <div class="panel journal">
       <div class="head">
-        <h2>Journal</h2>
-        <div class="tabs" role="group" aria-label="Which entries">
+        <h2>Event log</h2>
+        <div class="tabs" role="group" aria-label="Filter events">
           {TABS.map((name) => (
             <button key={name} aria-pressed={tab === name} onClick={() => setTab(name)}>
               {name}
@@ -35,7 +35,9 @@ export function Journal({ cluster, pick, untilMs = Infinity }: JournalProps): JS
         ))}
         {shown.length === 0 && (
           <li class="none">
-            {cluster.nodes.size === 1 ? 'Moves stand here once there are two machines.' : 'Nothing yet.'}
+            {cluster.nodes.size === 1
+              ? 'Migrations will appear here after you add a second node.'
+              : 'No events yet.'}
           </li>
         )}
       </ol>
@@ -60,7 +62,7 @@ function Entry({
         <b>{migration.comm}</b> {cluster.name(migration.source)} <span class="arrow">→</span>{' '}
         {cluster.name(migration.target)}
         <span class="ms">{migration.downtimeMs} ms</span>
-        <small>{reasonOf(migration.reason)}</small>
+        <small>{reasonOf(migration.reason, pid)}</small>
       </span>
     );
   const Frame = pid === 0 ? 'div' : 'button';

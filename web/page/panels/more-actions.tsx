@@ -24,7 +24,7 @@ export function MoreActions({
   );
   return (
     <span class="more">
-      <button aria-label="More" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
+      <button aria-label="More actions" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
         ···
       </button>
       {isOpen && (
@@ -35,7 +35,7 @@ export function MoreActions({
               void actions.migrate(pids, 'balance');
             }}
           >
-            Move where it is best <kbd>B</kbd>
+            Migrate to best node <kbd>B</kbd>
           </button>
           {signal('Stop')}
           {signal('Continue')}

@@ -15,7 +15,7 @@ export function MultiSelectionPanel({
       <Head title={`${pids.length} processes`} close={close} />
       <div class="acts">
         <button class="main" onClick={() => onMigrate(pids)}>
-          Move <kbd>M</kbd>
+          Migrate <kbd>M</kbd>
         </button>
         <button onClick={() => void actions.migrate(pids, 'home')}>
           Send home <kbd>H</kbd>

@@ -15,7 +15,7 @@ export function NodePanel({ node, ...props }: PanelProps & { readonly node: Node
     (process) => process.node === node.id && process.demand >= MIN_BUSY_DEMAND,
   );
   const health = healthOf(node);
-  const refusal = cluster.viewer.refused['Expel'];
+  const refusal = cluster.viewer.refused['Drain'];
   const showAll = async (): Promise<void> => {
     const answer = await query<ProcessesResponse>('processes', { node: node.id });
     if (answer.ok) setAll(answer.processes);
@@ -35,10 +35,10 @@ export function NodePanel({ node, ...props }: PanelProps & { readonly node: Node
           disabled={
             busy.length === 0 || !isReachable(node) || node.admission === 'draining' || refusal !== undefined
           }
-          title={refusal ?? 'Sends all that may move by itself to other nodes'}
+          title={refusal ?? 'Migrate all automatically migratable processes to other nodes'}
           onClick={() => void actions.drain(node.id)}
         >
-          Empty it
+          Drain
         </button>
       </div>
       <dl class="facts">
@@ -50,7 +50,7 @@ export function NodePanel({ node, ...props }: PanelProps & { readonly node: Node
           <small> of {formatMemory(node.memTotal)}</small>
         </Fact>
       </dl>
-      <h3>{all === undefined ? `${busy.length} computing` : `${all.length} processes`}</h3>
+      <h3>{all === undefined ? `${busy.length} active` : `${all.length} processes`}</h3>
       <Rows
         {...props}
         processes={cluster.withLatest(all ?? busy)}
@@ -58,7 +58,7 @@ export function NodePanel({ node, ...props }: PanelProps & { readonly node: Node
       />
       {(node.idle > 0 || all !== undefined) && (
         <button class="text" onClick={() => (all === undefined ? void showAll() : setAll(undefined))}>
-          {all === undefined ? `${node.idle} idle` : 'Only what computes'}
+          {all === undefined ? `Show ${node.idle} idle` : 'Show active only'}
         </button>
       )}
     </div>
@@ -82,7 +82,7 @@ function Fact({
 
 function adviceOf(node: NodeRow): string {
   if (!isReachable(node))
-    return `Last heard of ${formatDuration(node.silentS * 1000)} ago. What ran here is lost; what was born here and runs elsewhere goes on.`;
-  if (node.state === 'suspect') return 'If it stays silent it is taken for dead.';
-  return node.admission === 'blocked' ? `krgadm node noblock ${node.name} lets guests in.` : '';
+    return `Last seen ${formatDuration(node.silentS * 1000)} ago. If this node has failed, its processes are lost, and its remote processes run only until their leases expire.`;
+  if (node.state === 'suspect') return 'The node will be declared dead unless it responds.';
+  return node.admission === 'blocked' ? `To accept guests again, run: krgadm node noblock ${node.name}` : '';
 }

@@ -31,7 +31,7 @@ export function ProcessPanel({ pid, ...props }: PanelProps & { readonly pid: num
         dot={props.color(live?.home ?? 0)}
         close={props.close}
       />
-      <p class="quiet">{reply === undefined ? 'Asking' : formatSentence(reply.message)}</p>
+      <p class="quiet">{reply === undefined ? 'Loading…' : formatSentence(reply.message)}</p>
     </div>
   );
 }
@@ -46,12 +46,12 @@ function ProcessDetails(props: PanelProps & TimelineProps): JSX.Element {
       <ProcessActions {...props} />
       {cantmove !== '' && (
         <p class="stuck">
-          <b>It cannot move.</b> {formatSentence(cantmove)}
+          <b>Cannot migrate.</b> {formatSentence(cantmove)}
         </p>
       )}
-      <h3>Where it has been</h3>
+      <h3>Migration history</h3>
       <Timeline {...props} />
-      <h3>Why it is here</h3>
+      <h3>Placement</h3>
       <ul class="why">
         {details.why.map((reason) => (
           <li key={reason}>{formatSentence(reason)}</li>
@@ -59,7 +59,7 @@ function ProcessDetails(props: PanelProps & TimelineProps): JSX.Element {
       </ul>
       {output !== '' && (
         <>
-          <h3>Where its output goes</h3>
+          <h3>Standard output</h3>
           <code class="command">{outputWords(output)}</code>
         </>
       )}
@@ -77,7 +77,7 @@ function ProcessActions({
   return (
     <div class="acts">
       <button class="main" onClick={() => onMigrate([pid])}>
-        Move <kbd>M</kbd>
+        Migrate <kbd>M</kbd>
       </button>
       <button disabled={home === node} onClick={() => void actions.migrate([pid], 'home')}>
         Send home <kbd>H</kbd>
@@ -133,7 +133,7 @@ function Timeline({ details, process, cluster, color }: TimelineProps): JSX.Elem
     ({ migration, pid }) => migration !== undefined && pid === process.pid,
   );
   const downtimeMs = sum(migrations.map(({ migration }) => migration?.downtimeMs ?? 0));
-  const downtimeText = migrations.length < process.nmigs ? '' : `, frozen for ${downtimeMs} ms in all`;
+  const downtimeText = migrations.length < process.nmigs ? '' : `, ${downtimeMs} ms downtime`;
   const line = (pick: (stay: SpanRow) => number): string => {
     const max = 1.1 * Math.max(MIN_BUSY_DEMAND, ...lane.map(({ row }) => pick(row)));
     return lane
@@ -159,7 +159,7 @@ function Timeline({ details, process, cluster, color }: TimelineProps): JSX.Elem
       <p class="ends">
         <span>{formatDuration(nowMs - startMs)} ago</span>
         <span>
-          {process.nmigs === 0 ? 'has not moved' : `${pluralize(process.nmigs, 'move')}${downtimeText}`}
+          {process.nmigs === 0 ? 'no migrations' : `${pluralize(process.nmigs, 'migration')}${downtimeText}`}
         </span>
         <span>now</span>
       </p>
@@ -197,7 +197,7 @@ function Family({ process, cluster, color, pick }: PanelProps & TimelineProps): 
   const more = family.length - MAX_RELATIVES;
   return (
     <>
-      <h3>Family</h3>
+      <h3>Related processes</h3>
       <ul class="rows">
         {family.slice(0, MAX_RELATIVES).map(({ relation, process: { pid: id, comm, node, home } }) => (
           <li key={id}>

@@ -17,7 +17,7 @@ export function SearchResults({
   useEffect(() => void query<ProcessesResponse>('processes', { node: 0 }).then(setReply), []);
   const processes = reply?.ok === true ? cluster.withLatest(reply.processes) : [];
   const found = processes.filter((process) => matchesQuery(process, words.toLowerCase(), cluster));
-  const title = reply === undefined ? 'Looking' : `${found.length} found`;
+  const title = reply === undefined ? 'Searching…' : `${found.length} found`;
   return (
     <div class="panel">
       <Head title={title} about={words} close={close} />
@@ -36,7 +36,7 @@ export function BusyProcesses(props: PanelProps): JSX.Element {
   const about = ({ demand, node }: ProcessRow): string => `${demand.toFixed(1)} on ${cluster.name(node)}`;
   return (
     <div class="panel">
-      <Head title={`${busy.length} computing`} close={close} />
+      <Head title={`${busy.length} active`} close={close} />
       <Rows {...props} processes={busy} about={about} />
     </div>
   );

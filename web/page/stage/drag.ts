@@ -155,7 +155,7 @@ export class DragController {
   #titleOf(pids: readonly number[], from: number): string {
     if (pids.length > 1) return `${pids.length} processes`;
     const process = this.stage.bricks.get(pids[0] ?? 0)?.load.process;
-    return process?.comm ?? `all of ${this.stage.view?.name(from) ?? ''}`;
+    return process?.comm ?? `all processes on ${this.stage.view?.name(from) ?? ''}`;
   }
 
   #refusalOf(id: number): string {
@@ -188,7 +188,7 @@ export class DragController {
   #dropLabel(target: number): string {
     const { isAll = false, from = 0 } = this.#dragged ?? {};
     const name = (id: number): string => this.stage.view?.name(id) ?? '';
-    return isAll ? `empty ${name(from)}` : `to ${name(target)}`;
+    return isAll ? `drain ${name(from)}` : `to ${name(target)}`;
   }
 
   #drop(isCommitted: boolean): void {

@@ -66,7 +66,7 @@ export class Machine {
     });
     if (isLarge)
       this.#set('more', this.#refusal ?? moreOf(node, stats), (text) => (this.#more.textContent = text));
-    const label = `${node.name}, ${health.label || 'online'}, ${stats.computing} computing on ${pluralize(node.cpus, 'CPU')}`;
+    const label = `${node.name}, ${health.label || 'online'}, ${stats.computing} active on ${pluralize(node.cpus, 'CPU')}`;
     this.#set('label', label, () => {
       this.root.setAttribute('aria-label', label);
       this.plate.title = isLarge ? '' : label;
@@ -141,7 +141,7 @@ function moreOf({ memUsed, memTotal, idle }: NodeRow, { guests, remoteCount }: M
   return [
     memTotal > 0 ? `${gib(memUsed)} of ${gib(memTotal)} GB` : '',
     guests > 0 ? pluralize(guests, 'guest') : '',
-    remoteCount > 0 ? `${remoteCount} away` : '',
+    remoteCount > 0 ? `${remoteCount} remote` : '',
     idle > 0 ? `${idle} idle` : '',
   ]
     .filter((part) => part !== '')

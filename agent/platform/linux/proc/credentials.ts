@@ -37,12 +37,12 @@ export function rootHomefsRefusalReason(
 ): string | undefined {
   const isRoot = (status: string): boolean =>
     [...statusNumbers(status, 'Uid'), ...statusNumbers(status, 'Gid')].every((id) => id === 0);
-  if (!statuses.every(isRoot)) return 'it has the rights of root and of others';
+  if (!statuses.every(isRoot)) return 'the process tree mixes root and non-root credentials';
   const fileCapabilities = (status: string): bigint =>
     BigInt(`0x${statusField(status, 'CapPrm')}`) & FILE_CAPABILITIES;
   return statuses.every((status) => (fileCapabilities(agentStatus) & ~fileCapabilities(status)) === 0n)
     ? undefined
-    : 'it is root and has not all rights of root';
+    : 'the process runs as root but has dropped some file capabilities';
 }
 
 // Undefined: of several users or groups.

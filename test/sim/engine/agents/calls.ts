@@ -65,7 +65,7 @@ export class Calls {
           report: decision.report,
         });
       case 'reserve-reply': {
-        const { to, id, granted, runnable, code, reason, hints } = decision;
+        const { to, id, granted, runnable, refusalKind, reason, hints } = decision;
         if (!granted) counters.denied += 1;
         counters.bytes += reportBytes(hints);
         this.ages.recordSent(from, hints);
@@ -75,7 +75,7 @@ export class Calls {
           id,
           granted,
           runnable,
-          code,
+          refusalKind,
           reason,
           hints,
         });
@@ -118,7 +118,7 @@ export class Calls {
         id,
         granted: false,
         runnable: 0,
-        code: 'unreachable',
+        refusalKind: 'unreachable',
         reason,
       });
   }

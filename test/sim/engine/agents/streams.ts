@@ -80,9 +80,7 @@ export class Streams {
     const { counters } = this.world;
     counters.maxStreams = Math.max(counters.maxStreams, streams.length);
     if (streams.length > config.maxStreams)
-      this.invariants.fail(
-        `n${agent.id} has ${streams.length} streams, and ${config.maxStreams} are the bound`,
-      );
+      this.invariants.fail(`n${agent.id} has ${streams.length} streams; the limit is ${config.maxStreams}`);
     this.stateMachines.stepDetector(agent, { kind: 'peers', nodeIds: streams });
     this.stateMachines.stepScheduler(agent.id, { kind: 'peers', nodeIds: streams });
   }

@@ -32,14 +32,14 @@ test('two running copies are objected to, with the line that shows them again', 
   process.runningAt = 3;
   expect(() => copies.checkRun(process, 2, 2)).toThrow(SimulationError);
   expect(() => copies.checkRun(process, 2, 2)).toThrow(
-    /begins to run on n2 in incarnation 2 while it runs on n3.*to see it again: this test$/,
+    /starts running on n2 in generation 2 while it runs on n3.*to reproduce: this test$/,
   );
 });
 
 test('so is an old copy that runs again, and one whose process has ended', () => {
   const { copies, process } = migratedProcess();
   process.generation = 2;
-  expect(() => copies.checkRun(process, 1, 1)).toThrow('after it has run in incarnation 2');
+  expect(() => copies.checkRun(process, 1, 1)).toThrow('after it ran in generation 2');
   process.state = 'ended';
   expect(() => copies.checkRun(process, 1, 3)).toThrow('after it was ended');
 });
@@ -54,7 +54,7 @@ test('a process is lost with the last of its copies, and only when a node is', (
   expect(() => copies.onCopyLost(process, 1, 'moved')).not.toThrow();
   copies.remove(target);
   expect(() => copies.onCopyLost(process, 2, 'given-up')).toThrow(
-    'process 65601 is lost on n2 (given-up), and neither n2 nor its home n1 was',
+    'process 65601 was lost on n2 (given-up), although neither n2 nor its home node n1 failed',
   );
   expect(world.machine(2).usedBytes).toBe(0);
 });
@@ -69,7 +69,7 @@ test('the node that went down excuses the loss', () => {
 test('incarnations only grow', () => {
   invariants.checkCommit(1, 1);
   invariants.checkCommit(1, 2);
-  expect(() => invariants.checkCommit(1, 2)).toThrow('process 1 was committed in incarnation 2 after 2');
+  expect(() => invariants.checkCommit(1, 2)).toThrow('process 1 was committed in generation 2 after 2');
 });
 
 test('news must not be taken for older than it is, nor for younger by more than it was under way, nor boards exceed their bound', () => {
@@ -92,11 +92,11 @@ test('news must not be taken for older than it is, nor for younger by more than 
   const entry = { nodeId: 2, bootEpoch: 1, seq: 9, sampledAtMs: 4_000 } as LoadEntry;
   expect(invariants.checkAge(first, entry)).toBe(1000);
   expect(() => invariants.checkAge(first, { ...entry, sampledAtMs: 3_900 })).toThrow(
-    'n1 takes news of n2 for 1100.000 ms old, and it is 1000.000 ms old',
+    'n1 considers the load report of n2 1100.000 ms old, but it is 1000.000 ms old',
   );
   expect(invariants.checkAge(first, { ...entry, sampledAtMs: 4_020 }, 20_000)).toBe(1000);
   expect(() => invariants.checkAge(first, { ...entry, sampledAtMs: 4_030 }, 20_000)).toThrow(
-    'n1 takes news of n2 for 970.000 ms old, and it is 1000.000 ms old, of which it was under way 20.000 ms',
+    'n1 considers the load report of n2 970.000 ms old, but it is 1000.000 ms old, including 20.000 ms in transit',
   );
   expect(invariants.checkAge(first, { ...entry, seq: 8 })).toBeUndefined();
   first.scheduler = {
@@ -104,7 +104,7 @@ test('news must not be taken for older than it is, nor for younger by more than 
     loadTable: new Map(Array.from({ length: 65 }, (_, index) => [index, entry])),
   };
   expect(() => invariants.checkScheduler(first)).toThrow(
-    'the board of n1 has 65 entries, and 64 are the bound',
+    'the load table of n1 has 65 entries; the limit is 64',
   );
 });
 
@@ -140,10 +140,12 @@ test('reservations are conserved', () => {
   expect(() => invariants.checkScheduler(agent)).not.toThrow();
   setLedger(2);
   expect(() => invariants.checkScheduler(agent)).toThrow(
-    'n1 has granted 3 reservations, of which 2 were consumed, 1 have expired and 1 are held',
+    'n1 has granted 3 reservations, but 2 were consumed, 1 have expired and 1 are active',
   );
   setLedger(1, { rssBytes: -1 });
-  expect(() => invariants.checkScheduler(agent)).toThrow('n1 holds room of 1 tasks and -1 bytes for n2');
+  expect(() => invariants.checkScheduler(agent)).toThrow(
+    'n1 has an invalid reservation of 1 tasks and -1 bytes for n2',
+  );
 });
 
 test('rumours that wait, and moves in a life, are bounded', () => {
@@ -177,12 +179,12 @@ test('rumours that wait, and moves in a life, are bounded', () => {
         },
       ],
     }),
-  ).toThrow('n1 has 1 rumours to tell, and 0 are the bound');
+  ).toThrow('n1 has 1 queued rumors; the limit is 0');
   const process = createProcess(65_602, 1, 1, { cpuSeconds: 10 }, 0);
   world.nowUs = 10_000_000;
   process.migrations = 4; // 1 + log2(1 + 10,000 / 3,200) = 3.0, and a little for the forgetting
   expect(() => invariants.checkMigrationCount(process, 100)).toThrow(
-    'process 65602 has moved 4 times in 10000 ms, and 3.1 are the most',
+    'process 65602 migrated 4 times in 10000 ms; the limit is 3.1',
   );
   process.migrations = 3;
   expect(() => invariants.checkMigrationCount(process, 100)).not.toThrow();

@@ -50,9 +50,7 @@ export class InvariantChecker {
   /** Throws; `what` is one sentence without its end. */
   fail(description: string): never {
     const at = (this.world.nowUs / 1e6).toFixed(6);
-    throw new SimulationError(
-      `at ${at} s: ${description}; to see it again: ${replayLine(this.world.options)}`,
-    );
+    throw new SimulationError(`at ${at} s: ${description}; to reproduce: ${replayLine(this.world.options)}`);
   }
 
   /** An agent's scheduler has made a step. */
@@ -64,7 +62,7 @@ export class InvariantChecker {
       counters.maxTableSize = loadTable.size;
       if (loadTable.size > config.gossip.tableSize)
         this.fail(
-          `the board of n${agent.id} has ${loadTable.size} entries, and ${config.gossip.tableSize} are the bound`,
+          `the load table of n${agent.id} has ${loadTable.size} entries; the limit is ${config.gossip.tableSize}`,
         );
     }
   }
@@ -75,18 +73,18 @@ export class InvariantChecker {
     for (const { from, phase, demand, rssBytes } of all) {
       if (phase === 'reserved') reserved += 1;
       if (demand < 0 || rssBytes < 0)
-        this.fail(`n${id} holds room of ${demand} tasks and ${rssBytes} bytes for n${from}`);
+        this.fail(`n${id} has an invalid reservation of ${demand} tasks and ${rssBytes} bytes for n${from}`);
     }
     if (granted !== consumed + expired + reserved)
       this.fail(
-        `n${id} has granted ${granted} reservations, of which ${consumed} were consumed, ${expired} have expired and ${reserved} are held`,
+        `n${id} has granted ${granted} reservations, but ${consumed} were consumed, ${expired} have expired and ${reserved} are active`,
       );
   }
 
   /** A failure detector has made a step. */
   checkDetector({ id }: Agent, { rumors, config }: MembershipState): void {
     if (rumors.length > config.maxRumors)
-      this.fail(`n${id} has ${rumors.length} rumours to tell, and ${config.maxRumors} are the bound`);
+      this.fail(`n${id} has ${rumors.length} queued rumors; the limit is ${config.maxRumors}`);
   }
 
   /**
@@ -108,7 +106,7 @@ export class InvariantChecker {
     const maxMigrations = 1 + Math.log2(1 + lifeMs / (residencyFactor * costMs)) + lifeMs / maxResidencyMs;
     if (migrations > maxMigrations + 1e-9)
       this.fail(
-        `process ${pid} has moved ${migrations} times in ${lifeMs.toFixed(0)} ms, and ${maxMigrations.toFixed(1)} are the most`,
+        `process ${pid} migrated ${migrations} times in ${lifeMs.toFixed(0)} ms; the limit is ${maxMigrations.toFixed(1)}`,
       );
   }
 
@@ -141,12 +139,12 @@ export class InvariantChecker {
     // A clock that jumped ahead makes news look older than it is, which does no harm.
     if (claimedMs > trueMs * (1 + CLOCK_SLACK) + CLOCK_SLACK_MS && !this.detections.clocksJumped) {
       this.fail(
-        `n${agent.id} takes news of n${entry.nodeId} for ${claimedMs.toFixed(3)} ms old, and it is ${trueMs.toFixed(3)} ms old`,
+        `n${agent.id} considers the load report of n${entry.nodeId} ${claimedMs.toFixed(3)} ms old, but it is ${trueMs.toFixed(3)} ms old`,
       );
     }
     if (claimedMs < (trueMs - transitUs / 1000) * (1 - CLOCK_SLACK) - CLOCK_SLACK_MS) {
       this.fail(
-        `n${agent.id} takes news of n${entry.nodeId} for ${claimedMs.toFixed(3)} ms old, and it is ${trueMs.toFixed(3)} ms old, of which it was under way ${(transitUs / 1000).toFixed(3)} ms`,
+        `n${agent.id} considers the load report of n${entry.nodeId} ${claimedMs.toFixed(3)} ms old, but it is ${trueMs.toFixed(3)} ms old, including ${(transitUs / 1000).toFixed(3)} ms in transit`,
       );
     }
     return trueMs;
@@ -161,7 +159,7 @@ export class InvariantChecker {
   checkCommit(pid: number, generation: number): void {
     const before = this.generations.get(pid) ?? 0;
     if (generation <= before)
-      this.fail(`process ${pid} was committed in incarnation ${generation} after ${before}`);
+      this.fail(`process ${pid} was committed in generation ${generation} after ${before}`);
     this.generations.set(pid, generation);
   }
 }

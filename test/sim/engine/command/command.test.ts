@@ -52,14 +52,14 @@ test('it prints figures, and last the hash', () => {
 });
 
 test.each([
-  [['--nodes', 'many'], 'sim: --nodes takes a whole number from 1 to 20000, and got "many"\n'],
-  [['--nodes', '0'], 'sim: --nodes takes a whole number from 1 to 20000, and got "0"\n'],
-  [['--loss', '2'], 'sim: --loss takes a number from 0 to 1, and got "2"\n'],
-  [['--policy', 'magic'], 'sim: --policy takes one of balance, mosix, round-robin, none, and got "magic"\n'],
+  [['--nodes', 'many'], 'sim: --nodes takes a whole number from 1 to 20000, not "many"\n'],
+  [['--nodes', '0'], 'sim: --nodes takes a whole number from 1 to 20000, not "0"\n'],
+  [['--loss', '2'], 'sim: --loss takes a number from 0 to 1, not "2"\n'],
+  [['--policy', 'magic'], 'sim: --policy takes one of balance, mosix, round-robin, none, not "magic"\n'],
   [['--bogus'], "sim: Unknown option '--bogus'; see --help\n"],
   [
     ['--scenario', '/nowhere.txt'],
-    'sim: --scenario: there is no file /nowhere.txt; test/scenarios/ has some\n',
+    'sim: --scenario: /nowhere.txt does not exist; see test/scenarios/ for examples\n',
   ],
 ])('%j is refused', (argv, message) => {
   expect(run(...argv)).toEqual({ status: 2, out: '', err: message });
@@ -83,7 +83,7 @@ test('a scenario that does not come true is status 1', () => {
     const { status, out } = run('--scenario', file);
     expect(status).toBe(1);
     expect(out).toContain('as expected: 4 processes on node 1 at 9 s (4)');
-    expect(out).toContain('NOT as expected, line 6: migrations >= 1; it was 0');
+    expect(out).toContain('NOT as expected, line 6: migrations >= 1; found 0');
   } finally {
     rmSync(folder, { recursive: true });
   }

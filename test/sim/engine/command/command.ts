@@ -19,24 +19,24 @@ export interface SimCommand {
 
 export const HELP = `usage: npm run sim -- [OPTION]...
 
-Simulates a cluster with the product's own scheduler, gossip, failure detector and hand-off, and prints figures; the last line is the hash of all
-that happened. The same options give the same hash.
+Simulates a cluster with krg's real scheduler, gossip, failure detector and migration protocol, and prints metrics. The last line
+is a hash of all events. The same options give the same hash. Defaults are in parentheses.
 
-  --nodes N          how many nodes, 1 to 20000 (100)
-  --seed N           chance (1)
-  --seconds N        virtual seconds (60)
+  --nodes N          number of nodes, 1 to 20000 (100)
+  --seed N           random seed (1)
+  --seconds N        simulated duration in seconds (60)
   --workload NAME    ${Object.keys(WORKLOADS).join(', ')} (hbd)
-  --rho X            load from births, 0 to 2, where the workload has one (0.7)
+  --rho X            offered load from new processes, 0 to 2, for workloads that support it (0.7)
   --policy NAME      ${POLICY_NAMES.join(', ')} (balance)
-  --placed           programs are started through krgrun, which asks where
-  --loss X           part of the messages that is lost, 0 to 1 (0)
-  --duplicates X     part of the messages that comes twice, 0 to 1 (0)
-  --crash SECOND     node 1 loses power then, and stays down
-  --chaos            crashes, stalls, cuts, clogs, jumping clocks and failing moves, all through the first 80 %
-  --until-done       ends when every process has
-  --scenario FILE    a scenario instead (test/scenarios/*.txt); with expectations the exit status is 1 when one did not come true
-  --trace            prints decisions, moves and faults as they happen
-  --help             prints this
+  --placed           let the scheduler place new programs, as krgrun does
+  --loss X           fraction of messages that are lost, 0 to 1 (0)
+  --duplicates X     fraction of messages that are duplicated, 0 to 1 (0)
+  --crash SECOND     power off node 1 permanently at this time
+  --chaos            inject crashes, stalls, partitions, congestion, clock jumps and migration failures during the first 80 % of the run
+  --until-done       stop when all processes have exited
+  --scenario FILE    run a scenario (test/scenarios/*.txt); exit with status 1 if an expectation fails
+  --trace            print decisions, migrations and faults as they happen
+  --help             print this help
 `;
 
 const OPTIONS = {
@@ -122,7 +122,8 @@ function parseOptions(argv: readonly string[]): Values {
 }
 
 function readScenario(path: string): Scenario {
-  if (!existsSync(path)) throw new BadInput(`--scenario: there is no file ${path}; test/scenarios/ has some`);
+  if (!existsSync(path))
+    throw new BadInput(`--scenario: ${path} does not exist; see test/scenarios/ for examples`);
   try {
     return parseScenario(readFileSync(path, 'utf8'), path);
   } catch (error) {
@@ -136,13 +137,13 @@ function parseNumber(name: string, text: string, min: number, max: number, isInt
     text.trim() !== '' && value >= min && value <= max && (!isInteger || Number.isInteger(value));
   if (!isValid)
     throw new BadInput(
-      `${name} takes a ${isInteger ? 'whole ' : ''}number from ${min} to ${max}, and got "${text}"`,
+      `${name} takes a ${isInteger ? 'whole ' : ''}number from ${min} to ${max}, not "${text}"`,
     );
   return value;
 }
 
 function oneOf<T extends string>(name: string, text: string, names: readonly T[]): T {
   const found = names.find((candidate) => candidate === text);
-  if (found === undefined) throw new BadInput(`${name} takes one of ${names.join(', ')}, and got "${text}"`);
+  if (found === undefined) throw new BadInput(`${name} takes one of ${names.join(', ')}, not "${text}"`);
   return found;
 }

@@ -43,7 +43,7 @@ const MATCHERS: readonly (readonly [RegExp, Matcher])[] = [
     /^makespan <= ([\d.]+) of the bound$/,
     ([limit], result) =>
       result.unfinished > 0
-        ? { ok: false, found: `${result.unfinished} have not ended` }
+        ? { ok: false, found: `${result.unfinished} unfinished processes` }
         : compare(result.makespanSeconds / result.boundSeconds, '<=', limit),
   ],
   [
@@ -86,7 +86,7 @@ function matcherFor(
     const found = pattern.exec(text);
     if (found !== null) return (result, snapshots) => matcher(found.slice(1), result, snapshots);
   }
-  throw new Error(`line ${line}: nobody knows how to expect "${text}"; expectations.ts has examples`);
+  throw new Error(`line ${line}: unknown expectation "${text}"; see the examples in expectations.ts`);
 }
 
 function matchDetection(
@@ -114,7 +114,7 @@ function countOf(name: string, { counters, migrations, ended }: Result): number 
   };
   const count = counts[name];
   if (count === undefined)
-    throw new Error(`nothing is called "${name}"; there are ${Object.keys(counts).join(', ')}`);
+    throw new Error(`unknown counter "${name}"; the counters are ${Object.keys(counts).join(', ')}`);
   return count;
 }
 

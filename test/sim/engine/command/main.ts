@@ -31,7 +31,7 @@ function run({ scenario, trace }: SimCommand): number {
 }
 
 function formatVerdict({ ok, text, found, line }: Verdict): string {
-  return ok ? `as expected: ${text} (${found})` : `NOT as expected, line ${line}: ${text}; it was ${found}`;
+  return ok ? `as expected: ${text} (${found})` : `NOT as expected, line ${line}: ${text}; found ${found}`;
 }
 
 if (require.main === module) process.exitCode = main(process.argv.slice(2));

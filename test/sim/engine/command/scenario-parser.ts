@@ -186,7 +186,7 @@ export function parseScenario(text: string, name: string): Scenario {
     if (expected !== undefined) expectations.push({ text: expected, line: index + 1 });
     else if (!parseSetting(draft, line) && !parseEvent(draft, line))
       throw new Error(
-        `${name}, line ${index + 1}: "${line}" is not understood; scenario-text.ts has examples`,
+        `${name}, line ${index + 1}: cannot parse "${line}"; see the examples in scenario-parser.ts`,
       );
   }
   return { options: finish(draft), expectations };

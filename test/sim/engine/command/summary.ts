@@ -36,7 +36,7 @@ function processRows({
   const slowdowns = ended.map(({ slowdown }) => slowdown);
   const isBatch = unfinished === 0 && boundSeconds > 0 && boundSeconds !== Infinity;
   return [
-    ['processes born, ended, lost', `${counters.started}, ${counters.ended}, ${counters.lost}`],
+    ['processes started, exited, lost', `${counters.started}, ${counters.ended}, ${counters.lost}`],
     [
       'slowdown, mean and p99',
       `${formatNumber(mean(slowdowns))}, ${formatNumber(percentile(slowdowns, 0.99))}`,
@@ -45,7 +45,7 @@ function processRows({
       'makespan, bound, ratio',
       isBatch
         ? `${formatNumber(makespanSeconds)} s, ${formatNumber(boundSeconds)} s, ${formatNumber(makespanSeconds / boundSeconds)}`
-        : 'not all have ended',
+        : 'some processes are unfinished',
     ],
   ];
 }
@@ -57,22 +57,22 @@ function migrationRows({ counters, migrations, ended }: Result): [string, string
   const perProcess = counters.started === 0 ? 0 : completed.length / counters.started;
   return [
     [
-      'moves, failed, refused',
+      'migrations completed, failed, refused',
       `${completed.length}, ${counters.failedMigrations}, ${migrations.filter(({ outcome }) => outcome === 'refused').length}`,
     ],
-    ['moves per process, mean and most', `${formatNumber(perProcess)}, ${maxPerProcess}`],
+    ['migrations per process, mean and max', `${formatNumber(perProcess)}, ${maxPerProcess}`],
     [
-      'moved again within 10 s',
-      completed.length === 0 ? 'none moved' : formatPercent(repeated / completed.length),
+      'migrated again within 10 s',
+      completed.length === 0 ? 'no migrations' : formatPercent(repeated / completed.length),
     ],
     [
-      'time frozen per move',
+      'downtime per migration',
       completed.length === 0
-        ? 'none moved'
+        ? 'no migrations'
         : `${formatNumber(mean(completed.map(({ downtimeMs }) => downtimeMs)))} ms`,
     ],
     [
-      'asked to take, denied; asked to give',
+      'reservations, denied; steal requests',
       `${counters.reserves}, ${counters.denied}${counters.reserves === 0 ? '' : ` (${formatPercent(counters.denied / counters.reserves)})`}; ${counters.steals}`,
     ],
   ];
@@ -81,11 +81,11 @@ function migrationRows({ counters, migrations, ended }: Result): [string, string
 function gossipRows({ counters, nodes, seconds, reportAgesMs }: Result): [string, string][] {
   const ages =
     reportAgesMs.length === 0
-      ? 'nothing was decided'
+      ? 'no decisions'
       : `${formatNumber(percentile(reportAgesMs, 0.5))} ms, ${formatNumber(percentile(reportAgesMs, 0.99))} ms`;
   return [
-    ['age of news at decisions, p50 and p99', ages],
-    ['bytes sent per node and second', formatNumber(counters.bytes / nodes / Math.max(seconds, 1e-9))],
+    ['report age at decisions, p50 and p99', ages],
+    ['bytes sent per node per second', formatNumber(counters.bytes / nodes / Math.max(seconds, 1e-9))],
     ['messages lost', `${counters.messagesLost}`],
   ];
 }
@@ -97,12 +97,12 @@ function memberRows({ counters, detections }: Result): [string, string][] {
       : `${formatNumber(percentile(values, 0.5))} ms, ${formatNumber(percentile(values, 0.99))} ms`;
   return [
     ['crash suspected after, p50 and p99', formatPercentiles(detections.map(({ suspectMs }) => suspectMs))],
-    ['crash declared after, p50 and p99', formatPercentiles(detections.map(({ deadMs }) => deadMs))],
+    ['declared dead after, p50 and p99', formatPercentiles(detections.map(({ deadMs }) => deadMs))],
     [
       'crash known to all after, p50 and p99',
       formatPercentiles(detections.map(({ knownToAllMs }) => knownToAllMs)),
     ],
-    ['suspected, declared dead though up', `${counters.falseSuspicions}, ${counters.falseDeaths}`],
+    ['false suspicions, false deaths', `${counters.falseSuspicions}, ${counters.falseDeaths}`],
   ];
 }
 

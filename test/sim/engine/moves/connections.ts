@@ -111,7 +111,7 @@ export class Connections {
       id,
       pid: tree.pid,
       ok: false,
-      code: 'unreachable',
+      refusalKind: 'unreachable',
       reason: `node ${to} does not answer`,
     };
     this.world.after(0, PROTOCOL_MESSAGE, requester, to, reply);

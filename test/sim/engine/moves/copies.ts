@@ -73,15 +73,15 @@ export class Copies {
 
   /** A copy is about to run; throws when it must not. */
   checkRun(process: Process, node: number, generation: number): void {
-    const description = `process ${process.pid} begins to run on n${node} in incarnation ${generation}`;
+    const description = `process ${process.pid} starts running on n${node} in generation ${generation}`;
     if (process.runningAt !== 0)
       this.invariants.fail(
-        `${description} while it runs on n${process.runningAt} in incarnation ${process.generation}`,
+        `${description} while it runs on n${process.runningAt} in generation ${process.generation}`,
       );
     if (process.state === 'ended' || process.state === 'lost')
       this.invariants.fail(`${description} after it was ${process.state}`);
     if (generation < process.generation)
-      this.invariants.fail(`${description} after it has run in incarnation ${process.generation}`);
+      this.invariants.fail(`${description} after it ran in generation ${process.generation}`);
     process.isLossExcused = false; // it has survived whatever was lost
   }
 
@@ -148,7 +148,7 @@ export class Copies {
     const isExcused = wasHomeLost || outageUs > MIN_OUTAGE_US;
     if (!isRule || !isExcused)
       this.invariants.fail(
-        `process ${pid} is lost on n${node} (${reason}), and neither n${node} nor its home n${home} was`,
+        `process ${pid} was lost on n${node} (${reason}), although neither n${node} nor its home node n${home} failed`,
       );
     if (!wasHomeLost) this.world.counters.abandoned += 1;
   }

@@ -19,7 +19,7 @@ interface MigrationRequest {
   readonly previousNode: number;
   readonly residencyMs: number;
   readonly downtimeBeforeUs: number;
-  refusal: { readonly code: RefusalKind; readonly runnable: number | undefined } | undefined;
+  refusal: { readonly refusalKind: RefusalKind; readonly runnable: number | undefined } | undefined;
 }
 
 const TRACE_MIGRATED = 12;
@@ -45,7 +45,7 @@ export class Migrations {
         pid,
         target,
         ok: false,
-        code: 'not-found',
+        refusalKind: 'not-found',
       });
       return false;
     }
@@ -67,15 +67,18 @@ export class Migrations {
     target: number,
     pid: number,
     limitRunnable: number | undefined,
-  ): { readonly code: RefusalKind; readonly reason: string } | undefined {
+  ): { readonly refusalKind: RefusalKind; readonly reason: string } | undefined {
     const request = this.requests.get(pid);
     if (request?.decision.reservation !== undefined && request.decision.target === target) return undefined;
     const accepted = acceptArrival(this.agents.agent(target).scheduler, limitRunnable);
     if (accepted.ok) return undefined;
-    const { kind: code, message, facts } = accepted.error;
+    const { kind: refusalKind, message, facts } = accepted.error;
     if (request !== undefined)
-      request.refusal = { code, runnable: facts === undefined ? undefined : Number(facts['runnable']) };
-    return { code, reason: message };
+      request.refusal = {
+        refusalKind,
+        runnable: facts === undefined ? undefined : Number(facts['runnable']),
+      };
+    return { refusalKind, reason: message };
   }
 
   /** A node has prepared for a process. */
@@ -106,7 +109,7 @@ export class Migrations {
     pid: number,
     target: number,
     ok: boolean,
-    code: RefusalKind | undefined,
+    refusalKind: RefusalKind | undefined,
   ): void {
     const request = this.requests.get(pid);
     if (request === undefined || request.source !== source) return;
@@ -118,7 +121,7 @@ export class Migrations {
       pid,
       target,
       ok,
-      code: ok ? undefined : code,
+      refusalKind: ok ? undefined : refusalKind,
       targetRunnable: request.refusal?.runnable,
     });
   }

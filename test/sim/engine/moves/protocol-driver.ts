@@ -226,7 +226,7 @@ export class ProtocolDriver {
     const { world } = this;
     world.record(node, TRACE_EFFECT, 'tree' in effect ? effect.tree.pid : 'pid' in effect ? effect.pid : 0);
     world.hash.text(effect.kind);
-    if (effect.kind !== 'send') world.trace(node, () => `hand-off: ${JSON.stringify(effect)}`);
+    if (effect.kind !== 'send') world.trace(node, () => `protocol: ${JSON.stringify(effect)}`);
     switch (effect.kind) {
       case 'send':
         return this.connections.transmit(node, effect.to, effect.message);
@@ -236,7 +236,13 @@ export class ProtocolDriver {
         else if (effect.store === 'guests') runningNode.disk.guests.set(effect.pid, effect.record);
         return;
       case 'moved':
-        return this.migrations.finishMigration(node, effect.pid, effect.target, effect.ok, effect.code);
+        return this.migrations.finishMigration(
+          node,
+          effect.pid,
+          effect.target,
+          effect.ok,
+          effect.refusalKind,
+        );
       default:
         return this.work.startWork(node, effect);
     }

@@ -115,7 +115,7 @@ export class ProtocolWork {
         work: effect.kind,
         tree: effect.tree,
         ok: false,
-        reason: 'the connection is cut',
+        reason: 'the connection was lost',
       });
   }
 
@@ -225,7 +225,7 @@ export class ProtocolWork {
     const process = world.processes.get(pid);
     if (process === undefined)
       return this.invariants.fail(
-        `process ${pid} begins to run on n${node} in incarnation ${treeGeneration} after it has ended`,
+        `process ${pid} starts running on n${node} in generation ${treeGeneration} after it has ended`,
       );
     this.copies.checkRun(process, node, treeGeneration);
     this.copies.setState(copy, 'running', 0);

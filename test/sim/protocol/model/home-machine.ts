@@ -15,11 +15,11 @@ import type { Attempt, Draft, HomeTree, PendingRequest } from './state';
 import type { TreeRef } from '../../../../agent/migration/protocol/types';
 
 interface Failure {
-  readonly code: RefusalKind;
+  readonly refusalKind: RefusalKind;
   readonly reason: string;
 }
 
-const KILLED: Failure = { code: 'not-found', reason: 'it was killed while it was moved' };
+const KILLED: Failure = { refusalKind: 'not-found', reason: 'the process was killed during the migration' };
 
 /** Migrate: anybody's wish. One move of a unit at a time. */
 export function onMigrate(draft: Draft, requester: number, request: ProtocolRequest): void {
@@ -31,11 +31,11 @@ export function onMigrate(draft: Draft, requester: number, request: ProtocolRequ
   if (tree.attempt !== undefined)
     return draft.reply(requester, request, {
       ok: false,
-      code: 'busy',
-      reason: `${pid} is being moved already`,
+      refusalKind: 'busy',
+      reason: `${pid} is already migrating`,
     });
   const plan = planMigration(draft.self, tree.record, { pid, target, migrationId: draft.nextId() });
-  if (plan.source === target) return draft.reply(requester, request, { reason: 'it is there' });
+  if (plan.source === target) return draft.reply(requester, request, { reason: 'already on the target' });
   const attempt: Attempt = {
     ...plan,
     step: 'describe',
@@ -45,7 +45,7 @@ export function onMigrate(draft: Draft, requester: number, request: ProtocolRequ
     requester,
     requestId: request.id,
     limitRunnable: request.limitRunnable,
-    code: undefined,
+    refusalKind: undefined,
     reason: '',
   };
   draft.set('homes', pid, tree);
@@ -66,7 +66,7 @@ export function onStepReply(draft: Draft, reply: ProtocolReply): void {
   const updated =
     reply.ok || isFinalStep(attempt.step)
       ? attempt
-      : { ...attempt, code: reply.code ?? 'failed', reason: reply.reason };
+      : { ...attempt, refusalKind: reply.refusalKind ?? 'failed', reason: reply.reason };
   if (waiting.length > 0)
     storeAttempt(draft, { ...updated, waiting, retryAtMs: nextRetryMs(attempt, waiting) });
   else advance(draft, { ...updated, waiting }, reply.ok || isFinalStep(attempt.step));
@@ -87,7 +87,7 @@ export function onCommitted(draft: Draft, ref: TreeRef, ok: boolean): void {
   if (ok) draft.set('homes', ref.pid, { ...tree, record: recordOf(attempt) });
   advance(
     draft,
-    ok ? attempt : withFailure(attempt, { code: 'failed', reason: 'the record could not be written' }),
+    ok ? attempt : withFailure(attempt, { refusalKind: 'failed', reason: 'the record could not be written' }),
     ok,
   );
 }
@@ -99,7 +99,7 @@ export function attemptsTick(draft: Draft): void {
     if (attempt.deadlineMs <= draft.now)
       advance(
         draft,
-        withFailure(attempt, { code: 'unreachable', reason: `${attempt.step}: no answer` }),
+        withFailure(attempt, { refusalKind: 'unreachable', reason: `${attempt.step} timed out` }),
         isFinalStep(attempt.step),
       );
     else if (attempt.retryAtMs <= draft.now) {
@@ -216,7 +216,7 @@ function finishAttempt(draft: Draft, attempt: Attempt, succeeded: boolean): void
     target,
     requester,
     requestId,
-    code = 'failed',
+    refusalKind = 'failed',
     reason,
   } = attempt;
   draft.reply(
@@ -224,7 +224,7 @@ function finishAttempt(draft: Draft, attempt: Attempt, succeeded: boolean): void
     { kind: 'migrate', id: requestId, tree: attempt.before },
     succeeded
       ? {}
-      : { ok: false, code, reason: reason === '' ? `${pid} was not moved to ${target}` : reason },
+      : { ok: false, refusalKind, reason: reason === '' ? `${pid} did not migrate to ${target}` : reason },
   );
   const tree = draft.state.homes.get(pid);
   if (tree?.record === undefined) return draft.set('homes', pid, undefined);

@@ -32,7 +32,7 @@ export function onJoinReply(draft: Draft, reply: ProtocolReply): void {
   const tree = draft.state.homes.get(reply.pid);
   if (tree === undefined || tree.joinId !== reply.id) return;
   // the host has no such body (any more)
-  if (!reply.ok && reply.code === 'not-found') return onTreeLost(draft, reply.pid, tree, 'lost');
+  if (!reply.ok && reply.refusalKind === 'not-found') return onTreeLost(draft, reply.pid, tree, 'lost');
   draft.set('homes', reply.pid, { ...tree, lastContactMs: draft.awakeMs });
 }
 

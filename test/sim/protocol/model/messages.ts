@@ -40,7 +40,7 @@ export interface ProtocolReply {
   readonly id: number;
   readonly pid: number;
   readonly ok: boolean;
-  readonly code?: RefusalKind;
+  readonly refusalKind?: RefusalKind;
   readonly reason: string;
   /** Of `where`. */
   readonly answer?: HomeAnswer;
@@ -61,7 +61,7 @@ export type ProtocolEvent =
       readonly kind: 'message';
       readonly from: number;
       readonly message: ProtocolMessage;
-      readonly refusal?: { readonly code: RefusalKind; readonly reason: string };
+      readonly refusal?: { readonly refusalKind: RefusalKind; readonly reason: string };
     }
   /** Somebody here wants a unit of `home` to move; ends with `moved`. */
   | {
@@ -136,7 +136,7 @@ export type ProtocolEffect =
       readonly pid: number;
       readonly target: number;
       readonly ok: boolean;
-      readonly code?: RefusalKind;
+      readonly refusalKind?: RefusalKind;
       readonly reason: string;
     };
 

@@ -34,7 +34,7 @@ export function onDescribe(draft: Draft, home: number, request: ProtocolRequest)
   draft.reply(
     home,
     request,
-    verdict === 'dump' ? {} : { ok: false, code: verdict, reason: `${request.tree.pid}: ${verdict}` },
+    verdict === 'dump' ? {} : { ok: false, refusalKind: verdict, reason: `${request.tree.pid}: ${verdict}` },
   );
 }
 
@@ -44,7 +44,7 @@ export function onDump(draft: Draft, home: number, request: ProtocolRequest): vo
   const { pid, generation } = tree;
   const verdict = decideDump(runningGeneration(draft, pid, home), refOf(draft.state.frozen.get(pid)), tree);
   if (verdict !== 'dump')
-    return draft.reply(home, request, { ok: false, code: verdict, reason: `${pid}: ${verdict}` });
+    return draft.reply(home, request, { ok: false, refusalKind: verdict, reason: `${pid}: ${verdict}` });
   const record = { tree, home, target, isOriginal: generation === 0 };
   draft.emit({ kind: 'persist', store: 'frozen', pid, record });
   draft.emit({ kind: 'freeze', tree, peer: target });
@@ -151,7 +151,7 @@ function failDump(draft: Draft, frozen: FrozenCopy, reason: string): void {
   draft.reply(
     frozen.home,
     { kind: 'dump', id: frozen.dumpId, tree: frozen.tree },
-    { ok: false, code: 'failed', reason },
+    { ok: false, refusalKind: 'failed', reason },
   );
   thaw(draft, frozen);
 }

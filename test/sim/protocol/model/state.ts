@@ -72,7 +72,7 @@ export interface Attempt extends MigrationPlan {
   readonly requestId: number;
   readonly limitRunnable: number | undefined;
   /** Why it is not made, as far as is known. */
-  readonly code: RefusalKind | undefined;
+  readonly refusalKind: RefusalKind | undefined;
   readonly reason: string;
 }
 
@@ -195,7 +195,7 @@ export class Draft {
   reply(
     to: number,
     { kind, id, tree }: Pick<ProtocolRequest, 'kind' | 'id' | 'tree'>,
-    fields: Partial<Pick<ProtocolReply, 'ok' | 'code' | 'reason' | 'answer'>> = {},
+    fields: Partial<Pick<ProtocolReply, 'ok' | 'refusalKind' | 'reason' | 'answer'>> = {},
   ): void {
     this.emit({
       kind: 'send',

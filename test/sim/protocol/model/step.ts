@@ -171,7 +171,7 @@ const REQUEST_HANDLERS: Readonly<
       request,
       resume(draft, request.tree)
         ? {}
-        : { ok: false, code: 'not-found', reason: `${request.tree.pid} is not held` },
+        : { ok: false, refusalKind: 'not-found', reason: `${request.tree.pid} is not paused on this node` },
     ),
   discard: onDiscard,
   thaw: onThaw,
@@ -229,7 +229,7 @@ function requestMigration(
 
 function completeRequest(
   draft: Draft,
-  { pid, id, ok, code, reason }: Pick<ProtocolReply, 'pid' | 'id' | 'ok' | 'code' | 'reason'>,
+  { pid, id, ok, refusalKind, reason }: Pick<ProtocolReply, 'pid' | 'id' | 'ok' | 'refusalKind' | 'reason'>,
 ): void {
   const requested = draft.state.requests.get(pid);
   if (requested?.id !== id) return;
@@ -238,7 +238,7 @@ function completeRequest(
     pid,
     target: requested.target,
     ok,
-    ...(code === undefined ? {} : { code }),
+    ...(refusalKind === undefined ? {} : { refusalKind }),
     reason,
   });
   draft.set('requests', pid, undefined);
@@ -247,7 +247,13 @@ function completeRequest(
 function tick(draft: Draft): void {
   for (const [pid, { id, deadlineMs }] of draft.state.requests)
     if (deadlineMs <= draft.now)
-      completeRequest(draft, { pid, id, ok: false, code: 'unreachable', reason: 'its home does not answer' });
+      completeRequest(draft, {
+        pid,
+        id,
+        ok: false,
+        refusalKind: 'unreachable',
+        reason: 'the home node is unreachable',
+      });
   attemptsTick(draft);
   homeTick(draft);
   sourceTick(draft);

@@ -29,7 +29,7 @@ export function onPrepare(
   draft: Draft,
   home: number,
   request: ProtocolRequest,
-  refusal: { readonly code: RefusalKind; readonly reason: string } | undefined,
+  refusal: { readonly refusalKind: RefusalKind; readonly reason: string } | undefined,
 ): void {
   const { tree, peer: source = 0 } = request;
   const { state, now } = draft;
@@ -38,12 +38,16 @@ export function onPrepare(
   if (decidePrepare(earlier?.tree, tree) === 'stale')
     return draft.reply(home, request, {
       ok: false,
-      code: 'busy',
-      reason: `${tree.pid} is on its way already`,
+      refusalKind: 'busy',
+      reason: `${tree.pid} is already arriving`,
     });
   if (earlier !== undefined) abortArrival(draft, earlier);
   if (state.guests.has(tree.pid))
-    return draft.reply(home, request, { ok: false, code: 'busy', reason: `its PID ${tree.pid} is taken` });
+    return draft.reply(home, request, {
+      ok: false,
+      refusalKind: 'busy',
+      reason: `PID ${tree.pid} is in use`,
+    });
   draft.set('pending', tree.pid, {
     tree,
     home,
@@ -63,7 +67,7 @@ export function onImages(draft: Draft, source: number, request: ProtocolRequest)
   if (pending === undefined)
     return draft.reply(source, request, {
       ok: false,
-      code: 'failed',
+      refusalKind: 'failed',
       reason: `no images of ${request.tree.pid} are expected`,
     });
   if (pending.stage === 'prepared') {
@@ -85,7 +89,7 @@ export function onRestored(draft: Draft, tree: TreeRef, ok: boolean, reason: str
     draft.reply(
       home,
       { kind: 'restore', id: restoreId, tree },
-      ok ? {} : { ok: false, code: 'failed', reason },
+      ok ? {} : { ok: false, refusalKind: 'failed', reason },
     );
   if (!ok) return abortArrival(draft, pending);
   draft.set('pending', tree.pid, { ...pending, stage: 'paused', restoreId: 0, silentSinceMs: undefined });
@@ -97,8 +101,8 @@ export function onRestore(draft: Draft, home: number, request: ProtocolRequest):
   if (pending === undefined || pending.stage === 'prepared')
     return draft.reply(home, request, {
       ok: false,
-      code: 'failed',
-      reason: `${request.tree.pid} is not held`,
+      refusalKind: 'failed',
+      reason: `${request.tree.pid} is not paused on this node`,
     });
   draft.set('pending', request.tree.pid, { ...pending, silentSinceMs: undefined, restoreId: request.id });
   if (pending.stage === 'paused') draft.reply(home, request);
@@ -173,7 +177,11 @@ export function onJoin(draft: Draft, home: number, request: ProtocolRequest): vo
     request,
     verdict === 'join'
       ? {}
-      : { ok: false, code: verdict === 'gone' ? 'not-found' : 'busy', reason: `${tree.pid}: ${verdict}` },
+      : {
+          ok: false,
+          refusalKind: verdict === 'gone' ? 'not-found' : 'busy',
+          reason: `${tree.pid}: ${verdict}`,
+        },
   );
 }
 

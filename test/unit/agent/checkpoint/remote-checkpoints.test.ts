@@ -8,6 +8,7 @@ import { readManifest, writeManifest } from '../../../../agent/migration/common/
 import type { AgentContext } from '../../../../agent/context';
 import type { CheckpointRequest__Output } from '../../../../proto';
 import { scratchDirectory } from '../../../helpers/scratch';
+import { refusalLike } from '../../../helpers/refusal-matchers';
 
 jest.mock('../../../../agent/migration/target/receive-images', () => ({
   listenForData: async () => ({
@@ -112,7 +113,7 @@ test('it does not count when its host has not had its files marked', async () =>
   expect(
     await fetchRemoteCheckpoint(home, UNTRUSTED_NODE, request, location, { maxBytes: 1, limitReason: '' }),
   ).toMatchObject({
-    error: { message: expect.stringContaining('has not said when it stood still') as string },
+    error: refusalLike('checkpoint-without-savepoint'),
   });
   expect(endCheckpoint).toHaveBeenCalledWith(PID, undefined, true);
 });
@@ -122,16 +123,16 @@ test('no file is copied into it that its host could not have', async () => {
   const file = Writer.create().uint32(16).uint32(1).uint32(50).string('/home/anna/.netrc').finish();
   const message = Buffer.from(Writer.create().uint32(26).bytes(file).finish());
   const image = imageOf(Buffer.alloc(8), [{ message, raw: Buffer.alloc(0) }]);
-  expect(await storeCheckpointFrom(UNTRUSTED_NODE, image)).toMatchObject({
-    message: '/home/anna/.netrc is none that its node could have open',
-  });
+  expect(await storeCheckpointFrom(UNTRUSTED_NODE, image)).toEqual(
+    refusalLike('open-file-backup-failed', '/home/anna/.netrc', 'no write access'),
+  );
 });
 
 test.each(['pages-1.img.zst', 'open-0', 'rewritten'])(
   'its host does not add what its home adds: %s',
   async (name) => {
     await expect(storeCheckpointFrom(UNTRUSTED_NODE, undefined, [name])).rejects.toThrow(
-      `${name} is none of CRIU's images`,
+      `${name} is not a CRIU image`,
     );
   },
 );

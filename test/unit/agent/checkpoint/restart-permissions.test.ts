@@ -1,5 +1,6 @@
 // Who may start his saved program again: whoever has all rights that it had.
 import { checkStatusMayRestart } from '../../../../agent/checkpoint/restart-permissions';
+import { refusalLike } from '../../../helpers/refusal-matchers';
 
 const CHECKPOINT = {
   pid: 65_602,
@@ -28,19 +29,21 @@ test('his own, with what he has and more', () => {
 });
 
 test.each([
-  [{ Uid: '1001\t1001\t1001\t1001' }, /is not yours$/],
-  [{ Uid: '1000\t0\t0\t0' }, /is not yours$/],
-  [{ Groups: '27 ' }, /had group 4, which you have not/],
-  [{ CapBnd: '1' }, /had more capabilities within reach/],
-  [{ NoNewPrivs: '1' }, /under a filter or limit/],
-  [{ Seccomp: '2' }, /under a filter or limit/],
+  [{ Uid: '1001\t1001\t1001\t1001' }, refusalLike('checkpoint-not-owned')],
+  [{ Uid: '1000\t0\t0\t0' }, refusalLike('checkpoint-not-owned')],
+  [{ Groups: '27 ' }, refusalLike('restart-needs-privilege', 'group 4')],
+  [{ CapBnd: '1' }, refusalLike('restart-needs-privilege', 'capability bounding set')],
+  [{ NoNewPrivs: '1' }, refusalLike('restart-caller-confined')],
+  [{ Seccomp: '2' }, refusalLike('restart-caller-confined')],
 ])('not with %p', (changes, expectedReason) => {
-  expect(checkStatusMayRestart(CHECKPOINT, procStatus(changes))).toMatch(expectedReason);
+  expect(checkStatusMayRestart(CHECKPOINT, procStatus(changes))).toEqual(expectedReason);
 });
 
 test('not where root would have to open something, nor root’s', () => {
   expect(
     checkStatusMayRestart({ ...CHECKPOINT, rootOpened: [{ path: '/var/log/x' } as never] }, procStatus()),
-  ).toMatch(/had \/var\/log\/x open/);
-  expect(checkStatusMayRestart({ ...CHECKPOINT, user: null }, procStatus())).toMatch(/is not yours/);
+  ).toEqual(refusalLike('restart-restricted-file', '/var/log/x'));
+  expect(checkStatusMayRestart({ ...CHECKPOINT, user: null }, procStatus())).toEqual(
+    refusalLike('checkpoint-not-owned'),
+  );
 });

@@ -30,6 +30,7 @@ import {
   type CheckpointPaths,
 } from '../../../../agent/checkpoint/store';
 import { bootTimeMs } from '../../../../agent/platform/linux/proc/clocks';
+import { refusalLike } from '../../../helpers/refusal-matchers';
 
 let tempDir: string;
 beforeEach(() => (tempDir = mkdtempSync(join(tmpdir(), 'krg-checkpoints-'))));
@@ -79,13 +80,15 @@ test('checkpoints are counted, listed in order, and found: the last one, unless 
     ],
   );
   const versionOf = (found: Awaited<ReturnType<typeof findCheckpoint>>): unknown =>
-    found.ok ? found.value.manifest.version : found.error.message;
+    found.ok ? found.value.manifest.version : found.error;
   expect(versionOf(await findCheckpoint(tempDir, '65700', 0))).toBe(2);
   expect(versionOf(await findCheckpoint(tempDir, '65700', 1))).toBe(1);
-  expect(versionOf(await findCheckpoint(tempDir, '65700', 3))).toBe(
-    `there is no version 3 of 65700 in ${tempDir}; there is 1, 2`,
+  expect(versionOf(await findCheckpoint(tempDir, '65700', 3))).toEqual(
+    refusalLike('checkpoint-version-not-found', 3, 65_700, tempDir, '1, 2'),
   );
-  expect(versionOf(await findCheckpoint(tempDir, '1', 0))).toBe(`there is no checkpoint of 1 in ${tempDir}`);
+  expect(versionOf(await findCheckpoint(tempDir, '1', 0))).toEqual(
+    refusalLike('checkpoint-not-found', 1, tempDir),
+  );
   expect(versionOf(await findCheckpointAt(join(tempDir, '65700'), 0))).toBe(2);
   expect(versionOf(await findCheckpointAt(join(tempDir, '65700', 'v1'), 0))).toBe(1);
 });
@@ -143,8 +146,7 @@ test("nothing is written, nor believed, below a directory that is not root's alo
   const elsewhere = join(tempDir, 'elsewhere');
   mkdirSync(elsewhere);
   const expectRefused = async (path: string, untrustedPath: string): Promise<void> => {
-    const message = `${untrustedPath} is not root's alone: what is in it could have been changed`;
-    const refusal = { ok: false, error: { kind: 'not-permitted', message } };
+    const refusal = { ok: false, error: refusalLike('checkpoint-directory-unsafe', `${untrustedPath} is`) };
     expect(await allocateCheckpointPaths(path, 65_700)).toEqual(refusal);
     expect(readdirSync(elsewhere)).toEqual([]);
   };

@@ -35,11 +35,11 @@ const large: DowntimeCase = {
 };
 
 test('each size has a row, also one that was left out', () => {
-  const { rows } = downtimeReport([small, large], new Map([[4096, 'left out: no memory']]));
+  const { rows } = downtimeReport([small, large], new Map([[4096, 'skipped: no memory']]));
   expect(rows.map((row) => [row.what, verdict(row), row.why])).toEqual([
-    ['gap, 16 MiB', 'yes', ''],
-    ['gap, 1 GiB', 'no (n=1)', ''],
-    ['gap, 4 GiB', 'not measured', 'left out: no memory'],
+    ['downtime, 16 MiB', 'yes', ''],
+    ['downtime, 1 GiB', 'no (n=1)', ''],
+    ['downtime, 4 GiB', 'not measured', 'skipped: no memory'],
   ]);
   expect(rows[0]?.peers?.map(({ name, value, why }) => [name, value?.median, why])).toEqual([
     ['plain CRIU', 55, undefined],
@@ -50,10 +50,10 @@ test('each size has a row, also one that was left out', () => {
 
 test('the aims are the same rows without figures', () => {
   expect(downtimeTargetRows.map(({ what, target }) => [what, target?.value])).toEqual([
-    ['gap, 16 MiB', 50],
-    ['gap, 256 MiB', 60],
-    ['gap, 1 GiB', 80],
-    ['gap, 4 GiB', 150],
+    ['downtime, 16 MiB', 50],
+    ['downtime, 256 MiB', 60],
+    ['downtime, 1 GiB', 80],
+    ['downtime, 4 GiB', 150],
   ]);
 });
 
@@ -67,7 +67,7 @@ test('the text has the trace of the median move, both directions, and the way', 
 
 test('the plot has a line for each who was measured, and one for the targets', () => {
   const { plot, steps } = downtimeReport([small, large], new Map());
-  for (const name of ['krg', 'plain CRIU, one host', 'podman, one host', 'wanted'])
+  for (const name of ['krg', 'plain CRIU, one node', 'podman, one node', 'target'])
     expect(plot).toContain(`>${name}</text>`);
   expect(steps).toContain('16 MiB');
 });

@@ -108,15 +108,15 @@ test('a section is put in its place and replaced from then on, the others stay',
 test('the page has one table of all rows and a section for each figure', () => {
   const text = report([section('gap', 'how\n'), section('relay', 'fast')]);
   expect(text).toMatch(
-    /^# Latest figures\n\n[^#|]*2 of 2 targets reached\.\n\n\| figure [^#]*row of gap[^#]*row of relay[^#]*## gap\n\nhow\n\n## relay\n\nfast\n$/,
+    /^# Latest benchmark results\n\n[^#|]*2 of 2 targets reached\.\n\n\| metric [^#]*row of gap[^#]*row of relay[^#]*## gap\n\nhow\n\n## relay\n\nfast\n$/,
   );
 });
 
 test('the page says of each target that is missed why, or that nobody knows', () => {
   const missed = (what: string): Row => ({ ...row(3, { kind: 'at most', value: 2 }), what });
   const text = report([
-    { name: 'small', body: 'how', rows: [missed('gap of a small program'), missed('new')] },
+    { name: 'small', body: 'how', rows: [missed('downtime of a small program'), missed('new')] },
   ]);
-  expect(text).toMatch(/^- \*\*gap of a small program\.\*\* .*CRIU.* Next: /m);
-  expect(text).toMatch(/^- \*\*new\.\*\* Not looked into\.$/m);
+  expect(text).toMatch(/^- \*\*downtime of a small program\.\*\* .*CRIU.* Next: /m);
+  expect(text).toMatch(/^- \*\*new\.\*\* Not investigated\.$/m);
 });

@@ -5,8 +5,8 @@ import { stepTable } from '../../../../cli/format/step-table';
 
 const steps = [
   { name: 'freeze', node: 1, ms: 2, overlapMs: 0 },
-  { name: 'ask again', node: 2, ms: 1, overlapMs: 0 },
-  { name: 'go', node: 2, ms: 5, overlapMs: 0 },
+  { name: 'recheck', node: 2, ms: 1, overlapMs: 0 },
+  { name: 'resume', node: 2, ms: 5, overlapMs: 0 },
   { name: 'discard', node: 1, ms: 7, overlapMs: 5 },
 ];
 const printed = `${stepTable(steps, 20, (id) => `n${id}`).join('\n')}\npostcopy: 1.0 GiB would be frozen for 2 s\n65600 runs on n2, frozen for 10.0 ms of 20.0 ms\n`;
@@ -17,8 +17,8 @@ test('what migrate prints is read back, step by step', () => {
   expect(trace.mode).toBe('postcopy');
   expect(trace.steps).toEqual([
     { name: 'freeze', node: 'n1', ms: 2, percent: 10 },
-    { name: 'ask again', node: 'n2', ms: 1, percent: 5 },
-    { name: 'go', node: 'n2', ms: 5, percent: 25 },
+    { name: 'recheck', node: 'n2', ms: 1, percent: 5 },
+    { name: 'resume', node: 'n2', ms: 5, percent: 25 },
     { name: 'discard', node: 'n1', ms: 7, percent: 10 },
     { name: 'between', node: '-', ms: 10, percent: 50 },
   ]);

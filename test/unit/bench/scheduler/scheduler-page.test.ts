@@ -5,11 +5,11 @@ const lab = { conditions: 'on a quiet machine', text: 'twelve loops', rows: [] }
 
 test('the part of the lab is put in place of the one before, and nothing else is touched', () => {
   const page = replaceLabSection(
-    '# Figures\n\n## Awk\n\na table\n\n## On the real thing\n\nNot measured yet.\n',
+    '# Figures\n\n## Awk\n\na table\n\n## Lab measurements\n\nNot measured yet.\n',
     lab,
   );
   expect(page).toContain(
-    '# Figures\n\n## Awk\n\na table\n\n## On the real thing\n\non a quiet machine\n\ntwelve loops',
+    '# Figures\n\n## Awk\n\na table\n\n## Lab measurements\n\non a quiet machine\n\ntwelve loops',
   );
   expect(page).not.toContain('Not measured yet');
   expect(replaceLabSection(page, lab)).toBe(page);

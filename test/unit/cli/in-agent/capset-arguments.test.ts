@@ -1,5 +1,6 @@
 // The command line of krgcapset.
 import { parseCapsetArguments } from '../../../../cli/in-agent/capset-arguments';
+import { refusalLike } from '../../../helpers/refusal-matchers';
 
 const DEFAULT_ARGUMENTS = {
   help: false,
@@ -60,24 +61,21 @@ test.each([
 });
 
 test.each([
-  [['-x'], '"-x" is no option of krgcapset; see krgcapset --help'],
-  [['CAN_MIGRATE'], '"CAN_MIGRATE" is no option of krgcapset; see krgcapset --help'],
-  [['--'], '"--" is no option of krgcapset; see krgcapset --help'],
-  [['-d'], '-d (--inheritable-effective) needs a value, such as -d +CAN_MIGRATE'],
-  [['-k'], '-k (--pid) needs a value, such as -k 65601'],
-  [['-k', 'x', '-s'], '"x" is not a PID; write a number such as 65601'],
+  [['-x'], refusalLike('unrecognized-option', '"-x"')],
+  [['CAN_MIGRATE'], refusalLike('unrecognized-option', '"CAN_MIGRATE"')],
+  [['--'], refusalLike('unrecognized-option', '"--"')],
+  [['-d'], refusalLike('option-needs-value', '-d (--inheritable-effective)', '-d +CAN_MIGRATE')],
+  [['-k'], refusalLike('option-needs-value', '-k (--pid)', '-k 65601')],
+  [['-k', 'x', '-s'], refusalLike('invalid-pid', '"x"')],
   [
     ['--inheritable', '1'],
-    '--inheritable may mean --inheritable-permitted or --inheritable-effective; write it out',
+    refusalLike('ambiguous-option', '--inheritable', '--inheritable-permitted or --inheritable-effective'),
   ],
-  [['--show=1'], '--show takes no value'],
-  [
-    ['-s', '-d', '+CAN_MIGRATE'],
-    '--show only looks: change the sets first, then show them with a second command',
-  ],
-  [['-l', '-u'], '--lock and --unlock at once; choose one'],
-  [['-sl'], '--show only looks: change the sets first, then show them with a second command'],
-  [['-k', '7', '-k', '8'], '-k (or --pid) was specified twice; name one process'],
-])('refuses %j', (argv, message) => {
-  expect(parseCapsetArguments(argv)).toEqual({ ok: false, error: { kind: 'bad-input', message } });
+  [['--show=1'], refusalLike('option-takes-no-value', '--show')],
+  [['-s', '-d', '+CAN_MIGRATE'], refusalLike('show-with-changes')],
+  [['-l', '-u'], refusalLike('exclusive-options', '--lock and --unlock')],
+  [['-sl'], refusalLike('show-with-changes')],
+  [['-k', '7', '-k', '8'], refusalLike('repeated-pid-option')],
+])('refuses %j', (argv, expected) => {
+  expect(parseCapsetArguments(argv)).toEqual({ ok: false, error: expected });
 });

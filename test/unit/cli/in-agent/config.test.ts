@@ -26,7 +26,7 @@ test('a table', async () => {
       'node.id        1           /etc/krg/krg.toml:2',
       'criu.command   "/opt/criu" default: where it is',
       'balance.policy "mosix"     set: krgadm scheduler set',
-      'node.port      7700        the file as it was; /etc/krg/krg.toml:5 says 7000: restart krgd',
+      'node.port      7700        file at startup; /etc/krg/krg.toml:5 now sets 7000: restart krgd',
       '',
     ].join('\n'),
   );

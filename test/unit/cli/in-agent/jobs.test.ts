@@ -38,7 +38,7 @@ test('a line for each, in order of PID', async () => {
     status: 0,
     err: '',
     out: [
-      '  PID USER NODE CKPT SIZE NEXT COMMAND      STATE   WHY',
+      '  PID USER NODE CKPT SIZE NEXT COMMAND      STATE   REASON',
       '65614 root n1   3min  41M 6min ./simulate 7 running',
       '65700 root -       -  41M 6min ./simulate 7 pending why',
       '',

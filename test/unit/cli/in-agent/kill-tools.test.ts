@@ -19,6 +19,7 @@ import {
 import { parseWaitOutput } from '../../../../agent/api/processes/waits';
 import type { Process__Output } from '../../../../proto';
 import { captureTerminal } from '../standalone/captured-terminal';
+import { refusalLike, refusalStderr } from '../../../helpers/refusal-matchers';
 
 test.each([
   ['TERM', 15],
@@ -97,11 +98,11 @@ test.each([
 test('krgrenice says what it lacks', () => {
   expect(parseRenice(['x', '7'], parseUsers)).toMatchObject({
     ok: false,
-    error: { message: '"x" is no priority; write a number from -20 to 19' },
+    error: refusalLike('invalid-priority', '"x"'),
   });
   expect(parseRenice(['5'], parseUsers)).toMatchObject({
     ok: false,
-    error: { message: 'nobody to renice: name a PID such as 65601' },
+    error: refusalLike('missing-process-argument'),
   });
 });
 
@@ -142,18 +143,15 @@ test('who looks is never chosen', () => {
 });
 
 test.each([
-  [['-n', '-o', 'x'], '--newest and --oldest at once; choose one'],
-  [['('], '"(" is no regular expression; put a \\ before what stands for itself'],
-  [
-    ['averyveryverylongname'],
-    '"averyveryverylongname" is longer than the 15 characters a name has; use --full to search command lines',
-  ],
-  [['--older', 'x', 'y'], '--older x: wanted a number of seconds'],
-  [['-u', 'nobodyofthatname'], 'there is no user "nobodyofthatname"; write a name or a uid'],
-])('krgpkill %p is refused', async (argv, sentence) => {
+  [['-n', '-o', 'x'], refusalStderr('krgpkill', 'exclusive-options', '--newest and --oldest')],
+  [['('], refusalStderr('krgpkill', 'invalid-pattern', '"("')],
+  [['averyveryverylongname'], refusalStderr('krgpkill', 'pattern-too-long', '"averyveryverylongname"', 15)],
+  [['--older', 'x', 'y'], refusalStderr('krgpkill', 'invalid-process-age', ' x ', '--older')],
+  [['-u', 'nobodyofthatname'], refusalStderr('krgpkill', 'invalid-user', '"nobodyofthatname"')],
+])('krgpkill %p is refused', async (argv, expected) => {
   const terminal = captureTerminal('krgpkill');
   expect(await krgpkill(argv, terminal)).toBe(2);
-  expect(terminal.err()).toBe(`krgpkill: ${sentence}\n`);
+  expect(terminal.err()).toMatch(expected);
 });
 
 test("a status of wait(2) is the shell's", () => {

@@ -91,15 +91,15 @@ test('says of what it gives and krg does not act on why that changes nothing, an
     status: 0,
     out: '',
     err:
-      'krgcapset: USE_REMOTE_MEMORY is kept, inherited and shown, but has no effect: krg does not put pages into the memory of other nodes; a process short of memory moves, which CAN_MIGRATE allows\n' +
-      'krgcapset: DEBUG is kept, inherited and shown, but has no effect: there is nothing that it switches on\n',
+      'krgcapset: USE_REMOTE_MEMORY is accepted for compatibility, but has no effect: krg does not swap to other nodes; with CAN_MIGRATE, a process migrates when memory is low\n' +
+      'krgcapset: DEBUG is accepted for compatibility, but has no effect: krg has no debug mode for processes\n',
   });
   expect(requestedChanges()).toEqual([
     [{ set: 'inheritable_effective', spec: '+USE_REMOTE_MEMORY,CAN_MIGRATE,DEBUG' }],
   ]);
   expect((await runTool(krgcapset, ['-d', '-USE_REMOTE_MEMORY'])).err).toBe('');
   expect((await runTool(krgcapset, ['-e', '+CHECKPOINTABLE'])).err).toMatch(
-    /^krgcapset: CHECKPOINTABLE is kept, inherited and shown, but has no effect: checkpoint saves what has it in its permitted set, [^\n]*\n$/,
+    /^krgcapset: CHECKPOINTABLE is accepted for compatibility, but has no effect: checkpoint checks only the permitted set, [^\n]*\n$/,
   );
 });
 
@@ -122,7 +122,7 @@ test.each([
     undefined,
     0,
     1,
-    'krgcapset: nobody answered, nothing was changed; use --force where nobody can be asked\n',
+    'krgcapset: no confirmation on standard input, so nothing was changed; use --force in scripts\n',
   ],
 ])('asks before giving up CHANGE_KERRIGHED_CAP; answer %p', async (answer, changes, status, err) => {
   const terminal = captureTerminal('krgcapset');

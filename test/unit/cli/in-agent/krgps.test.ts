@@ -4,6 +4,7 @@ import type { ListRequest__Output } from '../../../../proto';
 import { runTool } from '../standalone/captured-terminal';
 import { startFakeAgent, type FakeAgent } from '../standalone/fake-agent';
 import { sampleNode, sampleProcess } from '../standalone/samples';
+import { refusalStderr } from '../../../helpers/refusal-matchers';
 
 const PROCESSES = [
   sampleProcess({
@@ -118,17 +119,17 @@ test('names nodes that did not answer and still succeeds', async () => {
 });
 
 test.each([
-  [['-o', 'pid,foo'], 'krgps: there is no column "foo"; use pid, ppid, node, home,'],
-  [['-o', 'pid,'], 'krgps: a column is missing; use pid,'],
-  [['--sort', 'foo'], 'krgps: there is no sort key "foo"; use pid,'],
-  [['-p', 'x'], 'krgps: "x" is not a PID; write a number such as 65601'],
-  [['-p', '0'], 'krgps: "0" is not a PID; write a number such as 65601'],
-  [['-z'], "krgps: unknown option '-z'; see krgps --help"],
-  [['aux'], 'krgps: too many arguments. Expected 0 arguments but got 1'],
+  [['-o', 'pid,foo'], refusalStderr('krgps', 'unknown-column', 'column "foo"', 'pid, ppid, node, home,')],
+  [['-o', 'pid,'], refusalStderr('krgps', 'unknown-column', 'column ""', 'pid,')],
+  [['--sort', 'foo'], refusalStderr('krgps', 'unknown-column', 'sort key "foo"', 'pid,')],
+  [['-p', 'x'], refusalStderr('krgps', 'invalid-pid', '"x"')],
+  [['-p', '0'], refusalStderr('krgps', 'invalid-pid', '"0"')],
+  [['-z'], /^krgps: unknown option '-z'; see krgps --help/],
+  [['aux'], /^krgps: too many arguments\. Expected 0 arguments but got 1/],
 ])('refuses %j with one sentence and exit status 2', async (argv, message) => {
   const { status, out, err } = await runTool(krgps, argv);
   expect({ status, out }).toEqual({ status: 2, out: '' });
-  expect(err.startsWith(message)).toBe(true);
+  expect(err).toMatch(message);
   expect(err.match(/\n/g)).toHaveLength(1);
 });
 

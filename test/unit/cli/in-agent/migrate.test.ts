@@ -4,6 +4,7 @@ import type { MigrateReply, MigrateRequest__Output } from '../../../../proto';
 import { runTool } from '../standalone/captured-terminal';
 import { startFakeAgent, type FakeAgent } from '../standalone/fake-agent';
 import { sampleNode } from '../standalone/samples';
+import { refusalStderr } from '../../../helpers/refusal-matchers';
 
 let agent: FakeAgent;
 let requests: MigrateRequest__Output[] = [];
@@ -116,12 +117,15 @@ test('exits 2 when the agent calls the input bad', async () => {
 });
 
 test.each([
-  [['x', '2'], 'migrate: "x" is not a PID; write a number such as 65601\n'],
-  [['4294967296', '2'], 'migrate: "4294967296" is not a PID; write a number such as 65601\n'],
-  [['65601', ''], 'migrate: no target was named; write a node such as 2, or home, or balance\n'],
+  [['x', '2'], expect.stringMatching(refusalStderr('migrate', 'invalid-pid', '"x"')) as string],
+  [
+    ['4294967296', '2'],
+    expect.stringMatching(refusalStderr('migrate', 'invalid-pid', '"4294967296"')) as string,
+  ],
+  [['65601', ''], 'migrate: no target specified; use a node such as 2, "home" or "balance"\n'],
   [
     ['--mode', 'live', '65601', '2'],
-    'migrate: "live" is no mode of moving; write auto, copy, postcopy or precopy\n',
+    expect.stringMatching(refusalStderr('migrate', 'invalid-migration-mode', '"live"')) as string,
   ],
   [['65601'], "migrate: missing required argument 'target'; see migrate --help\n"],
   [[], "migrate: missing required argument 'pid'; see migrate --help\n"],

@@ -5,6 +5,7 @@ import type { CapabilityReply, CapabilityRequest__Output } from '../../../../pro
 import { runTool } from '../standalone/captured-terminal';
 import { startFakeAgent, type FakeAgent } from '../standalone/fake-agent';
 import { sampleNode, sampleProcess } from '../standalone/samples';
+import { refusalStderr } from '../../../helpers/refusal-matchers';
 
 let agent: FakeAgent;
 let requests: CapabilityRequest__Output[] = [];
@@ -44,21 +45,28 @@ test.each([
 });
 
 test('what follows from it is printed', async () => {
-  reply = { note: '65601 (a\u001bwk) is on node1, where it may not run now' };
+  reply = { note: '65601 (a\u001bwk) is on node1, where it is no longer allowed to run' };
   expect((await runTool(krgadm, ['deny', '65601', '1'])).out).toBe(
-    '65601 (a?wk) is on node1, where it may not run now\n',
+    '65601 (a?wk) is on node1, where it is no longer allowed to run\n',
   );
 });
 
 test.each([
   [
     ['allow', '65601', 'node9'],
-    'there is no node called "node9"; the nodes are 1 (node1), 2 (node2), 3 (node3)',
+    expect.stringMatching(
+      refusalStderr('krgadm', 'unknown-node-name', '"node9"', '1 (node1), 2 (node2), 3 (node3)'),
+    ) as string,
   ],
-  [['deny', '65601', 'all'], 'there is no node called "all"; the nodes are 1 (node1), 2 (node2), 3 (node3)'],
-  [['deny', 'x', '1'], '"x" is not a PID; write a number such as 65601'],
-])('%j is wrong, and nothing is asked for', async (argv, message) => {
-  expect(await runTool(krgadm, argv)).toEqual({ status: 2, out: '', err: `krgadm: ${message}\n` });
+  [
+    ['deny', '65601', 'all'],
+    expect.stringMatching(
+      refusalStderr('krgadm', 'unknown-node-name', '"all"', '1 (node1), 2 (node2), 3 (node3)'),
+    ) as string,
+  ],
+  [['deny', 'x', '1'], expect.stringMatching(refusalStderr('krgadm', 'invalid-pid', '"x"')) as string],
+])('%j is wrong, and nothing is asked for', async (argv, err) => {
+  expect(await runTool(krgadm, argv)).toEqual({ status: 2, out: '', err });
   expect(requests).toEqual([]);
 });
 

@@ -3,6 +3,7 @@ import { krgadm } from '../../../../cli/standalone/krgadm/krgadm';
 import type { NodeScheduler, SchedulerReply, WhyReply } from '../../../../proto';
 import { runTool } from '../standalone/captured-terminal';
 import { startFakeAgent, type FakeAgent } from '../standalone/fake-agent';
+import { refusalStderr } from '../../../helpers/refusal-matchers';
 
 const tunables = (value: string): NonNullable<NodeScheduler['knobs']> => [
   { name: 'migration-attempts', value, defaultValue: '3', reason: 'nodes asked in a row' },
@@ -47,7 +48,7 @@ test('nodes that are set alike are shown together, each with its speed', async (
     [
       'alpha, beta:',
       'NAME           VALUE   DEFAULT REASON',
-      'policy         balance balance processes move by themselves',
+      'policy         balance balance automatic migration is on',
       'speed of alpha 1.00            set by hand',
       'speed of beta  2.00            set by hand',
       'migration-attempts     3       3       nodes asked in a row',
@@ -93,12 +94,23 @@ test('settings go to the agent as they are written', async () => {
 });
 
 test.each([
-  [['scheduler', 'set'], 'nothing to set; wanted a name and a value such as policy=mosix'],
-  [['scheduler', 'set', 'mosix'], '"mosix" sets nothing; wanted a name and a value such as policy=mosix'],
-  [['scheduler', 'show', 'policy=none'], 'show takes no settings; wanted krgadm scheduler set policy=none'],
-  [['why', 'init'], '"init" is not a PID; write a number such as 65601'],
-])('%j is refused before anybody is asked', async (argv, sentence) => {
-  expect(await runTool(krgadm, argv)).toEqual({ status: 2, out: '', err: `krgadm: ${sentence}\n` });
+  [
+    ['scheduler', 'set'],
+    expect.stringMatching(refusalStderr('krgadm', 'missing-scheduler-setting')) as string,
+  ],
+  [
+    ['scheduler', 'set', 'mosix'],
+    expect.stringMatching(refusalStderr('krgadm', 'malformed-scheduler-setting', '"mosix"')) as string,
+  ],
+  [
+    ['scheduler', 'show', 'policy=none'],
+    expect.stringMatching(
+      refusalStderr('krgadm', 'unexpected-scheduler-settings', 'krgadm scheduler set policy=none'),
+    ) as string,
+  ],
+  [['why', 'init'], expect.stringMatching(refusalStderr('krgadm', 'invalid-pid', '"init"')) as string],
+])('%j is refused before anybody is asked', async (argv, err) => {
+  expect(await runTool(krgadm, argv)).toEqual({ status: 2, out: '', err });
   expect(requests).toEqual([]);
 });
 

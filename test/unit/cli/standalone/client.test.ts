@@ -7,6 +7,7 @@ import * as grpc from '@grpc/grpc-js';
 import { connect } from '../../../../cli/standalone/client';
 import type { Deadlines } from '../../../../cli/in-agent/agent-client';
 import { startFakeAgent, type AgentStubs, type FakeAgent } from './fake-agent';
+import { refusalLike } from '../../../helpers/refusal-matchers';
 
 async function callFakeAgent<T>(
   stubs: AgentStubs,
@@ -27,10 +28,7 @@ test('says which socket was tried when no agent is there', async () => {
   const agent = connect('/nonexistent/krgd.sock');
   expect(await agent.nodes()).toEqual({
     ok: false,
-    error: {
-      kind: 'unreachable',
-      message: 'cannot reach the agent at /nonexistent/krgd.sock: is krgd running?',
-    },
+    error: refusalLike('agent-not-running', '/nonexistent/krgd.sock'),
   });
   agent.close();
 });
@@ -43,7 +41,7 @@ test('a socket nobody listens on any more is an agent that is not running', asyn
   await new Promise((resolve) => server.close(resolve));
   const agent = connect(socketPath);
   const reply = await agent.nodes();
-  expect(reply.ok ? '' : reply.error.message).toContain('is krgd running?');
+  expect(reply).toEqual({ ok: false, error: refusalLike('agent-not-running', socketPath) });
   agent.close();
   rmSync(directory, { recursive: true, force: true });
 });
@@ -57,7 +55,7 @@ test('tells an agent that went away in the middle from one that was never there'
   });
   const agent = connect(fake.socketPath);
   const reply = await agent.migrate({ pid: 1 });
-  expect(reply.ok ? '' : reply.error.message).toMatch(/^lost the agent at .* before it answered/);
+  expect(reply).toEqual({ ok: false, error: refusalLike('agent-disconnected', fake.socketPath) });
   agent.close();
 });
 
@@ -69,13 +67,13 @@ test('gives up on an agent that does not answer', async () => {
     deadlines,
   );
   expect(reply).toMatchObject({ ok: false, error: { kind: 'unreachable' } });
-  expect(reply.ok ? '' : reply.error.message).toMatch(/did not answer within 0\.2 s$/);
+  expect(reply).toEqual({ ok: false, error: refusalLike('agent-timeout', '0.2 s') });
 });
 
 test('waits for what takes long with much memory as long as for a move', async () => {
   const deadlines = { listMs: 20_000, migrateMs: 200, otherMs: 20_000 };
   const reply = await callFakeAgent({ restart: () => 'silence' }, (agent) => agent.restart({}), deadlines);
-  expect(reply.ok ? '' : reply.error.message).toMatch(/did not answer within 0\.2 s$/);
+  expect(reply).toEqual({ ok: false, error: refusalLike('agent-timeout', '0.2 s') });
 });
 
 test('turns a refusal inside a reply into a refusal', async () => {
@@ -103,11 +101,11 @@ test('an empty refusal is none', async () => {
 });
 
 test.each([
-  [grpc.status.PERMISSION_DENIED, 'only root may', 'not-permitted', 'only root may'],
-  [grpc.status.INVALID_ARGUMENT, 'no such thing', 'bad-input', 'no such thing'],
-  [grpc.status.INTERNAL, 'broken', 'failed', expect.stringMatching(/^the agent at .* failed: broken$/)],
-  [grpc.status.UNIMPLEMENTED, '', 'failed', expect.stringMatching(/is of another version/)],
-])('explains status %d', async (code, details, expectedCode, message) => {
+  [grpc.status.PERMISSION_DENIED, 'only root may', refusalLike('agent-call-denied', 'only root may')],
+  [grpc.status.INVALID_ARGUMENT, 'no such thing', refusalLike('agent-rejected-request', 'no such thing')],
+  [grpc.status.INTERNAL, 'broken', refusalLike('agent-call-failed', 'broken')],
+  [grpc.status.UNIMPLEMENTED, '', refusalLike('agent-call-unsupported')],
+])('explains status %d', async (code, details, error) => {
   const reply = await callFakeAgent({ balance: () => ({ code, details }) }, (agent) => agent.balance(true));
-  expect(reply).toEqual({ ok: false, error: { kind: expectedCode, message } });
+  expect(reply).toEqual({ ok: false, error });
 });

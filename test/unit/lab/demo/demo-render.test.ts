@@ -72,7 +72,7 @@ test('the outcome is sound when every status is 0 and every output is what it sh
   expect(isCorrect(outcome(1, 'done 7\n'))).toBe(false);
   expect(drawOutcome(outcome(0, 'done'))).toEqual(
     expect.arrayContaining([
-      '65601  n1             0      0            done 7: as it should be',
+      '65601  n1             0      0            done 7 (correct)',
       '65606  n1 > n2        1      0            WRONG: "done"',
     ]),
   );
@@ -87,6 +87,6 @@ test('the comparison says how much it was worth, and when it was unfair', () => 
     '1.85 times as fast',
   ]);
   expect(drawComparison({ ...busy, elapsedMs: 96_000 }, on).at(-1)).toBe(
-    '(other programs had 50 % of the CPU of n1 in the first run: not a fair comparison)',
+    "(other programs used 50 % of n1's CPU in the first run, so the speedup is overstated)",
   );
 });

@@ -48,10 +48,10 @@ test('who is kept says by what, and what would let it go', () => {
     return explainPlacement(driver.state, pid, driver.now).join('. ');
   };
   expect(explain({ stay: true }, GUEST)).toContain(
-    'n1 keeps its processes (stay): it stays until `krgadm node nostay n1` or a migrate by hand',
+    'n1 pins all processes (stay): run `krgadm node nostay n1`, or migrate the process manually',
   );
   expect(explain({ lstay: true }, LOCAL)).toContain(
-    'n1 keeps what was born there (lstay): it stays until `krgadm node nolstay n1` or a migrate by hand',
+    'n1 pins its local processes (lstay): run `krgadm node nolstay n1`, or migrate the process manually',
   );
   expect(explain({ lstay: true }, GUEST)).not.toContain('keeps');
 });
@@ -153,6 +153,6 @@ test('they are set and kept like every other setting', () => {
     value: { options: {}, switches: { lstay: true, block: true, quiet: true } },
   });
   expect(withSetting(none, 'block', 'yes')).toMatchObject({
-    error: { kind: 'bad-input', message: 'block is "yes"; wanted on, off or default' },
+    error: refusalLike('invalid-scheduler-choice', '"yes"', 'block', 'on, off'),
   });
 });

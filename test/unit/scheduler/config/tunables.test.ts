@@ -7,6 +7,7 @@ import {
   withSetting,
   type Settings,
 } from '../../../../scheduler/config/tunables';
+import { refusalLike } from '../../../helpers/refusal-matchers';
 
 const NO_SETTINGS: Settings = { options: {} };
 
@@ -77,29 +78,37 @@ test('what moves by itself is set for all, for a user and for a group', () => {
 });
 
 test.each([
-  ['automatic', 'always', 'automatic is "always"; wanted everything, sessions, opt-in or default'],
-  ['automatic-user-', 'opt-in', 'there is no knob "automatic-user-"; krgadm scheduler show lists them'],
-  ['policy', 'best', 'there is no policy "best"; wanted balance, mosix, round-robin or none'],
   [
-    'speed',
-    '0',
-    'speed is "0"; wanted a number above 0 and up to 1000, 1 being the standard node, or default',
+    'automatic',
+    'always',
+    refusalLike('invalid-scheduler-choice', '"always"', 'automatic', 'everything, sessions, opt-in'),
   ],
-  ['speed', '', 'speed is ""; wanted a number above 0 and up to 1000, 1 being the standard node, or default'],
-  ['reservation-ms', '999', 'reservation-ms is "999"; wanted a number from 1000 to 60000, or default'],
+  ['automatic-user-', 'opt-in', refusalLike('unknown-scheduler-setting', '"automatic-user-"')],
+  [
+    'policy',
+    'best',
+    refusalLike('invalid-scheduler-choice', '"best"', 'policy', 'balance, mosix, round-robin, none'),
+  ],
+  ['speed', '0', refusalLike('invalid-node-speed', '"0"', 0, 1000)],
+  ['speed', '', refusalLike('invalid-node-speed', '""', 0, 1000)],
+  [
+    'reservation-ms',
+    '999',
+    refusalLike('invalid-scheduler-number', '"999"', 'reservation-ms', 'a number', 1000, 60_000),
+  ],
   [
     'migration-attempts',
     '1.5',
-    'migration-attempts is "1.5"; wanted a whole number from 1 to 16, or default',
+    refusalLike('invalid-scheduler-number', '"1.5"', 'migration-attempts', 'integer', 1, 16),
   ],
   [
     'migration-attempts',
     '0x3',
-    'migration-attempts is "0x3"; wanted a whole number from 1 to 16, or default',
+    refusalLike('invalid-scheduler-number', '"0x3"', 'migration-attempts', 'integer', 1, 16),
   ],
-  ['pull', 'yes', 'pull is "yes"; wanted on, off or default'],
-  ['strict-hysteresis', 'off', 'there is no knob "strict-hysteresis"; krgadm scheduler show lists them'],
-  ['migrationAttempts', '3', 'there is no knob "migrationAttempts"; krgadm scheduler show lists them'],
-])('%s=%s is refused in one sentence', (name, value, message) => {
-  expect(withSetting(NO_SETTINGS, name, value)).toEqual({ ok: false, error: { kind: 'bad-input', message } });
+  ['pull', 'yes', refusalLike('invalid-scheduler-choice', '"yes"', 'pull', 'on, off')],
+  ['strict-hysteresis', 'off', refusalLike('unknown-scheduler-setting', '"strict-hysteresis"')],
+  ['migrationAttempts', '3', refusalLike('unknown-scheduler-setting', '"migrationAttempts"')],
+])('%s=%s is refused in one sentence', (name, value, error) => {
+  expect(withSetting(NO_SETTINGS, name, value)).toEqual({ ok: false, error });
 });

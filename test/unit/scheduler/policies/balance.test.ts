@@ -27,7 +27,7 @@ test('with six here and none there one moves, and the sentence says what it save
     kind: 'move',
     candidate: { process: { pid: 65_601 }, demand: 1 },
     reason:
-      'n1 has 6.0 runnable per CPU, n2 would have 1.0: moving 65601 (awk), which would save 47 s for a cost of 100 ms',
+      'n1 has 6.0 runnable per CPU, n2 would have 1.0: migrating 65601 (awk), which would save 47 s for a cost of 100 ms',
   });
   // 6 − 0.1/10 is where it just pays; less itself and the noise.
   expect(choice.kind === 'move' && choice.limitRunnable).toBeCloseTo(5.99 - 1.25, 6);
@@ -97,7 +97,7 @@ test('one whose move costs more than it saves stays, and another goes', () => {
     kind: 'stay',
     cause: 'no-better-node',
     reason:
-      'n1 has 3.0 runnable per CPU, and n2, the best other node, would have 1.0: no move would gain more than it costs',
+      'n1 has 3.0 runnable per CPU, and n2, the best other node, would have 1.0: no migration would gain more than it costs',
   });
 });
 
@@ -184,19 +184,19 @@ test.each<[string, ClusterView, string, string]>([
     'few',
     aView(busyProcesses(1), [peerEntry(2, 0)]),
     'not-loaded',
-    'n1 has 1.0 runnable per CPU, too few to move any',
+    'n1 has 1.0 runnable per CPU, below the migration threshold',
   ],
   [
     'no news',
     aView(busyProcesses(3), []),
     'no-fresh-reports',
-    'n1 has 3.0 runnable per CPU, but no open node has been heard of lately',
+    'n1 has 3.0 runnable per CPU, but no available node has reported its load recently',
   ],
   [
     'all busy',
     aView(busyProcesses(3), [peerEntry(2, 3), peerEntry(3, 2)]),
     'no-better-node',
-    'n1 has 3.0 runnable per CPU, and n3, the best other node, would have 3.0: no move would gain more than it costs',
+    'n1 has 3.0 runnable per CPU, and n3, the best other node, would have 3.0: no migration would gain more than it costs',
   ],
   [
     'not-migratable',
@@ -205,7 +205,7 @@ test.each<[string, ClusterView, string, string]>([
       [peerEntry(2, 0)],
     ),
     'nothing-migratable',
-    'n1 has 2.0 runnable per CPU, but no process can move now; the busiest is 7 (awk): holds a device open',
+    'n1 has 2.0 runnable per CPU, but no process can migrate now; the busiest is 7 (awk): holds a device open',
   ],
 ])('stays with a reason: %s', (_, view, cause, reason) => {
   expect(decide(view)).toEqual({ kind: 'stay', cause, reason });

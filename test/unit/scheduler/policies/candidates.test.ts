@@ -53,10 +53,10 @@ test('at most eight are tried', () => {
 test.each<[string, Partial<ProcessSample>, string | undefined]>([
   ['a busy process', {}, undefined],
   ['an immovable one', { migratable: false, blockedReason: 'holds a device open' }, 'holds a device open'],
-  ['an immovable one without a sentence', { migratable: false }, 'cannot be moved'],
-  ['an idle shell', { load: 0.01 }, 'uses hardly any CPU'],
+  ['an immovable one without a sentence', { migratable: false }, 'cannot migrate'],
+  ['an idle shell', { load: 0.01 }, 'uses almost no CPU'],
   ['one with a quarter of its fair share', { load: 0.0625 }, undefined],
-  ['one that came 9.9 s ago', { lastMigratedAtMs: NOW - 9_900 }, 'came less than 10 s ago'],
+  ['one that came 9.9 s ago', { lastMigratedAtMs: NOW - 9_900 }, 'arrived less than 10 s ago'],
   ['one that came 10 s ago', { lastMigratedAtMs: NOW - 10_000 }, undefined],
   ['a newborn', { arrivedAtMs: NOW - 999 }, 'is younger than 1 s'],
   ['a one-second-old', { arrivedAtMs: NOW - 1_000 }, undefined],

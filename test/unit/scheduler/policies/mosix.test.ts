@@ -17,7 +17,7 @@ test('with six here and none there the second busiest moves', () => {
     candidate: { process: { pid: 65_602 }, demand: 1 },
     offer: { target: { entry: { nodeId: 2 } }, cost: 1.3 },
     urgent: true,
-    reason: 'n1 has 6.0 runnable per CPU, n2 would have 1.3: moving 65602 (awk), the second busiest',
+    reason: 'n1 has 6.0 runnable per CPU, n2 would have 1.3: migrating 65602 (awk), the second busiest',
   });
   expect(choice.kind === 'move' && choice.limitRunnable).toBeCloseTo(4.7, 9);
 });
@@ -67,7 +67,7 @@ test('a process with a CPU of its own leaves only for a much faster one, though 
 test('unlike speeds are named in the reason', () => {
   const choice = decide(aView(processes(3), [anEntry(2, { speed: 2, upperRunnable: 1 })]));
   expect(choice.reason).toBe(
-    'n1 has 3.0 runnable per CPU at speed 1.0, n2 would have 2.3 at speed 2.0: moving 65602 (awk), the second busiest',
+    'n1 has 3.0 runnable per CPU at speed 1.0, n2 would have 2.3 at speed 2.0: migrating 65602 (awk), the second busiest',
   );
 });
 
@@ -77,7 +77,7 @@ test('when the second busiest does not fit anywhere the busiest is tried', () =>
   const huge = { ...second, rssBytes: 2 ** 40 };
   expect(decide(aView([first, huge, third], [anEntry(2)]))).toMatchObject({
     candidate: { process: { pid: first.pid } },
-    reason: 'n1 has 3.0 runnable per CPU, n2 would have 1.3: moving 65601 (awk), the busiest',
+    reason: 'n1 has 3.0 runnable per CPU, n2 would have 1.3: migrating 65601 (awk), the busiest',
   });
 });
 
@@ -86,13 +86,13 @@ test.each<[string, ClusterView, string, string]>([
     'few',
     aView(processes(1), [anEntry(2)]),
     'not-loaded',
-    'n1 has 1.0 runnable per CPU, too few to move any',
+    'n1 has 1.0 runnable per CPU, below the migration threshold',
   ],
   [
     'no news',
     aView(processes(3), []),
     'no-fresh-reports',
-    'n1 has 3.0 runnable per CPU, but no open node has been heard of lately',
+    'n1 has 3.0 runnable per CPU, but no available node has reported its load recently',
   ],
   [
     'all busy',
@@ -107,7 +107,7 @@ test.each<[string, ClusterView, string, string]>([
       [anEntry(2)],
     ),
     'nothing-migratable',
-    'n1 has 2.0 runnable per CPU, but no process can move now; the busiest is 7 (awk): holds a device open',
+    'n1 has 2.0 runnable per CPU, but no process can migrate now; the busiest is 7 (awk): holds a device open',
   ],
   [
     'climbing',

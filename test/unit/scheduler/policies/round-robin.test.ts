@@ -33,7 +33,7 @@ test('a crowded node sends to whose turn it is, though that be more crowded', ()
   expect(choice).toMatchObject({
     kind: 'move',
     offer: { target: { entry: { nodeId: 2 } } },
-    reason: 'n1 has 3.0 runnable per CPU, and it is the turn of n2: moving 7 (awk)',
+    reason: 'n1 has 3.0 runnable per CPU, and n2 is next in round-robin order: migrating 7 (awk)',
   });
   expect(
     ROUND_ROBIN.chooseMigration(aView(busyProcesses.slice(0, 1), peers), 0, DEFAULT_POLICY, () => 0),
@@ -46,7 +46,7 @@ test('a crowded node sends to whose turn it is, though that be more crowded', ()
 test('by the policy none nothing moves and everything is born at home', () => {
   const none = getPolicy('none');
   expect(none.chooseMigration(aView(busyProcesses, peers), 0, DEFAULT_POLICY, () => 0)).toMatchObject({
-    reason: 'n1 has 3.0 runnable per CPU, but the policy is none, so nothing moves',
+    reason: 'n1 has 3.0 runnable per CPU, but the policy is none, so no process migrates',
   });
   expect(
     none.choosePlacement(aView(busyProcesses, peers), SPEC, [], 0, DEFAULT_POLICY, () => 0),

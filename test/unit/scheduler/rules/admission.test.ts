@@ -83,7 +83,7 @@ test('room is promised up to the limit, and what is promised counts at once', ()
     id: 4,
     granted: true,
     runnable: 1,
-    reason: 'n1 has 1.0 runnable and holds room for 5 s',
+    reason: 'n1 has 1.0 runnable and reserves capacity for 5 s',
   });
   expect(reserve(driver, { id: 5, pid: 10 })).toMatchObject({
     kind: 'reserve-reply',
@@ -91,7 +91,7 @@ test('room is promised up to the limit, and what is promised counts at once', ()
     id: 5,
     granted: false,
     runnable: 2,
-    code: 'busy',
+    refusalKind: 'busy',
     reason: expect.stringMatching(refusalText('target-overloaded', 'n1', '2.0', '1.5')) as string,
   });
 });
@@ -161,12 +161,12 @@ test.each<[string, Partial<NodeSample>, object, string, RegExp]>([
     refusalText('target-memory-pressure', 'n1'),
   ],
   ['guests', { guests: 3, maxGuests: 3 }, {}, 'no-room', refusalText('guest-limit-reached', 'n1', 3, 0, 3)],
-])('room is refused for want of %s', (_, node, overrides, code, reason) => {
+])('room is refused for want of %s', (_, node, overrides, refusalKind, reason) => {
   const driver = new SchedulerDriver(createScheduler(CONFIG));
   driver.sampleSecond([], node);
   expect(reserve(driver, overrides)).toMatchObject({
     granted: false,
-    code,
+    refusalKind,
     reason: expect.stringMatching(reason) as string,
   });
 });
@@ -176,12 +176,12 @@ test('a blocked node is closed to reservations, and one without a sample does no
   driver.send({ kind: 'admission', admission: 'blocked' });
   expect(reserve(driver)).toMatchObject({
     granted: false,
-    code: 'busy',
+    refusalKind: 'busy',
     reason: expect.stringMatching(refusalText('target-blocked', 'n1', 'krgadm node noblock n1')) as string,
   });
   expect(reserve(new SchedulerDriver(createScheduler(CONFIG)))).toMatchObject({
     granted: false,
-    code: 'busy',
+    refusalKind: 'busy',
   });
 });
 

@@ -34,7 +34,7 @@ test.each<[string, Partial<ProgramTraits>]>([
 ])('with sessions it moves: %s', (_, facts) => {
   expect(classifyProgram({ ...LOOP, ...facts }, 'sessions')).toEqual({
     mayMigrate: true,
-    reason: 'what users but root start in login sessions, by cron or at moves by itself',
+    reason: 'programs that non-root users start from login sessions, `cron` or `at` migrate automatically',
   });
 });
 
@@ -44,20 +44,20 @@ test.each<[string, Partial<ProgramTraits>]>([
     { ...CRON, hasLoginUid: false, cgroup: '/system.slice/slurmd.service/job_1' },
   ],
   ['it belongs to the system service openrc.nginx', { ...CRON, hasLoginUid: false, cgroup: '/openrc.nginx' }],
-  ["it runs as the system's user 105", { uid: 105 }],
-  ["it is root's and has no terminal, as system services", { ...CRON, uid: 0 }],
-  ['it is the shell of a terminal', { isSessionLeader: true, comm: 'bash' }],
-  ['it guards its memory, as what holds keys or passwords', { isNonDumpable: true }],
+  ['it runs as system user 105', { uid: 105 }],
+  ['it runs as root without a terminal, like a system service', { ...CRON, uid: 0 }],
+  ['it is an interactive shell', { isSessionLeader: true, comm: 'bash' }],
+  ['it is non-dumpable and may hold keys or passwords', { isNonDumpable: true }],
   [
-    'what it has started (ssh-agent) guards its memory, as what holds keys or passwords',
+    'its descendant (ssh-agent) is non-dumpable and may hold keys or passwords',
     { descendants: [AWK, { ...AWK, comm: 'ssh-agent', isNonDumpable: true }] },
   ],
   [
-    'what it has started (zsh) is the shell of a terminal',
+    'its descendant (zsh) is an interactive shell',
     { descendants: [{ ...AWK, comm: 'zsh', isSessionLeader: true }] },
   ],
-  ['it has used only 900 ms of CPU yet', { cpuMs: 900 }],
-  ['it has waited more than computed, as what somebody sits at', { comm: 'emacs', busyMs: 20_000 }],
+  ['it has used only 900 ms of CPU so far', { cpuMs: 900 }],
+  ['it is mostly idle, like an interactive program', { comm: 'emacs', busyMs: 20_000 }],
 ])('under no setting does it move: %s', (reason, facts) => {
   for (const mode of ['sessions', 'everything'] as const)
     expect(classifyProgram({ ...LOOP, ...facts }, mode)).toEqual({ mayMigrate: false, reason });
@@ -65,19 +65,19 @@ test.each<[string, Partial<ProgramTraits>]>([
 
 test.each<[string, Partial<ProgramTraits>]>([
   [
-    "it belongs to its user's desktop or services",
+    'it belongs to a desktop session or a user service',
     { cgroup: `${DESKTOP}/render.service`, hasTerminal: false },
   ],
   [
-    'it was not started in a login session, nor by cron or at',
+    'it was not started by a login session, `cron` or `at`',
     { cgroup: '/system.slice/slurmstepd.scope/job_1', hasLoginUid: false },
   ],
-  ["it is root's, and may look after this machine", { uid: 0, comm: 'dpkg' }],
+  ['it runs as root and may be administering this machine', { uid: 0, comm: 'dpkg' }],
 ])('only with everything does it move: %s', (reason, facts) => {
   expect(classifyProgram({ ...LOOP, ...facts }, 'sessions')).toEqual({ mayMigrate: false, reason });
   expect(classifyProgram({ ...LOOP, ...facts }, 'everything').mayMigrate).toBe(true);
 });
 
 test('with asked nothing does', () => {
-  expect(classifyProgram(LOOP, 'opt-in')).toEqual({ mayMigrate: false, reason: 'it has not CAN_MIGRATE' });
+  expect(classifyProgram(LOOP, 'opt-in')).toEqual({ mayMigrate: false, reason: 'it lacks CAN_MIGRATE' });
 });

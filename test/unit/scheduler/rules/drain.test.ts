@@ -198,8 +198,8 @@ test('where nobody takes processes every unit stays and says so', () => {
   expect(migrations).toEqual([]);
   expect(state.waiting).toEqual([]);
   expect([...state.stuck.values()]).toEqual([
-    'no other node takes processes now',
-    'no other node takes processes now',
+    'no other node is accepting processes',
+    'no other node is accepting processes',
   ]);
 });
 
@@ -231,5 +231,5 @@ test('a unit goes only where it may run, and home only if that is such a node', 
     [7, 3],
     [8, 3],
   ]);
-  expect(next.state.stuck.get(9)).toBe('no other node takes processes now');
+  expect(next.state.stuck.get(9)).toBe('no other node is accepting processes');
 });

@@ -40,7 +40,7 @@ test.each(['balance', 'mosix', 'round-robin', 'none'] as const)(
     expect(findDecision(decisions, 'migrate')).toMatchObject({
       pid: 70,
       target: 3,
-      reason: '70 (awk) may not run on n1 by its node sets, n3 takes it',
+      reason: '70 (awk) may not run on n1 because of its node sets, so it migrates to n3',
     });
   },
 );
@@ -57,7 +57,7 @@ test('a no is followed by another node, never by a denied one', () => {
     id: first.id,
     granted: false,
     runnable: 0,
-    code: 'no-room',
+    refusalKind: 'no-room',
     reason: '',
   });
   driver.now += 5_000; // it rests first
@@ -73,19 +73,19 @@ test.each<[string, Partial<ProcessSample>, Partial<SchedulerConfig>, string]>([
     'balancing is off',
     {},
     { balance: false },
-    'Balancing is off on n1: it stays until `krgadm cluster start` or a migrate by hand',
+    'Balancing is off on n1: run `krgadm cluster start`, or migrate the process manually',
   ],
   [
     'it cannot move',
     { migratable: false, blockedReason: 'it is locked' },
     {},
-    'It may not run on n1 by its node sets, but cannot move: it is locked',
+    'The node sets of the process exclude n1, but it cannot migrate: it is locked',
   ],
   [
     'nobody it may go to is known',
     { allow: [9] },
     {},
-    'It may not run on n1 by its node sets, and no node that it may run on and that could take it has been heard of lately: it leaves as soon as one is',
+    'The node sets of the process exclude n1, but no allowed node has recently reported enough capacity: it will migrate as soon as one does',
   ],
 ])('while %s it stays, and the answer to why says so', (_, process, config, message) => {
   const driver = node(config);
@@ -97,11 +97,11 @@ test('while it is asked for it is said to be leaving, and where to it would be s
   const driver = node({ policy: { ...CONFIG.policy, maxOutbound: 0 } });
   sample(driver, { deny: [1], allow: [2, 4] });
   expect(explainPlacement(driver.state, 70, driver.now)).toContain(
-    'It may not run on n1 by its node sets, so it leaves next, for n2 or n4',
+    'The node sets of the process exclude n1, so it will migrate next, to n2 or n4',
   );
   const leaving = node();
   sample(leaving, { deny: [1] });
   expect(explainPlacement(leaving.state, 70, leaving.now)).toContain(
-    'It may not run on n1 by its node sets, and is leaving',
+    'The node sets of the process exclude n1, and it is already migrating',
   );
 });

@@ -40,7 +40,7 @@ test('a pause after a refusal ends with it: its PID may be born again', () => {
     id,
     granted: false,
     runnable: 0,
-    code: 'no-room',
+    refusalKind: 'no-room',
     reason: '',
   });
   expect(driver.state.processBackoffs.has(pid)).toBe(true);

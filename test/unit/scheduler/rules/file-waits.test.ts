@@ -35,7 +35,7 @@ test('its home is asked, however busy, and it is better kept there', () => {
     pid: GUEST,
     target: 2,
     forFiles: true,
-    reason: `${GUEST} (awk) waits for its home's files for 50 % of its time on n1 and computes for 10 %, so it goes home`,
+    reason: `${GUEST} (awk) spends 50 % of its time on n1 waiting for its home node's files and 10 % computing, so it migrates home`,
   });
 });
 
@@ -43,7 +43,7 @@ test('after a no it rests', () => {
   const { driver, decisions } = decide({});
   const { to, id } = findDecision(decisions, 'reserve');
   const response = { kind: 'reserve-response', from: to, id, runnable: 0, reason: '' } as const;
-  driver.send({ ...response, granted: false, code: 'no-room' });
+  driver.send({ ...response, granted: false, refusalKind: 'no-room' });
   expect(kindsOf(driver.receiveLoad(2, 0))).not.toContain('reserve');
 });
 

@@ -83,7 +83,7 @@ test('a node that has too much by now is believed, and the next is asked, three 
   while (reserves(decisions).length > 0) {
     const requested = findDecision(decisions, 'reserve');
     tried.push(requested.to);
-    decisions = respond(driver, requested, { granted: false, code: 'busy', runnable: 4 });
+    decisions = respond(driver, requested, { granted: false, refusalKind: 'busy', runnable: 4 });
   }
   expect(new Set(tried).size).toBe(3);
   expect(tried).toHaveLength(3);
@@ -127,7 +127,7 @@ test('reserve: without it the move begins at once, with the limit for the target
 test('a failed move is noted and the process rests; the node that has no room as well', () => {
   const driver = overloadedDriver(3, [2], { maxOutbound: 1 });
   const requested = findDecision(driver.sampleSecond(busyProcesses(3)), 'reserve');
-  respond(driver, requested, { granted: false, code: 'no-room' });
+  respond(driver, requested, { granted: false, refusalKind: 'no-room' });
   expect([[...driver.state.processBackoffs.keys()], [...driver.state.nodeBackoffs.keys()]]).toEqual([
     [requested.pid],
     [2],
@@ -149,11 +149,14 @@ test('another policy, or other constants, count from the next decision on', () =
   const driver = overloadedDriver(4, [2]);
   driver.send({ kind: 'configure', policy: 'none', options: {} });
   expect(driver.sampleSecond(busyProcesses(4))).toMatchObject([
-    { kind: 'note', reason: expect.stringContaining('but the policy is none, so nothing moves') as string },
+    {
+      kind: 'note',
+      reason: expect.stringContaining('but the policy is none, so no process migrates') as string,
+    },
   ]);
   driver.send({ kind: 'configure', policy: 'balance', options: { excessRunnable: 9 } });
   expect(driver.sampleSecond(busyProcesses(4))).toMatchObject([
-    { kind: 'note', reason: expect.stringContaining('too few to move any') as string },
+    { kind: 'note', reason: expect.stringContaining('below the migration threshold') as string },
   ]);
   driver.send({ kind: 'configure', policy: 'mosix', options: { excessRunnable: 0.5 } });
   driver.receiveLoad(2, 0);
@@ -171,7 +174,13 @@ test('a process that is busy itself whenever its move begins is backed off, and 
     if (requested === undefined) continue;
     if (findDecision(respond(driver, requested), 'migrate').pid !== 65_601) break; // another has its turn
     startTimes.push(driver.now);
-    driver.send({ kind: 'migration-finished', pid: 65_601, target: requested.to, ok: false, code: 'busy' });
+    driver.send({
+      kind: 'migration-finished',
+      pid: 65_601,
+      target: requested.to,
+      ok: false,
+      refusalKind: 'busy',
+    });
   }
   expect(startTimes).toHaveLength(1);
   expect(driver.state.activeMigrations.map(({ pid }) => pid)).not.toContain(65_601);

@@ -60,7 +60,7 @@ test('the sentence names both memories', () => {
       'migrate',
     ).reason,
   ).toBe(
-    'n1 is short of memory (400 MiB free, 0 % of the time waiting for it), n2 has 8.0 GiB free: moving 70 (awk) with 500 MiB',
+    'n1 is short of memory (400 MiB free, 0 % memory pressure), n2 has 8.0 GiB free: migrating 70 (awk) with 500 MiB',
   );
 });
 

@@ -43,7 +43,7 @@ test('with a CPU free it is born at home, without asking anybody', () => {
     kind: 'placed',
     id: 9,
     nodeId: 1,
-    reason: 'n1 has 0.0 runnable on 1 CPU, so a CPU is free: born here',
+    reason: 'n1 has 0.0 runnable on 1 CPU, so a CPU is free: launching locally',
   });
 });
 
@@ -70,7 +70,7 @@ test('with all CPUs taken a node is asked, and born there when it says yes', () 
       nodeId: requested.to,
       reservation: requested.id,
       limitRunnable: 1.75,
-      reason: `n1 has 2.0 runnable on 1 CPU, n${requested.to} would have 1.0: born on n${requested.to}`,
+      reason: `n1 has 2.0 runnable on 1 CPU, n${requested.to} would have 1.0: launching on n${requested.to}`,
     },
   ]);
 });
@@ -83,7 +83,7 @@ test('after five noes it is born at home', () => {
       findDecision(
         respond(driver, requested[refusals - 1] as ReserveDecision, {
           granted: false,
-          code: 'busy',
+          refusalKind: 'busy',
           runnable: 5,
         }),
         'reserve',
@@ -92,12 +92,12 @@ test('after five noes it is born at home', () => {
   expect(new Set(requested.map(({ to }) => to)).size).toBe(5);
   expect(
     findDecision(
-      respond(driver, requested[4] as ReserveDecision, { granted: false, code: 'busy', runnable: 5 }),
+      respond(driver, requested[4] as ReserveDecision, { granted: false, refusalKind: 'busy', runnable: 5 }),
       'placed',
     ),
   ).toMatchObject({
     nodeId: 1,
-    reason: 'n1 has 2.0 runnable on 1 CPU, and 5 nodes that were asked did not take it: born here',
+    reason: 'n1 has 2.0 runnable on 1 CPU, and 5 nodes rejected the program: launching locally',
   });
 });
 
@@ -105,14 +105,14 @@ test('after a silence nobody else is asked: who starts it has waited long enough
   const driver = homeDriver(2);
   const requested = findDecision(place(driver), 'reserve');
   expect(
-    findDecision(respond(driver, requested, { granted: false, code: 'unreachable' }), 'placed'),
+    findDecision(respond(driver, requested, { granted: false, refusalKind: 'unreachable' }), 'placed'),
   ).toMatchObject({
     nodeId: 1,
-    reason: `n${requested.to} was asked and did not answer: born here`,
+    reason: `n${requested.to} did not answer the reservation request: launching locally`,
   });
   const elsewhere = findDecision(place(driver, { ...AUTO, deny: [1] }), 'reserve');
   expect(
-    findDecision(respond(driver, elsewhere, { granted: false, code: 'unreachable' }), 'reserve').to,
+    findDecision(respond(driver, elsewhere, { granted: false, refusalKind: 'unreachable' }), 'reserve').to,
   ).not.toBe(elsewhere.to); // it may not run at home
 });
 
@@ -123,8 +123,10 @@ test('a no that names a node with room is believed: that node is asked next', ()
   expect(requested.to).toBe(2);
   const hints = [aWireEntry(2, { seq: 90, runnable: 1 }), aWireEntry(3, { seq: 90, runnable: 0 })];
   expect(
-    findDecision(respond(driver, requested, { granted: false, code: 'busy', runnable: 1, hints }), 'reserve')
-      .to,
+    findDecision(
+      respond(driver, requested, { granted: false, refusalKind: 'busy', runnable: 1, hints }),
+      'reserve',
+    ).to,
   ).toBe(3);
 });
 
@@ -139,7 +141,7 @@ test('where it would be no better it is not sent', () => {
   const driver = homeDriver(2, [2]);
   driver.receiveLoad(2, 2);
   expect(findDecision(place(driver), 'placed').reason).toBe(
-    'n1 has 2.0 runnable on 1 CPU, n2 would have 3.0, which is no better: born here',
+    'n1 has 2.0 runnable on 1 CPU, n2 would have 3.0, which is no better: launching locally',
   );
 });
 
@@ -167,7 +169,7 @@ test('with balancing off it still goes to the best node for whoever asks for tha
 test('with balancing off, or by a policy that places nothing, it is born at home', () => {
   const driver = homeDriver(3);
   driver.send({ kind: 'balance', on: false });
-  expect(findDecision(place(driver), 'placed').reason).toBe('balancing is off on n1: born here');
+  expect(findDecision(place(driver), 'placed').reason).toBe('balancing is off on n1: launching locally');
   expect(kindsOf(place(driver, { ...AUTO, mode: 'best' }))).toContain('reserve'); // asked for by name
   driver.send({ kind: 'balance', on: true });
   driver.send({ kind: 'configure', policy: 'mosix', options: {} });

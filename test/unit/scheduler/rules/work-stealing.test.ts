@@ -100,26 +100,31 @@ test('a crowded node gives the process that gains most, and says why to both', (
     pid: 65_601,
     target: 2,
     reservation: 5,
-    reason: expect.stringContaining('as node 2 asked for work') as string,
+    reason: expect.stringContaining('because node 2 requested work') as string,
   });
 });
 
 test.each<[string, SchedulerDriver, object, string]>([
-  ['nothing would gain', node(1), {}, 'n1 has 1.0 runnable on 1 CPU and nothing that would gain by going'],
+  [
+    'nothing would gain',
+    node(1),
+    {},
+    'n1 has 1.0 runnable on 1 CPU and no process that would gain by migrating',
+  ],
   [
     'the thief is as busy',
     node(3),
     { runnable: 2 },
-    'n1 has 3.0 runnable on 1 CPU and nothing that would gain by going',
+    'n1 has 3.0 runnable on 1 CPU and no process that would gain by migrating',
   ],
   [
     'no memory there',
     node(3),
     { freeMemoryBytes: 1_000 },
-    'n1 has 3.0 runnable on 1 CPU and nothing that would gain by going',
+    'n1 has 3.0 runnable on 1 CPU and no process that would gain by migrating',
   ],
-  ['no good news of it', node(3, [3]), {}, 'n1 has no good news of the node that asks'],
-  ['pulls are off', node(3, [2], { pull: false }), {}, 'n1 gives nothing away by itself'],
+  ['no good news of it', node(3, [3]), {}, 'n1 does not consider the requesting node alive'],
+  ['pulls are off', node(3, [2], { pull: false }), {}, 'n1 does not allow work stealing now'],
 ])('nothing is given: %s', (_, driver, thief, reason) => {
   expect(steal(driver, thief)).toEqual([{ kind: 'steal-reply', to: 2, id: 5, pid: 0, reason }]);
 });
@@ -130,6 +135,6 @@ test('no more go at once than may, however many ask', () => {
   expect(findDecision(steal(driver), 'steal-reply').pid).not.toBe(0);
   expect(findDecision(steal(driver), 'steal-reply')).toMatchObject({
     pid: 0,
-    reason: 'n1 has 2 moves under way, the most at once',
+    reason: 'n1 has 2 outgoing migrations, which is the limit',
   });
 });

@@ -72,9 +72,9 @@ describe('the cluster', () => {
 
   test.each([
     [{ state: 'dead' }, 'dead'],
-    [{ state: 'suspect', silentS: 4 }, 'silent 4 s'],
-    [{ admission: 'draining' }, 'emptying'],
-    [{ admission: 'blocked' }, 'takes no guests'],
+    [{ state: 'suspect', silentS: 4 }, 'no reply 4 s'],
+    [{ admission: 'draining' }, 'draining'],
+    [{ admission: 'blocked' }, 'blocked'],
     [{}, ''],
   ])('a node %j is called %j', (overrides, label) => {
     expect(healthOf(node(1, overrides)).label).toBe(label);
@@ -174,7 +174,7 @@ test('a scale shrinks at once and grows after ten calm seconds', () => {
 test('the journal says of a move that the scheduler has made why it was decided', () => {
   const rest = { node: 1, pid: 7 };
   const migration = { comm: 'awk', source: 1, target: 2, downtimeMs: 40, reason: 'balancing' };
-  const text = 'n1 has 3.0 runnable per CPU, n2 would have 1.0: moving 7 (awk)';
+  const text = 'n1 has 3.0 runnable per CPU, n2 would have 1.0: migrating 7 (awk)';
   const [migrationEntry] = selectEntries(
     [
       { ...rest, timeMs: 0, kind: 'decision', text },
@@ -183,7 +183,7 @@ test('the journal says of a move that the scheduler has made why it was decided'
     'All',
     Infinity,
   );
-  expect(reasonOf(migrationEntry?.migration?.reason ?? '')).toBe(
+  expect(reasonOf(migrationEntry?.migration?.reason ?? '', 7)).toBe(
     'n1 has 3.0 runnable per CPU, n2 would have 1.0',
   );
 });

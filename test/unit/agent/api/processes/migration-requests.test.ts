@@ -73,7 +73,7 @@ test('a unit that is away is moved on without a question to the other nodes', as
 test('what a user gives for a reason is short, and said to be his', async () => {
   const reasons: string[] = [];
   await migrate(REMOTE_PID, { uid: 1000, gid: 1000, pid: 0 }, reasons);
-  expect(reasons).toEqual([`user 1000 says: ${'by root'.padEnd(100)}`]);
+  expect(reasons).toEqual([`reason given by user 1000: ${'by root'.padEnd(100)}`]);
 });
 
 test('a process of another home is left to that', async () => {

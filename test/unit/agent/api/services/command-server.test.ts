@@ -10,6 +10,7 @@ import { guardRootOnly } from '../../../../../agent/api/services/local-authoriza
 import type { LocalHandlers, ProcessList } from '../../../../../proto';
 import { sampleNode } from '../../../cli/standalone/samples';
 import { methodsOf } from '../../../../helpers/peer-server';
+import { refusalStderr } from '../../../../helpers/refusal-matchers';
 
 const directory = mkdtempSync(join(tmpdir(), 'krg-command-'));
 const path = join(directory, 'command.sock');
@@ -68,7 +69,7 @@ async function runCommand(...args: readonly string[]): Promise<readonly string[]
 test('it prints what the command prints, and ends with its status', async () => {
   expect(await runCommand('krgadm', 'nodes')).toEqual(['o1:online\n', 's0']);
   expect(await runCommand('krgkill', 'abc')).toEqual([
-    'ekrgkill: "abc" is not a PID; write a number such as 65601\n',
+    expect.stringMatching(refusalStderr('ekrgkill', 'invalid-pid', '"abc"')) as string,
     's2',
   ]);
   expect(await runCommand('krgkill', '7')).toEqual(['ekrgkill: (7): Operation not permitted\n', 's1']);
@@ -81,7 +82,9 @@ test('a short list is printed as ps does', async () => {
 
 test('a user is refused what is about nodes', async () => {
   expect(await runCommand('krgadm', 'scheduler', 'set', 'policy=none')).toEqual([
-    'ekrgadm: only root may change how the nodes decide\n',
+    expect.stringMatching(
+      refusalStderr('ekrgadm', 'agent-call-denied', 'only root may change scheduler settings'),
+    ) as string,
     's1',
   ]);
   expect(calls).toEqual([]);

@@ -16,22 +16,22 @@ import { callUnary, recordingProxy, methodsOf, type RpcStatus } from '../../../.
 const [PERMISSION_DENIED, RESOURCE_EXHAUSTED] = [7, 8];
 const ROOT_ONLY = {
   Balance: 'only root may switch automatic migration on or off',
-  Drain: 'only root may empty a node',
-  CreateToken: 'only root may let machines join',
-  ListTokens: 'only root may see the tokens for joining',
+  Drain: 'only root may drain a node',
+  CreateToken: 'only root may add nodes',
+  ListTokens: 'only root may list join tokens',
   RevokeToken: 'only root may revoke a token',
-  PendingJoins: 'only root may let machines join',
+  PendingJoins: 'only root may add nodes',
   Remove: 'only root may remove a node',
-  Power: 'only root may switch the cluster off',
-  Netboot: 'only root may have machines boot from here',
+  Power: 'only root may power off or reboot nodes',
+  Netboot: 'only root may manage network boot',
 };
 /** Calls that anybody may make, as long as a request asks for nothing that is root's. */
 const PARTLY_ROOT_ONLY = {
-  Scheduler: 'only root may change how the nodes decide',
-  Checkpoint: 'only root may say where on disk a program is saved',
-  Checkpoints: 'only root may say where saved programs are looked for',
-  RemoveCheckpoints: 'only root may say where saved programs are looked for',
-  Restart: 'only root may say where saved programs are looked for',
+  Scheduler: 'only root may change scheduler settings',
+  Checkpoint: 'only root may specify a checkpoint directory',
+  Checkpoints: 'only root may specify a checkpoint directory',
+  RemoveCheckpoints: 'only root may specify a checkpoint directory',
+  Restart: 'only root may specify a checkpoint directory',
 };
 const METHODS = Object.keys(methodsOf('Local')).sort();
 const directory = mkdtempSync(join(tmpdir(), 'krg-local-'));
@@ -122,5 +122,7 @@ test('nobody fills the memory of the agent with questions', async () => {
     const { status, details } = await callUnary(session, '/krg.Local/Control', large as Buffer);
     if (status === RESOURCE_EXHAUSTED) refusals.push(details);
   }
-  expect(new Set(refusals)).toEqual(new Set(['user 1001 asks too much at once; try again later']));
+  expect(new Set(refusals)).toEqual(
+    new Set(['user 1001 has exceeded the request rate limit; try again later']),
+  );
 });

@@ -90,7 +90,7 @@ test('all who watch share one stream from each node, and a user watches so many 
     { node: 2, processes: 5 },
   ]);
   expect(users.map(({ error }) => error?.details).filter(Boolean)).toEqual([
-    'user 1000 watches the cluster 16 times here, the most at a time',
+    'user 1000 has reached the limit of 16 concurrent cluster watchers on this node',
   ]);
   users[0]?.emit('cancelled');
   await sleep(10);

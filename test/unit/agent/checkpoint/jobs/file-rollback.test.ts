@@ -44,7 +44,9 @@ async function checkpointFiles({
   );
   await copies.takeSnapshot(TEST_USER, openFiles('/a/base'), mayWrite);
   await copies.addToCheckpoint();
-  await expect(copies.takeSnapshot(TEST_USER, openFiles('/a/base'))).rejects.toThrow('not to be copied now');
+  await expect(copies.takeSnapshot(TEST_USER, openFiles('/a/base'))).rejects.toThrow(
+    'closed or already running',
+  );
   return readFileSnapshot(complete);
 }
 
@@ -60,13 +62,16 @@ test('journals beside a database are copied with it, or noted as not there', asy
 });
 
 test.each<[string, Scenario]>([
-  ['none that its node could have open', { mayWrite: () => false }],
+  ["not a disk file that the job's node may write", { mayWrite: () => false }],
   [
-    'no file that its user may read and write',
+    "not a regular file that the job's user may read and write",
     { existingFiles: { '/a/base': { path: '/home/anna/.profile' } } },
   ],
-  ['no file that its user may read and write', { existingFiles: { '/a/base': { mayWrite: false } } }],
-  ['no room for copies: it is full', { mostBytes: 4095 }],
+  [
+    "not a regular file that the job's user may read and write",
+    { existingFiles: { '/a/base': { mayWrite: false } } },
+  ],
+  ['not enough space for the copies: it is full', { mostBytes: 4095 }],
   ['copying failed: no disk', { run: () => Promise.reject(new Error('no disk')) }],
 ])('it is saved without copies: %s', async (why, scenario) => {
   const { copied, skipReason } = await checkpointFiles(scenario);
@@ -89,7 +94,7 @@ test('a file whose name no program could be told is not copied', async () => {
   );
   await copies.takeSnapshot(TEST_USER, openFiles('/a/\udcff'));
   await copies.addToCheckpoint();
-  expect((await readFileSnapshot(location.complete)).skipReason).toContain('is no UTF-8');
+  expect((await readFileSnapshot(location.complete)).skipReason).toContain('is not valid UTF-8');
 });
 
 test('nobody is asked anything for a job without such files', async () => {

@@ -12,8 +12,13 @@ const contextWith = (reply: Reply): Pick<AgentContext, 'config' | 'peers'> =>
 
 test.each([
   ['has none of it', { ok: true, value: { processes: [] } }, 0, undefined],
-  ['has it', { ok: true, value: { processes: [{}] } }, 1e9, 'n2 still has it, and is about to end it'],
-  ['is silent', { ok: false }, 59_000, 'n2 may still run it, and does not answer'],
+  [
+    'has it',
+    { ok: true, value: { processes: [{}] } },
+    1e9,
+    'n2 still has a copy of the job and is about to kill it',
+  ],
+  ['is silent', { ok: false }, 59_000, 'n2 is unreachable and may still run the job'],
   ['was silent for so long that it stands still there', { ok: false }, 61_000, undefined],
 ])('another node %s', async (_label, reply, uptimeMs, expectedReason) => {
   const reason = await findPossibleLiveCopy(contextWith(reply), [65_602], uptimeMs);

@@ -206,7 +206,7 @@ describe('reports of load', () => {
   test('travel with an answer to a question for room, without the facts, which its asker has from the gossip', () => {
     const { facts, reports } = createSender().encodeUpdates([entry], new Map());
     const reply = decodeReply(
-      encodeReply({ granted: false, runnable: 2, code: 'busy', reason: 'full', updates: reports }),
+      encodeReply({ granted: false, runnable: 2, refusalKind: 'busy', reason: 'full', updates: reports }),
     );
     const receiver = new LoadReportStore((id) => ids.has(id), nameOf);
     expect(receiver.decodeUpdates([], { reports: reply.updates }, 2, 1000)).toEqual([]);
@@ -286,9 +286,9 @@ describe('what the journal says', () => {
   } as const;
 
   test.each([
-    [{ ...change, status: 'dead' as const }, 'n3 is taken for dead: n2 says so of n3'],
-    [{ ...change, status: 'alive' as const }, 'n3 is back, it was suspected'],
-    [{ ...change, status: 'alive' as const, previous: 'alive' as const }, 'the agent of n3 was started anew'],
+    [{ ...change, status: 'dead' as const }, 'n3 is declared dead: n2 says so of n3'],
+    [{ ...change, status: 'alive' as const }, 'n3 is back (was suspected)'],
+    [{ ...change, status: 'alive' as const, previous: 'alive' as const }, 'the agent of n3 restarted'],
     [{ ...change, status: 'alive' as const, rebooted: true }, 'n3 was rebooted'],
     [{ ...change, status: 'left' as const }, 'n3 has left'],
   ])('%o', (effect, expectedMessage) => expect(describeChange(effect, nameOf)).toBe(expectedMessage));
@@ -321,12 +321,12 @@ describe('what the journal says', () => {
     receiveStatus('suspect', 1);
     expect(detector.statusOf(3)).toBe('suspect');
     receiveStatus('alive', 2);
-    expect(sent).toEqual(['n3 is there']);
+    expect(sent).toEqual(['n3 is connected']);
     receiveStatus('dead', 2);
     receiveStatus('alive', 3);
     expect(sent.slice(1)).toEqual([
-      expect.stringMatching(/^n3 is taken for dead/),
-      'n3 is back, it was taken for dead',
+      expect.stringMatching(/^n3 is declared dead/),
+      'n3 is back (was declared dead)',
     ]);
   });
 
@@ -341,6 +341,8 @@ describe('what the journal says', () => {
         message: { kind: 'rumors', updates: [{ ...update, bootEpoch }] },
       });
     expect(sent).toHaveLength(31);
-    expect(sent.at(-1)).toBe('the agent of n3 was started anew; for some minutes no more is said of that');
+    expect(sent.at(-1)).toBe(
+      'the agent of n3 restarted; further changes of this node are not logged for a few minutes',
+    );
   });
 });

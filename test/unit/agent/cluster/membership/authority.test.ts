@@ -13,6 +13,8 @@ import {
 } from '../../../../../agent/cluster/rpc/certificates';
 import { Roster } from '../../../../../agent/cluster/rpc/roster';
 import { parseToken } from '../../../../../agent/cluster/membership/token-format';
+import { refusalText } from '../../../../helpers/refusal-matchers';
+import { formatRefusal } from '../../../../../proto/errors';
 
 const now = new Date();
 let directory: string, lib: string, caPem: string, requests: string[];
@@ -68,7 +70,7 @@ const admitMachine = async (
   overrides: object = {},
 ): Promise<number | string> => {
   const admitted = await authority.admit(token, { ...claim(machine), ...overrides }, now);
-  return admitted.ok ? (admitted.value.id ?? 0) : admitted.error.message;
+  return admitted.ok ? (admitted.value.id ?? 0) : formatRefusal(admitted.error);
 };
 
 test('machines that ask at once get different ids, and one that asks again its own', async () => {
@@ -102,19 +104,19 @@ test('a token for one machine is for one, also after a restart', async () => {
   const { authority } = startAuthority();
   const token = createToken(authority, true);
   expect([await admitMachine(authority, token, 0), await admitMachine(authority, token, 0)]).toEqual([2, 2]);
-  expect(await admitMachine(authority, token, 1)).toMatch(/^the token is not good/);
-  expect(await admitMachine(startAuthority().authority, token, 1)).toMatch(/^the token is not good/);
+  expect(await admitMachine(authority, token, 1)).toMatch(refusalText('token-rejected'));
+  expect(await admitMachine(startAuthority().authority, token, 1)).toMatch(refusalText('token-rejected'));
 });
 
 test.each([
-  [{ name: 'n1' }, /^there is a node called n1 already/],
-  [{ name: '12' }, /is no name for a node/],
-  [{ name: 'a b' }, /is no name for a node/],
-  [{ address: '10.0.0.1' }, /^10\.0\.0\.1:7700 is that of n1/],
-  [{ address: 'x y' }, /is no address/],
-  [{ address: '::1' }, /is no address/],
-  [{ port: 0 }, /is no address/],
-  [{ requestPem: 'nonsense' }, /^the request for a certificate is none$/],
+  [{ name: 'n1' }, refusalText('node-name-in-use', 'n1')],
+  [{ name: '12' }, refusalText('invalid-node-name')],
+  [{ name: 'a b' }, refusalText('invalid-node-name')],
+  [{ address: '10.0.0.1' }, refusalText('node-address-in-use', '10.0.0.1:7700', 'n1')],
+  [{ address: 'x y' }, refusalText('invalid-node-endpoint')],
+  [{ address: '::1' }, refusalText('invalid-node-endpoint')],
+  [{ port: 0 }, refusalText('invalid-node-endpoint')],
+  [{ requestPem: 'nonsense' }, refusalText('invalid-signing-request')],
 ])('%j is refused, and costs neither an id nor the token', async (overrides, expectedMessage) => {
   const { authority } = startAuthority();
   const token = createToken(authority, true);
@@ -128,11 +130,9 @@ test('who comes with a token of a user hosts his tasks and nothing else, also wh
   const created = authority.tokens.create(1, false, now.getTime(), owner);
   const userToken = parseToken(created.ok ? created.value : '')?.id ?? '';
   expect(authority.tokens.list(now.getTime())).toMatchObject([{ uid: 1000 }]);
-  expect(await admitMachine(authority, userToken, 0)).toMatch(
-    /^the token is for agents of user 1000 without root/,
-  );
+  expect(await admitMachine(authority, userToken, 0)).toMatch(refusalText('token-for-rootless', 1000));
   expect(await admitMachine(authority, createToken(authority), 0, { tasks: true })).toMatch(
-    /^the token is for machines/,
+    refusalText('token-not-for-rootless'),
   );
   expect(await admitMachine(authority, userToken, 0, { tasks: true })).toBe(2);
   expect(roster.nodes).toMatchObject([{ id: 2, name: 'm0', owner }]);
@@ -149,7 +149,7 @@ test('who comes with a token for hosts is one, also when its certificate is rene
   const untrustedToken = parseToken(created.ok ? created.value : '')?.id ?? '';
   expect(authority.tokens.list(now.getTime())).toMatchObject([{ uid: 0, untrusted: true }]);
   expect(await admitMachine(authority, untrustedToken, 0, { tasks: true })).toMatch(
-    /^the token is for machines/,
+    refusalText('token-not-for-rootless'),
   );
   expect(await admitMachine(authority, untrustedToken, 0)).toBe(2);
   const renewed = await authority.renew(2, requests[1] ?? '', new Date(now.getTime() + 1000));
@@ -175,7 +175,7 @@ test('one token brings in no more agents of a user than four, for each has an id
     expect(await join(0)).toBe(id);
     roster.remove(authority.createRemoval(id)); // his id is not given out again
   }
-  expect(await join(0)).toMatch(/^the token is not good/);
+  expect(await join(0)).toMatch(refusalText('token-rejected'));
   expect(await admitMachine(authority, createToken(authority), 1)).toBe(6);
 });
 
@@ -185,6 +185,6 @@ test('with all ids given out nobody is taken in', async () => {
   const token = createToken(authority);
   expect([await admitMachine(authority, token, 0), await admitMachine(authority, token, 1)]).toEqual([
     63,
-    'all 63 ids of the cluster have been given out; each is given once',
+    expect.stringMatching(refusalText('node-ids-exhausted', 63)),
   ]);
 });

@@ -25,11 +25,12 @@ import { WaitingList } from '../../../../../agent/cluster/membership/waiting-lis
 import type { Config } from '../../../../../agent/platform/config/config';
 import type { Result } from '../../../../../proto/errors';
 import { freePort } from '../../../../helpers/peer-server';
+import { refusalLike, refusalText } from '../../../../helpers/refusal-matchers';
+import { formatRefusal, refusal } from '../../../../../proto/errors';
 
 type JoinCall = Parameters<JoinRequests['serve']>[0];
 
-const JOIN_DISABLED_MESSAGE =
-  'machines may not ask to join this cluster now: on its first node, root types krgadm netboot allow';
+const JOIN_DISABLED_MESSAGE = refusal('join-requests-disabled').message;
 const YEAR_MS = 365 * 86_400_000;
 let directory: string, port: number;
 let ca: KeyedCertificate, caPem: string, authority: Authority;
@@ -88,7 +89,7 @@ async function act(action: string, approvalCode = '', remember = false): Promise
     remember,
   };
   const result = await joinRequests.handle(request);
-  return result.ok ? (result.value.machines?.[0]?.id ?? 0) : result.error.message;
+  return result.ok ? (result.value.machines?.[0]?.id ?? 0) : formatRefusal(result.error);
 }
 
 /** A machine that waits, by calls of its own. */
@@ -140,8 +141,8 @@ test('who says that he is a node that is there is not let in; when that is gone 
   });
   alive.add(2);
   const again = await ask('m1');
-  expect(await act('approve', again.number)).toBe(
-    `m1 says that it is the machine of node 2, which is there: wait until that is down, or krgadm netboot deny ${again.number}`,
+  expect(await act('approve', again.number)).toMatch(
+    refusalText('machine-already-online', 'm1', 'node 2', `deny ${again.number}`),
   );
   alive.delete(2);
   expect(await act('approve', again.number)).toBe(2);
@@ -189,7 +190,9 @@ test('machines that come back with the addresses of each other are the nodes tha
     second,
   ]);
   alive.add(Number(await joinAndApprove('z', '10.0.1.3')));
-  expect(await joinAndApprove('w', '10.0.1.3')).toMatch(/^10\.0\.1\.3:7700 is that of pc-z/);
+  expect(await joinAndApprove('w', '10.0.1.3')).toMatch(
+    refusalText('node-address-in-use', '10.0.1.3:7700', 'pc-z'),
+  );
 });
 
 describe('one that is remembered', () => {
@@ -279,7 +282,7 @@ describe('one that is remembered', () => {
 test('nothing is told to another cluster, nor to another node of the same', async () => {
   expect(await (await ask('m4', undefined, { authority: 'A'.repeat(43) })).completion).toMatchObject({
     error: {
-      message: `127.0.0.1:${port} is not of the cluster that --authority names: nothing was told to it`,
+      message: refusal('wrong-cluster', { host: '127.0.0.1', port, source: '--authority' }).message,
     },
   });
   const at = await freePort();
@@ -300,7 +303,7 @@ test('nothing is told to another cluster, nor to another node of the same', asyn
   );
   await other.syncPort();
   expect(await (await ask('m4', undefined, { at })).completion).toMatchObject({
-    error: { message: expect.stringContaining('it is not the first node of the cluster') as string },
+    error: refusalLike('join-request-not-sent'),
   });
   expect(serve).not.toHaveBeenCalled();
   other.close();
@@ -313,15 +316,13 @@ test('a clock that is years behind is set by that of the cluster, if it may be',
   try {
     expect(await (await ask('m2')).completion).toMatchObject({
       error: {
-        message: expect.stringMatching(
-          /^the clock of this machine says .* set it, or let --set-clock do it$/,
-        ) as string,
+        message: expect.stringMatching(/^this machine's clock reads .* add `--set-clock`\.$/) as string,
       },
     });
     const machine = await ask('m2', (timeMs) => setTimes.push(timeMs));
     await act('deny', machine.number);
     expect(await machine.completion).toMatchObject({
-      error: { message: 'the cluster does not take this machine in' },
+      error: refusalLike('join-request-denied'),
     });
   } finally {
     clock.mockRestore();

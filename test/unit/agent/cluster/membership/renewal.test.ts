@@ -159,7 +159,7 @@ describe('two nodes', () => {
   });
 
   test('the one with the authority renews its own, and shows it to whoever connects from then on', async () => {
-    expect(first.journalLines).toEqual([expect.stringMatching(/^n1 has another certificate, good until /)]);
+    expect(first.journalLines).toEqual([expect.stringMatching(/^certificate of n1 renewed, valid until /)]);
     expect(Date.parse(first.identity.certificate.validTo) - now.getTime()).toBeGreaterThan(364 * DAY_MS);
   });
 
@@ -178,7 +178,7 @@ describe('two nodes', () => {
     expect(await echoSeq(1)).toBe(1);
     const renewal = new CertificateRenewal(second.agent, undefined);
     await renewal.renewIfDue(now.getTime());
-    expect(second.journalLines).toEqual([expect.stringMatching(/^n2 has another certificate, good until /)]);
+    expect(second.journalLines).toEqual([expect.stringMatching(/^certificate of n2 renewed, valid until /)]);
     expect(second.identity.cert.toString()).not.toBe(oldPem);
     // a copy of the old one is worth nothing when its certificate has expired
     expect(second.identity.key.toString()).not.toBe(readFileSync(second.config.tls.key, 'utf8'));

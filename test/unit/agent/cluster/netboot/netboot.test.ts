@@ -6,16 +6,13 @@ import type { PendingJoinsReply } from '../../../../../proto';
 import type { ClusterContext } from '../../../../../agent/cluster/membership/cluster-context';
 import { IMAGE_FILES } from '../../../../../agent/cluster/netboot/boot-files';
 import { Netboot } from '../../../../../agent/cluster/netboot/netboot';
+import { refusal } from '../../../../../proto/errors';
 
-const PORT_REFUSAL = { kind: 'failed', message: 'cannot listen on port 7701, where machines join' };
+const PORT_REFUSAL = { kind: 'failed', message: 'cannot listen on join port 7701' };
 
 test.each<[string, PendingJoinsReply, string]>([
   ['they could not ask to join', { refusal: PORT_REFUSAL }, PORT_REFUSAL.message],
-  [
-    'a loss of power has left an empty system',
-    {},
-    'there is no system yet that machines could boot: krgadm image makes it, in some minutes',
-  ],
+  ['a loss of power has left an empty system', {}, refusal('boot-image-missing').message],
 ])('they are given nothing while %s, and it is said why', async (_label, joinReply, problem) => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-netboot-'));
   writeFileSync(join(directory, 'netboot-interface'), 'eth0');
@@ -33,7 +30,7 @@ test.each<[string, PendingJoinsReply, string]>([
   const isWritten = existsSync(run);
   await netboot.close();
   rmSync(directory, { recursive: true });
-  expect(line).toBe(`machines on eth0 cannot boot from here: ${problem}`);
+  expect(line).toBe(`network boot failed on eth0: ${problem}`);
   expect(status).toMatchObject({ on: true, refusal: null, problem });
   expect(isWritten).toBe(false);
 });

@@ -1,5 +1,6 @@
 // Who is in the way of serving machines that boot: by the list of this machine's sockets, and by what others answer.
 import { portConflictReason, dhcpProblemReason } from '../../../../../agent/cluster/netboot/prerequisites';
+import { refusalLike } from '../../../../helpers/refusal-matchers';
 
 const networkInterface = { interface: 'eth0', address: '10.0.0.2', mac: '02:00:00:00:00:01' };
 const dnsmasq = 'users:(("dnsmasq",pid=812,fd=4))';
@@ -11,8 +12,8 @@ test.each([
   ['at this interface', 'udp', '0.0.0.0%eth0:67'],
 ])('whoever has the port %s is named', (_label, protocol, socket) => {
   const sockets = `${protocol} UNCONN 0      0    ${socket}    0.0.0.0:*    ${dnsmasq}\n`;
-  expect(portConflictReason(sockets, networkInterface, [67])).toBe(
-    'dnsmasq (PID 812) has port 67 of this machine, which machines that boot ask: end it, or name another interface',
+  expect(portConflictReason(sockets, networkInterface, [67])).toEqual(
+    refusalLike('netboot-port-in-use', 67, 'dnsmasq (PID 812)'),
   );
   expect(portConflictReason(sockets, networkInterface, [69])).toBeUndefined();
 });
@@ -30,8 +31,8 @@ test('one has to give addresses, and nobody else may say what to boot', () => {
   const router = { server: '10.0.0.1', givesAddress: true, offersBootFile: false };
   const bootServer = { server: '10.0.0.9', givesAddress: false, offersBootFile: true };
   expect(dhcpProblemReason([router], networkInterface)).toBeUndefined();
-  expect(dhcpProblemReason([router, bootServer], networkInterface)).toMatch(
-    /^10\.0\.0\.9 already tells machines on eth0 what to boot/,
+  expect(dhcpProblemReason([router, bootServer], networkInterface)).toEqual(
+    refusalLike('other-boot-server', '10.0.0.9', 'eth0'),
   );
-  expect(dhcpProblemReason([], networkInterface)).toMatch(/^no DHCP server answers on eth0/);
+  expect(dhcpProblemReason([], networkInterface)).toEqual(refusalLike('no-dhcp-server', 'eth0'));
 });

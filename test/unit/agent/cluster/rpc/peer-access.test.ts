@@ -382,7 +382,7 @@ test('of each call he may have so many open by way of his agents, and those that
   );
   expect(await callWithPid(first, 'AwaitExit', 1)).toMatchObject({
     status: RESOURCE_EXHAUSTED,
-    details: expect.stringContaining('the most at a time') as string,
+    details: expect.stringContaining('has reached the limit of') as string,
   });
   expect(await callWithPid(second, 'AwaitExit', 1)).toMatchObject({ status: RESOURCE_EXHAUSTED });
   expect(await callWithPid(second, 'Why', 1)).not.toMatchObject({ status: RESOURCE_EXHAUSTED });
@@ -433,7 +433,7 @@ test('a task that it sends has the rights of its user, and it takes those of nob
   expect(taskDenialReason({ start: { pid: alias(2, 100), uid: 1000 } }, 2, ALICE)).toBeUndefined();
   for (const uid of [0, 1001])
     expect(taskDenialReason({ start: { pid: alias(2, 100), uid } }, 2, ALICE)).toBe(
-      'it hosts the tasks of user 1000 alone',
+      'the rootless agent runs only tasks of user 1000',
     );
   const isPermitted = (uid: number, own?: Owner): boolean => isOwnerOrRoot({ uid, gid: uid, pid: 0 }, own);
   expect([
@@ -458,7 +458,7 @@ test.each<[string, { start?: { pid: number } }, number, boolean]>([
 test('a host has no task begin', () => {
   const start = { pid: (5 << 16) + 100 };
   expect(taskDenialReason({ start }, 5, undefined, { isUntrusted: true })).toBe(
-    'node 5 is a host, which sends nothing to others',
+    'node 5 is untrusted and may not send tasks to other nodes',
   );
 });
 
@@ -510,7 +510,7 @@ test('the streams of a unit are for its home alone', async () => {
   expect(frame.type).toBe(FRAME.refused);
   expect(readRefused(frame)).toEqual({
     permanent: false,
-    message: 'only the home of 196708 may join it, not node 2',
+    message: 'node 2 is not the home node of 196708 and may not attach to it',
   });
   expect(reachedHandlers).toEqual([]);
   relay.close();

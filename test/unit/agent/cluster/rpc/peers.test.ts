@@ -5,6 +5,8 @@ import { Peers } from '../../../../../agent/cluster/rpc/peers';
 import { callWithDeadline, type TlsFiles } from '../../../../../agent/cluster/rpc/peer-client';
 import type { NodeStatus__Output } from '../../../../../proto';
 import { freePort, serveStubAgent } from '../../../../helpers/peer-server';
+import { refusalText } from '../../../../helpers/refusal-matchers';
+import { formatRefusal } from '../../../../../proto/errors';
 
 test('a node that was heard is called at once, however long it could not be reached', async () => {
   const [port, authority, now] = [await freePort(), await createAuthority('ours', new Date()), new Date()];
@@ -27,14 +29,14 @@ test('a node that was heard is called at once, however long it could not be reac
       5000,
       'n1',
     );
-    return reply.ok ? 'answered' : reply.error.message;
+    return reply.ok ? 'answered' : formatRefusal(reply.error);
   };
   const files = await tlsFilesOf(1);
-  expect(await callLog()).toBe('n1 cannot be reached');
+  expect(await callLog()).toMatch(refusalText('peer-unreachable', 'n1'));
   const server = await serveStubAgent(port, files, {}, () => undefined);
   peers.resetBackoff(1);
   const reply = await callLog();
   peers.close();
   server.close();
-  expect(reply).toBe('n1 failed: reached');
+  expect(reply).toMatch(refusalText('peer-call-failed', 'n1', 'reached'));
 });

@@ -36,6 +36,6 @@ test('a question that is too much is refused whether it is answered once or by a
   handle({ request }, recordError);
   handle({ request, emit: (_event: string, error: object) => recordError(error) });
   expect(errors).toMatchObject(
-    Array(2).fill({ details: 'user 1000 asks too much at once; try again later' }),
+    Array(2).fill({ details: 'user 1000 has exceeded the request rate limit; try again later' }),
   );
 });

@@ -53,7 +53,7 @@ test('a suspect is dead when it has not objected, and alive again when it does, 
   driver.advance(200);
   expect(statusOf(driver.state, 2)).toBe('dead');
   expect(driver.changes().at(-1)?.reason).toMatch(
-    /^node 2 did not object for 1\.\d s to being suspected by nodes? [13, and]+$/,
+    /^node 2 did not refute the suspicion of nodes? [13, and]+ within 1\.\d s$/,
   );
   driver.receive(2, rumor(anUpdate(2, { generation: 1 })));
   expect(driver.changes().at(-1)).toMatchObject({

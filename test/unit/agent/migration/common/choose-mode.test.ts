@@ -98,14 +98,17 @@ test('the journal names mode and reason', () => {
     downtimeMs: 41.2,
     totalMs: 90,
     mode: 'copy',
-    modeReason: 'it was asked for',
+    modeReason: 'requested explicitly',
   };
   expect(formatJournalLine('7 (awk)', 'n2', 'balancing', reply)).toBe(
-    '7 (awk) moved to n2 (balancing), frozen for 41 ms; copy: it was asked for',
+    '7 (awk) migrated to n2 (balancing), frozen for 41 ms; copy: requested explicitly',
   );
   expect(
-    formatJournalLine('7 (awk)', 'n2', 'balancing', { ...reply, note: 'n2 has not answered yet' }),
-  ).toMatch(/it was asked for; n2 has not answered yet$/);
+    formatJournalLine('7 (awk)', 'n2', 'balancing', {
+      ...reply,
+      note: 'n2 has not confirmed the resume yet',
+    }),
+  ).toMatch(/requested explicitly; n2 has not confirmed the resume yet$/);
 });
 
 describe('what CRIU says', () => {
@@ -129,14 +132,14 @@ describe('what CRIU says', () => {
   test('a kernel that tracks what is written is used, and the log says so', async () => {
     expect(await probeFeatures('[ "$*" = "check --feature mem_dirty_track" ]')).toEqual({
       has: true,
-      notes: ['memory can be sent ahead of a move (pre-copy)'],
+      notes: ['pre-copy is available'],
     });
   });
 
   test.each(['exit 1', 'kill -9 $$'])('%s: no pre-copy', async (script) => {
     expect(await probeFeatures(script)).toEqual({
       has: false,
-      notes: ['no pre-copy here: the kernel does not tell which pages a process writes to'],
+      notes: ['pre-copy is unavailable: the kernel has no dirty page tracking'],
     });
   });
 });

@@ -65,9 +65,11 @@ test('who writes them himself has root do nothing by them', () => {
   const write = (comm: string, streams: Buffer): void =>
     writeManifest(directory, { processes: [{ pid: 65601, comm }] }, PLAN, streams);
   write('awk\0user=0:0:0:', STATE);
-  expect(() => readManifest(directory)).toThrow('makes no sense: processes.comm has a zero in it');
+  expect(() => readManifest(directory)).toThrow(
+    'invalid process tree description in the images: processes.comm contains a NUL character',
+  );
   write('awk', Buffer.concat([STATE, encodeFrame(FRAME.plan, Buffer.from('arg=/tmp/x\0'))]));
-  expect(() => readStreams(directory)).toThrow('what came of its streams is no state');
+  expect(() => readStreams(directory)).toThrow('invalid stream state in the images');
   const range = { start: '1000', end: '2000\0cgroup=/' } as never;
   writeManifest(directory, {}, { ...PLAN, lazy: [{ pid: 1, ranges: [range] }] }, undefined);
   expect(readManifest(directory).lazy).toEqual([{ pid: 1, ranges: [{ start: 1000, end: NaN }] }]);
@@ -80,5 +82,5 @@ test.each([
   const sent = mkdtempSync(join(directory, 'large'));
   writeManifest(sent, {}, PLAN, STATE);
   truncateSync(join(sent, name), mebibytes << 20);
-  expect(() => readManifest(sent)).toThrow(`${name} is larger than it can be`);
+  expect(() => readManifest(sent)).toThrow(`${name} exceeds the size limit`);
 });

@@ -98,7 +98,7 @@ test('without files of its home only what is the same file on both nodes', async
 
 test('of a host with files of its own nothing, and that is said', async () => {
   expect(await truncateAppendedFiles(createContext(['log'], []), images)).toEqual([
-    expect.stringContaining('may be there twice'),
+    expect.stringContaining('may be duplicated'),
   ]);
 });
 

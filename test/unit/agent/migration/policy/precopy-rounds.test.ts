@@ -15,18 +15,26 @@ const rounds = (...mebibytes: number[]): Round[] =>
   mebibytes.map((size) => ({ bytes: size * MIB, intervalMs: 1000 }));
 
 test.each<[Round[], string, string]>([
-  [rounds(), 'round', 'nothing was sent yet'],
-  [rounds(10), 'final', 'round 1 sent 10 MiB, 20 ms worth'],
-  [rounds(1000), 'round', 'round 1 sent 1000 MiB, 2.0 s worth'],
-  [rounds(1000, 750), 'round', 'round 2 sent 750 MiB, 1.5 s worth'],
-  [rounds(1000, 751), 'give-up', 'round 2 sent 751 MiB, which is no less than before: it writes 751 MiB/s'],
-  [rounds(1000, 100, 99), 'final', 'round 3 sent 99 MiB, which is no less than before'],
-  [rounds(1000, 100, 9), 'final', 'round 3 sent 9.0 MiB, 18 ms worth'],
-  [rounds(1000, 700, 490, 343, 240, 168), 'final', 'round 6 sent 168 MiB, and 6 are the most'],
+  [rounds(), 'round', 'no round has run yet'],
+  [rounds(10), 'final', 'round 1 sent 10 MiB (20 ms of transfer)'],
+  [rounds(1000), 'round', 'round 1 sent 1000 MiB (2.0 s of transfer)'],
+  [rounds(1000, 750), 'round', 'round 2 sent 750 MiB (1.5 s of transfer)'],
+  [
+    rounds(1000, 751),
+    'give-up',
+    'round 2 sent 751 MiB, and the rounds are not converging: the dirty rate is 751 MiB/s',
+  ],
+  [rounds(1000, 100, 99), 'final', 'round 3 sent 99 MiB, and the rounds are not converging'],
+  [rounds(1000, 100, 9), 'final', 'round 3 sent 9.0 MiB (18 ms of transfer)'],
+  [
+    rounds(1000, 700, 490, 343, 240, 168),
+    'final',
+    'round 6 sent 168 MiB, and the limit of 6 rounds is reached',
+  ],
   [
     rounds(1000, 745, 555, 545.9, 500.1),
     'give-up',
-    'round 5 sent 500 MiB, which is no less than before: it writes 500 MiB/s',
+    'round 5 sent 500 MiB, and the rounds are not converging: the dirty rate is 500 MiB/s',
   ],
 ])('%j: %s', (completed, kind, reason) => {
   expect(decideNextRound(completed, INPUT)).toEqual({ kind, reason });
@@ -35,7 +43,7 @@ test.each<[Round[], string, string]>([
 test('it does not take for ever', () => {
   expect(decideNextRound(rounds(1000, 600), { ...INPUT, elapsedMs: MAX_PRECOPY_MS })).toEqual({
     kind: 'give-up',
-    reason: 'round 2 sent 600 MiB, and 90 s have passed: it writes 600 MiB/s',
+    reason: 'round 2 sent 600 MiB, and the time limit is reached after 90 s: the dirty rate is 600 MiB/s',
   });
 });
 

@@ -40,86 +40,86 @@ const refusalOf = (overrides: Partial<ModeInput>): string => {
   return formatRefusal(choice.error);
 };
 
-const FROZEN_TEXT = '1.0 GiB would be frozen for 2.0 s at 512 MiB/s';
+const FROZEN_TEXT = 'copying 1.0 GiB would take 2.0 s at 512 MiB/s';
 
 test.each<[Partial<ModeInput>, string, string]>([
-  [{}, 'postcopy', `${FROZEN_TEXT}; expected gap: copy 2.1 s, postcopy 60 ms`],
+  [{}, 'postcopy', `${FROZEN_TEXT}; expected downtime: copy 2.1 s, postcopy 60 ms`],
   [
     { lazyBytes: 0, eagerBytes: 5 * MIB },
     'copy',
-    'it has no memory that could follow; expected gap: copy 70 ms',
+    'no memory is eligible for postcopy; expected downtime: copy 70 ms',
   ],
   [
     { lazyBytes: 10 * MIB },
     'copy',
-    '10 MiB would be frozen for 20 ms at 512 MiB/s, which is not worth another way; expected gap: copy 80 ms, postcopy 60 ms',
+    'copying 10 MiB would take 20 ms at 512 MiB/s, which is fast enough; expected downtime: copy 80 ms, postcopy 60 ms',
   ],
   [
     { dirtyTracking: true },
     'postcopy',
-    `${FROZEN_TEXT}; expected gap: copy 2.1 s, postcopy 60 ms, precopy 1.1 s`,
+    `${FROZEN_TEXT}; expected downtime: copy 2.1 s, postcopy 60 ms, precopy 1.1 s`,
   ],
   [
     { dirtyTracking: true, noPostcopyReason: 'n2 has no userfaultfd' },
     'precopy',
-    `${FROZEN_TEXT}, but n2 has no userfaultfd, and how fast it writes will show; expected gap: copy 2.1 s, precopy 1.1 s`,
+    `${FROZEN_TEXT}, but n2 has no userfaultfd, and the dirty rate is not known yet; expected downtime: copy 2.1 s, precopy 1.1 s`,
   ],
   [
     { dirtyTracking: true, noPostcopyReason: 'n2 has no userfaultfd', dirtyBytesPerS: 256 * MIB },
     'precopy',
-    `${FROZEN_TEXT}, but n2 has no userfaultfd, and it writes 256 MiB/s; expected gap: copy 2.1 s, precopy 1.2 s`,
+    `${FROZEN_TEXT}, but n2 has no userfaultfd, and the dirty rate is 256 MiB/s; expected downtime: copy 2.1 s, precopy 1.2 s`,
   ],
   [
     { dirtyTracking: true, noPostcopyReason: 'n2 has no userfaultfd', dirtyBytesPerS: 300 * MIB },
     'copy',
-    `${FROZEN_TEXT}, but n2 has no userfaultfd; expected gap: copy 2.1 s, precopy 1.3 s`,
+    `${FROZEN_TEXT}, but n2 has no userfaultfd; expected downtime: copy 2.1 s, precopy 1.3 s`,
   ],
   [
     { dirtyTracking: true, noPostcopyReason: 'n2 has no userfaultfd', lazyBytes: 46 * GIB },
     'copy',
-    '46 GiB would be frozen for 92 s at 512 MiB/s, but n2 has no userfaultfd; expected gap: copy 92 s, precopy 46 s',
+    'copying 46 GiB would take 92 s at 512 MiB/s, but n2 has no userfaultfd; expected downtime: copy 92 s, precopy 46 s',
   ],
   [
     { dirtyTracking: true, noPostcopyReason: 'n2 has no userfaultfd', bandwidthBytesPerS: 2 * GIB },
     'copy',
-    '1.0 GiB would be frozen for 500 ms at 2.0 GiB/s, but n2 has no userfaultfd; expected gap: copy 560 ms, precopy 1.1 s',
+    'copying 1.0 GiB would take 500 ms at 2.0 GiB/s, but n2 has no userfaultfd; expected downtime: copy 560 ms, precopy 1.1 s',
   ],
   [
     { noPostcopyReason: 'n2 has no userfaultfd' },
     'copy',
-    `${FROZEN_TEXT}, but n2 has no userfaultfd; expected gap: copy 2.1 s`,
+    `${FROZEN_TEXT}, but n2 has no userfaultfd; expected downtime: copy 2.1 s`,
   ],
   [
     { policy: { ...anInput().policy, postcopy: 'never' } },
     'copy',
-    `${FROZEN_TEXT}, but postcopy is set to "never"; expected gap: copy 2.1 s, postcopy 60 ms`,
+    `${FROZEN_TEXT}, but postcopy is set to "never"; expected downtime: copy 2.1 s, postcopy 60 ms`,
   ],
   [
     { policy: { ...anInput().policy, postcopyMinBytes: 2 * GIB } },
     'copy',
-    `${FROZEN_TEXT}, but below 2.0 GiB it does not follow; expected gap: copy 2.1 s, postcopy 60 ms`,
+    `${FROZEN_TEXT}, but postcopy is used only from 2.0 GiB; expected downtime: copy 2.1 s, postcopy 60 ms`,
   ],
   [
     { policy: { ...anInput().policy, mode: 'copy' } },
     'copy',
-    'it is configured; expected gap: copy 2.1 s, postcopy 60 ms',
+    'set in the configuration; expected downtime: copy 2.1 s, postcopy 60 ms',
   ],
   [
     { policy: { ...anInput().policy, mode: 'precopy' }, noPostcopyReason: 'n2 is old' },
     'copy',
-    'precopy, which is configured, is not possible: the kernel of the source does not tell which pages a process writes to (Linux 6.7 does); ' +
-      `${FROZEN_TEXT}, but n2 is old; expected gap: copy 2.1 s`,
+    'the configured mode precopy is unavailable: the kernel of the source node has no dirty page tracking (available in Linux 6.7 and later); ' +
+      `${FROZEN_TEXT}, but n2 is old; expected downtime: copy 2.1 s`,
   ],
-  [{ wanted: 'copy' }, 'copy', 'it was asked for; expected gap: copy 2.1 s, postcopy 60 ms'],
+  [{ wanted: 'copy' }, 'copy', 'requested explicitly; expected downtime: copy 2.1 s, postcopy 60 ms'],
   [
     { wanted: 'postcopy', policy: { ...anInput().policy, postcopy: 'never' } },
     'postcopy',
-    'it was asked for; expected gap: copy 2.1 s, postcopy 60 ms',
+    'requested explicitly; expected downtime: copy 2.1 s, postcopy 60 ms',
   ],
   [
     { wanted: 'postcopy', lazyBytes: 0 },
     'copy',
-    'it has no memory that could follow; expected gap: copy 60 ms',
+    'no memory is eligible for postcopy; expected downtime: copy 60 ms',
   ],
 ])('%j: %s', (overrides, mode, reason) => {
   expect(choiceOf(overrides)).toMatchObject({ mode, reason });
@@ -232,7 +232,9 @@ test('a reason is one line without an end, and says what each way would cost', (
     fc.property(arbitraryInputs, (input) => {
       const choice = chooseMode(input);
       const text = choice.ok ? choice.value.reason : formatRefusal(choice.error);
-      return !/[\n]|\.$|undefined|NaN/.test(text) && (!choice.ok || text.includes('expected gap: copy '));
+      return (
+        !/[\n]|\.$|undefined|NaN/.test(text) && (!choice.ok || text.includes('expected downtime: copy '))
+      );
     }),
   );
 });

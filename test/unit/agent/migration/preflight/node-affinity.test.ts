@@ -69,7 +69,7 @@ test('what is typed replaces what is inherited, set by set', () => {
   expect(requestedNodeSets(parseRequest('deny=n9'), {}, nodes)).toMatchObject({
     error: {
       kind: 'bad-input',
-      message: '--deny n9: there is no node called "n9"; the nodes are 1 (n1), 2 (n2), 3 (n3)',
+      message: '--deny n9: there is no node named "n9". Known nodes: 1 (n1), 2 (n2), 3 (n3).',
     },
   });
 });
@@ -80,14 +80,10 @@ test('a node that is named and may not be: wrong where both were typed, refused 
   expect(
     checkNamedNodeAllowed(parseRequest('placement=node node=n2 deny=n2'), { deny: [2] }, second, peers),
   ).toMatchObject({
-    error: { kind: 'bad-input', message: '--node n2: it may not run on n2, its user denies n2' },
+    error: refusalLike('placement-contradicts-node-sets', '--node n2', 'n2', 'denies n2'),
   });
   expect(checkNamedNodeAllowed(parseRequest('placement=home'), { deny: [2] }, second, peers)).toMatchObject({
-    error: {
-      kind: 'not-permitted',
-      message:
-        '--home: it may not run on n2, its user denies n2 (inherited; --allow or --deny would change that)',
-    },
+    error: refusalLike('placement-denied-by-node-sets', '--home', 'n2', 'denies n2'),
   });
   expect(checkNamedNodeAllowed(parseRequest('placement=node'), { deny: [1] }, second, peers)).toEqual({
     ok: true,

@@ -12,7 +12,7 @@ test('they go where that program goes, whomever else its host names', async () =
   const home = { nativeSockets: { address: String }, peers: { self: { id: 1 } } };
   const locks = new HomeLocks(home as never, servers as never);
   await expect(locks.passToTarget(PID, 3, [OTHER_PID, PID], [{ pid: PID, ownerId: 1 }])).rejects.toThrow(
-    'does not serve',
+    'runs no file server',
   );
   expect(lookedUpPids).toEqual([PID]);
 });

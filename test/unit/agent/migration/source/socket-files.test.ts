@@ -25,12 +25,12 @@ function createContext(failures: number): {
 
 test('a socket gets its name back although nobody answers at first', async () => {
   const { agent, callCount, warningCount } = createContext(2);
-  await settleSocketFiles(agent, fakeTree(readStat(process.pid)?.startTicks ?? 0), 'back');
+  await settleSocketFiles(agent, fakeTree(readStat(process.pid)?.startTicks ?? 0), 'restore');
   expect([callCount(), warningCount()]).toEqual([3, 0]);
 });
 
 test('sockets of a unit that was killed are left alone', async () => {
   const { agent, callCount, warningCount } = createContext(2);
-  await settleSocketFiles(agent, fakeTree(1), 'back');
+  await settleSocketFiles(agent, fakeTree(1), 'restore');
   expect([callCount(), warningCount()]).toEqual([1, 1]);
 });

@@ -99,7 +99,7 @@ test.each([
   expect(await incoming.stillPaused(REF)).toBeUndefined();
   killShim();
   await jest.advanceTimersByTimeAsync(IN_DOUBT_POLL_MS);
-  expect(journalLines).toEqual([`${PID} (awk) died while it was held on n1`]);
+  expect(journalLines).toEqual([`${PID} (awk) died while paused on n1`]);
   expect([arrived, isExpected()]).toEqual([[[PID, false]], false]);
 });
 
@@ -107,7 +107,7 @@ test('in doubt its home is asked, and it stays held until that answers', async (
   await jest.advanceTimersByTimeAsync(3 * IN_DOUBT_POLL_MS);
   expect(isExpected()).toBe(true);
   expect([incoming.problemOf(PID + 1), incoming.hidesProcess(PID + 1)]).toEqual([
-    'held until its home n2 says whether its move was made',
+    'paused until home node n2 reports whether the migration was committed',
     false,
   ]);
   homeReply = { node: 1, generation: 3, migrating: false };

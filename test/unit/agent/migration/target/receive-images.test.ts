@@ -45,7 +45,7 @@ test('a held unit is given up when the connection for its memory stays broken', 
   await sendFrame(FRAME.disconnected);
   jest.useFakeTimers({ doNotFake: ['nextTick', 'setImmediate', 'queueMicrotask'] });
   const filled = expect(fill()).rejects.toThrow(
-    'the connection for its memory broke and was not made again within 10 s',
+    'the page transfer connection was lost and not reestablished within 10 s',
   );
   await jest.advanceTimersByTimeAsync(9_900);
   expect(pages.failure).toBeUndefined();
@@ -62,7 +62,7 @@ test('one that is made again is waited for, and what ends the waiting is the las
 });
 
 test('so is one whose krg-pages dies', async () => {
-  const filled = expect(fill()).rejects.toThrow('krg-pages has ended');
+  const filled = expect(fill()).rejects.toThrow('krg-pages exited');
   worker.destroy();
   await filled;
 });

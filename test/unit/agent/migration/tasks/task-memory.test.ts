@@ -25,7 +25,7 @@ test('a user has one share for all his calls, and others have theirs', () => {
   reader.push(chunk(40, false));
   expect(onMessage).toHaveBeenCalledTimes(1);
   reader.push(chunk(60, true));
-  expect(() => reader.push(chunk(41, true))).toThrow(/^the tasks of a user may have \d+ MiB/);
+  expect(() => reader.push(chunk(41, true))).toThrow(/^the user's tasks exceed the limit of \d+ MiB/);
   reader.push(chunk(1, false));
   expect([reader.bufferedBytes, onMessage.mock.calls.length]).toEqual([0, 1]); // nobody keeps what he has sent
   memory.remove(holder);

@@ -1,6 +1,7 @@
 // The agent's configuration: what it accepts, what it fills in, and the sentence for everything it refuses.
 import { parseConfig, renderConfig, type Config } from '../../../../../agent/platform/config/config';
 import { defaults } from '../../../../../agent/platform/config/defaults';
+import { type RefusalCode } from '../../../../../proto/errors';
 
 const NODE = '[node]\nid = 1\nname = "n1"\naddress = "10.77.0.1"\n';
 const TLS = '[tls]\nca = "/tls/ca.pem"\ncert = "/tls/cert.pem"\nkey = "/tls/key.pem"\n';
@@ -86,66 +87,126 @@ test('what is rendered is read back as it was', () => {
   expect(parseOrThrow(renderConfig(config))).toEqual(config);
 });
 
-test.each([
-  ['[node\nid = 1', 'krg.toml: line 1, column 6 is not TOML: illegal character in key'],
-  ['', 'krg.toml: node is missing'],
-  ['node = 3', 'krg.toml: node is 3, wanted a table, [node]'],
-  [NODE, 'krg.toml: tls is missing'],
-  [NODE.replace('id = 1', 'id = 256') + TLS, 'krg.toml: node.id is 256, wanted a whole number from 1 to 255'],
-  [NODE.replace('id = 1', 'id = 1.5') + TLS, 'krg.toml: node.id is 1.5, wanted a whole number from 1 to 255'],
-  [NODE.replace('id = 1\n', '') + TLS, 'krg.toml: node.id is missing'],
-  [NODE.replace('"n1"', '"17"') + TLS, 'krg.toml: node.name is "17", wanted a name that is not only digits'],
-  [NODE.replace('"n1"', '""') + TLS, 'krg.toml: node.name is "", wanted a name without spaces'],
-  [NODE + TLS.replace('/tls/key', 'tls/key'), 'krg.toml: tls.key is "tls/key.pem", wanted an absolute path'],
+test.each<[string, RefusalCode, string]>([
+  [
+    '[node\nid = 1',
+    'config-syntax-error',
+    'krg.toml: line 1, column 6: invalid TOML: illegal character in key.',
+  ],
+  ['', 'config-missing-key', 'krg.toml: node is missing.'],
+  ['node = 3', 'config-invalid-value', 'krg.toml: node is 3, expected a table, [node].'],
+  [NODE, 'config-missing-key', 'krg.toml: tls is missing.'],
+  [
+    NODE.replace('id = 1', 'id = 256') + TLS,
+    'config-invalid-value',
+    'krg.toml: node.id is 256, expected an integer from 1 to 255.',
+  ],
+  [
+    NODE.replace('id = 1', 'id = 1.5') + TLS,
+    'config-invalid-value',
+    'krg.toml: node.id is 1.5, expected an integer from 1 to 255.',
+  ],
+  [NODE.replace('id = 1\n', '') + TLS, 'config-missing-key', 'krg.toml: node.id is missing.'],
+  [
+    NODE.replace('"n1"', '"17"') + TLS,
+    'config-invalid-value',
+    'krg.toml: node.name is "17", expected a name that is not only digits.',
+  ],
+  [
+    NODE.replace('"n1"', '""') + TLS,
+    'config-invalid-value',
+    'krg.toml: node.name is "", expected a name without spaces.',
+  ],
+  [
+    NODE + TLS.replace('/tls/key', 'tls/key'),
+    'config-invalid-value',
+    'krg.toml: tls.key is "tls/key.pem", expected an absolute path.',
+  ],
   [
     `${NODE}${TLS}[migration]\nmode = "live"`,
-    'krg.toml: migration.mode is "live", wanted "auto", "copy", "postcopy" or "precopy"',
+    'config-invalid-value',
+    'krg.toml: migration.mode is "live", expected "auto", "copy", "postcopy" or "precopy".',
   ],
   [
     `${NODE}${TLS}[migration]\npostcopy_min_mib = -1`,
-    'krg.toml: migration.postcopy_min_mib is -1, wanted a whole number from 0 to 1073741824',
+    'config-invalid-value',
+    'krg.toml: migration.postcopy_min_mib is -1, expected an integer from 0 to 1073741824.',
   ],
-  [`${NODE}${TLS}peers = 3`, 'krg.toml: tls.peers is no key krg knows'],
-  [`${NODE}${TLS}[peers]\nid = 2`, 'krg.toml: peers is {"id":2}, wanted a list, [[peers]]'],
+  [`${NODE}${TLS}peers = 3`, 'config-unknown-key', 'krg.toml: unknown key tls.peers.'],
+  [
+    `${NODE}${TLS}[peers]\nid = 2`,
+    'config-invalid-value',
+    'krg.toml: peers is {"id":2}, expected an array of tables, [[peers]].',
+  ],
   [
     NODE + TLS + PEER.replace('id = 2', 'id = 1'),
-    "krg.toml: peers[0].id is 1, this node's own: list only the other nodes",
+    'config-peer-is-self',
+    "krg.toml: peers[0].id is 1, which is this node's own ID.",
   ],
-  [NODE + TLS + PEER + PEER, 'krg.toml: peers[1].id is 2, which another peer has'],
-  [NODE + TLS + PEER.replace('"n2"', '"n1"'), 'krg.toml: peers[0].name is "n1", which another node has'],
-  [`${NODE}${TLS}${PEER}port = 0`, 'krg.toml: peers[0].port is 0, wanted a whole number from 1 to 65535'],
-  [`${NODE}${TLS}[balance]\nenable = true`, 'krg.toml: balance.enable is no key krg knows'],
+  [
+    NODE + TLS + PEER + PEER,
+    'config-duplicate-peer',
+    'krg.toml: peers[1].id is 2, which another node already uses.',
+  ],
+  [
+    NODE + TLS + PEER.replace('"n2"', '"n1"'),
+    'config-duplicate-peer',
+    'krg.toml: peers[0].name is "n1", which another node already uses.',
+  ],
+  [
+    `${NODE}${TLS}${PEER}port = 0`,
+    'config-invalid-value',
+    'krg.toml: peers[0].port is 0, expected an integer from 1 to 65535.',
+  ],
+  [`${NODE}${TLS}[balance]\nenable = true`, 'config-unknown-key', 'krg.toml: unknown key balance.enable.'],
   [
     `${NODE}${TLS}[balance]\nintervalMs = 250`,
-    'krg.toml: balance.intervalMs is no key krg knows; it is called balance.interval_ms',
+    'config-misspelled-key',
+    'krg.toml: unknown key balance.intervalMs. Rename it to balance.interval_ms.',
   ],
-  [`${NODE}${TLS}[balance]\nenabled = "yes"`, 'krg.toml: balance.enabled is "yes", wanted true or false'],
+  [
+    `${NODE}${TLS}[balance]\nenabled = "yes"`,
+    'config-invalid-value',
+    'krg.toml: balance.enabled is "yes", expected true or false.',
+  ],
   [
     `${NODE}${TLS}[balance]\ninterval_ms = 1`,
-    'krg.toml: balance.interval_ms is 1, wanted a whole number from 50 to 3600000',
+    'config-invalid-value',
+    'krg.toml: balance.interval_ms is 1, expected an integer from 50 to 3600000.',
   ],
-  [`${NODE}${TLS}[balance]\nspeed = 0`, 'krg.toml: balance.speed is 0, wanted a number above 0'],
+  [
+    `${NODE}${TLS}[balance]\nspeed = 0`,
+    'config-invalid-value',
+    'krg.toml: balance.speed is 0, expected a number above 0.',
+  ],
   [
     `${NODE}${TLS}[balance]\npolicy = "best"`,
-    'krg.toml: balance.policy is "best", wanted "balance", "mosix", "round-robin" or "none"',
+    'config-invalid-value',
+    'krg.toml: balance.policy is "best", expected "balance", "mosix", "round-robin" or "none".',
   ],
   [
     `${NODE}${TLS}[balance]\ninteractive = "maybe"`,
-    'krg.toml: balance.interactive is "maybe", wanted "auto", "yes" or "no"',
+    'config-invalid-value',
+    'krg.toml: balance.interactive is "maybe", expected "auto", "yes" or "no".',
   ],
   [
     `${NODE}${TLS}[balance]\ninteractive_factor = 0.5`,
-    'krg.toml: balance.interactive_factor is 0.5, wanted a number from 1 to 100',
+    'config-invalid-value',
+    'krg.toml: balance.interactive_factor is 0.5, expected a number from 1 to 100.',
   ],
   [
     `${NODE}${TLS}[balance]\nmax_guests = -1`,
-    'krg.toml: balance.max_guests is -1, wanted a whole number from 0 to 65536',
+    'config-invalid-value',
+    'krg.toml: balance.max_guests is -1, expected an integer from 0 to 65536.',
   ],
   [
     `${NODE}id = 2\n${TLS}`,
-    'krg.toml: line 5, column 1 is not TOML: trying to redefine an already defined table or value',
+    'config-syntax-error',
+    'krg.toml: line 5, column 1: invalid TOML: trying to redefine an already defined table or value.',
   ],
-])('%j is refused', (toml, expected) => {
+])('%j is refused', (toml, code, expected) => {
   // key-lines.test.ts has the lines
-  expect(errorMessageOf(toml).replace(/^krg.toml: line \d+: /, 'krg.toml: ')).toBe(expected);
+  const message = errorMessageOf(toml).replace(/^krg.toml: line \d+: /, 'krg.toml: ');
+  expect(message.slice(0, expected.length)).toBe(expected);
+  expect(parseConfig(toml, 'krg.toml')).toMatchObject({ error: { code } });
 });

@@ -8,6 +8,8 @@ import {
 } from '../../../../../agent/platform/config/diff';
 import { keyLines, lineOf } from '../../../../../agent/platform/config/key-lines';
 import { defaultReason } from '../../../../../agent/platform/config/defaults';
+import { refusalLike } from '../../../../helpers/refusal-matchers';
+import { type RefusalCode } from '../../../../../proto/errors';
 
 const NODE = '[node]\nid = 1\nname = "n1"\naddress = "10.77.0.1"\n';
 const TLS = '[tls]\nca = "/tls/ca.pem"\ncert = "/tls/cert.pem"\nkey = "/tls/key.pem"\n';
@@ -52,22 +54,24 @@ test.each([
   expect(lineOf(key, keyLines(TOML))).toBe(line);
 });
 
-test.each([
+test.each<[string, RefusalCode, string]>([
   [
     `${NODE}${TLS}[balance]\nenabled = true\nmax_guests = -1\n`,
-    'line 11: balance.max_guests is -1, wanted a whole number from 0 to 65536',
+    'config-invalid-value',
+    'line 11: balance.max_guests is -1, expected an integer from 0 to 65536.',
   ],
-  [`[node]\nid = 1\nname = "n1"\n${TLS}`, 'line 1: node.address is missing'],
-  [NODE, 'tls is missing'],
-  [`${NODE}${TLS}\n[odd]\n`, 'line 10: odd is no key krg knows'],
+  [`[node]\nid = 1\nname = "n1"\n${TLS}`, 'config-missing-key', 'line 1: node.address is missing.'],
+  [NODE, 'config-missing-key', 'tls is missing.'],
+  [`${NODE}${TLS}\n[odd]\n`, 'config-unknown-key', 'line 10: unknown key odd.'],
   [
     `${NODE}${TLS}[[peers]]\nid = 2\nname = "b"\naddress = "b"\n[[peers]]\nid = 2\nname = "c"\naddress = "c"\n`,
-    'line 14: peers[1].id is 2, which another peer has',
+    'config-duplicate-peer',
+    'line 14: peers[1].id is 2, which another node already uses.',
   ],
-])('an error names the line: %#', (toml, expected) => {
+])('an error names the line: %#', (toml, code, expected) => {
   expect(parseConfig(toml, 'krg.toml')).toMatchObject({
     ok: false,
-    error: { message: `krg.toml: ${expected}` },
+    error: refusalLike(code, `krg.toml: ${expected}`),
   });
 });
 
@@ -106,7 +110,7 @@ test('what can change while the agent runs changes in place, the rest is said to
     running.peers,
   ]).toEqual([false, false, 'copy', 7700, []]);
   expect(changes.map(describeChange)).toContain(
-    'node.port is 7000 instead of 7700 in the file: that takes effect when krgd is started anew',
+    'node.port changed from 7700 to 7000 (takes effect after krgd restarts)',
   );
-  expect(changes.map(describeChange)).toContain('balance.speed is nothing instead of 2');
+  expect(changes.map(describeChange)).toContain('balance.speed changed from 2 to unset');
 });

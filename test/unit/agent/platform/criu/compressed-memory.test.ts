@@ -66,6 +66,8 @@ test('what an earlier save has in common with it stays as that has it', async ()
 test('packed memory that is damaged is told, and nothing is left of the copy', async () => {
   await compressMemory(checkpointDir);
   writeFileSync(join(checkpointDir, 'pages-1.img.zst'), 'damaged');
-  await expect(makeDecompressedCopy(checkpointDir)).rejects.toThrow(/pages-1.img.zst cannot be unpacked: /);
+  await expect(makeDecompressedCopy(checkpointDir)).rejects.toThrow(
+    /pages-1.img.zst could not be decompressed: /,
+  );
   expect(readdirSync(tempDir)).toEqual(['v1']);
 });

@@ -13,6 +13,6 @@ test('a CRIU that was too slow once is asked again', async () => {
   const features = new CriuFeatures([program], journal, ['false'], { timeoutMs: 1000, retryMs: 10 });
   await features.probe();
   expect(features.has(DIRTY_TRACKING)).toBe(true);
-  expect(journalLines).toEqual(['memory can be sent ahead of a move (pre-copy)']);
+  expect(journalLines).toEqual(['pre-copy is available']);
   rmSync(directory, { recursive: true });
 });

@@ -27,7 +27,7 @@ test('memory of a user’s program cannot follow where a userfaultfd is for root
     postcopyUnavailableReason('n2', true, true),
   ]).toEqual(['', '']);
   expect(postcopyUnavailableReason('n2', true, false)).toBe(
-    'n2 has no /dev/userfaultfd, without which memory of users cannot follow',
+    'n2 has no /dev/userfaultfd, which postcopy requires for non-root processes',
   );
 });
 

@@ -54,7 +54,7 @@ test('a round that is sent again begins anew', () => {
 });
 
 test.each([0, 100, -1, 1.5])('there is no round %d', (round) => {
-  expect(() => createRoundDirectory(imageDir, round)).toThrow(`there is no round ${round}`);
+  expect(() => createRoundDirectory(imageDir, round)).toThrow(`invalid pre-copy round ${round}`);
 });
 
 test('at the source only the contents of pages go once they are sent, and everything when it was in vain', () => {

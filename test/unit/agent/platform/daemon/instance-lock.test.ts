@@ -14,7 +14,7 @@ test("a run directory is one agent's until that ends, and no other user can hold
   });
   try {
     await once(lockHolder.stdout, 'data');
-    expect(() => acquireInstanceLock(directory)).toThrow(`another krgd is running with ${directory}`);
+    expect(() => acquireInstanceLock(directory)).toThrow(`another krgd is already using ${directory}`);
     lockHolder.stdin.end();
     await once(lockHolder, 'exit');
     rmSync(file);

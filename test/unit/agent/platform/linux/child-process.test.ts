@@ -7,7 +7,7 @@ test('a helper that does not come up is an error with its own words, or its stat
     /^no room$/,
   );
   await expect(startDaemon('krg-x', ['/bin/sh', '-c', 'exit 3'])).rejects.toThrow(
-    /^krg-x ended with status 3$/,
+    /^krg-x exited with status 3$/,
   );
   await expect(startDaemon('krg-x', ['/nowhere'])).rejects.toThrow('ENOENT');
 });

@@ -45,9 +45,9 @@ test('a frame goes on as it came, and its front says whom it is for, wherever it
 test('an impossible length is an error, not a wait for gigabytes', () => {
   const bad = encodeFrame(FRAME.data);
   bad.writeUInt32LE(0x7fffffff, 0);
-  expect(() => new FrameReader().push(bad)).toThrow(/impossible length/);
+  expect(() => new FrameReader().push(bad)).toThrow(/invalid length/);
   bad.writeUInt32LE(0, 0);
-  expect(() => new FrameReader().push(bad)).toThrow(/impossible length/);
+  expect(() => new FrameReader().push(bad)).toThrow(/invalid length/);
 });
 
 test('a frame of a shim finds its deputy by channel or PID; agents keep their own frames', () => {

@@ -3,15 +3,16 @@ import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { checkSignalPermission } from '../../../../../agent/platform/native/may-signal';
 import { scratchDirectory } from '../../../../helpers/migration';
+import { refusalLike } from '../../../../helpers/refusal-matchers';
 
 const scratch = scratchDirectory();
 afterAll(() => scratch.remove());
 
 test.each([
   ['0 and 3 (it has ended)', '0\n3\n', undefined],
-  ['1', '0\n1\n', /^\(11\): Operation not permitted$/],
-  ['nothing', '', /^nobody could say whether user 1234 may do this: /],
-  ['too little', '0\n', /^nobody could say whether user 1234 may do this: /],
+  ['1', '0\n1\n', refusalLike('process-not-permitted', 11)],
+  ['nothing', '', refusalLike('unexpected-error', 'permissions of user', 1234)],
+  ['too little', '0\n', refusalLike('unexpected-error', 'permissions of user', 1234)],
 ])('krg-procctl says %s', async (_label, output, expected) => {
   const program = join(scratch.path, 'krg-procctl');
   writeFileSync(program, `#!/bin/sh\nprintf '${output.replaceAll('\n', '\\n')}'\n`);
@@ -25,5 +26,5 @@ test.each([
     ],
   );
   if (expected === undefined) expect(refusal).toBeUndefined();
-  else expect(refusal?.message).toMatch(expected);
+  else expect(refusal).toEqual(expected);
 });

@@ -1,6 +1,7 @@
 // The rights of a program that is born elsewhere: the kernel's word against its own.
 import { withKernelCredentials } from '../../../../../agent/platform/native/program-credentials';
 import type { ProcessSnapshot } from '../../../../../agent/platform/linux/proc/process-snapshot';
+import { refusalLike } from '../../../../helpers/refusal-matchers';
 
 const NO_CAPABILITIES = '0000000000000000';
 const USER = { uid: 1000, gid: 100, pid: 9 };
@@ -103,16 +104,20 @@ test('root’s program says more of itself, but not which user it is', () => {
 });
 
 test.each([
-  ['it has become a setuid program', { Uid: '1000\t0\t0\t0' }, /^it has rights of several users/],
-  ['it has become a setgid program', { Gid: '100\t42\t42\t42' }, /^it has rights of several users/],
-  ['it has become another user’s', { Uid: '0\t0\t0\t0' }, /^it has rights of several users/],
-  ['it has become a program with capabilities', { CapPrm: '0000000000002000' }, /^it has capabilities/],
-])('who made the connection does not speak for it when %s', (_label, changes, sentence) => {
+  ['it has become a setuid program', { Uid: '1000\t0\t0\t0' }, refusalLike('mixed-credentials')],
+  ['it has become a setgid program', { Gid: '100\t42\t42\t42' }, refusalLike('mixed-credentials')],
+  ['it has become another user’s', { Uid: '0\t0\t0\t0' }, refusalLike('mixed-credentials')],
+  [
+    'it has become a program with capabilities',
+    { CapPrm: '0000000000002000' },
+    refusalLike('extra-linux-capabilities'),
+  ],
+])('who made the connection does not speak for it when %s', (_label, changes, expected) => {
   expect(
     withKernelCredentials(encodeProgram('arg=sh', 'leads=none'), kernelState(changes), USER),
   ).toMatchObject({
     ok: false,
-    error: { kind: 'cannot-move', message: expect.stringMatching(sentence) as string },
+    error: expected,
   });
 });
 
@@ -136,7 +141,7 @@ test('securebits are believed of nobody who could not set them', () => {
     withKernelCredentials(encodeProgram('arg=sh', 'secure=4:0', 'leads=none'), kernelState(), USER),
   ).toMatchObject({
     ok: false,
-    error: { kind: 'cannot-move' },
+    error: refusalLike('securebits-unverifiable'),
   });
   expect(
     strings(

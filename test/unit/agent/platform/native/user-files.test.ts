@@ -28,8 +28,8 @@ afterEach(() => rmSync(directory, { recursive: true }));
 afterAll(() => files.close());
 
 test('words of other nodes bring no question of their own', async () => {
-  const injected = '0.11=1\0\0kernel\0';
-  await expect(files.run(['options', `${process.pid}:0`, injected])).rejects.toThrow('with a NUL');
+  const injected = '0.11=1\0\0boot-id\0';
+  await expect(files.run(['options', `${process.pid}:0`, injected])).rejects.toThrow('contains a NUL byte');
 });
 
 test('a name is looked up with the rights of its user, below the directory that stands for /', async () => {
@@ -75,7 +75,7 @@ time.sleep(60)`;
   const [address = '', slave, device] = output.split(' ');
   const outerPid = child.pid ?? 0;
   expect(await files.terminal(outerPid, Number(slave))).toMatch(/^0:0:0:0:[0-9a-f]{72}$/);
-  await expect(files.terminal(outerPid, Number(device))).rejects.toThrow('is no terminal any more');
+  await expect(files.terminal(outerPid, Number(device))).rejects.toThrow('is no longer a terminal');
   expect(
     await files.readTimespecs([
       { outerPid, address: BigInt(address) },

@@ -13,8 +13,8 @@ test('it is told once while it stays the same but for its figures, and kept as i
   rejections.logAndStore(7, { node: 'n2', reason: 'n2 has 3.1 runnable by now', timeMs: 500 });
   rejections.logAndStore(0, { node: 'n2', reason: 'n2 has 3.1 runnable by now', timeMs: 600 });
   expect(journalLines).toEqual([
-    'refused n2 did not take 7: n2 has 2.0 runnable by now',
-    'refused n2 did not take a program that was about to begin: n2 has 3.1 runnable by now',
+    'refused n2 rejected 7: n2 has 2.0 runnable by now',
+    'refused n2 rejected a launch: n2 has 3.1 runnable by now',
   ]);
   rejections.logAndStore(7, { node: 'n3', reason: 'n3 is draining', timeMs: 700 });
   rejections.logAndStore(7, { node: 'n2', reason: 'n2 has 4.0 runnable by now', timeMs: 20_000 });

@@ -5,6 +5,7 @@ import type { DrainEvent, DrainRequest__Output } from '../../../../../proto';
 import { DrainService } from '../../../../../agent/scheduling/drain/drain-service';
 import type { ClusterContext } from '../../../../../agent/cluster/membership/cluster-context';
 import { PowerControl } from '../../../../../agent/scheduling/drain/power';
+import { refusalLike } from '../../../../helpers/refusal-matchers';
 
 // Nothing is ended: what would come before that never does.
 jest.mock('node:timers/promises', () => ({ setTimeout: () => new Promise(() => undefined) }));
@@ -45,7 +46,7 @@ test('one that never says that it is empty is not awaited for ever; one that is 
   const drained = drainEvents({ cordon: true }, [{ done: true }]);
   await jest.advanceTimersByTimeAsync(3_600_000);
   expect(silent.at(-1)).toMatchObject({
-    refusal: { kind: 'unreachable', message: 'n2 has not finished within 10 min' },
+    refusal: refusalLike('drain-timeout', 'n2', '10 min'),
   });
   expect(drained).toEqual([{ done: true }]);
 });

@@ -29,7 +29,7 @@ async function placementStrategy(workMs: number): Promise<string> {
   const path = join(scratch.path, record);
   mkdirSync(path);
   writeFileSync(join(path, 'cgroup.procs'), `${process.pid}\n`);
-  const monitorScript = `echo ready; echo life 7 work ${workMs}; echo ask 1 ${process.pid} work 0; cat >/dev/null`;
+  const monitorScript = `echo ready; echo exited 7 work ${workMs}; echo query 1 ${process.pid} work 0; cat >/dev/null`;
   writeFileSync(join(scratch.path, 'krg-exec-watch'), `#!/bin/sh\n${monitorScript}\n`, { mode: 0o755 });
   const agent = {
     nativeDirectory: scratch.path,

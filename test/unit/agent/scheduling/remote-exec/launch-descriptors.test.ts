@@ -12,6 +12,7 @@ import type { ChannelPlan } from '../../../../../agent/platform/native/channel';
 import { resolveExecutables } from '../../../../../agent/scheduling/remote-exec/executable';
 import { readFileCredentials, type ProcFd } from '../../../../../agent/platform/linux/proc/proc';
 import { UserFiles } from '../../../../../agent/platform/native/user-files';
+import { refusalLike } from '../../../../helpers/refusal-matchers';
 
 const PIPE = 0o010600;
 const DEVICE = 0o020666;
@@ -100,7 +101,7 @@ test('of home, for a program that sees other files: streams, one for each open f
   );
   expect(both).toMatchObject({
     ok: false,
-    error: { message: 'it has /home/base open for reading and writing, which is at its home' },
+    error: refusalLike('launch-read-write-file', '/home/base'),
   });
 });
 
@@ -128,10 +129,7 @@ test.each([
 ])('%s cannot be opened by name', (link, overrides) => {
   expect(encodeDescriptors([fd(4, link, overrides)], [], new Map())).toMatchObject({
     ok: false,
-    error: {
-      kind: 'cannot-move',
-      message: `it has ${link} open, which cannot be opened by name (descriptor 4)`,
-    },
+    error: refusalLike('launch-descriptor-without-path', link, 4),
   });
 });
 

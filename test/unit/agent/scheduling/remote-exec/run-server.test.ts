@@ -101,7 +101,7 @@ test.each([
 
 test('where none of them takes it, it is refused', async () => {
   expect(await sendRunRequest(`run pid=${PID} placement=auto allow=4,5`)).toEqual({
-    reply: expect.stringMatching(/^no \d+ no node that it may run on takes it now/),
+    reply: expect.stringMatching(/^no \d+ .*\[no-allowed-node-available\]/),
     targets: [],
   });
 });

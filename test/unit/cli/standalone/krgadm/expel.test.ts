@@ -34,7 +34,7 @@ test('says what went where and that the node is empty', async () => {
   events = [{ nodeName: 'alpha' }, { treeCount: 1 }, MIGRATED];
   expect(await runTool(krgadm, ['nodes', 'expel'])).toEqual({
     status: 0,
-    out: '1/1 65602 (awk) runs on beta\nalpha is empty: 1 process left\n',
+    out: '1/1 65602 (awk) migrated to beta\nalpha drained: 1 process migrated\n',
     err: '',
   });
   expect(lastRequest).toMatchObject({ node: '', all: false });
@@ -48,7 +48,7 @@ test('what cannot move stays with its reason, which is no failure', async () => 
   ];
   expect(await runTool(krgadm, ['nodes', 'expel', 'alpha', '--all'])).toEqual({
     status: 0,
-    out: '65603 (ssh) stays: it has a TCP connection\nalpha: 0 processes left, 1 that cannot move stays\n',
+    out: '65603 (ssh) not migrated: it has a TCP connection\nalpha: 0 processes migrated, 1 not migratable\n',
     err: '',
   });
   expect(lastRequest).toMatchObject({ node: 'alpha', all: true });
@@ -63,7 +63,7 @@ test('what could move and stays makes it fail', async () => {
   ];
   expect(await runTool(krgadm, ['nodes', 'expel'])).toMatchObject({
     status: 1,
-    out: expect.stringContaining('alpha is not empty: 1 process left, 1 that could move stays\n') as string,
+    out: expect.stringContaining('alpha not drained: 1 process migrated, 1 remaining\n') as string,
   });
 });
 
@@ -77,7 +77,7 @@ test('what a program or another node calls itself draws nothing on the terminal'
   ];
   expect(await runTool(krgadm, ['nodes', 'expel'])).toEqual({
     status: 0,
-    out: '1/2 65602 (?[2J) runs on ?[2J\n65603 (?[2J) stays: ?[2J\nalpha?[2J: 1 process left, 1 that cannot move stays\n',
+    out: '1/2 65602 (?[2J) migrated to ?[2J\n65603 (?[2J) not migrated: ?[2J\nalpha?[2J: 1 process migrated, 1 not migratable\n',
     err: '',
   });
 });
@@ -97,7 +97,7 @@ test('an interrupt is passed on, and the end of what is under way awaited', asyn
   afterEvents = () => process.emit('SIGINT');
   expect(await runTool(krgadm, ['nodes', 'expel'])).toEqual({
     status: 1,
-    out: 'no further moves begin; waiting for those under way\n1/2 65602 (awk) runs on beta\nalpha: interrupted, 1 process left\n',
+    out: 'interrupted; waiting for migrations in progress\n1/2 65602 (awk) migrated to beta\nalpha: interrupted, 1 process migrated\n',
     err: '',
   });
 });

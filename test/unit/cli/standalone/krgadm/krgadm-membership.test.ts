@@ -9,6 +9,8 @@ import {
 import type { NodeStatus, Refusal__Output } from '../../../../../proto';
 import { runTool } from '../captured-terminal';
 import { startFakeAgent, type FakeAgent } from '../fake-agent';
+import { refusalLike, refusalStderr } from '../../../../helpers/refusal-matchers';
+import { type RefusalCode } from '../../../../../proto/errors';
 
 const node = (id: number, state = 'online'): { id: number; name: string; state: string } => ({
   id,
@@ -76,15 +78,15 @@ test.each([
   expect(chosen.ok && chosen.value.map(({ id }) => id)).toEqual(ids);
 });
 
-test.each([
-  [{ nodes: '4' }, "Unable to suppress node 4 (must be 'online')."],
-  [{ nodes: '1-2' }, 'Unable to suppress current node.'],
-  [{ count: '3' }, 'Not enough nodes to remove. Aborting.'],
-  [{ total: '9' }, 'Not enough nodes to remove. Aborting.'],
-])('%j chooses nobody', (selection, message) => {
+test.each<[object, RefusalCode, string]>([
+  [{ nodes: '4' }, 'remove-offline-node', "Unable to suppress node 4 (must be 'online')."],
+  [{ nodes: '1-2' }, 'remove-first-node', 'Unable to suppress current node.'],
+  [{ count: '3' }, 'too-few-nodes-to-remove', 'Not enough nodes to remove. Aborting.'],
+  [{ total: '9' }, 'too-few-nodes-to-remove', 'Not enough nodes to remove. Aborting.'],
+])('%j chooses nobody', (selection, code, message) => {
   expect(selectNodesToRemove(selection, FOUR_NODES, 1, false)).toMatchObject({
     ok: false,
-    error: { message },
+    error: refusalLike(code, message),
   });
 });
 
@@ -92,16 +94,19 @@ test('with force a node that is down can be removed; alone there is nobody', () 
   expect(selectNodesToRemove({ nodes: '4' }, FOUR_NODES, 1, true)).toMatchObject({ ok: true });
   expect(selectNodesToRemove({ all: true }, [node(1)], 1, false)).toMatchObject({
     ok: false,
-    error: { message: 'No online node to remove.' },
+    error: refusalLike('no-node-to-remove', 'No online node to remove.'),
   });
 });
 
 test('one option, and only one', () => {
-  expect(validateSelection({ nodes: '1', all: true })).toBe(
-    'Only one of --all, --count, --total or --nodes option is supported. Aborting.',
+  expect(validateSelection({ nodes: '1', all: true })).toEqual(
+    refusalLike(
+      'conflicting-node-selection',
+      'Only one of --all, --count, --total or --nodes option is supported. Aborting.',
+    ),
   );
-  expect(validateSelection({})).toMatch(/^One and only one/);
-  expect(validateSelection({ count: 'x' })).toBe('"x" is not a number of nodes.');
+  expect(validateSelection({})).toEqual(refusalLike('missing-node-selection', /^One and only one/));
+  expect(validateSelection({ count: 'x' })).toEqual(refusalLike('invalid-node-count', '"x"'));
   expect(validateSelection({ count: '2' })).toBeUndefined();
 });
 
@@ -119,8 +124,8 @@ test('who is waited for may be unknown yet', () => {
 test('del empties a node, has it removed, and says so in the old words', async () => {
   expect(await runTool(krgadm, ['nodes', 'del', '-n', '3'])).toEqual({
     status: 0,
-    out: '7 (vi) runs on n1\nRemoving nodes [3]... done\n',
-    err: 'krgadm: node n9 did not answer; it hears of this when it is back\n',
+    out: '7 (vi) migrated to n1\nRemoving nodes [3]... done\n',
+    err: 'krgadm: node n9 did not answer; it will learn of the removal when it reconnects\n',
   });
   expect([drainRequests, removed]).toEqual([[{ node: 'n3', leave: true }], [3]]);
 });
@@ -130,8 +135,10 @@ test('a node that something cannot leave stays, unless it is forced', async () =
   const result = await runTool(krgadm, ['nodes', 'del', '-n', '3']);
   expect(result).toMatchObject({
     status: 1,
-    out: '7 (vi) stays: it uses a device\n',
-    err: 'krgadm: n3 stays in the cluster, and takes processes again: 1 process could not be moved\n',
+    out: '7 (vi) not migrated: it uses a device\n',
+    err: expect.stringMatching(
+      refusalStderr('krgadm', 'removal-drain-incomplete', 'n3', '1 process could not be migrated'),
+    ) as string,
   });
   expect(removed).toEqual([]);
   expect(await runTool(krgadm, ['nodes', 'del', '-n', '3', '--force'])).toMatchObject({ status: 0 });

@@ -4,6 +4,7 @@ import type { NodeList } from '../../../../../proto';
 import { runTool } from '../captured-terminal';
 import { startFakeAgent, type FakeAgent } from '../fake-agent';
 import { sampleEntry, sampleNode } from '../samples';
+import { refusalStderr } from '../../../../helpers/refusal-matchers';
 
 const NODES = [
   sampleNode({ id: 10, name: 'gamma', state: 'unreachable', load: 9 }),
@@ -89,7 +90,7 @@ test('prints everything known about the nodes as a table', async () => {
   const { status, out, err } = await runTool(krgadm, ['nodes', 'status', '--long']);
   expect({ status, err }).toEqual({
     status: 0,
-    err: 'krgadm: user 1000 is alice on alpha and bob on gamma: no program of theirs moves between these\nkrgadm: node beta did not say in time what it is made of; ask again\n',
+    err: 'krgadm: user 1000 is alice on alpha and bob on gamma: processes of this user cannot migrate between these nodes\nkrgadm: node beta did not report its hardware in time; try again\n',
   });
   expect(out).toBe(
     [
@@ -98,7 +99,7 @@ test('prints everything known about the nodes as a table', async () => {
       ' 2 beta  10.77.0.2:7077  online      0.00    1  1.25 1023M/1.0G      0      0',
       '10 gamma 10.77.0.10:7077 unreachable    -    -     -          -      -      -',
       '',
-      'NODE  PART      WHAT',
+      'NODE  PART      DESCRIPTION',
       'alpha machine   Dell Inc. PowerEdge R640',
       'alpha processor 32 x Intel Xeon Gold 6130',
       'alpha memory    32G',
@@ -130,7 +131,9 @@ test('a cluster without an agent here is down, which is an answer and no error',
     expect(await runTool(krgadm, ['cluster', 'start'])).toEqual({
       status: 1,
       out: 'Starting cluster... fail (cluster not running)\n',
-      err: 'krgadm: cannot reach the agent at /nonexistent/krgd.sock: is krgd running?\n',
+      err: expect.stringMatching(
+        refusalStderr('krgadm', 'agent-not-running', '/nonexistent/krgd.sock'),
+      ) as string,
     });
   } finally {
     process.env['KRG_SOCKET'] = agent.socketPath;
@@ -161,7 +164,7 @@ test('names the nodes that could not be told and exits 1', async () => {
   expect(await runTool(krgadm, ['cluster', 'stop', '--stay'])).toEqual({
     status: 1,
     out: 'Stopping cluster... done\n',
-    err: 'krgadm: node gamma did not answer; it goes on as before, so repeat this when it is back\n',
+    err: 'krgadm: node gamma did not answer; its setting is unchanged, so repeat this command when it is online\n',
   });
 });
 
@@ -179,7 +182,7 @@ test('prints only the newest entries when asked to', async () => {
 });
 
 test.each([
-  [['log', '-n', '0'], /^krgadm: "0" is not a number of lines; write a number from 1/],
+  [['log', '-n', '0'], /^krgadm: invalid line count "0"; use a number from 1/],
   [['foo'], /^krgadm: unknown command 'foo'; see krgadm --help\n$/],
   [
     ['cluster', 'foo'],

@@ -7,6 +7,7 @@ import { updateAll } from '../../../../../cli/standalone/krgadm/image-update';
 import type { Terminal } from '../../../../../cli/in-agent/command';
 import { runTool } from '../captured-terminal';
 import { startFakeAgent, type FakeAgent } from '../fake-agent';
+import { refusalStderr } from '../../../../helpers/refusal-matchers';
 
 const GUEST = { pid: 65602, comm: 'awk', target: 'n1' };
 
@@ -61,8 +62,8 @@ test('an interrupt while a machine boots says what becomes of its guests', async
   interruptAt = 'boot';
   expect(await runTool(krgadm, ['nodes', 'reboot', 'n2'])).toEqual({
     status: 1,
-    out: '65602 (awk) runs on n1\nn2 reboots\n',
-    err: 'krgadm: interrupted: n2 reboots; what was on it runs where it is now\n',
+    out: '65602 (awk) migrated to n1\nn2 is rebooting\n',
+    err: expect.stringMatching(refusalStderr('krgadm', 'reboot-wait-interrupted', 'n2')) as string,
   });
 });
 
@@ -70,15 +71,15 @@ test('an interrupt while guests come back names those that do not', async () => 
   interruptAt = 'return';
   expect(await runTool(krgadm, ['nodes', 'reboot', 'n2'])).toEqual({
     status: 1,
-    out: expect.stringMatching(/\nn2 is back .*\n65602 \(awk\) stays where it is: interrupted\n$/) as string,
-    err: 'krgadm: interrupted\n',
+    out: expect.stringMatching(/\nn2 is back .*\n65602 \(awk\) not migrated back: interrupted\n$/) as string,
+    err: expect.stringMatching(refusalStderr('krgadm', 'guest-return-interrupted', 'n2')) as string,
   });
 });
 
 test.each<[string, string[], string[], string]>([
   ['one that refuses', ['2'], [], 'done: n3, n4; failed: n2'],
   ['one that does not come back', [], ['3'], 'done: n2, n4; failed: n3'],
-  ['an image that does not boot', [], ['2', '3', '4'], 'done: none; failed: n2, n3; not begun: n4'],
+  ['an image that does not boot', [], ['2', '3', '4'], 'done: none; failed: n2, n3; not started: n4'],
 ])('an update of all machines and %s', async (_label, refusingNodes, lostNodes, summary) => {
   const booted = new Set<string>();
   const node = (id: number): object => {

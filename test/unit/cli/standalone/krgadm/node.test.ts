@@ -5,6 +5,7 @@ import type { DrainRequest__Output, SchedulerRequest__Output } from '../../../..
 import { runTool } from '../captured-terminal';
 import { startFakeAgent, type FakeAgent } from '../fake-agent';
 import { sampleNode } from '../samples';
+import { refusalStderr, refusalText } from '../../../../helpers/refusal-matchers';
 
 let agent: FakeAgent;
 let requests: (SchedulerRequest__Output | DrainRequest__Output)[] = [];
@@ -71,11 +72,26 @@ test.each([
 
 test.each([
   [['isup', '3'], 1, 'no\n', ''],
-  [['getload', '3'], 1, '', 'mosctl: node3 is dead\n'],
-  [['getmem', '4'], 1, '', 'mosctl: node4 is quiet: ask there\n'],
-  [['stay', 'node9'], 1, '', expect.stringContaining('there is no node called "node9"') as string],
-  [['stay', '1', '2'], 2, '', 'mosctl: "2" is one word too many; wanted one node, or none for this one\n'],
-  [['setspeed'], 2, '', expect.stringContaining('setspeed wants the speed') as string],
+  [
+    ['getload', '3'],
+    1,
+    '',
+    expect.stringMatching(refusalStderr('mosctl', 'node-load-unavailable', 'node3 is dead')) as string,
+  ],
+  [
+    ['getmem', '4'],
+    1,
+    '',
+    expect.stringMatching(refusalStderr('mosctl', 'node-load-hidden', 'node4')) as string,
+  ],
+  [['stay', 'node9'], 1, '', expect.stringContaining('there is no node named "node9"') as string],
+  [
+    ['stay', '1', '2'],
+    2,
+    '',
+    expect.stringMatching(refusalStderr('mosctl', 'too-many-node-arguments', '"2"')) as string,
+  ],
+  [['setspeed'], 2, '', expect.stringMatching(refusalText('speed-required')) as string],
   [['getyard'], 2, '', expect.stringContaining("'getyard' is invalid") as string],
 ])('%j ends with %d', async (argv, status, out, err) => {
   expect(await runTool(mosctl, argv)).toEqual({ status, out, err });
@@ -93,17 +109,22 @@ test.each([
 });
 
 test.each([
-  ['expel', 'block', { guestsOnly: true, bringHome: false }, 'node1 has guests: 1 process left, 1 stays\n'],
+  [
+    'expel',
+    'block',
+    { guestsOnly: true, bringHome: false },
+    'node1 still has guests: 1 process migrated, 1 remaining\n',
+  ],
   [
     'bring',
     'lstay',
     { guestsOnly: false, bringHome: true },
-    'node1 has processes elsewhere: 1 process came, 1 stays away\n',
+    'node1 still has remote processes: 1 process returned, 1 still remote\n',
   ],
 ])('%s first sets %s, and says who moved and who did not', async (verb, name, request, summary) => {
   expect(await runTool(mosctl, [verb, '1'])).toEqual({
     status: 1,
-    out: `7 (vi) stays: it uses a device\n1/2 8 (awk) runs on node2\n${summary}`,
+    out: `7 (vi) not migrated: it uses a device\n1/2 8 (awk) migrated to node2\n${summary}`,
     err: '',
   });
   expect(requests).toMatchObject([

@@ -4,6 +4,7 @@ import type { DrainEvent, NodeStatus } from '../../../../../proto';
 import { krgadm } from '../../../../../cli/standalone/krgadm/krgadm';
 import { runTool } from '../captured-terminal';
 import { startFakeAgent, type FakeAgent } from '../fake-agent';
+import { refusalStderr } from '../../../../helpers/refusal-matchers';
 
 const RETURNED_HOME = { pid: 65602, comm: 'awk', target: 'n1' };
 const STUCK = { pid: 65603, comm: 'ssh', reason: 'it has a TCP connection', migratable: true };
@@ -46,7 +47,7 @@ test.each([
 ])('%s ends the nodes while they take nobody in', async (verb, progressText) => {
   expect(await runTool(krgadm, ['cluster', verb])).toEqual({
     status: 0,
-    out: `65602 (awk) runs on n1\n${progressText} cluster... done\n`,
+    out: `65602 (awk) migrated to n1\n${progressText} cluster... done\n`,
     err: '',
   });
   expect(actions.slice(0, 3)).toEqual(['1 home', '2 home', verb]); // n3 is down
@@ -56,7 +57,7 @@ test('who hosts tasks only is left alone, with a word', async () => {
   extraNodes = [{ id: 4, name: 'laptop', state: 'online', admission: 'tasks' }];
   expect(await runTool(krgadm, ['cluster', 'reboot'])).toMatchObject({
     status: 0,
-    out: 'laptop hosts tasks only and is left alone\n65602 (awk) runs on n1\nRebooting cluster... done\n',
+    out: 'laptop skipped: rootless agent\n65602 (awk) migrated to n1\nRebooting cluster... done\n',
   });
   expect(actions).toEqual(['1 home', '2 home', 'reboot']);
   extraNodes = [];
@@ -66,15 +67,17 @@ test('what cannot come home keeps the cluster up, unless it is forced', async ()
   events = [RETURNED_HOME, STUCK];
   expect(await runTool(krgadm, ['cluster', 'poweroff'])).toEqual({
     status: 1,
-    out: '65602 (awk) runs on n1\n65603 (ssh) stays: it has a TCP connection\nShutting down cluster... fail\n',
-    err: 'krgadm: 1 process could not be moved: the cluster runs on, and its nodes take processes again; --force ends it all the same\n',
+    out: '65602 (awk) migrated to n1\n65603 (ssh) not migrated: it has a TCP connection\nShutting down cluster... fail\n',
+    err: expect.stringMatching(
+      refusalStderr('krgadm', 'shutdown-drain-incomplete', '1 process could not be migrated'),
+    ) as string,
   });
   expect(actions).not.toContain('poweroff');
   unreachable = ['n3'];
   expect(await runTool(krgadm, ['cluster', 'poweroff', '--force'])).toMatchObject({
     status: 1,
     out: expect.stringMatching(/\.\.\. done\n$/) as string,
-    err: 'krgadm: node n3 did not say that it ends; it is left as it is\n',
+    err: 'krgadm: node n3 did not acknowledge the poweroff request and may still be running\n',
   });
   expect(actions).toContain('poweroff');
 });
@@ -83,8 +86,8 @@ test('an interrupt takes it back', async () => {
   shouldInterrupt = true;
   expect(await runTool(krgadm, ['cluster', 'reboot'])).toEqual({
     status: 1,
-    out: 'no further moves begin; waiting for those under way\n65602 (awk) runs on n1\nRebooting cluster... fail\n',
-    err: 'krgadm: interrupted: the cluster runs on, and its nodes take processes again\n',
+    out: 'interrupted; waiting for migrations in progress\n65602 (awk) migrated to n1\nRebooting cluster... fail\n',
+    err: expect.stringMatching(refusalStderr('krgadm', 'shutdown-interrupted')) as string,
   });
   expect(actions).not.toContain('reboot');
 });
@@ -92,14 +95,14 @@ test('an interrupt takes it back', async () => {
 test('stop switches automatic migration off when all are home, and says who is not', async () => {
   expect(await runTool(krgadm, ['cluster', 'stop'])).toEqual({
     status: 0,
-    out: '65602 (awk) runs on n1\nStopping cluster... done\n',
+    out: '65602 (awk) migrated to n1\nStopping cluster... done\n',
     err: '',
   });
   expect(actions.slice(0, 3)).toEqual(['1 home', '2 home', 'balance false']);
   events = [STUCK];
   expect(await runTool(krgadm, ['cluster', 'stop'])).toMatchObject({
     status: 1,
-    err: 'krgadm: 1 process could not be moved: what is not home runs on where it is\n',
+    err: 'krgadm: 1 process could not be migrated; processes that did not return home keep running on their current nodes\n',
   });
 });
 

@@ -49,7 +49,7 @@ test('ends bars in eighths of a line where the terminal can show them', () => {
 
 test('draws memory as used and free, with totals and dead nodes', () => {
   expect(frame({ metric: 'memory', dead: true, totals: true }, 12, 64)).toEqual([
-    'MEMORY  used (solid) of all there is (+)',
+    'MEMORY  used (solid) of total (+)',
     '       |  2.0G/8.0G     2.0G/8.0G     7.0G/8.0G',
     '  8.0G |   ++++++++      ++++++++      ++++++++',
     '       |   ++++++++      ++++++++      ########',
@@ -67,7 +67,7 @@ test('draws memory as used and free, with totals and dead nodes', () => {
 test('raw memory counts caches, and says so when an agent does not tell', () => {
   const nodes = [sampleNode({ memUnusedBytes: 2 ** 30 }), sampleNode({ id: 2, memUnusedBytes: 0 })];
   const lines = frame({ metric: 'raw' }, 12, 60, nodes);
-  expect(lines[0]).toBe('RAW MEMORY  used, caches too (solid), of all there is (+)');
+  expect(lines[0]).toBe('RAW MEMORY  used including caches (solid) of total (+)');
   expect(lines.join('\n')).toContain('7.0G/8.0G');
   expect(lines[8]).toBe('       |   ########         ?');
 });
@@ -229,7 +229,7 @@ test.each<[Partial<View>, Partial<(typeof NODES)[number]>, Tone]>([
 
 test('says in one line what is known of the selected node, whose label is under the cursor', () => {
   const lines = frame({ selected: 2 }, 16, 80);
-  expect(lines.at(-2)).toBe('node2 (2) online, load 0.50, 4x1.50, memory 2.0G/8.0G, guests 0, away 0');
+  expect(lines.at(-2)).toBe('node2 (2) online, load 0.50, 4x1.50, memory 2.0G/8.0G, guests 0, remote 0');
   const cursor = renderFrame(stateOf(NODES, { selected: 2 }), { rows: 16, columns: 80 }, NOW_MS)
     .flat()
     .filter(({ tone }) => tone === 'cursor');
@@ -243,13 +243,15 @@ test('says that the agent is gone, and how old the figures are', () => {
     80,
     NOW_MS + 12_000,
   );
-  expect(lines[0]).toMatch(/ figures 12 s old$/);
-  expect(lines.at(-1)).toBe('agent not reachable, trying again (cannot reach? the agent)');
+  expect(lines[0]).toMatch(/ data 12 s old$/);
+  expect(lines.at(-1)).toBe('agent unreachable, retrying (cannot reach? the agent)');
 });
 
 test('says so when there is nothing to draw', () => {
-  expect(frame({}, 10, 60, []).join('\n')).toContain('no node is known yet');
-  expect(frame({}, 10, 60, NODES.slice(3)).join('\n')).toContain('no node answers; press d to see which');
+  expect(frame({}, 10, 60, []).join('\n')).toContain('no nodes yet');
+  expect(frame({}, 10, 60, NODES.slice(3)).join('\n')).toContain(
+    'no node is online; press d to show dead nodes',
+  );
   expect(frame({}, 7, 60)[0]).toBe('mosmon needs 24x8');
 });
 
@@ -259,7 +261,7 @@ test('explains the keys, all of them at 80x24, and scrolls where they do not fit
   expect(fullHelp.filter((line) => line !== '').at(-1)).toBe('any other key closes the help');
   expect(frame({ help: true }, 10, 40).at(-1)).toBe('up and down scroll; any other key closes');
   expect(frame({ help: true, helpFirst: 99 }, 10, 60).slice(-2)).toEqual([
-    '  ^  v        on the axis: something just left, something ju',
+    '  ^  v        on the axis: a process just left, a process ju',
     'up and down scroll; any other key closes the help',
   ]);
 });

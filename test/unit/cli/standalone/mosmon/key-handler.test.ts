@@ -106,21 +106,19 @@ test('Enter shows the selected node and its processes: who computes first, then 
     effect: { kind: 'look' },
     state: { detail: { nodeId: 1, source: 'asked' } },
   });
-  expect(trimmedLines(pressKeys(stateOf(NODES), 'enter').state, 24, 80)[4]).toBe(
-    'asking for its processes ...',
-  );
+  expect(trimmedLines(pressKeys(stateOf(NODES), 'enter').state, 24, 80)[4]).toBe('loading processes ...');
   const lines = trimmedLines(detailState, 24, 80);
   expect(lines.slice(0, 8)).toEqual([
     'n1  node 1  10.77.0.1:7077  online',
-    'load 0.00, 0.00 of it guests; 1 CPU of speed 1.00, 0.00 computing',
-    'memory 2.0G of 8.0G, 4.0G with caches; guests 0, away 0',
+    'load 0.00, 0.00 from guests; 1 CPU of speed 1.00, 0.00 busy',
+    'memory 2.0G of 8.0G, 4.0G with caches; guests 0, remote 0',
     'automatic migration on; krg 0.1.0, boot b',
     '   PID HOME NMIGS LOAD  RSS STAT     TIME CANTMOVE               COMMAND',
     ' 65602 n1       0 0.50 1024 S    00:00:00 -                      make',
     '131073 n2       3 1.00 1024 S    00:00:00 -                      awk',
     ' 65601 n1       0 0.00 1024 S    00:00:00 it is a session leader bash',
   ]);
-  expect(lines[23]).toBe('up down process  M move  [ ] node  Esc back  h help  q quit');
+  expect(lines[23]).toBe('up down process  M migrate  [ ] node  Esc back  h help  q quit');
 });
 
 test('a narrow and low terminal shows the node in one line, and of processes what fits', () => {
@@ -159,11 +157,11 @@ test('a node that does not answer keeps its last list, which is said to be old',
   expect(trimmedLines(withProcesses(detailState, 1, undefined), 24, 80).slice(5, 23)).toEqual(
     expect.arrayContaining([
       ' 65602 n1       0 0.50 1024 S    00:00:00 -                      make',
-      'it did not answer when asked last; these are old',
+      'the node did not answer; this list is stale',
     ]),
   );
   expect(trimmedLines(withProcesses(pressKeys(stateOf(NODES), 'enter').state, 1, undefined), 24, 80)[4]).toBe(
-    'it did not answer when asked for its processes',
+    'cannot list processes: the node did not answer',
   );
 });
 
@@ -195,10 +193,10 @@ test.each<[string, readonly string[], string]>([
   ['typed anew', ['x', 'y', 'kill-line', 'b'], 'balance'],
 ])('M asks for the target and moves the process there: %s', (_label, typedKeys, target) => {
   const prompted = pressKeys(detailState, 'M');
-  expect(lastLine(prompted.state)).toBe('move 65602 (make) to: _  node, b best, h home, Esc no');
+  expect(lastLine(prompted.state)).toBe('migrate 65602 (make) to: _  node, b best, h home, Esc cancel');
   const { state, effect } = pressKeys(prompted.state, ...typedKeys, 'enter');
   expect(effect).toEqual({ kind: 'move', pid: 65602, target });
-  expect(lastLine(state)).toBe('moving 65602 (make) ...');
+  expect(lastLine(state)).toBe('migrating 65602 (make) ...');
 });
 
 test('a node that is called b or h is meant by that', () => {
@@ -220,6 +218,6 @@ test('what became of a move stays until the next key', () => {
   const said = { ...detailState, statusMessage: '65602 runs on n2' };
   expect(lastLine(said)).toBe('65602 runs on n2');
   expect(lastLine(pressKeys(said, 'down').state)).toBe(
-    'up down process  M move  [ ] node  Esc back  h help  q quit',
+    'up down process  M migrate  [ ] node  Esc back  h help  q quit',
   );
 });

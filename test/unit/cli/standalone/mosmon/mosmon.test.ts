@@ -71,10 +71,10 @@ test('begins with the node that is asked for', async () => {
 });
 
 test.each([
-  [['-i', '0'], 'mosmon: "0" is not an interval; write seconds from 0.1 to 3600\n'],
-  [['--once', '-i', 'x'], 'mosmon: "x" is not an interval; write seconds from 0.1 to 3600\n'],
-  [['5'], 'mosmon: "5" is not a node to begin with; write + and its number, such as +5\n'],
-  [['+n1'], 'mosmon: "+n1" is not a node to begin with; write + and its number, such as +5\n'],
+  [['-i', '0'], 'mosmon: invalid interval "0"; use 0.1 to 3600 seconds\n'],
+  [['--once', '-i', 'x'], 'mosmon: invalid interval "x"; use 0.1 to 3600 seconds\n'],
+  [['5'], 'mosmon: invalid first node "5"; use + and a node ID, such as +5\n'],
+  [['+n1'], 'mosmon: invalid first node "+n1"; use + and a node ID, such as +5\n'],
 ])('refuses %j', async (argv, err) => {
   expect(await runTool(mosmon, argv)).toEqual({ status: 2, out: '', err });
 });

@@ -10,9 +10,9 @@ test.each([
 );
 
 test.each([
-  [[], /^no program was named; /],
-  [['sleep'], /^"sleep" is not a PID; /],
-  [['65602', 'v2'], /^"v2" is no version; /],
+  [[], /^no checkpoint was specified\. /],
+  [['sleep'], /^invalid PID "sleep"\. /],
+  [['65602', 'v2'], /^invalid checkpoint version "v2"\. /],
 ])('restart %j says what is wrong', (args, sentence) =>
   expect(requestFor(args, undefined)).toMatchObject({
     ok: false,

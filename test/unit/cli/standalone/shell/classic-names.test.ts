@@ -7,6 +7,7 @@ import {
   runonArguments,
 } from '../../../../../cli/standalone/shell/mosrun-arguments';
 import { captureTerminal } from '../captured-terminal';
+import { refusalLike } from '../../../../helpers/refusal-matchers';
 
 const nodes = [
   { id: 1, name: 'n1', isUp: true },
@@ -32,24 +33,19 @@ test.each([
 });
 
 test.each([
-  [['-3', 'make'], 'unreachable', 'n3: not up; -F would start it anywhere'],
-  [['-h', '-2', 'make'], 'bad-input', '-h, -b and a node exclude each other: wanted one place to begin'],
+  [['-3', 'make'], refusalLike('requested-nodes-down', 'n3', '-F')],
+  [['-h', '-2', 'make'], refusalLike('exclusive-options', '-h, -b and a node')],
+  [['-k', 'make'], refusalLike('unsupported-mosrun-feature', '-k', '-l', '-L')],
+  [['-m100', 'make'], refusalLike('unsupported-mosrun-feature', '-m', 'memory')],
+  [['-Y', 'make'], refusalLike('unsupported-classic-option', '-Y', '-h -NODE -jNODES -F -b -l -L')],
   [
-    ['-k', 'make'],
-    'bad-input',
-    '-k: krg does not keep the lock of the shell; say -l (may move) or -L (stays)',
+    ['-h'],
+    refusalLike('missing-command-argument', 'mosrun [-h | -NODE | -jNODES [-F] | -b] [-l | -L] COMMAND...'),
   ],
-  [['-m100', 'make'], 'bad-input', '-m: krg sees for itself how much memory a program uses; leave it out'],
-  [
-    ['-Y', 'make'],
-    'bad-input',
-    '-Y is no option of mosrun that krg knows; it knows -h -NODE -jNODES -F -b -l -L',
-  ],
-  [['-h'], 'bad-input', 'a command is missing: mosrun [-h | -NODE | -jNODES [-F] | -b] [-l | -L] COMMAND...'],
-])('mosrun %j is refused', (argv, code, message) => {
+])('mosrun %j is refused', (argv, expected) => {
   expect(mosrunArguments(argv, nodes, lowRandom)).toMatchObject({
     ok: false,
-    error: { kind: code, message },
+    error: expected,
   });
 });
 
@@ -61,7 +57,7 @@ test('runon, nomig and runhome lock a program where it begins', () => {
   expect(homeArguments(['make'])).toEqual({ ok: true, value: ['--home', '--lock', '--', 'make'] });
   expect(runonArguments(['n2'], nodes)).toMatchObject({
     ok: false,
-    error: { message: 'a command is missing: runon NODE COMMAND...' },
+    error: refusalLike('missing-command-argument', 'runon NODE COMMAND...'),
   });
   expect(homeArguments(['-z', 'x'])).toMatchObject({ ok: false });
 });
@@ -84,11 +80,11 @@ test.each([
 });
 
 test.each([
-  [['-1', 'uptime'], '-1: krg has no master node; name nodes such as 1,3-5, or -a for all'],
-  [['-k', '1', 'x'], "-k: krg's bpsh knows -a -A -p -s, and -n -N -L -d, which change nothing"],
-  [['2'], 'wanted nodes and a command: bpsh [-a | NODES] COMMAND...'],
-])('bpsh %j is refused', (argv, message) => {
-  expect(bpshArguments(argv)).toMatchObject({ ok: false, error: { kind: 'bad-input', message } });
+  [['-1', 'uptime'], refusalLike('no-master-node', '-1')],
+  [['-k', '1', 'x'], refusalLike('unsupported-classic-option', '-k', '-a -A -p -s', '-n -N -L -d')],
+  [['2'], refusalLike('missing-command-argument', 'bpsh {-a | NODES} COMMAND...')],
+])('bpsh %j is refused', (argv, expected) => {
+  expect(bpshArguments(argv)).toMatchObject({ ok: false, error: expected });
 });
 
 test('bpstat puts nodes of one state together', () => {

@@ -1,6 +1,7 @@
 // The command line of krgsh.
 import { parseKrgsh, type KrgshRequest } from '../../../../../cli/standalone/shell/krgsh-arguments';
 import { quote } from '../../../../../cli/standalone/shell-plan';
+import { refusalLike } from '../../../../helpers/refusal-matchers';
 
 const nodes = [
   { id: 1, name: 'n1', address: '10.0.0.1' },
@@ -137,20 +138,20 @@ test.each<[string[], KrgshRequest]>([
 });
 
 test.each([
-  [['-n', 'n9', 'true'], '-n n9: there is no such node; krgadm nodes lists them'],
-  [['-a'], 'a command is missing: on several nodes at once krgsh runs commands, not shells'],
-  [['-p', 'true'], '-p and -s are about several nodes; name them, or -a for all'],
-  [['--files', 'node', 'true'], '--files node is about a node; name one'],
-  [['--files', 'n2', 'true'], '--files wants home or node: whose files the command has'],
-  [['--network', 'node', 'true'], '--network node is about a node; name one'],
-  [['--network', 'n2', 'true'], '--network wants home or node: whose network the command has'],
-  ...[['n2'], ['-a']].map((where): [string[], string] => [
+  [['-n', 'n9', 'true'], refusalLike('unknown-node-argument', 'n9')],
+  [['-a'], refusalLike('shell-on-several-nodes')],
+  [['-p', 'true'], refusalLike('options-need-node-list')],
+  [['--files', 'node', 'true'], refusalLike('option-needs-node', '--files node')],
+  [['--files', 'n2', 'true'], refusalLike('invalid-resource-source', '--files')],
+  [['--network', 'node', 'true'], refusalLike('option-needs-node', '--network node')],
+  [['--network', 'n2', 'true'], refusalLike('invalid-resource-source', '--network')],
+  ...[['n2'], ['-a']].map((where): [string[], object] => [
     [...where, '--network', 'home', 'true'],
-    '--network home wants --files home: what sees the files of a node has its network',
+    refusalLike('home-network-needs-home-files'),
   ]),
-  [['--nosuch', 'true'], '--nosuch is no option of krgsh; see krgsh --help'],
-])('krgsh %j is refused', (argv, message) => {
-  expect(parseKrgsh(argv, nodes)).toMatchObject({ ok: false, error: { kind: 'bad-input', message } });
+  [['--nosuch', 'true'], refusalLike('unrecognized-option', '--nosuch', 'krgsh --help')],
+])('krgsh %j is refused', (argv, expected) => {
+  expect(parseKrgsh(argv, nodes)).toMatchObject({ ok: false, error: expected });
 });
 
 test('a word is one word for a shell whatever is in it', () => {

@@ -3,6 +3,8 @@ import { chmodSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { TaskCheckpoints } from '../../../../../cli/standalone/task/task-checkpoints';
+import { formatRefusal } from '../../../../../proto/errors';
+import { refusalText } from '../../../../helpers/refusal-matchers';
 
 let scratch: string;
 let directory: string;
@@ -19,7 +21,7 @@ const openStore = (isRestart = false): TaskCheckpoints => {
 };
 const refusalMessage = (isRestart: boolean): string | undefined => {
   const result = TaskCheckpoints.open(directory, 'count.ts', isRestart);
-  return result.ok ? undefined : result.error.message;
+  return result.ok ? undefined : formatRefusal(result.error);
 };
 
 test('the last one is there for a restart, with the same key, and nobody else reads either', () => {
@@ -41,7 +43,7 @@ test('the last one is there for a restart, with the same key, and nobody else re
 test('one that is there is not written over by a task that begins anew', () => {
   openStore().save([Buffer.from('hours of work')]);
   expect(refusalMessage(false)).toMatch(
-    /there is a checkpoint already: go on from it with --restart, or remove .*count\.ts\.checkpoint/,
+    refusalText('task-checkpoint-exists', 'count.ts.checkpoint', '--restart'),
   );
   expect(refusalMessage(true)).toBeUndefined();
 });
@@ -49,11 +51,11 @@ test('one that is there is not written over by a task that begins anew', () => {
 test('a directory or a key that is open to others is not trusted', () => {
   openStore();
   chmodSync(directory, 0o770);
-  expect(refusalMessage(true)).toMatch(/has to be yours, and nobody else may write there/);
+  expect(refusalMessage(true)).toMatch(refusalText('task-directory-unsafe', directory));
   chmodSync(directory, 0o755);
   chmodSync(join(directory, 'key'), 0o640);
-  expect(refusalMessage(true)).toMatch(/nobody but you may read it/);
+  expect(refusalMessage(true)).toMatch(refusalText('task-key-invalid', join(directory, 'key')));
   writeFileSync(join(directory, 'key'), '');
   chmodSync(join(directory, 'key'), 0o600);
-  expect(refusalMessage(true)).toMatch(/has to have 32 bytes/);
+  expect(refusalMessage(true)).toMatch(refusalText('task-key-invalid', '32 bytes'));
 });

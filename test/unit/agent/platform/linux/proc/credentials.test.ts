@@ -47,7 +47,7 @@ test('root is who may be anybody; what is a user’s in part is nobody’s', () 
 test('root is served its files where it is root alone, with all rights of root to files', () => {
   const root = { uid: '0 0 0 0', gid: '0 0 0 0', capabilities: 0x1ffffffffffn };
   const rootStatus = procStatus(root);
-  const mixedReason = 'it has the rights of root and of others';
+  const mixedReason = 'the process tree mixes root and non-root credentials';
   expect(rootHomefsRefusalReason([rootStatus, rootStatus], rootStatus)).toBeUndefined();
   expect(
     rootHomefsRefusalReason([rootStatus, procStatus({ ...root, uid: '0 1000 0 1000' })], rootStatus),
@@ -57,7 +57,7 @@ test('root is served its files where it is root alone, with all rights of root t
   );
   const restrictedRoot = procStatus({ ...root, capabilities: root.capabilities & ~2n }); // CAP_DAC_OVERRIDE
   expect(rootHomefsRefusalReason([restrictedRoot], rootStatus)).toBe(
-    'it is root and has not all rights of root',
+    'the process runs as root but has dropped some file capabilities',
   );
   expect(rootHomefsRefusalReason([restrictedRoot], restrictedRoot)).toBeUndefined(); // nor has who would serve it
 });

@@ -1,0 +1,123 @@
+// Refusals about scheduler settings, `krgadm why`, draining and powering off nodes. Part of the table in
+// table.ts.
+import type { RefusalDefinitions } from './definition';
+
+export const SCHEDULING_REFUSALS = {
+  'unknown-scheduler-setting': {
+    kind: 'bad-input',
+    message: ({ name }: { name: string }) => `unknown scheduler setting ${JSON.stringify(name)}`,
+    summary: 'The scheduler has no setting of that name.',
+    remedy: 'List the settings with `krgadm scheduler show`.',
+  },
+  'invalid-scheduler-choice': {
+    kind: 'bad-input',
+    message: ({ name, text, choices }: { name: string; text: string; choices: readonly string[] }) =>
+      `invalid value ${JSON.stringify(text)} for ${name}: expected one of ${choices.join(', ')}`,
+    summary: 'The value is not one of the choices of the scheduler setting.',
+    remedy: 'Use one of these values, or `default` to reset the setting.',
+  },
+  'invalid-scheduler-number': {
+    kind: 'bad-input',
+    message: (values: { name: string; text: string; min: number; max: number; isInteger: boolean }) =>
+      `invalid value ${JSON.stringify(values.text)} for ${values.name}: expected ${values.isInteger ? 'an integer' : 'a number'} from ${values.min} to ${values.max}`,
+    summary: 'The value is not a number in the range of the scheduler setting.',
+    remedy: 'Use a value in this range, or `default` to reset the setting.',
+  },
+  'invalid-node-speed': {
+    kind: 'bad-input',
+    message: ({ text, max }: { text: string; max: number }) =>
+      `invalid value ${JSON.stringify(text)} for speed: expected a number above 0 and at most ${max}`,
+    summary: 'The speed of a node is not a number in the allowed range.',
+    remedy: 'Give the speed relative to the reference node (1), or `default` to reset the setting.',
+  },
+  'rootless-scheduler-scope': {
+    kind: 'not-permitted',
+    message: ({ node }: { node: string }) =>
+      `a rootless agent (krgd --user) cannot access the scheduler settings of another node (${node})`,
+    summary: 'A rootless agent shows and changes only its own scheduler settings.',
+    remedy: 'Run the command on that node.',
+  },
+  'pid-outside-cluster': {
+    kind: 'not-found',
+    message: ({ pid }: { pid: number }) => `no process ${pid}: the PID belongs to no node of this cluster`,
+    summary: 'The PID is not in the PID range of any node.',
+    remedy: 'List the processes with `krgps`.',
+  },
+  'pid-not-found-on-node': {
+    kind: 'not-found',
+    message: ({ pid, node }: { pid: number; node: string }) => `no process ${pid} on ${node}`,
+    summary: 'The node that should run the process has no process with that PID.',
+    remedy: 'List the processes with `krgps`.',
+  },
+  'krg-process-not-scheduled': {
+    kind: 'not-found',
+    message: ({ pid, node }: { pid: number; node: string }) =>
+      `${pid} is part of krg on ${node} and never migrates`,
+    summary: 'The scheduler ignores the processes of krg itself.',
+    remedy: 'Choose a process that `krgps` lists.',
+  },
+  'drain-in-progress': {
+    kind: 'busy',
+    message: ({ node }: { node: string }) => `${node} is already draining`,
+    summary: 'Another command is draining the node.',
+    remedy: 'Wait for the other command to finish.',
+  },
+  'bring-home-in-progress': {
+    kind: 'busy',
+    message: ({ node }: { node: string }) => `${node} is already bringing its processes home`,
+    summary: "Another command is bringing the node's processes home.",
+    remedy: 'Wait for the other command to finish.',
+  },
+  'drain-timeout': {
+    kind: 'unreachable',
+    message: ({ node, minutes }: { node: string; minutes: number }) =>
+      `${node} did not finish draining within ${minutes} min`,
+    summary: 'An untrusted node did not finish draining in time.',
+    remedy: 'Check the node with `krgadm nodes`, then try again.',
+  },
+  'drain-incomplete': {
+    kind: 'failed',
+    message: ({ node }: { node: string }) => `${node} closed the connection before it finished draining`,
+    summary: 'An untrusted node ended the request without reporting that the drain was complete.',
+    remedy: 'Check `krgadm log`, then try again.',
+  },
+  'invalid-power-action': {
+    kind: 'bad-input',
+    message: ({ action }: { action: string }) => `invalid power action ${JSON.stringify(action)}`,
+    summary: 'The requested power action does not exist.',
+    remedy: 'Use `poweroff` or `reboot`.',
+  },
+  'node-not-drained': {
+    kind: 'busy',
+    message: ({ node }: { node: string }) => `${node} cannot shut down because it has not been drained`,
+    summary: 'A node must be drained before krg powers it off or reboots it.',
+    remedy: 'Try again when `krgadm nodes` shows the node as online.',
+  },
+  'unsupported-init-system': {
+    kind: 'failed',
+    message: ({ name }: { name: string }) =>
+      `krg cannot shut down the node: its init process (${name}) is neither its own systemd nor the init of a lab node`,
+    summary: 'krg can power off and reboot only nodes that run systemd, and nodes of a lab.',
+    remedy: 'Power off or reboot the node manually.',
+  },
+  'invalid-boot-image-spec': {
+    kind: 'bad-input',
+    message: ({ image }: { image: string }) =>
+      `invalid boot image ${JSON.stringify(image)}: expected "HOST:PORT VERSION SHA256"`,
+    summary: 'The request to boot another image is malformed.',
+    remedy: 'Update nodes with `krgadm netboot update`.',
+  },
+  'not-booted-from-image': {
+    kind: 'not-found',
+    message: ({ node }: { node: string }) => `${node} does not run from a boot image`,
+    summary: 'Only a node that runs from an in-memory boot image can switch to another image.',
+    remedy: 'Upgrade the installation of krg on that node instead.',
+  },
+  'boot-image-up-to-date': {
+    kind: 'not-found',
+    message: ({ node, version }: { node: string; version: string }) =>
+      `${node} already runs boot image ${version}`,
+    summary: 'The node already runs the requested version of the boot image.',
+    remedy: 'Build a newer image with `krgadm image` first.',
+  },
+} satisfies RefusalDefinitions;
