@@ -3,7 +3,7 @@
 import { CrashLab } from '../../helpers/crash-lab';
 import { eventually, PRINT_NODE } from '../../helpers/migration';
 import { connectTo } from '../../helpers/node-client';
-import { refusalTranscript, refusalText } from '../../helpers/refusal-matchers';
+import { refusalStderr, refusalText, refusalTranscript } from '../../helpers/refusal-matchers';
 
 const crashLab = new CrashLab();
 let started: string[] = [];
@@ -204,9 +204,12 @@ test('why a process is where it is, wherever it runs', async () => {
   expect(await crashLab.shell('n3').run(`krgadm why ${plain}`)).toContain(
     'is on n1: it lacks CAN_MIGRATE, so it does not migrate automatically',
   );
-  expect(await shell.run('krgadm why 65000 2>&1; krgadm why x 2>&1; krgadm why 131071 2>&1')).toBe(
-    'krgadm: there is no process 65000: its home would be no node of this cluster\nkrgadm: "x" is not a PID; write a number such as 65601\nkrgadm: there is no process 131071 on n1',
-  );
+  const errors = await shell.run('krgadm why 65000 2>&1; krgadm why x 2>&1; krgadm why 131071 2>&1');
+  expect(errors.split('\n').map((line) => `${line}\n`)).toEqual([
+    expect.stringMatching(refusalStderr('krgadm', 'pid-outside-cluster', 65_000)),
+    expect.stringMatching(refusalStderr('krgadm', 'invalid-pid', '"x"')),
+    expect.stringMatching(refusalStderr('krgadm', 'pid-not-found-on-node', 131_071, 'n1')),
+  ]);
 }, 120_000);
 
 test("what is at somebody's screen stays, busy or not, and what has started a keeper of secrets", async () => {

@@ -36,6 +36,8 @@ afterAll(async () => {
   scratch.remove();
 });
 
+const denied = (error: string): string => `no: ${refusal('agent-call-denied', { error }).message}`;
+
 const asUser = (uid: number, script: string): string[] =>
   uid === 0
     ? ['bash', '-c', script]
@@ -53,10 +55,10 @@ async function start(node: string, uid: number, script: string): Promise<{ run: 
  * change it either.
  */
 const MEMBERSHIP = {
-  CreateToken: 'no: only root may add nodes',
-  ListTokens: 'no: only root may list join tokens',
-  RevokeToken: 'no: only root may revoke a token',
-  Remove: 'no: only root may remove a node',
+  CreateToken: denied('only root may add nodes'),
+  ListTokens: denied('only root may list join tokens'),
+  RevokeToken: denied('only root may revoke a token'),
+  Remove: denied('only root may remove a node'),
 };
 
 const LOOP = `krgrun --home bash -c 'echo $$; while :; do :; done'`;
@@ -90,10 +92,10 @@ test('every question of the tools, as root, as the owner and as somebody else: w
     AwaitExit: 'yes',
   };
   const rootOnly = {
-    'Scheduler, to change': 'no: only root may change scheduler settings',
-    Balance: 'no: only root may switch automatic migration on or off',
-    Drain: 'no: only root may drain a node',
-    Power: 'no: only root may power off or reboot nodes',
+    'Scheduler, to change': denied('only root may change scheduler settings'),
+    Balance: denied('only root may switch automatic migration on or off'),
+    Drain: denied('only root may drain a node'),
+    Power: denied('only root may power off or reboot nodes'),
     ...MEMBERSHIP,
   };
   const refused = `no: ${refusal('process-not-permitted', { pid }).message}`;

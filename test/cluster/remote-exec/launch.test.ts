@@ -219,7 +219,7 @@ test.each([
   expect(await shell(`krgrun ${options}`)).toMatchObject({
     code: 2,
     stdout: '',
-    stderr: typeof message === 'string' ? `krgrun: ${message}\n` : (expect.stringMatching(message) as string),
+    stderr: `krgrun: ${message}\n`,
   });
 });
 

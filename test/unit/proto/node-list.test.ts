@@ -86,7 +86,7 @@ test('nothing, an unknown node in an empty cluster, and a huge list are refused 
 test('a large cluster is not listed whole', () => {
   const many = Array.from({ length: 20 }, (_, index) => ({ id: index + 1, name: `n${index + 1}` }));
   const unknown = parseNode('x', many);
-  expect(unknown.ok ? '' : unknown.error.message).toMatch(/ 8 \(n8\) and 12 more$/);
+  expect(unknown.ok ? '' : unknown.error.message).toMatch(/ 8 \(n8\) and 12 more\.$/);
 });
 
 test('any text gives nodes that exist, each once, or one sentence in one line', () => {

@@ -47,11 +47,11 @@ test('nodes that are set alike are shown together, each with its speed', async (
   expect(out).toBe(
     [
       'alpha, beta:',
-      'NAME           VALUE   DEFAULT REASON',
-      'policy         balance balance automatic migration is on',
-      'speed of alpha 1.00            set by hand',
-      'speed of beta  2.00            set by hand',
-      'migration-attempts     3       3       nodes asked in a row',
+      'NAME               VALUE   DEFAULT REASON',
+      'policy             balance balance automatic migration is on',
+      'speed of alpha     1.00            set by hand',
+      'speed of beta      2.00            set by hand',
+      'migration-attempts 3       3       nodes asked in a row',
       '',
     ].join('\n'),
   );

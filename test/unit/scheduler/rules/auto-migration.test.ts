@@ -34,7 +34,7 @@ test.each<[string, Partial<ProgramTraits>]>([
 ])('with sessions it moves: %s', (_, facts) => {
   expect(classifyProgram({ ...LOOP, ...facts }, 'sessions')).toEqual({
     mayMigrate: true,
-    reason: 'programs that non-root users start from login sessions, `cron` or `at` migrate automatically',
+    reason: 'processes that non-root users start from a login session, cron or at migrate automatically',
   });
 });
 

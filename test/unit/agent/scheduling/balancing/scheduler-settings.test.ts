@@ -76,5 +76,5 @@ test('a file that cannot be read is as none', () => {
   writeFileSync(join(directory, 'scheduler/1.json'), '{');
   const { policyName, droppedNames } = loadSettings();
   expect(policyName).toBe('balance');
-  expect(droppedNames).toEqual([expect.stringContaining('everything') as string]);
+  expect(droppedNames).toEqual([expect.stringContaining('all settings') as string]);
 });
