@@ -86,15 +86,15 @@ export function markdownTable(): string {
     line(`${migration}: ${roleLabel(migration, role)} loses power`, row),
   );
   const healed = TEMPORARY_PARTITION.map(({ migration, between, row }) =>
-    line(`${migration}: cut ${between.map((role) => roleLabel(migration, role)).join('-')}, healed`, row),
+    line(`${migration}: partition ${between.map((role) => roleLabel(migration, role)).join('-')}, healed`, row),
   );
   const lasting = LASTING_PARTITION.map(({ migration, between, row }) =>
-    line(`${migration}: cut ${between.map((role) => roleLabel(migration, role)).join('-')}, too long`, row),
+    line(`${migration}: partition ${between.map((role) => roleLabel(migration, role)).join('-')}, lasting`, row),
   );
   const helpers = HELPER_KILLED.map(({ migration, killTarget, row }) =>
     line(`${migration}: ${killTarget} killed`, row),
   );
-  const head = `| | ${MIGRATION_FAILPOINTS.map((_failpoint, index) => String(index + 1)).join(' | ')} |\n|---|${'---|'.repeat(MIGRATION_FAILPOINTS.length)}`;
+  const head = `| Event | ${MIGRATION_FAILPOINTS.map((_failpoint, index) => String(index + 1)).join(' | ')} |\n|---|${'---|'.repeat(MIGRATION_FAILPOINTS.length)}`;
   return [head, ...agents, ...power, ...healed, ...lasting, ...helpers].join('\n');
 }
 

@@ -87,7 +87,9 @@ test('what only builds and tests is not in it', () => {
   const parts = readdirSync(join(prefix, 'lib/node_modules/krg')).sort();
   expect(parts).toEqual([
     'CHANGELOG.md',
+    'LICENSE',
     'README.md',
+    'SECURITY.md',
     'bin',
     'dist',
     'docs',

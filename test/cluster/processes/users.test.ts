@@ -220,7 +220,7 @@ test('who talks to the agent in the place of krgrun gets capabilities for itself
   const forged = `python3 -c '
 import os, socket, subprocess
 s = socket.socket(socket.AF_UNIX); s.connect("/run/krg/run.sock"); s.sendall(b"run pid=${pid} fd=3 lock=1 filter=0 placement=home node= allow= deny=\\n")
-print(s.recv(99).decode(), end="", flush=True); subprocess.run(["krgcapset", "-s", "-k", str(os.getpid())])'`;
+print(s.recv(999).decode(), end="", flush=True); subprocess.run(["krgcapset", "-s", "-k", str(os.getpid())])'`;
   const sets = (text: string): string | undefined => /^Effective Capabilities: (\d+)$/m.exec(text)?.[1];
   const reported = (await shell('n1', OTHER, forged)).stdout;
   expect(reported).toMatch(/^ok\n/);
@@ -257,8 +257,8 @@ test('while there is no agent krgrun begins a command here, as it is typed, and 
     const forged = `python3 -c '
 import socket
 s = socket.socket(socket.AF_UNIX); s.connect("/run/krg/away.sock"); s.sendall(b"late pid=${loop.pid} lock=1 filter=0\\n")
-print(s.recv(99).decode(), end="")'`;
-    expect((await shell('n1', OTHER, forged)).stdout).toMatch(/^no 1 no process \d+ of this user/);
+print(s.recv(999).decode(), end="")'`;
+    expect((await shell('n1', OTHER, forged)).stdout).toMatch(/^no 1 .*\[unregistered-process-not-found\]/);
     expect(await canMigrate(loop.pid)).toBe(false);
     const hog = await exhaustConnections(OWNER);
     await shell('n1', 0, back);

@@ -1,16 +1,16 @@
-// The tables of docs/migration.md against those that the crash tests play.
+// The tables of docs/reference/crash-matrix.md against those that the crash tests play.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { markdownTable } from '../../helpers/crash-rows';
 import { cellsOf, MIGRATION_FAILPOINTS } from '../../helpers/crash-table';
 
-const page = readFileSync(join(__dirname, '../../../docs/migration.md'), 'utf8');
+const page = readFileSync(join(__dirname, '../../../docs/reference/crash-matrix.md'), 'utf8');
 
-test('docs/migration.md shows the table that the tests play', () => {
+test('docs/reference/crash-matrix.md shows the table that the crash tests check', () => {
   expect(page).toContain(markdownTable());
 });
 
-test('docs/migration.md names every moment, in order', () => {
+test('docs/reference/crash-matrix.md lists every failpoint in order', () => {
   expect([...page.matchAll(/^\d+\. `([a-z]+-[a-z]+)`:/gm)].map((match) => match[1])).toEqual(
     MIGRATION_FAILPOINTS,
   );

@@ -58,7 +58,7 @@ test('every metric that an alert asks for is documented', () => {
     read('systemd/krg-alerts.yml')
       .match(/expr:.*/g)
       ?.flatMap((line) => line.match(/\b(krg|process)_\w+/g) ?? []) ?? [];
-  const documented = read('docs/operations.md');
+  const documented = read('docs/admin/operations.md');
   expect(alertMetrics.length).toBeGreaterThan(5);
   expect(
     alertMetrics
