@@ -1,5 +1,6 @@
-// Why a process is where it is, in sentences for `krgadm why`, and what would have to change for it to move.
-// By the same functions that decide.
+// Produces the text of `krgadm why`: why a process is on its current node, and what would have to change for
+// the process to migrate. The code runs in the agent of that node. It calls the same functions as the
+// scheduler's rules, so that the explanation matches the decisions.
 import { mayRunOn } from '../proto/node-sets';
 import {
   balanceTargets,
@@ -36,8 +37,10 @@ interface ExplainInput {
 }
 
 /**
- * Sentences without an end, for a person: where it is and since when, what its node has, and what keeps it or
- * makes it go.
+ * Explains a process's location: how long the process has been on this node, the node's load, and why the
+ * process stays or leaves.
+ *
+ * @returns human-readable sentences without final periods
  */
 export function explainPlacement(state: SchedulerState, pid: number, now: number): string[] {
   const { nodeName } = state.config;
@@ -74,7 +77,7 @@ function describeLoad({ process, view, now }: ExplainInput): string {
   );
 }
 
-// What keeps it wherever it might go.
+// Describes conditions that do not depend on a comparison of loads. Returns undefined if none applies.
 function describeBlockers({ process, view, state, now }: ExplainInput): string[] | undefined {
   const { policy } = state.config;
   if (!state.balance)
@@ -96,7 +99,8 @@ function describeBlockers({ process, view, state, now }: ExplainInput): string[]
     : [describeTemporaryBlocker({ process, view, state, now }, blocker, residency)];
 }
 
-// What keeps it for now, as `whyNot` says it, and for how long.
+// Expands `blocker`, the text from `ineligibleReason`, with the remaining time or the threshold where one
+// applies.
 function describeTemporaryBlocker(
   { process, view, state, now }: ExplainInput,
   blocker: string,
@@ -117,7 +121,8 @@ function describeTemporaryBlocker(
   }
 }
 
-// It may not stay; what lets it go, or keeps it all the same.
+// Describes a process whose node sets (allow and deny lists) exclude this node: where the process will go, or
+// why it cannot leave yet.
 function describeEviction({ process, view, state, now }: ExplainInput): string {
   const prefix = `The node sets of the process exclude ${view.nodeName}`;
   const { policy } = state.config;
@@ -135,7 +140,7 @@ function describeEviction({ process, view, state, now }: ExplainInput): string {
   return `${prefix}, so it will migrate next, to ${eligible.map(({ entry }) => entry.name).join(' or ')}`;
 }
 
-// Nothing keeps it: every other node against this one.
+// For a process that is free to migrate, compares this node with the best target.
 function compareWithTargets(input: ExplainInput): string[] {
   const { process, view, state, now } = input;
   if (state.policyName !== 'balance')
@@ -178,7 +183,7 @@ function describeGain(
   return `The best other node is no better: ${compared}; with ${formatMs(residual)} of expected work left, the process would lose ${formatMs(-gain)} by migrating`;
 }
 
-// The one figure on each side from which on it would go.
+// Describes the load, on this node and on the target, at which the process would migrate.
 function describeThresholds(
   { process, view, state, now }: ExplainInput,
   { entry }: Target,

@@ -1,5 +1,8 @@
-// The scheduler of one node as a state machine: an event in, the next state and decisions with reasons out.
-// Time and chance are arguments, so that the simulator runs the same code.
+// Entry point of the scheduler, which decides where new programs start and which processes migrate. Every
+// agent runs one scheduler for its own node, through agent/scheduling/balancing/balancer.ts. The scheduler is
+// a pure state machine: a step takes an event and returns the next state and a list of decisions. The time
+// and the random source are arguments, so that the simulator can run the same code. See
+// docs/design/scheduler.md.
 import { withChanges, withLoadTable, buildSelfEntry, type SchedulerState } from './state/state';
 import { handleReserveRequest } from './rules/admission';
 import { overdueRequests } from './state/pending-requests';
@@ -49,16 +52,24 @@ import { chooseGossipPeers, announceFreeCpu } from './rules/free-cpu-gossip';
 import { usherMemory } from './rules/memory-ushering';
 import { leavingPids, remainingRunnable, buildClusterView } from './rules/cluster-view';
 
-/** What has begun to arrive is counted for so long, in ms, when nothing more is heard of it. */
+/** Maximum time for which an incoming process counts as load if no `arrived` event follows. */
 const ARRIVAL_TIMEOUT_MS = 60_000;
-/** What has arrived is counted until samples show it, or for so long, in ms: two samples and a bit. */
+/**
+ * An arrived process counts as reserved load until a sample shows it, but at most for this long (a little
+ * over two sample periods).
+ */
 const UNSAMPLED_ARRIVAL_TTL_MS = 2_500;
 
-/** One step. `now` must never run backwards between steps; `rng` returns numbers in [0, 1). */
+/**
+ * Applies one event to the scheduler. The given state is not modified.
+ *
+ * @param now the time in ms, which must never decrease between steps
+ * @param rng returns random numbers in [0, 1)
+ */
 export function step(state: SchedulerState, event: SchedulerEvent, now: number, rng: Rng): Step {
   const handle = HANDLERS[event.kind] as Handler<SchedulerEvent>;
   const outcome = handle(state, event, now, rng);
-  // Of all events only gossip says nothing new about the CPUs of this node.
+  // Any event other than gossip may have changed whether this node has a free CPU.
   return event.kind === 'gossip' || event.kind === 'gossip-due'
     ? outcome
     : andThen(outcome, (next) => announceFreeCpu(next, now, rng));
@@ -66,11 +77,10 @@ export function step(state: SchedulerState, event: SchedulerEvent, now: number, 
 
 type Handler<Event> = (state: SchedulerState, event: Event, now: number, rng: Rng) => Step;
 
-/** What each event comes to. */
 const HANDLERS: {
   readonly [Kind in SchedulerEvent['kind']]: Handler<Extract<SchedulerEvent, { kind: Kind }>>;
 } = {
-  // What comes all the time.
+  // Periodic events.
   gossip: receiveGossip,
   'gossip-due': (state, { to }, now, rng) =>
     andThen(expireOverdue(state, now, rng), (next) =>
@@ -81,7 +91,7 @@ const HANDLERS: {
       decideMigrations(next, now, rng),
     ),
 
-  // What nodes ask each other, and a launcher asks.
+  // Requests and replies from other nodes, and placement requests from local launchers.
   'reserve-request': (state, event, now) => {
     const lastPlacementAtMs = event.purpose === 'launch' ? now : state.lastPlacementAtMs;
     const reservations = withoutExpired(state.reservations, now);
@@ -93,7 +103,7 @@ const HANDLERS: {
   place: (state, event, now, rng) =>
     placeProgram(withChanges(state, { lastPlacementAtMs: now }), event, now, rng),
 
-  // What becomes of processes.
+  // Process life cycle.
   'migration-started': (state, { pid, target }, now) =>
     withoutDecisions(withExternalMigration(state, pid, target, now)),
   'migration-finished': (state, event, now, rng) => {
@@ -104,7 +114,7 @@ const HANDLERS: {
   arrived: (state, event, now) => withoutDecisions(processArrived(state, event, now)),
   ended: (state, event, now, rng) => decideMigrations(withoutExitedProcess(state, event), now, rng),
 
-  // Who is there, and how this node is set.
+  // Membership and configuration.
   members: (state, event) => withoutDecisions(withMembers(state, event)),
   member: (state, event) => withoutDecisions(withMember(state, event)),
   peers: (state, { nodeIds }) => withoutDecisions(withChanges(state, { peers: nodeIds })),
@@ -116,7 +126,8 @@ const HANDLERS: {
   configure: (state, event) => withoutDecisions(withConfiguration(state, event)),
 };
 
-// Everything that should move, be sent for or be asked for now: for memory, by node sets, for files, by load.
+// Runs the rules in order of priority: memory ushering, eviction by node sets, file-bound guests, load
+// shedding and work stealing.
 function decideMigrations(state: SchedulerState, now: number, rng: Rng): Step {
   let outcome = usherMemory(withChanges(state, { lastDecisionAtMs: now }), now);
   outcome = andThen(outcome, (next) => evictDisallowed(next, now, rng));
@@ -166,13 +177,13 @@ function withSample(state: SchedulerState, { node, processes }: SampleEvent, now
     reservations: withoutSampled(state.reservations, processes, (process) =>
       runnableShareOf(process, node.runnable, node),
     ),
-    // A process under way may be missing from the samples and still come back.
+    // Keep the backoff of a migrating process, which may be missing from a sample and still return.
     processBackoffs:
       state.processBackoffs.size === 0
         ? state.processBackoffs
         : pruneBackoffs(state.processBackoffs, isTracked(state, processes)),
   });
-  if (processes.length === 0) return next; // nobody may leave
+  if (processes.length === 0) return next; // with no processes, exportAgeMs stays 0
   const view = buildClusterView(next);
   return view === undefined
     ? next
@@ -187,7 +198,7 @@ function isTracked(state: SchedulerState, processes: readonly ProcessSample[]): 
   return (pid) => present.has(pid) || leaving.has(pid);
 }
 
-// What nobody answered, nobody came for, or nobody reported the end of.
+// Expires unanswered requests, unused reservations, and migrations whose result never arrived.
 function expireOverdue(state: SchedulerState, now: number, rng: Rng): Step {
   const { pendingRequests, activeMigrations, reservations, stealing, config } = state;
   if (
@@ -216,7 +227,7 @@ function expireOverdue(state: SchedulerState, now: number, rng: Rng): Step {
 function receiveReserveReply(before: SchedulerState, reply: ReserveReplyEvent, now: number, rng: Rng): Step {
   const state = reply.hints === undefined ? before : withLoadUpdates(before, reply.hints, now);
   const request = findPendingRequest(state, reply);
-  if (request === undefined) return withoutDecisions(state); // too late: it was taken for unreachable
+  if (request === undefined) return withoutDecisions(state); // a late reply to an expired request
   return request.cause === 'launch'
     ? handlePlacementReply(state, request, reply, now, rng)
     : handleMigrationReply(state, request, reply, now, rng);
@@ -256,7 +267,7 @@ function withMembers(state: SchedulerState, event: MembersEvent): SchedulerState
 function withMember(state: SchedulerState, { nodeId, status }: MemberEvent): SchedulerState {
   if (nodeId === state.config.nodeId) return state;
   const changedMembers = new Map(state.changedMembers);
-  // Back to what all share: nothing is left to remember of it.
+  // If the status matches the shared `members` map again, the override is no longer needed.
   if (state.members.get(nodeId) === status) changedMembers.delete(nodeId);
   else changedMembers.set(nodeId, status);
   return withChanges(state, { changedMembers });

@@ -1,4 +1,8 @@
-/* Asks this node's agent for views and single files (agent/api/procfs/server.ts). */
+/*
+ * Client for view.sock, the socket on which the local agent (krgd) serves the data of the cluster-wide /proc:
+ * snapshots of all processes ("views") and single files. Used by krg-proc-view and krg-procfs. The server is
+ * agent/api/procfs/server.ts.
+ */
 #include "cluster-proc/agent.h"
 
 #include "lib/agent-socket.h"
@@ -7,7 +11,10 @@
 #include <stdio.h>
 #include <sys/socket.h>
 
-static const int RESPONSE_TIMEOUT_S = 3; /* the agent answers for silent nodes after one */
+/*
+ * The agent waits at most 1 s for an unresponsive node, and then replies without fresh data from that node.
+ */
+static const int RESPONSE_TIMEOUT_S = 3;
 static const size_t MAX_RESPONSE_BYTES = 1U << 30;
 
 int view_connect(void) {

@@ -1,10 +1,16 @@
-/* Asks this node's agent for views and single files (agent/api/procfs/server.ts). */
+/*
+ * Client for view.sock, the socket on which the local agent (krgd) serves the data of the cluster-wide /proc:
+ * snapshots of all processes ("views") and single files. Used by krg-proc-view and krg-procfs. The server is
+ * agent/api/procfs/server.ts.
+ */
 #pragma once
 #include <stddef.h>
 
-/* The connection to the agent; -1 with errno. */
+/* Connects to the local agent. Returns the socket, or -1 with errno. */
 int view_connect(void);
 
-/* Asks a question, a line without its end. Returns the answer, to be freed, or NULL with errno when it did
- * not come within the limit. */
+/*
+ * Sends `request`, one line without the newline, and waits for the response. Returns the response, which the
+ * caller frees, and stores its length in `size`. Returns NULL with errno on an error or a timeout.
+ */
 char *view_request(int connection, const char *request, size_t *size);

@@ -1,4 +1,8 @@
-/* The cluster's /proc over /dev/fuse: mounted, and served for one user alone. */
+/*
+ * Mounts the cluster-wide /proc as a FUSE file system. krg-procfs uses this module for the node's shared
+ * mount. krg-proc-view uses it for a non-root user, who gets a private mount with a dedicated krg-procfs
+ * server.
+ */
 #include "cluster-proc/fuse-mount.h"
 
 #include "lib/errors.h"
@@ -28,7 +32,10 @@ int mount_fuse_view(const char *directory) {
     return -1;
 }
 
-/* Apart from the terminal: what is typed for the tool does not end or stop it. */
+/*
+ * Runs in the forked child: executes krg-procfs to serve the FUSE `device`. The server gets its own session,
+ * so that a Ctrl-C or Ctrl-Z meant for the tool (such as top) does not kill or stop the server.
+ */
 _Noreturn static void serve_view(const char *program, int device, pid_t parent) {
     char fd_text[16];
     int null_fd = open("/dev/null", O_RDWR);
@@ -45,7 +52,7 @@ _Noreturn static void serve_view(const char *program, int device, pid_t parent) 
 void mount_private_view(const char *directory) {
     char self[4096], program[4200];
     pid_t parent = getpid();
-    /* Before it is mounted: nobody answers yet. */
+    /* Read /proc/self/exe before mounting. The mount may cover /proc, and no server answers requests yet. */
     ssize_t length = readlink("/proc/self/exe", self, sizeof self - 1);
     if (length <= 0) die(EXIT_REFUSED, "cannot locate the krg installation: %m");
     self[length] = '\0';

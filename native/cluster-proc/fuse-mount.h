@@ -1,9 +1,17 @@
-/* The cluster's /proc over /dev/fuse: mounted, and served for one user alone. */
+/*
+ * Mounts the cluster-wide /proc as a FUSE file system. krg-procfs uses this module for the node's shared
+ * mount. krg-proc-view uses it for a non-root user, who gets a private mount with a dedicated krg-procfs
+ * server.
+ */
 #pragma once
-/* Mounts it at `directory`, the root of which is this process's user's. Returns the descriptor on which
- * the kernel asks; -1 with errno. */
+/*
+ * Mounts the file system read-only at `directory`, owned by the caller's effective user. Returns the
+ * /dev/fuse descriptor from which the server must read the kernel's requests, or -1 with errno.
+ */
 int mount_fuse_view(const char *directory);
 
-/* Mounts it, served by a krg-procfs of this process's own, which ends with it. Exits with a sentence where
- * that cannot be. */
+/*
+ * Mounts the file system at `directory` and starts a krg-procfs child to serve the mount. The child is killed
+ * when the calling process exits. On failure, prints an error and exits.
+ */
 void mount_private_view(const char *directory);

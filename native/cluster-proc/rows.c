@@ -1,5 +1,8 @@
-/* The cluster's processes as the agent sends them (agent/api/procfs/row-format.ts, sections.ts), found by
- * PID. */
+/*
+ * Parses a "view": the local agent's snapshot of all processes in the cluster, with one row per process or
+ * thread. Also looks up rows by PID and formats the /proc/PID files from a row. Used by krg-proc-view and
+ * krg-procfs. The wire format is defined in agent/api/procfs/row-format.ts and sections.ts.
+ */
 #include "cluster-proc/rows.h"
 
 #include "lib/frames.h"
@@ -10,7 +13,10 @@
 
 enum { SECTION_NODE = 1, SECTION_TEXT = 2 };
 
-/* The modes are the kernel's; what ptrace(2) would have to be allowed for belongs to the owner alone. */
+/*
+ * The modes match the kernel's /proc. Files that the kernel protects with a ptrace access check are readable
+ * only by the owner.
+ */
 const struct view_file view_files[PART_COUNT - PART_FILES] = {
     {"wchan", 0444},     {"cgroup", 0444},    {"loginuid", 0444},      {"sessionid", 0444},
     {"limits", 0444},    {"oom_score", 0444}, {"oom_score_adj", 0444}, {"oom_adj", 0444},
@@ -52,7 +58,7 @@ static struct view_row *add_row(struct view *view, size_t *capacity) {
 static bool read_rows(struct view *view, const struct view_node *node, struct reader *reader,
                       size_t *capacity) {
     while (reader->ok && bytes_left(reader) > 0) {
-        /* The length counts itself. */
+        /* A row's length field includes its own four bytes. */
         struct reader fields = read_block(reader, read_u32(reader) - sizeof(uint32_t));
         struct view_row *row = fields.ok ? add_row(view, capacity) : NULL;
         if (row == NULL) return false;
@@ -99,8 +105,10 @@ static bool read_sections(struct view *view, size_t size) {
     return reader.ok;
 }
 
-/* By process, the first thread of each before the others; of two with one PID first the one whose node has
- * answered. */
+/*
+ * Sorts by process (tgid), with the main thread before the other threads. If two rows have the same PID, the
+ * row from a responsive node comes first.
+ */
 static int compare_rows(const void *left_row, const void *right_row) {
     const struct view_row *left = left_row, *right = right_row;
     if (left->tgid != right->tgid) return left->tgid < right->tgid ? -1 : 1;
@@ -110,7 +118,10 @@ static int compare_rows(const void *left_row, const void *right_row) {
     return (int)left->node->unresponsive - (int)right->node->unresponsive;
 }
 
-/* One that is on its way can be seen by two nodes, which were not asked at one moment. */
+/*
+ * Keeps the first of several sorted rows with the same PID. Two nodes can both report a migrating process,
+ * because the nodes are not queried at exactly the same moment.
+ */
 static void drop_duplicates(struct view *view) {
     size_t unique_count = 0;
     for (size_t i = 0; i < view->row_count; i++) {
@@ -163,9 +174,9 @@ const struct slice *view_text_at(const struct view *view, const char *path) {
     return NULL;
 }
 
-/* The texts of a process's files put together from its row. */
+/* Formatting of a process's /proc files from its row. */
 
-static const char UNRESPONSIVE_STATE = '?'; /* no letter of the kernel's */
+static const char UNRESPONSIVE_STATE = '?'; /* not a state letter that the kernel uses */
 static const unsigned long PAGE_KIB = 4;
 
 static size_t clamp_length(int count, size_t size) {
@@ -200,7 +211,7 @@ size_t view_stat(const struct view_row *row, char *text, size_t size) {
     return count;
 }
 
-/* A figure of the status file, in pages; 0 where there is none. */
+/* Returns a kB field of the row's status file, converted to pages, or 0 if the field is missing. */
 static unsigned long status_pages(const struct view_row *row, const char *name) {
     const struct slice *status = &row->parts[PART_STATUS];
     const char *found =

@@ -1,5 +1,8 @@
-/* The cluster's processes as the agent sends them (agent/api/procfs/row-format.ts, sections.ts), found by
- * PID. */
+/*
+ * Parses a "view": the local agent's snapshot of all processes in the cluster, with one row per process or
+ * thread. Also looks up rows by PID and formats the /proc/PID files from a row. Used by krg-proc-view and
+ * krg-procfs. The wire format is defined in agent/api/procfs/row-format.ts and sections.ts.
+ */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -7,18 +10,25 @@
 
 enum { MAX_NODES = 64, MAX_TEXTS = 1024 };
 
+/*
+ * The text parts of a row. HEAD, MIDDLE and TAIL are the pieces of the stat line around the start time (field
+ * 22) and the processor (field 39), which are sent as numbers.
+ */
 enum view_part {
     PART_HEAD = 1,
     PART_MIDDLE,
     PART_TAIL,
     PART_STATUS,
     PART_CMDLINE,
-    PART_FILES, /* the first of those that view_files names */
+    PART_FILES, /* the first of the parts listed in view_files */
     PART_LINKS = PART_FILES + 13,
     PART_COUNT = PART_LINKS + 3,
 };
 
-/* Files and links in the order of their parts, with what they may be opened for. */
+/*
+ * Name and permission bits of an optional file or link in /proc/PID. view_files[i] describes part PART_FILES
+ * + i.
+ */
 struct view_file {
     const char *name;
     unsigned mode;
@@ -26,19 +36,19 @@ struct view_file {
 extern const struct view_file view_files[PART_COUNT - PART_FILES];
 
 struct slice {
-    const char *text; /* NULL: not sent */
+    const char *text; /* NULL if the agent did not send this text */
     uint32_t length;
 };
 
 struct view_node {
     unsigned id;
-    bool unresponsive;        /* did not answer: its rows are what it said last */
-    double start_time_offset; /* ticks to add to its start times */
-    uint32_t cpu_base;        /* number of its first CPU */
+    bool unresponsive;        /* the node did not reply; its rows are from its last reply */
+    double start_time_offset; /* clock ticks to add to the node's start times */
+    uint32_t cpu_base;        /* cluster-wide number of the node's first CPU */
     char name[256];
 };
 
-/* A process (pid == tgid) or another thread of one. */
+/* A process (pid == tgid) or one of its other threads. */
 struct view_row {
     uint32_t pid, tgid, uid, gid, processor;
     double start;
@@ -53,37 +63,52 @@ struct view_text {
 struct view {
     char *bytes;
     struct view_node nodes[MAX_NODES];
-    struct view_row *rows; /* processes by PID, each before its other threads */
+    struct view_row *rows; /* sorted by process, main thread first */
     struct view_text texts[MAX_TEXTS];
     size_t node_count, row_count, text_count;
 };
 
-/* Takes over `bytes`. Returns false when they are not a view; the view is empty then. */
+/*
+ * Parses the agent's response into `view`, which takes ownership of `bytes`. Returns false and leaves the
+ * view empty if the response is malformed.
+ */
 bool view_parse(struct view *view, char *bytes, size_t size);
 
 void view_free(struct view *view);
 
-/* The process with this PID, or, with a tid other than that, its thread; NULL: none. */
+/* Returns the row of thread `tid` in process `pid`, or NULL. Pass tid == pid for the process itself. */
 const struct view_row *view_find(const struct view *view, uint32_t pid, uint32_t tid);
 
-/* Index of the first row of the process, or of the next one if there is none. */
+/*
+ * Returns the index of the first row of process `pid`. If no such process exists, returns the index of the
+ * next higher process, or row_count.
+ */
 size_t view_lower_bound(const struct view *view, uint32_t pid);
 
-/* A text about the machines by its path; NULL: none. */
+/*
+ * Returns the contents of a system-wide file such as "meminfo", by its path relative to /proc, or NULL if the
+ * view lacks the file.
+ */
 const struct slice *view_text_at(const struct view *view, const char *path);
 
-/* The texts of a process's files put together from its row. */
+/*
+ * The following functions format a process's /proc files from its row. Each function writes at most `size`
+ * bytes to `text` and returns the number of bytes written.
+ */
 
-/* Each writes at most `size` bytes to `text` and returns how many it wrote. */
+/* Formats /proc/PID/stat. The state is '?' if the process's node is unresponsive. */
 size_t view_stat(const struct view_row *row, char *text, size_t size);
 size_t view_statm(const struct view_row *row, char *text, size_t size);
 size_t view_comm(const struct view_row *row, char *text, size_t size);
 
-/* `state`: in place of the kernel's letter; 0: that, unless the node is silent. */
+/*
+ * Formats /proc/PID/status. A nonzero `state` replaces the kernel's state letter. With 0, the letter is kept,
+ * or becomes '?' if the node is unresponsive.
+ */
 size_t view_status(const struct view_row *row, char state, char *text, size_t size);
 
-/* Arguments, with a mark before those of a process whose node is silent. */
+/* Formats /proc/PID/cmdline. If the node is unresponsive, "[NODE?]" is inserted before the arguments. */
 size_t view_cmdline(const struct view_row *row, char *text, size_t size);
 
-/* The name between the parentheses of a stat line. */
+/* Returns the command name, which is between the parentheses of the stat line. */
 struct slice view_name(const struct view_row *row);

@@ -1,4 +1,7 @@
-/* A view written down as files, for a program that looks once. */
+/*
+ * Writes a view (the agent's snapshot of all processes in the cluster) as a directory tree in the layout of
+ * /proc. krg-proc-view uses the tree for tools that read /proc only once, such as ps.
+ */
 #include "cluster-proc/tree.h"
 
 #include "cluster-proc/rows.h"
@@ -11,7 +14,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* The node's own /proc is mounted at .krg/real: only there does `self` mean who asks. */
+/*
+ * The node's real /proc is mounted at .krg/real. `self` must point there, because only the real /proc
+ * resolves `self` to the reading process.
+ */
 const struct view_link view_links[] = {
     {"self", ".krg/real/self"},
     {"thread-self", ".krg/real/thread-self"},
@@ -54,7 +60,10 @@ static size_t join_arguments(char **args, char *text, size_t size) {
     return length;
 }
 
-/* This very process: by the time it is looked at it is the command, and runs. */
+/*
+ * Formats the stat line of the calling process with the tool's name and state R. By the time the file is
+ * read, this process has executed the tool and is running.
+ */
 static size_t format_self_stat(const struct view_row *row, const struct view_self *self, char *text,
                                size_t size) {
     struct view_row patched = *row;
@@ -69,8 +78,10 @@ static size_t format_self_stat(const struct view_row *row, const struct view_sel
     return view_stat(&patched, text, size);
 }
 
-/* A directory being filled with the files of one process or thread: `path` is its way with a slash behind
- * it, of `length` characters. */
+/*
+ * The directory of one process or thread while it is being filled. The first `length` characters of `path`
+ * are the directory's path relative to `directory`, including a trailing slash.
+ */
 struct process_dir {
     int directory;
     char path[96];
@@ -132,7 +143,7 @@ static int write_process(int directory, const struct view_row *row, const struct
     return write_files(&dir, row, self, options);
 }
 
-/* The threads of the process that begins at row `first`, itself among them. */
+/* Writes PID/task for the process whose first row is `first`, including the main thread. */
 static int write_threads(int directory, const struct view *view, size_t first, const struct view_self *self) {
     struct process_dir dir = {.directory = directory};
     uint32_t pid = view->rows[first].pid;
@@ -151,7 +162,10 @@ static int write_threads(int directory, const struct view *view, size_t first, c
 
 static int write_processes(int directory, const struct view *view, const struct view_self *self,
                            struct tree_options options) {
-    /* The last first: a tmpfs lists what was made last before the rest, and ps prints in that order. */
+    /*
+     * Write in descending PID order. tmpfs lists the newest entry first, and ps prints processes in directory
+     * order.
+     */
     for (size_t i = view->row_count; i-- > 0;) {
         if (view->rows[i].pid != view->rows[i].tgid) continue;
         if (write_process(directory, &view->rows[i], self, options) != 0) return -1;
@@ -160,7 +174,6 @@ static int write_processes(int directory, const struct view *view, const struct 
     return 0;
 }
 
-/* Makes the directories on the way to a file. */
 static void make_parent_dirs(int directory, const char *path) {
     char parent_path[512];
     for (const char *slash = strchr(path, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {

@@ -1,30 +1,44 @@
-/* A view written down as files, for a program that looks once. */
+/*
+ * Writes a view (the agent's snapshot of all processes in the cluster) as a directory tree in the layout of
+ * /proc. krg-proc-view uses the tree for tools that read /proc only once, such as ps.
+ */
 #pragma once
 #include "cluster-proc/rows.h"
 
-/* What the process that writes it is about to be: it sees itself as that already. */
+/*
+ * The tool that the calling process is about to execute. The caller's own entry is written with this name and
+ * command line, so that the tool sees itself correctly.
+ */
 struct view_self {
     uint32_t pid;
     const char *name;
     char **command;
 };
 
-/* Links from the cluster's /proc to the node's own, and what is in both. */
+/*
+ * A symbolic link in the cluster's /proc. Most links point into the node's real /proc. The snapshot and the
+ * live FUSE view both contain all of view_links.
+ */
 struct view_link {
     const char *path, *target;
 };
 extern const struct view_link view_links[];
 
-/* Above any alias of a process older than krg: 64 nodes of 22 bits. */
+/*
+ * Contents of sys/kernel/pid_max: 2^28, for 64 nodes with 22-bit PIDs. The value exceeds every PID alias,
+ * which is the number (node << 22 plus PID) shown for a process that predates krg.
+ */
 extern const char VIEW_PID_MAX[];
 
 struct tree_options {
-    bool local;  /* figures of this node instead of sums */
-    bool memory; /* statm and comm as well */
+    bool local;  /* show this node's metrics instead of cluster totals */
+    bool memory; /* also write statm and comm */
     bool threads;
 };
 
-/* Fills the directory, an empty one. Threads and files are written where the view has them. Returns -1
- * with errno. */
+/*
+ * Fills the empty `directory`. Threads and optional files are written only if the view contains them. Returns
+ * 0, or -1 with errno.
+ */
 int write_tree(int directory, const struct view *view, const struct view_self *self,
                struct tree_options options);

@@ -1,4 +1,7 @@
-/* krgadm, krgcapset, krgkill, krgrenice, krgwait, migrate: each is this program under its name. */
+/*
+ * krg-command: the executable behind krgadm, krgcapset, krgkill, krgrenice, krgwait and migrate. The name in
+ * argv[0] selects the command, which the local agent (krgd) then runs.
+ */
 #include "lib/agent-command.h"
 #include "lib/errors.h"
 

@@ -1,10 +1,15 @@
 /*
- * krg-criu-worker: a worker of CRIU for the agent, which cannot make its socket: starts it before it is
- * needed, then passes on one request from standard input and the answers to standard output, each with a u32
- * length before it. krg-criu-worker [--env NAME=VALUE ...] [--clocks-of PID] [--place DIRECTORY [--user
- * RIGHTS] [--room PID]] -- CRIU [ARGS...] The end of its input before there was a request ends the worker.
- * After the request it does not: nobody may end CRIU while its code is inside the program. A request of
- * length 0 does, at any time. Exits with CRIU's status.
+ * krg-criu-worker: runs a CRIU RPC worker (`criu swrk`) for the agent, because Node.js cannot create the
+ * SOCK_SEQPACKET socket that CRIU needs. The agent starts this program ahead of a dump, to keep CRIU's
+ * startup out of the downtime. The program forwards one request from standard input to CRIU, and CRIU's
+ * responses to standard output. Each message has a u32 length prefix.
+ *
+ *   krg-criu-worker [--env NAME=VALUE ...] [--clocks-of PID] [--freezer CGROUP]
+ *                   [--place DIRECTORY [--user CREDENTIALS] [--sandbox PID]] -- CRIU [ARGS...]
+ *
+ * End of input before a request kills CRIU. End of input after a request does not, because CRIU must not be
+ * killed while its parasite code is inside the dumped process. A request of length 0 kills CRIU at any time.
+ * Exits with CRIU's exit status, or 128 plus the signal number.
  */
 #include "lib/criu-worker.h"
 #include "lib/errors.h"
@@ -33,9 +38,12 @@ struct worker {
     bool request_sent;
 };
 
-/* CRIU takes a process with clocks of its own for a container, which a user's CRIU cannot make again; who
- * sees the same clocks sees none. A process that has ended, or a kernel without such clocks: CRIU says what
- * is wrong, if anything is. */
+/*
+ * Joins the time namespace of the process to be dumped. CRIU treats a process in a different time namespace
+ * as a container, which an unprivileged CRIU cannot restore. From inside the same namespace, CRIU sees no
+ * difference. Errors (the process has exited, or the kernel has no time namespaces) are ignored, because CRIU
+ * reports any real problem.
+ */
 static void join_time_namespace(const char *pid) {
     char path[64];
     snprintf(path, sizeof path, "/proc/%s/ns/time", pid);
@@ -45,15 +53,18 @@ static void join_time_namespace(const char *pid) {
     close(fd);
 }
 
-/* In a room /sys is read-only: there CRIU finds the unit's cgroup as /proc/self/fd/FREEZER. */
+/*
+ * Opens the process tree's freezer cgroup, so that CRIU can reach the cgroup as /proc/self/fd/FREEZER. The
+ * normal path does not work inside a sandbox (the namespaces of a migrated process), where /sys is read-only.
+ */
 static void open_freezer_fd(const char *cgroup) {
-    enum { FREEZER = 3000 }; /* as agent/platform/criu/worker.ts has it */
+    enum { FREEZER = 3000 }; /* must match SANDBOX_FREEZER_PATH in agent/platform/criu/worker.ts */
     int fd = open(cgroup, O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0 || dup2(fd, FREEZER) != FREEZER) die(EXIT_REFUSED, "cannot open %s: %m", cgroup);
     close(fd);
 }
 
-/* Reads argv; a mistake is one sentence and exit 2. Returns the command line that is CRIU. */
+/* Parses argv and returns the CRIU command line. Exits with status 2 on a usage error. */
 static char **read_options(int argc, char **argv, struct criu_context *criu) {
     static const struct option long_options[] = {
         {"env", required_argument, NULL, 'e'},
@@ -89,9 +100,9 @@ static void start_worker(struct worker *worker, const struct criu_context *criu,
     if (worker->pid < 0) die(EXIT_REFUSED, "cannot fork: %m");
     if (worker->pid == 0) {
         close_at_exec_from(3);
-        fcntl(3000, F_SETFD, 0); /* if it is there */
+        fcntl(3000, F_SETFD, 0); /* keep the --freezer descriptor, if any, across exec */
         dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), INPUT);
-        dup2(2, OUTPUT); /* what CRIU says besides its answers is no answer */
+        dup2(2, OUTPUT); /* keep CRIU's own output out of the response stream */
         const char *problem = criu->images_dir == NULL ? NULL : enter_criu_context(criu);
         if (problem != NULL) die(EXIT_REFUSED, "%s: %m", problem);
         swrk_exec(command, child_end);
@@ -101,13 +112,13 @@ static void start_worker(struct worker *worker, const struct criu_context *criu,
     worker->pidfd = pidfd_open(worker->pid);
 }
 
-/* False when there will be no more input. */
+/* Forwards one request from standard input to CRIU. Returns false at the end of input. */
 static bool forward_request(struct worker *worker) {
     size_t size;
     char *request = receive_message(INPUT, CRIU_MAX_BYTES, &size);
     if (request != NULL && size > 0) {
         worker->request_sent = true;
-        swrk_send(worker->socket, request, size); /* a worker that is gone is seen by its end */
+        swrk_send(worker->socket, request, size); /* errors are ignored: relay() notices a dead worker */
     } else if (request != NULL || !worker->request_sent) {
         kill(worker->pid, SIGKILL);
     }
@@ -122,11 +133,14 @@ static bool forward_response(const struct worker *worker) {
     if (size <= 0) return false;
     uint32_t length = (uint32_t)size;
     memcpy(response, &length, sizeof length);
-    /* An agent that is gone hears nothing; CRIU still ends as it would. */
+    /* Ignore EPIPE. If the agent has died, the response is dropped and CRIU still runs to completion. */
     return write(OUTPUT, response, sizeof length + length) >= 0 || errno == EPIPE;
 }
 
-/* Until the worker has ended: its socket may live on in a process that it left behind. */
+/*
+ * Relays messages until CRIU exits. End of file on the socket is not enough to detect the exit, because a
+ * process that CRIU left behind may keep the socket open.
+ */
 static void relay(struct worker *worker) {
     struct pollfd pollfds[WAIT_COUNT] = {[WAIT_INPUT] = {.fd = INPUT, .events = POLLIN},
                                          [WAIT_SOCKET] = {.fd = worker->socket, .events = POLLIN},

@@ -1,5 +1,11 @@
-/* What the agent says of saves of the program: from then on streams are kept, and when it is begun again from
- * one they go back to where they were. */
+/*
+ * The deputy's part in fault tolerance. The deputy is the relay that replaces a migrated process on its home
+ * node, and the guest is the process that runs on the remote node.
+ *
+ * The home agent reports checkpoint events in CHECKPOINT frames. The deputy records its streams in replay
+ * buffers (streams/replay-buffer.h). When the guest is restarted from a checkpoint, the deputy rewinds each
+ * stream to the offset that the stream had at that checkpoint.
+ */
 #include "deputy/checkpoints.h"
 
 #include "lib/frames.h"
@@ -7,6 +13,14 @@
 
 #include <stdlib.h>
 
+/*
+ * The first byte of a CHECKPOINT frame. The agent uses the same numbers.
+ * - RECORD: a checkpoint is about to be taken; start recording the streams.
+ * - TAKEN: a checkpoint was taken at the stream offsets in the frame.
+ * - RESTARTED: the guest was restarted from those offsets.
+ * - DISCARD: stop recording and free the replay buffers.
+ * - HOLD_OUTPUT: record, and also withhold output until a checkpoint covers the output.
+ */
 enum checkpoint_event {
     CHECKPOINT_RECORD,
     CHECKPOINT_TAKEN,
@@ -32,7 +46,11 @@ static void disable_replay(struct channel *channel) {
     channel->sender.replay = channel->receiver.replay = NULL;
 }
 
-/* What it had closed since it has open again, and finds the end where it was. */
+/*
+ * Queues the input since the checkpoint for retransmission, starting at `input_offset`. If the guest closed
+ * this input after the checkpoint, the restarted guest has the input open again and sees EOF where the deputy
+ * stopped reading.
+ */
 static void replay_input(struct channel *channel, uint64_t input_offset) {
     struct sender *sender = &channel->sender;
     if (!sender->exists) return;
@@ -48,7 +66,10 @@ static void replay_input(struct channel *channel, uint64_t input_offset) {
     clear_demand(sender);
 }
 
-/* It says something else now, or the same. */
+/*
+ * Discards the output that was withheld until the next checkpoint. The restarted guest writes that part of
+ * the stream again, possibly with different contents.
+ */
 static void drop_held_output(struct receiver *receiver) {
     size_t held_bytes = receiver->ring.length - writable_bytes(receiver);
     receiver->ring.length -= held_bytes;

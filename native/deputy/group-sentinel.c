@@ -1,5 +1,14 @@
-/* A second process in a deputy's process group, and what it says. When the deputy is killed it says that too:
- * SIGKILL for the group would have ended both. */
+/*
+ * krg-sentinel, the helper that detects signals sent to a whole process group, and the deputy's code that
+ * manages the helper. The deputy is the relay that replaces a migrated process on its home node.
+ *
+ * A process cannot tell whether a signal was sent to its PID or to its group. The sentinel is therefore a
+ * second process in the deputy's group, which reports every signal that it receives to the deputy. A signal
+ * that reaches both processes was a group signal.
+ *
+ * The sentinel also reports the deputy's death to the agent. A surviving sentinel shows that SIGKILL targeted
+ * only the deputy, because SIGKILL for the group would have killed both processes.
+ */
 #include "deputy/group-sentinel.h"
 
 #include "lib/clock.h"
@@ -17,17 +26,26 @@
 #include <time.h>
 
 static const int RESPAWN_DELAY_MS = 1000;
-/* The deputy must have got a signal for the group, too, when it hears of it from here. */
+/*
+ * The sentinel waits this long before reporting a signal, so that the deputy has received its own copy of a
+ * group signal by the time the report arrives.
+ */
 static const struct timespec SIGNAL_DELAY = {.tv_nsec = 1000000};
-/* timeout(1) kills its command first, and then its group. */
+/*
+ * How long the sentinel stays in the group after the deputy has died. timeout(1) kills its command first and
+ * the process group afterwards.
+ */
 static const int GROUP_KILL_GRACE_MS = 50;
-/* How long an agent that is being replaced can take to ask. */
+/*
+ * How long the sentinel waits for the agent to connect after the deputy has died. The agent may be in the
+ * middle of a restart.
+ */
 static const int AGENT_CONNECT_TIMEOUT_MS = 60000;
 static const int STOP_TIMEOUT_MS = 200;
 
 enum { DEPUTY_FD, SIGNAL_FD, LISTENER_FD, FD_COUNT };
 
-/* Runs in the witness from here on. */
+/* The functions from here through run_sentinel() run in the sentinel process. */
 
 void set_process_title(char **arguments, const char *name) {
     char *end = arguments[0];
@@ -51,12 +69,15 @@ static void forward_signals(pid_t deputy) {
     struct signalfd_siginfo info;
     while (read(SIGNAL_FD, &info, sizeof info) == (ssize_t)sizeof info) {
         if (is_shutdown_signal(&info)) _exit(0);
-        /* The deputy's own: it has this process go on. */
+        /* Skip the SIGCONT that the deputy itself sends to wake the sentinel. */
         if (info.ssi_pid != (uint32_t)deputy) send(DEPUTY_FD, &info, sizeof info, MSG_NOSIGNAL);
     }
 }
 
-/* The deputy was killed. This process was not, unless that comes now. */
+/*
+ * Called when the deputy has been killed. If the sentinel survives the grace period, the group was not
+ * killed. The sentinel then accepts the agent's connection on the deputy's socket and sends DEPUTY_KILLED.
+ */
 _Noreturn static void report_deputy_killed(void) {
     unsigned char frame[FRAME_HEADER_BYTES];
     struct pollfd listener_poll = {.fd = LISTENER_FD, .events = POLLIN};
@@ -89,9 +110,11 @@ _Noreturn static void run_sentinel(const int fds[FD_COUNT], char **arguments, pi
     }
 }
 
-/* Runs in the deputy. */
+/* The remaining functions run in the deputy. */
 
-/* By way of a child that ends at once: its parent is init, and no program has a child that it does not know.
+/*
+ * Starts the sentinel with a double fork. The sentinel is reparented to init, so that no program finds a
+ * child that it never created.
  */
 static bool start_sentinel(struct sentinel *sentinel, int signals, int listener) {
     int pair[2];
@@ -110,7 +133,7 @@ static bool start_sentinel(struct sentinel *sentinel, int signals, int listener)
     return true;
 }
 
-/* False when it is gone. */
+/* Reads the signals that the sentinel has reported. Returns false if the sentinel has exited. */
 static bool receive_signals(struct sentinel *sentinel, struct signal_queue *signals, int flags) {
     struct signalfd_siginfo info;
     while (signals_have_capacity(signals)) {
@@ -129,12 +152,15 @@ static void close_sentinel(struct sentinel *sentinel) {
 
 void sentinel_work(struct sentinel *sentinel, struct signal_queue *signals, int listener) {
     if (!signals->represents_group) return;
-    /* Whatever has come by now, while the program was moved or its user allows no more processes. */
+    /*
+     * No sentinel was running when these signals arrived: either the migration was still in progress, or the
+     * user's process limit prevented the fork.
+     */
     if (sentinel->fd < 0) signals_assume_group(signals);
     if (sentinel->fd < 0 && now_ms() >= sentinel->respawn_ms &&
         !start_sentinel(sentinel, signals->fd, listener))
         close_sentinel(sentinel);
-    /* What has stopped both may have ended for the deputy alone. */
+    /* A stop signal for the group stops both processes, but the SIGCONT may have gone only to the deputy. */
     if (sentinel->fd >= 0 && signals->continued) kill(sentinel->pid, SIGCONT);
     signals->continued = false;
     if (sentinel->fd >= 0 && !receive_signals(sentinel, signals, MSG_DONTWAIT)) close_sentinel(sentinel);

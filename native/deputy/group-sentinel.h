@@ -1,5 +1,9 @@
-/* A second process in a deputy's process group. A signal to the group reaches both, and is then meant for
- * those too that the program has started where it is; one to the deputy alone is not. */
+/*
+ * The sentinel is a second process in the process group of a deputy, the relay that replaces a migrated
+ * process on its home node. A signal for the whole group reaches both processes. Such a signal must also be
+ * delivered to the children that the program has forked on the remote node. A signal that reaches only the
+ * deputy is delivered only to the deputy's own remote process.
+ */
 #pragma once
 #include "deputy/signals.h"
 
@@ -7,21 +11,34 @@
 #include <sys/types.h>
 
 struct sentinel {
-    int fd; /* to the process; -1: there is none */
+    int fd; /* socket to the sentinel; -1 if no sentinel runs */
     pid_t pid;
-    long long respawn_ms; /* no sooner is another one made: somebody may kill each, or allow no more */
-    char **arguments;     /* of main: what ps shows */
+    /*
+     * Earliest time to start another sentinel. The delay avoids a fork loop when every sentinel is killed or
+     * the process limit is reached.
+     */
+    long long respawn_ms;
+    char **arguments;     /* argv of main(), which ps displays */
 };
 
-/* What ps shows of this process: no user shall take it for his program, which has these arguments. */
+/*
+ * Overwrites argv and the process name with `name`. A helper forked from the deputy inherits the command line
+ * of the user's program, and must not be mistaken for that program in ps.
+ */
 void set_process_title(char **arguments, const char *name);
 
-/* Once a round: has one where the deputy speaks for its group, and takes the signals of which it and the
- * deputy have heard. */
+/*
+ * Call once per loop iteration. Keeps a sentinel running if this deputy forwards the signals of its process
+ * group, and queues a group signal for each signal that both processes have received. `listener` is the
+ * deputy's listening socket, which the sentinel inherits.
+ */
 void sentinel_work(struct sentinel *sentinel, struct signal_queue *signals, int listener);
 
-/* Milliseconds until witness_work wants to be called though nothing happened; -1: never. */
+/* Returns the milliseconds until sentinel_work() must run even without an event, or -1 for no timeout. */
 int sentinel_timeout_ms(const struct sentinel *sentinel, const struct signal_queue *signals);
 
-/* Takes the last it has heard. Afterwards it is neither in the group nor in the session. */
+/*
+ * Collects the sentinel's last signals and ends the sentinel. Afterwards the sentinel is no longer in the
+ * deputy's process group or session.
+ */
 void sentinel_stop(struct sentinel *sentinel, struct signal_queue *signals);

@@ -1,7 +1,13 @@
-/* krg-locks: keeps the POSIX locks that a program had when it left home. They belong to its table of
- * descriptors and can be given to nobody, so this process keeps that table when the deputy takes another one.
- * It does what is asked by the krg-homefs that serves the program its files, and ends when nobody can ask any
- * more, whatever becomes of the deputy. */
+/*
+ * krg-locks, the process that holds the POSIX record locks that a program had when it migrated away from its
+ * home node.
+ *
+ * POSIX locks belong to a descriptor table and cannot be transferred. The deputy (the relay that replaces the
+ * program at home) therefore leaves the original table to this process and continues with a copy. krg-locks
+ * executes the lock requests of krg-homefs, the file server that serves the home's files to the migrated
+ * program. krg-locks exits when all its connections to krg-homefs are closed, regardless of what happens to
+ * the deputy.
+ */
 #include "deputy/locks.h"
 
 #include "deputy/group-sentinel.h"
@@ -24,10 +30,14 @@
 enum { MAX_FILES = 256, CONNECT_ATTEMPTS = 100 };
 static const struct timespec RETRY_DELAY = {.tv_nsec = 100000000};
 
-/* The program's descriptors of locked files. */
+/* The program's descriptors of locked files, from KRG_LOCKED. */
 static struct locked_file {
     int fd;
-    int homefs_fd; /* where krg-homefs asks about the file, at the first of each; else -1 */
+    /*
+     * Socket on which krg-homefs sends requests for this file. Set only in the first entry of each file;
+     * otherwise -1.
+     */
+    int homefs_fd;
     dev_t dev;
     ino_t ino;
 } files[MAX_FILES];
@@ -37,7 +47,10 @@ static bool is_same_file(const struct locked_file *a, const struct locked_file *
     return a->dev == b->dev && a->ino == b->ino;
 }
 
-/* By one that is open for it: for reading, or for writing. */
+/*
+ * Runs the fcntl(2) lock command on each descriptor of the file until a descriptor has the required access
+ * mode (read or write). Returns 0 or an errno.
+ */
 static int apply_lock(const struct locked_file *file, int command, struct flock *range) {
     errno = EBADF;
     for (const struct locked_file *at = files; at < files + file_count && errno == EBADF; at++)
@@ -45,7 +58,10 @@ static int apply_lock(const struct locked_file *file, int command, struct flock 
     return errno;
 }
 
-/* The kernel tells of each lock by the descriptor that it was taken through. */
+/*
+ * Replies with the fdinfo of every descriptor of the file, because the kernel lists each lock only under the
+ * descriptor through which the lock was taken.
+ */
 static void send_lock_list(const struct locked_file *file, const struct lock_request *call) {
     static struct lock_list list;
     char path[32];
@@ -72,7 +88,7 @@ static void handle_lock_request(struct locked_file *file) {
     ssize_t size = recv(file->homefs_fd, &call, sizeof call, MSG_DONTWAIT);
     if (size < 0 && (errno == EAGAIN || errno == EINTR)) return;
     if (size != (ssize_t)sizeof call) {
-        release_locks(file); /* nobody can ask any more */
+        release_locks(file); /* krg-homefs closed the socket */
     } else if (call.command == 0) {
         send_lock_list(file, &call);
     } else {
@@ -104,8 +120,10 @@ static int connect_to_homefs(const char *address) {
     return homefs_fd;
 }
 
-/* Tells krg-homefs where it can ask about this file. One that is not there for so long has ended, with its
- * programs. */
+/*
+ * Passes krg-homefs a socket for lock requests on this file. If no connection succeeds within
+ * CONNECT_ATTEMPTS, krg-homefs has exited, and so have the programs that it served.
+ */
 static void register_with_homefs(struct locked_file *file, const char *address, uint32_t pid) {
     struct lock_copy lock = {.pid = pid, .kind = LOCK_KIND_PROCESS, .dev = file->dev, .ino = file->ino};
     int pair[2], unused_fd, homefs_fd = connect_to_homefs(address);
@@ -113,7 +131,7 @@ static void register_with_homefs(struct locked_file *file, const char *address, 
     file->homefs_fd = pair[0];
     if (send_lock_copy(homefs_fd, &lock, pair[1]) == 0) receive_lock_copy(homefs_fd, &lock, &unused_fd);
     close(homefs_fd);
-    close(pair[1]); /* if the room has no copy this is the end */
+    close(pair[1]); /* If krg-homefs kept no copy, serve_locks() sees EOF and releases the locks. */
 }
 
 static void load_locked_files(void) {
@@ -144,7 +162,8 @@ _Noreturn static void run_lock_holder(int gate, char **arguments, const char *ad
     set_process_title(arguments, "krg-locks");
     setsid();
     load_locked_files();
-    while (read(gate, &byte, 1) < 0 && errno == EINTR) continue; /* the deputy has its own table by now */
+    /* Wait until the deputy has its own descriptor table. */
+    while (read(gate, &byte, 1) < 0 && errno == EINTR) continue;
     close_other_fds();
     if (chdir("/") != 0) _exit(1);
     for (int i = 0; i < file_count; i++) {
@@ -155,12 +174,12 @@ _Noreturn static void run_lock_holder(int gate, char **arguments, const char *ad
     serve_locks();
 }
 
-/* As fork(2), with the same table of descriptors and without a word at its end. */
+/* Like fork(2), but the child shares the descriptor table and sends no SIGCHLD on exit. */
 static pid_t fork_sharing_fds(void) {
     struct clone_args args = {.flags = CLONE_FILES};
     pid_t child;
     while ((child = clone3(&args)) < 0)
-        nanosleep(&RETRY_DELAY, NULL); /* its user may have no more processes now */
+        nanosleep(&RETRY_DELAY, NULL); /* the user may be at the process limit */
     return child;
 }
 
@@ -169,7 +188,7 @@ void start_lock_holder(char **arguments, uint32_t pid) {
     int gate[2];
     if (address == NULL || *address == '\0') return;
     while (pipe(gate) != 0) nanosleep(&RETRY_DELAY, NULL);
-    pid_t child = fork_sharing_fds(); /* by way of one that ends at once, as the witness is made */
+    pid_t child = fork_sharing_fds(); /* Fork twice, so that krg-locks is reparented to init. */
     if (child == 0 && fork_sharing_fds() == 0) run_lock_holder(gate[0], arguments, address, pid);
     if (child == 0) _exit(0);
     while (waitpid(child, NULL, __WALL) < 0 && errno == EINTR) continue;

@@ -1,7 +1,13 @@
-/* Locks on files that belong to the process that the deputy was. */
+/*
+ * Preserves the POSIX file locks of a migrated process after the process has executed krg-deputy on its home
+ * node.
+ */
 #pragma once
 #include <stdint.h>
 
-/* Leaves those on the files of KRG_LOCKED to a process of their own, which tells the krg-homefs at KRG_LOCKS;
- * without that there are none. `arguments`: the deputy's. */
+/*
+ * Starts krg-locks, which takes over the locks on the descriptors in KRG_LOCKED and registers them with the
+ * krg-homefs file server at the address KRG_LOCKS. Does nothing if KRG_LOCKS is not set. `arguments` is the
+ * deputy's argv.
+ */
 void start_lock_holder(char **arguments, uint32_t pid);

@@ -1,5 +1,26 @@
-/* krg-deputy: what a program leaves behind at home: relays its streams, its terminal and its signals, and
- * ends as the body ends. It writes no byte of its own: its descriptors are the user's. */
+/*
+ * krg-deputy: the relay that replaces a migrated process on its home node, under the same PID.
+ *
+ * The migrated process (the guest) runs on a remote node as the child of krg-shim. The deputy relays the
+ * guest's streams, terminal and signals through the agents to that shim, and exits with the guest's status.
+ * Each relayed descriptor is called a channel. The deputy never prints a message of its own, because its
+ * descriptors belong to the user's program.
+ *
+ * argv is the original command line, so that ps still shows the program. The parameters are in the
+ * environment:
+ * - KRG_DEPUTY: the PID of the guest.
+ * - KRG_ADDRESS: the abstract socket on which the deputy waits for the agent.
+ * - KRG_CHANNELS: the descriptors to relay.
+ * - KRG_COMM: the process name.
+ * - KRG_KEPT: descriptors with file locks, which stay open.
+ * - KRG_LOCKED, KRG_LOCKS: descriptors with POSIX locks; see deputy/locks.h.
+ * - KRG_SEEN: signals that were pending at the dump; see signals_prepare().
+ * - KRG_WOKEN: krg-inject has sent a SIGCONT that must not be relayed.
+ * - KRG_OWN_GROUP: this deputy forwards the signals of its process group.
+ * - KRG_OWN_TTY, KRG_OWN_IPC: the process tree had its own terminal or IPC namespace.
+ *
+ * See docs/design/streams-and-signals.md.
+ */
 #include "deputy/main.h"
 
 #include "deputy/checkpoints.h"
@@ -26,7 +47,10 @@
 #include <time.h>
 #include <unistd.h>
 
-/* Nothing tells of a change of the foreground group: it is looked at this often. */
+/*
+ * The kernel does not report a change of the terminal's foreground process group, so the deputy polls at this
+ * interval.
+ */
 static const int FOREGROUND_POLL_INTERVAL_MS = 200;
 static const long BIND_RETRY_NS = 100000000;
 
@@ -67,8 +91,11 @@ static void handle_signal_ack(struct deputy *deputy, struct reader *reader) {
     if (reader->ok && pid == deputy->relay.own_pid) signals_acknowledged(&deputy->signals, seq);
 }
 
-/* Asked when everything read here had arrived there: what was read since answers it, or the next look
- * does. */
+/*
+ * Handles DEMAND: the guest waits for input that other processes at home could also read. The demand is valid
+ * only if the shim had received everything that the deputy has read. Otherwise the data in flight satisfies
+ * the demand, or the shim's next scan sends a new demand.
+ */
 static void handle_demand(struct deputy *deputy, struct reader *reader) {
     struct channel *channel = find_channel(&deputy->relay.streams, read_u16(reader));
     uint64_t offset = read_u64(reader);
@@ -84,16 +111,22 @@ static void handle_stopped(struct deputy *deputy, struct reader *reader) {
     if (signal_number != SIGSTOP && signal_number != SIGTSTP && signal_number != SIGTTIN &&
         signal_number != SIGTTOU)
         return;
-    /* The body stopped because this process had been stopped, which is over: the SIGCONT is on its way. */
+    /*
+     * The guest may have stopped only because the deputy was stopped. If the deputy has been continued since,
+     * the SIGCONT is on its way to the guest and the deputy must not stop again.
+     */
     read_signals(deputy);
     if (signals_has_pending_continue(&deputy->signals)) return;
     bool is_tty_stop = signal_number == SIGTTIN || signal_number == SIGTTOU;
     home_tty_work(&deputy->tty);
-    /* It read in the background and has the terminal by now. */
+    /* The guest accessed the terminal in the background, but its group has reached the foreground since. */
     bool already_foreground = is_tty_stop && deputy->tty.channel != NULL && deputy->tty.foreground;
     if (!already_foreground && stop_self((int)signal_number)) return;
     signals_add(&deputy->signals, SIGCONT);
-    /* Home's process group is orphaned and nothing stops in it; the body's is not, but must behave as if. */
+    /*
+     * The kernel ignored the stop because the process group at home is orphaned. The guest's group is not
+     * orphaned, but must behave as if it were.
+     */
     deputy->tty.orphaned |= is_tty_stop && !already_foreground;
     deputy->tty.update_due = true;
 }
@@ -145,7 +178,7 @@ static void send_before_data(struct relay *relay) {
         deputy->status_sent = true;
     }
     request_checkpoint_if_full(deputy);
-    /* The terminal first: a SIGCONT must find the body in the foreground. */
+    /* Send the terminal state first, so that the guest is in the foreground when SIGCONT arrives. */
     home_tty_send(&deputy->tty, relay);
     signals_send(&deputy->signals, relay);
 }
@@ -170,7 +203,10 @@ static const struct relay_role ROLE = {
     .connected = handle_connection_change,
 };
 
-/* The lowest descriptor of a channel, or with a lock, from `first` on; -1 if there is none. */
+/*
+ * Returns the lowest descriptor at or above `first` that belongs to a channel or holds a lock, or -1 if there
+ * is none.
+ */
 static int next_needed_descriptor(const struct streams *streams, int first) {
     int lowest = next_kept_descriptor(first);
     for (int i = 0; i < streams->count; i++) {
@@ -180,7 +216,10 @@ static int next_needed_descriptor(const struct streams *streams, int first) {
     return lowest;
 }
 
-/* The program's other descriptors are open where it runs now; here they would only keep pipes alive. */
+/*
+ * Closes the program's other descriptors. The guest has them open on the remote node, and copies at home
+ * would only keep pipes open.
+ */
 static void close_unneeded_fds(const struct streams *streams) {
     for (int next = 0;;) {
         int needed_fd = next_needed_descriptor(streams, next);
@@ -207,7 +246,10 @@ static void open_channels(struct streams *streams) {
     }
 }
 
-/* The program runs on meanwhile, and the agent tries for as long as this process is there. */
+/*
+ * Retries indefinitely. The guest keeps running in the meantime, and the agent keeps trying to connect for as
+ * long as the deputy exists.
+ */
 static int listen_with_retry(void) {
     struct timespec delay = {0, BIND_RETRY_NS};
     int fd;
@@ -228,7 +270,10 @@ int main(int argc, char **argv) {
     signals_prepare(&deputy.signals, getenv("KRG_SEEN"));
     deputy.signals.represents_group = getenv("KRG_OWN_GROUP") != NULL;
     if (name != NULL) prctl(PR_SET_NAME, name);
-    /* The last to leave the unit's own IPC namespace frees the shared memory in it; the body has a copy. */
+    /*
+     * Leave the process tree's private IPC namespace. The kernel frees the namespace's shared memory when the
+     * last process leaves, and the guest has its own copy.
+     */
     if (getenv("KRG_OWN_IPC") != NULL) unshare(CLONE_NEWIPC);
     raise_descriptor_limit();
     open_channels(streams);
@@ -239,21 +284,29 @@ int main(int argc, char **argv) {
     relay_run(&deputy.relay);
 }
 
-/* How a deputy ends: as the body did, and not before all it wrote is out. */
+/*
+ * Exit handling. The deputy exits with the guest's status, but only after writing all of the guest's output.
+ */
 
-/* A keeper that no agent talks to keeps nothing. */
+/*
+ * A stream holder (see fork_stream_holder) exits after this long without a connection to the agent, because
+ * it cannot relay anything.
+ */
 static const long long STREAM_HOLDER_IDLE_TIMEOUT_MS = 10000;
 static const int FORK_ATTEMPTS = 100;
 static const long FORK_RETRY_NS = 20000000;
 
-/* Everything received is on its descriptor, or nobody reads it. */
+/* Returns whether all received output has been written, or discarded because the reader is gone. */
 static bool is_output_flushed(const struct streams *streams) {
     for (int i = 0; i < streams->count; i++)
         if (streams->channels[i].receiver.ring.length > 0) return false;
     return true;
 }
 
-/* Whether the body still holds its end of a stream: else its end was told before the root's. */
+/*
+ * Returns whether a remote process still has any stream open. The shim reports closed streams before it
+ * reports the exit, so an open stream is in use by a surviving process.
+ */
 static bool has_open_streams(const struct streams *streams) {
     for (int i = 0; i < streams->count; i++) {
         const struct sender *sender = &streams->channels[i].sender;
@@ -265,16 +318,23 @@ static bool has_open_streams(const struct streams *streams) {
     return false;
 }
 
-/* A core file would be the deputy's own, and the deputy's memory says nothing about the program. */
+/*
+ * Dies from the signal that killed the guest, without dumping core. A core file would contain only the
+ * deputy's memory, which says nothing about the program.
+ */
 _Noreturn static void exit_by_signal(int signal_number) {
     struct rlimit no_core = {0, 0};
     setrlimit(RLIMIT_CORE, &no_core);
     prctl(PR_SET_DUMPABLE, 0);
     raise_default(signal_number);
-    kill_self(); /* not reached: a signal that ended the body ends the deputy */
+    kill_self(); /* not reached: a signal that killed the guest also kills the deputy */
 }
 
-/* Returns in the child, and without one where its user may have no more processes for so long. */
+/*
+ * Forks the stream holder, a child that keeps relaying the streams for the guest's surviving children after
+ * the deputy has exited. Sets `is_stream_holder` in the child. Returns without a child if the user stays at
+ * the process limit for all attempts.
+ */
 static void fork_stream_holder(struct deputy *deputy) {
     struct timespec delay = {0, FORK_RETRY_NS};
     pid_t child = fork();
@@ -283,7 +343,7 @@ static void fork_stream_holder(struct deputy *deputy) {
         child = fork();
     }
     if (child != 0) {
-        deputy->keep_append_mask = UINT64_MAX; /* its children may write on */
+        deputy->keep_append_mask = UINT64_MAX; /* the guest's children may keep writing */
         return;
     }
     prctl(PR_SET_NAME, "krg-deputy");
@@ -320,7 +380,10 @@ void exit_if_done(struct deputy *deputy) {
     _exit(WEXITSTATUS(status));
 }
 
-/* Regular files that the program shares with others at home: where they stand when it ends. */
+/*
+ * Regular files whose open file description the program shares with other processes at home. These functions
+ * leave the file offset where those processes expect it after the guest exits.
+ */
 
 static bool is_shared_file(const struct channel *channel) {
     return channel->kind == KIND_FILE && channel->shared && channel->io.fd >= 0;
@@ -349,7 +412,7 @@ void home_files_finish(struct deputy *deputy) {
     }
 }
 
-/* What the environment tells the deputy. */
+/* Parsing of the deputy's environment variables. */
 
 uint32_t read_deputy_pid(void) {
     const char *text = getenv("KRG_DEPUTY");

@@ -1,4 +1,7 @@
-/* The whole of a deputy, for its parts. */
+/*
+ * State and internal interfaces of krg-deputy, the relay that replaces a migrated process on its home node.
+ * The guest is the migrated process itself, which runs on a remote node.
+ */
 #pragma once
 #include "deputy/group-sentinel.h"
 #include "deputy/signals.h"
@@ -11,53 +14,79 @@
 #include <stdint.h>
 
 struct deputy {
-    struct relay relay; /* first */
+    struct relay relay; /* must be the first member; see deputy_of() */
     struct signal_queue signals;
     struct sentinel sentinel;
     struct home_tty tty;
-    bool guest_exited; /* the body has; end_status is what waitpid(2) said there */
-    bool status_sent;  /* STATUS was sent over this connection */
+    bool guest_exited; /* if true, `exit_status` is the guest's wait status */
+    bool status_sent;  /* STATUS was sent on the current connection */
     uint32_t exit_status;
-    bool is_stream_holder; /* the deputy itself is gone, this goes on with the streams its children still use
-                            */
-    long long deadline_ms; /* of a keeper without a connection; 0: none */
-    uint32_t replayed_generation; /* the incarnation for which the streams went back to where they were when
-                                     it was saved */
+    /*
+     * This process is a fork of the exited deputy. The fork relays the streams that the guest's children
+     * still use.
+     */
+    bool is_stream_holder;
+    long long deadline_ms; /* when a disconnected stream holder exits; 0: no deadline */
+    /*
+     * The latest generation (migration count) of the guest for which the streams were rewound to a
+     * checkpoint. Used to ignore a repeated restart event.
+     */
+    uint32_t replayed_generation;
     bool checkpoint_requested;
-    uint64_t keep_append_mask; /* by number of the channel: files that others who are away write to, too */
+    /*
+     * One bit per channel ID: leave O_APPEND set on exit, because other remote processes still write to the
+     * file.
+     */
+    uint64_t keep_append_mask;
 };
 
 static inline struct deputy *deputy_of(struct relay *relay) {
     return (struct deputy *)(void *)relay;
 }
 
-/* Once a round: ends this process as the body ended, when all the body's output is out. If processes of
- * the body outlive the root and still use its streams, a child goes on with them, as those processes
- * themselves would have held them at home. */
+/*
+ * Call once per loop iteration. Exits with the guest's status once the guest has exited and all its output is
+ * written. If other remote processes survive and still use the streams, a forked child of the deputy keeps
+ * the streams open, as those processes would have done at home.
+ */
 void exit_if_done(struct deputy *deputy);
 
-/* Milliseconds until end_if_done wants to be called; -1: never. */
+/* Returns the milliseconds until exit_if_done() must run, or -1 for no timeout. */
 int exit_timeout_ms(const struct deputy *deputy);
 
-/* Regular files that the program shares with others at home: where they stand when it ends. */
+/*
+ * The home_files functions maintain the offsets of regular files whose open file description the program
+ * shares with other processes at home.
+ */
 
-/* Of files that others write, too, the end is where both write: see lib/append-mode.h. */
+/*
+ * Sets O_APPEND on each shared file. Local and remote writers have separate offsets, so both must write at
+ * the end of the file. See lib/append-mode.h.
+ */
 void home_files_prepare(struct streams *streams);
 
-/* OFFSET: how far the body has come. */
+/* Handles an OFFSET frame: seeks the file to the guest's final position. Ignores files in append mode. */
 void home_files_handle_offset(struct streams *streams, const struct frame *frame);
 
-/* The body has ended: where it wrote last is where the next one writes. */
+/*
+ * Call after the guest has exited. Seeks each shared file to its end, so that the next writer continues after
+ * the guest's output, and clears O_APPEND unless remote writers remain.
+ */
 void home_files_finish(struct deputy *deputy);
 
-/* What the environment tells the deputy. */
+/* Parsing of the deputy's environment variables. */
 
-/* Reads KRG_DEPUTY=<pid>; 0 if it is missing or wrong. */
+/* Parses KRG_DEPUTY=<pid>. Returns 0 if the variable is missing or invalid. */
 uint32_t read_deputy_pid(void);
 
-/* Reads KRG_CHANNELS=<id>:<kind>:<dir>:<fd>[,...] into channels whose descriptors are as given. False if
- * it is not in that form. */
+/*
+ * Parses KRG_CHANNELS=<id>:<kind>:<dir>:<fd>[:s][,...] and adds a channel (a relayed descriptor) for each
+ * entry. Returns false if the value is malformed.
+ */
 bool read_deputy_channels(struct streams *streams);
 
-/* The lowest descriptor of KRG_KEPT=<fd>[,...] from `first` on; -1 if there is none. */
+/*
+ * Returns the lowest descriptor in KRG_KEPT=<fd>[,...] that is at least `first`, or -1 if there is none.
+ * These descriptors hold file locks and must stay open.
+ */
 int next_kept_descriptor(int first);

@@ -1,4 +1,8 @@
-/* Every signal the deputy gets becomes a frame; none acts on the deputy itself. */
+/*
+ * Signal forwarding in the deputy, the relay that replaces a migrated process on its home node. The deputy
+ * blocks all signals, reads them from a signalfd, and sends each signal in a frame to the remote node. The
+ * shim on that node delivers the signal to the migrated process (the guest).
+ */
 #include "deputy/signals.h"
 
 #include "lib/frames.h"
@@ -13,11 +17,16 @@
 
 enum { KERNEL_MASK_BYTES = 8 };
 
-/* The C library keeps three signals for itself and hides them from its own masks; a program may use them
- * all the same. */
+/*
+ * This file uses raw system calls because the C library reserves three signals and removes them from its
+ * masks, although a program may still use those signals.
+ */
 static const uint64_t ALL_SIGNALS = ~0ULL;
 
-/* The other side of the controlling terminal is a member's, not the home's. */
+/*
+ * The master side of the controlling terminal belonged to a process of the migrated tree, not to a process
+ * that stays at home.
+ */
 static bool tree_owns_terminal;
 
 static void change_mask(int how, uint64_t mask) {
@@ -72,38 +81,53 @@ void signals_prepare(struct signal_queue *queue, const char *dumped) {
     change_mask(SIG_SETMASK, ALL_SIGNALS);
     stop_timers();
     set_default_action(SIGCHLD, SA_NOCLDWAIT);
-    /* Children that ended before: the body has copies of them to wait for. */
+    /*
+     * Reap the children that exited before the migration. The guest has its own copies of these zombies to
+     * wait for.
+     */
     while (waitpid(-1, NULL, WNOHANG) > 0) continue;
     discard_dumped_signals(dumped);
-    if (getenv("KRG_WOKEN") != NULL) discard_pending(SIGCONT); /* krg-inject's */
+    if (getenv("KRG_WOKEN") != NULL) discard_pending(SIGCONT); /* sent by krg-inject */
     queue->next_seq = 1;
     queue->fd = (int)syscall(SYS_signalfd4, -1, &ALL_SIGNALS, KERNEL_MASK_BYTES, SFD_CLOEXEC | SFD_NONBLOCK);
 }
 
-/* The kernel tells of children by SIGCHLD with a positive code: they are deputies, whose bodies' parent is
- * told at its own place. It tells of timers likewise: those of the original went off between the dump and
- * the execve, and the body has them too. And of the end of a terminal: where a deputy let go of its other
- * side, the body's terminal goes on. */
+/*
+ * Returns whether a signal must be forwarded to the guest. Three kinds of signals that the kernel generates
+ * (positive si_code) are not forwarded:
+ * - SIGCHLD. The deputy's children are deputies too, and the guest gets its own SIGCHLD from its real
+ *   children.
+ * - Timer signals. The original process's timers fired between the dump and the execve of the deputy, and the
+ *   guest has the same timers.
+ * - SIGHUP and SIGCONT from a terminal that the tree owns. A deputy has closed the master at home, but the
+ *   guest's terminal is still open.
+ */
 static bool is_relayed(const struct signalfd_siginfo *info) {
     bool from_timer =
         info->ssi_signo == SIGALRM || info->ssi_signo == SIGVTALRM || info->ssi_signo == SIGPROF;
     bool from_terminal = tree_owns_terminal && (info->ssi_signo == SIGHUP || info->ssi_signo == SIGCONT);
-    /* The agent has this process go on, for its body does. */
+    /* The agent sends this SIGCONT to continue the deputy after the guest was continued remotely. */
     bool from_agent =
         info->ssi_signo == SIGCONT && info->ssi_code == SI_QUEUE && info->ssi_pid == (uint32_t)getpid();
     if (info->ssi_code <= 0) return !from_agent;
     return info->ssi_signo != SIGCHLD && !from_timer && !from_terminal;
 }
 
-/* The machine is switched off: systemd has become this program, which ends who is left and waits for 90 s.
- * The agent, which would pass it on, is gone. */
+/*
+ * Recognizes the SIGTERM of a system shutdown. At that stage, PID 1 has executed systemd-shutdown, which
+ * signals all remaining processes and waits 90 s for them to exit. The agent that would forward the signal
+ * has already exited.
+ */
 bool is_shutdown_signal(const struct signalfd_siginfo *info) {
     char name[32];
     return info->ssi_signo == SIGTERM && info->ssi_pid == 1 &&
            read_text("/proc/1/comm", name, sizeof name) > 0 && strcmp(name, "systemd-shutdow\n") == 0;
 }
 
-/* The kernel sends what a key of the terminal means with this code, and always to the whole group. */
+/*
+ * The kernel sends the signals of terminal keys (such as Ctrl-C) with SI_KERNEL, and always to the whole
+ * process group.
+ */
 static bool is_keyboard_signal(const struct signalfd_siginfo *info) {
     return info->ssi_code == SI_KERNEL &&
            (info->ssi_signo == SIGINT || info->ssi_signo == SIGQUIT || info->ssi_signo == SIGTSTP);
@@ -214,7 +238,10 @@ bool signals_has_pending_continue(const struct signal_queue *queue) {
 
 bool stop_self(int signal_number) {
     raise_default(signal_number);
-    /* Only SIGCONT can have ended the stop, and it is blocked. */
+    /*
+     * Only SIGCONT can end a stop, and SIGCONT is blocked. A pending SIGCONT therefore proves that the
+     * process did stop.
+     */
     return signal_number == SIGSTOP || is_continue_pending();
 }
 

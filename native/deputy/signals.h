@@ -1,4 +1,9 @@
-/* Every signal the deputy gets becomes a frame; none acts on the deputy itself. */
+/*
+ * The signal queue of the deputy, the relay that replaces a migrated process on its home node. Signals do not
+ * act on the deputy. Each signal is queued with a sequence number and sent to the shim, which delivers the
+ * signal to the migrated process (the guest) and acknowledges it. A link is one connection between the deputy
+ * and the shim, through the agents.
+ */
 #pragma once
 #include "streams/relay-loop.h"
 
@@ -12,77 +17,113 @@ enum { MAX_QUEUED_SIGNALS = 64 };
 struct relayed_signal {
     uint32_t seq;
     struct signalfd_siginfo info;
-    bool sent;     /* over the present link */
-    bool to_group; /* for those of this process's group that were born where the body is */
+    bool sent;     /* sent on the current link */
+    bool to_group; /* for the group's processes that were forked remotely */
 };
 
 struct signal_queue {
     int fd;                    /* signalfd */
     uint32_t next_seq;         /* starts with 1: 0 means "none received" */
-    bool represents_group;     /* for the processes of its group that were born where the body is */
-    uint64_t maybe_group_mask; /* a mask: signals that may have been for the whole group */
-    bool continued;            /* since somebody looked last */
-    bool group_only; /* this process has ended where the body is: only others are left to hear of any */
-    uint32_t delivered_seq; /* all up to this one */
-    uint32_t seq_at_link;   /* the same when the link was made: it is cut while the program is saved */
-    bool retain_delivered;  /* the delivered ones, until it is saved again: begun again from a save it gets
-                             * them once more
-                             */
+    /*
+     * This deputy forwards group signals to the processes of its group that were forked remotely and have no
+     * deputy.
+     */
+    bool represents_group;
+    uint64_t maybe_group_mask; /* received signals that may have targeted the whole group */
+    bool continued;            /* SIGCONT arrived since the last sentinel_work() */
+    /* This deputy's guest has exited, so signals go only to the rest of the process group. */
+    bool group_only;
+    uint32_t delivered_seq; /* the shim has delivered all signals up to this number */
+    /*
+     * The value of `delivered_seq` when the current link was established. The link is down during a
+     * checkpoint, so the checkpoint includes the signals up to this number.
+     */
+    uint32_t seq_at_link;
+    /*
+     * Keep delivered signals until the next checkpoint. A guest that is restarted from the previous
+     * checkpoint must receive them again.
+     */
+    bool retain_delivered;
     int count;
-    struct relayed_signal entries[MAX_QUEUED_SIGNALS]; /* in order */
+    struct relayed_signal entries[MAX_QUEUED_SIGNALS]; /* ordered by `seq` */
 };
 
-/* Blocks all signals, lets children be reaped by the kernel, stops the timers that survive an exec, and
- * takes back one pending instance of each signal in `seen` ("10,34,...", or NULL): those are in the images
- * already and will reach the body from there. */
+/*
+ * Blocks all signals, opens the signalfd, lets the kernel reap children, and stops the interval timers that
+ * survive execve.
+ *
+ * `dumped` lists the signals that were pending when CRIU dumped the process ("10,34,...", or NULL). One
+ * pending instance is discarded for each entry, because the guest receives those signals from the CRIU
+ * images.
+ */
 void signals_prepare(struct signal_queue *queue, const char *dumped);
 
-/* Whether there is room for more, in place of delivered ones too: if not, the kernel keeps them. */
+/*
+ * Returns whether another signal fits, if necessary by evicting a delivered signal. While the queue is full,
+ * new signals stay pending in the kernel.
+ */
 static inline bool signals_have_capacity(const struct signal_queue *queue) {
     return queue->count < MAX_QUEUED_SIGNALS || queue->entries[0].seq <= queue->delivered_seq;
 }
 
-/* Takes what the kernel holds. Returns true if the window of a terminal changed, which is no signal to
- * relay. */
+/*
+ * Moves pending signals from the signalfd to the queue. Returns true if the terminal was resized; with a
+ * terminal, SIGWINCH is not forwarded as a signal.
+ */
 bool signals_read(struct signal_queue *queue, bool has_terminal);
 
-/* All up to `seq` have been delivered. */
+/* Records that the shim has delivered all signals up to `seq`. */
 void signals_acknowledged(struct signal_queue *queue, uint32_t seq);
 
-/* A new link to a body that has got all up to `seq`: what came behind goes again. */
+/*
+ * Call on a new link to a guest that has received all signals up to `seq`. Marks the later signals for
+ * retransmission.
+ */
 void signals_relink(struct signal_queue *queue, uint32_t seq);
 
-/* The program is saved from now on, or not any more. */
+/* Sets whether delivered signals are kept for a restart from a checkpoint. */
 void signals_set_retain(struct signal_queue *queue, bool retain);
 
-/* It was saved before the present link was made. */
+/*
+ * Drops the signals that a new checkpoint covers. The checkpoint was taken before the current link was
+ * established.
+ */
 void signals_checkpointed(struct signal_queue *queue);
 
+/* Queues a SIGNAL or GROUP_SIGNAL frame for each signal not yet sent on the current link. */
 void signals_send(struct signal_queue *queue, struct relay *relay);
 
-/* Puts a signal into the queue as if this process and its group had got it. */
+/* Queues a signal as if the deputy and its process group had received the signal. */
 void signals_add(struct signal_queue *queue, int signal_number);
 
-/* Another process of the group has got this one. If this process has too, it was for the group. */
+/*
+ * Call when the sentinel (a second process in the deputy's group) has received a signal. If the deputy
+ * received the same signal, queues the signal for the whole group.
+ */
 void signals_confirm_group(struct signal_queue *queue, const struct signalfd_siginfo *info);
 
-/* There was no other process of the group to tell for whom signals were: those that end a job are for all of
- * it. */
+/*
+ * Call when no sentinel was running to identify group signals. Treats a received SIGHUP, SIGINT, SIGQUIT or
+ * SIGTERM as a signal for the whole group, because these signals terminate a shell job.
+ */
 void signals_assume_group(struct signal_queue *queue);
 
-/* Whether it says that the machine is being switched off. */
+/* Returns whether this is the SIGTERM that systemd sends to all processes at shutdown. */
 bool is_shutdown_signal(const struct signalfd_siginfo *info);
 
-/* Signals act on this process again. */
 void signals_unblock_all(void);
 
-/* Whether this process was continued and the body has not yet heard of it. */
+/* Returns whether the deputy has received a SIGCONT that has not yet been delivered to the guest. */
 bool signals_has_pending_continue(const struct signal_queue *queue);
 
-/* Stops this process by a stop signal until it is continued. False if the kernel did not stop it: its
- * group is orphaned. */
+/*
+ * Stops the deputy with the given stop signal and returns when the deputy is continued. Returns false if the
+ * kernel ignored the signal because the process group is orphaned.
+ */
 bool stop_self(int signal_number);
 
-/* Does to this process what the default action of `signal_number` is, and blocks it again if the process
- * survives. */
+/*
+ * Applies the default action of `signal_number` to this process, and blocks the signal again if the process
+ * survives.
+ */
 void raise_default(int signal_number);

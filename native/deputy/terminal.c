@@ -1,4 +1,8 @@
-/* The terminal at home on behalf of a program that is elsewhere. It does not read while in the background. */
+/*
+ * Terminal handling in the deputy, the relay that replaces a migrated process on its home node. The deputy
+ * reads, writes and configures the user's real terminal on behalf of the remote process (the guest). The
+ * deputy does not read while its process group is in the background.
+ */
 #include "deputy/terminal.h"
 
 #include <errno.h>
@@ -7,10 +11,13 @@
 #include <termios.h>
 #include <unistd.h>
 
-/* Operations of channels get no context. A unit has one terminal. */
+/*
+ * Global because channel operations take no context argument. A process tree has at most one relayed
+ * terminal.
+ */
 static struct home_tty *active_tty;
 
-/* A terminal that is not the controlling one knows no background. */
+/* Job control applies only to the controlling terminal, so any other terminal counts as foreground. */
 static bool is_foreground(int fd) {
     pid_t group = tcgetpgrp(fd);
     return group < 0 || group == getpgrp();
@@ -21,8 +28,10 @@ static bool is_hung_up(int fd) {
     return poll(&state, 1, 0) == 1 && (state.revents & POLLHUP) != 0;
 }
 
-/* Nothing read from a terminal that reads by lines is Ctrl-D: an end of input for whoever reads now, not
- * of the stream. */
+/*
+ * Reads from the terminal. In canonical mode, a read of zero bytes means Ctrl-D. Ctrl-D is an EOF only for
+ * the current read and does not end the stream, so it is recorded as an EOF mark.
+ */
 static ssize_t read_terminal(struct channel *channel, void *buffer, size_t size) {
     struct kernel_termios settings;
     int fd = fdio_poll_fd(&channel->io);
@@ -46,7 +55,7 @@ static ssize_t read_terminal(struct channel *channel, void *buffer, size_t size)
     return -1;
 }
 
-/* Sets what the body set before it wrote the next byte. */
+/* Applies the terminal settings that the guest set before writing the next output byte. */
 static void apply_due_settings(struct home_tty *tty) {
     while (tty->pending_settings.count > 0 &&
            tty->pending_settings.offsets[0] <= written_bytes(&tty->channel->receiver)) {
@@ -94,7 +103,10 @@ void home_tty_handle(struct home_tty *tty, const struct frame *frame) {
     if (tty->channel == NULL || !parse_tty_update(frame->payload, frame->size, &update)) return;
     if (update.channel != tty->channel->id || !update.has_termios) return;
     update.termios.local &= ~(uint32_t)EXTPROC;
-    /* What is typed must not be shown because output is held. */
+    /*
+     * Queue the settings before any output that is withheld until a checkpoint. Otherwise a request to turn
+     * off echo would wait too, and typed input would be displayed.
+     */
     const struct receiver *receiver = &tty->channel->receiver;
     push_settings(&tty->pending_settings, written_bytes(receiver) + writable_bytes(receiver),
                   &update.termios);

@@ -1,4 +1,7 @@
-/* The terminal at home on behalf of a program that is elsewhere. It does not read while in the background. */
+/*
+ * The user's real terminal, as used by the deputy (the relay on the home node) on behalf of a migrated
+ * process (the guest). The deputy does not read while its process group is in the background.
+ */
 #pragma once
 #include "streams/relay-loop.h"
 #include "streams/terminal-settings.h"
@@ -6,22 +9,29 @@
 #include <stdbool.h>
 
 struct home_tty {
-    struct channel *channel; /* NULL: the unit has no terminal */
+    struct channel *channel; /* NULL if the process tree has no terminal */
     bool foreground;
-    /* Nobody will bring this group to the foreground: the body must not be stopped for reading. */
+    /*
+     * The process group is orphaned, so no shell will bring the group to the foreground. The guest must not
+     * be stopped for reading the terminal.
+     */
     bool orphaned;
-    bool update_due;                        /* size or foreground changed */
-    struct settings_queue pending_settings; /* by the body: each waits until what it wrote before is out */
+    bool update_due;                        /* the window size or foreground state changed */
+    /* Settings from the guest. Each entry waits until the output that precedes it has been written. */
+    struct settings_queue pending_settings;
 };
 
-/* Finds the terminal among the channels. */
+/* Finds the terminal among the channels and installs its read and write operations. */
 void home_tty_prepare(struct home_tty *tty, struct streams *streams);
 
-/* Once a round: looks who is in the foreground and applies settings that are due. */
+/*
+ * Call once per loop iteration. Checks whether the deputy is in the foreground and applies the settings that
+ * are due.
+ */
 void home_tty_work(struct home_tty *tty);
 
-/* A TTY frame from the shim. */
+/* Handles a TTY frame from the shim, which carries new terminal settings from the guest. */
 void home_tty_handle(struct home_tty *tty, const struct frame *frame);
 
-/* Queues a TTY frame if there is news and it may be sent. */
+/* Queues a TTY frame if the terminal state has changed and the link to the shim is ready. */
 void home_tty_send(struct home_tty *tty, struct relay *relay);

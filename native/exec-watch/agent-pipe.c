@@ -1,4 +1,8 @@
-/* What krg-exec-watch and the agent say to each other, in lines. krg-exec-watch never waits for the agent. */
+/*
+ * The line protocol between krg-exec-watch and the agent (krgd), over standard input and output, and the
+ * table of program names for which the agent wants placement queries. Every execve on the node waits for
+ * krg-exec-watch, so this module never blocks on the agent.
+ */
 #include "exec-watch/exec-monitor.h"
 
 #include <errno.h>
@@ -10,7 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
-/* What a pipe takes anyway. */
+/* The output buffer has the default capacity of a pipe. */
 enum { OUTPUT_BYTES = 65536, INPUT_BYTES = 8192 };
 
 static char output[OUTPUT_BYTES], input[INPUT_BYTES];
@@ -55,7 +59,10 @@ void flush_agent_pipe(void) {
         if (count <= 0) break;
         done += (size_t)count;
     }
-    /* An agent that does not read for so long loses whole lines, not parts of one. */
+    /*
+     * If the agent stops reading and the buffer fills up, drop whole lines. Keep the first line, which may
+     * already be partly written.
+     */
     output_length -= done;
     memmove(output, output + done, output_length);
     if (output_length < OUTPUT_BYTES - AGENT_LINE_BYTES) return;
@@ -86,9 +93,9 @@ bool receive_from_agent(void (*handle_line)(const char *line)) {
     }
 }
 
-/* Which programs, by name, the agent wants to be asked about. */
+/* Query policies: a hash table that records, per program name, whether the agent wants a placement query. */
 
-/* Half of it is used at most; the agent keeps fewer names. */
+/* The table is at most half full. The agent tracks fewer names than that. */
 enum { SLOTS = 8192 };
 
 static struct entry {
@@ -98,7 +105,7 @@ static struct entry {
 
 static size_t entry_count;
 
-/* FNV-1a. */
+/* FNV-1a hash. */
 static size_t slot_of(const char *name) {
     uint32_t hash = 2166136261U;
     for (const char *at = name; *at != '\0'; at++) hash = (hash ^ (uint8_t)*at) * 16777619U;

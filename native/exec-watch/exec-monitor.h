@@ -1,4 +1,11 @@
-/* What the files of krg-exec-watch know of each other. */
+/*
+ * Internal interface of krg-exec-watch, which intercepts every execve on the node with fanotify. For a
+ * process with krg's DISTANT_FORK capability, krg-exec-watch asks the agent (krgd) whether the program should
+ * start on another node. If so, the process is made to execute krgrun, which launches the program remotely.
+ * See docs/design/remote-exec.md.
+ *
+ * "After fail()" means that failure() from lib/errors.h returns the reason.
+ */
 #pragma once
 
 #include <stdbool.h>
@@ -7,179 +14,237 @@
 #include <sys/types.h>
 #include <sys/user.h>
 
-/* agent.c: what krg-exec-watch and the agent say to each other, in lines. krg-exec-watch never waits for the
- * agent. */
+/* agent-pipe.c: the line protocol with the agent. krg-exec-watch never blocks on the agent. */
 
 enum { AGENT_LINE_BYTES = 256 };
 
-/* From now on nothing that is said or heard blocks. */
+/* Makes standard input and output, the pipes to the agent, non-blocking. */
 void open_agent_pipe(void);
 
-/* Says a line at once, with what was put aside before it. What the agent does not take in time is lost. */
+/*
+ * Sends a line immediately, after any queued lines. Lines are dropped if the agent does not read them before
+ * the buffer fills up.
+ */
 void send_to_agent(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
-/* Puts a line aside until the next tell_agent or flush_agent. */
+/* Queues a line until the next send_to_agent() or flush_agent_pipe(). */
 void queue_for_agent(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
-/* Whether something was put aside. */
 bool has_queued_lines(void);
 
+/* Writes as much queued output as the pipe accepts without blocking. */
 void flush_agent_pipe(void);
 
-/* Hands every line that has come to `take`. False when the agent is gone. */
+/* Calls `handle_line` for every complete line received. Returns false if the agent has closed the pipe. */
 bool receive_from_agent(void (*handle_line)(const char *line));
 
-/* agent.c: which programs, by name, the agent wants to be asked about. */
+/* agent-pipe.c: the program names for which the agent wants placement queries. */
 
 enum { NAME_BYTES = 64 };
 
-/* What the agent said of this name; true for one it has said nothing of. */
+/* Returns whether the agent wants a placement query for this program name. Unknown names return true. */
 bool should_query_agent(const char *name);
 
 void set_query_policy(const char *name, bool should_query);
 
 void clear_query_policies(void);
 
-/* execve-call.c: what a program that is stopped before its first instruction needs to execute krgrun instead.
+/*
+ * inject-execve.c: sets up an execve of krgrun in a traced program that is stopped before its first
+ * instruction.
  */
 
-/* Writes the arguments below its stack, where nothing is yet, and makes `registers` those of the call:
- * `krgrun --distant FILE -- ARGUMENTS`, with the strings and the environment it has. The instruction is
- * the kernel's own, of the vdso. False after fail(). */
+/*
+ * Writes the argument list `krgrun --distant FILE -- ARGUMENTS` into the unused memory below the tracee's
+ * stack pointer, and sets `registers` up for the execve call. The call reuses the tracee's existing argument
+ * strings and environment, and a syscall instruction in the vDSO. Returns false after fail().
+ */
 bool prepare_krgrun_execve(pid_t pid, bool is_script, const char *krgrun, struct user_regs_struct *registers);
 
-/* guard.c: ends krg-exec-watch when it does not answer. */
+/* watchdog.c: kills krg-exec-watch if it hangs. */
 
-/* Starts the guard. What comes over the descriptor it returns wants an answer (answer_guard). -1 with
- * errno. */
+/*
+ * Starts the watchdog process. Returns a socket on which pings arrive, or -1 with errno. Call
+ * answer_watchdog() whenever the socket is readable.
+ */
 int start_watchdog(void);
 
-/* Answers what the guard has asked. */
+/* Replies to a pending ping. */
 void answer_watchdog(int watchdog_fd);
 
-/* lives.c: what programs have computed when they end: a pidfd for each that was let go. */
+/*
+ * exit-accounting.c: reports each program's CPU time when the program exits, using one pidfd per process
+ * whose execve was allowed.
+ */
 
-/* Watches the process, which now becomes the program `name`; its end is noted for the agent, or told at
- * once. `epoll` gets `tag` | index as data. */
+/*
+ * Tracks a process that is about to become the program `name`. The process's pidfd is added to `epoll_fd`,
+ * with `tag` | slot index as the event data. The exit report is queued for the agent, or is sent at once if
+ * `report_immediately` is set.
+ */
 void track_process(int epoll_fd, uint64_t tag, pid_t pid, const char *name, bool report_immediately);
 
-/* The process becomes the deputy of its program, of which nothing more is seen here. Returns the
- * milliseconds since it began, -1 if it is not known. */
+/*
+ * Records that the program was launched on another node. The local process is now only a deputy (a relay for
+ * the remote program), so the program's CPU time is not visible here. Returns the milliseconds since tracking
+ * began, or -1 if the process is not tracked.
+ */
 long mark_process_remote(pid_t pid);
 
-/* Whether the process is watched. */
 bool is_tracked(pid_t pid);
 
-/* The most that one of this name that has not ended yet has computed, in milliseconds. */
+/*
+ * Returns the highest CPU time, in milliseconds, among a few running local processes with this program name,
+ * or 0 if none is running.
+ */
 long max_cpu_time_ms(const char *name);
 
-/* The process with that index has ended. */
+/* Reports the exit of the process in slot `index` to the agent, and frees the slot. */
 void report_process_exit(uint32_t index);
 
-/* look.c: looks into the memory of a process that is in execve(2) for what it is to run. */
+/* inspect.c: reads the arguments and environment of a process that is blocked in execve(2). */
 
 enum file_kind { KIND_PROGRAM, KIND_SCRIPT, KIND_OTHER };
 
-/* Whether it may go elsewhere, for all that is in its memory. Adds to the name of a shell or interpreter what
- * it is to run: "dash" becomes "dash:gcc". */
+/*
+ * Returns whether the arguments and environment allow the program to run on another node. For a shell or
+ * interpreter, also appends the command or script to `name`: "dash" becomes "dash:gcc".
+ */
 bool inspect_execve(pid_t pid, enum file_kind kind, char name[NAME_BYTES]);
 
-/* Whether a program of that name runs what its arguments say. */
+/* Returns whether `name` is a known shell or interpreter, whose arguments determine the real workload. */
 bool is_interpreter(const char *name);
 
-/* reader.c: looks into the memory of users' processes, which may keep whoever reads it waiting. */
+/*
+ * memory-reader.c: inspects non-root processes in a helper process, because a read of their memory can block
+ * indefinitely.
+ */
 
-/* Starts the process that does so, which is soon ready. */
+/* Starts the helper process, without waiting for the helper to become ready. */
 void start_memory_reader(void);
 
-/* The same as look_into. False as well when it is not known in time. */
+/* Runs inspect_execve() in the helper process. Also returns false if the result is not available in time. */
 bool inspect_user_execve(uid_t user, pid_t pid, enum file_kind kind, char name[NAME_BYTES]);
 
-/* main.c: all programs of the node wait for krg-exec-watch: it comes before them, as the agent does. */
+/*
+ * Gives the calling process real-time priority, as the agent has, because every execve on the node waits for
+ * krg-exec-watch. Also raises the descriptor limit. Defined in main.c.
+ */
 void raise_priority(void);
 
-/* look.c: whose process it is. False when it has ended. */
+/* Stores the process's user ID in `user`. Returns false if the process has exited. Defined in inspect.c. */
 bool read_process_uid(pid_t pid, uid_t *user);
 
-/* Whether it has one thread only. */
 bool is_single_threaded(pid_t pid);
 
-/* look.c: looks at a process that is about to execute a file, and at that file. */
+/* inspect.c: checks on a process that is about to execute a file, and on that file. */
 
-/* Whether the process may have what it executes born elsewhere: DISTANT_FORK is in force for it, and it is
- * not locked. */
+/*
+ * Returns whether the process's programs may be launched on another node: the DISTANT_FORK capability is
+ * effective, and the process is not locked to its node.
+ */
 bool has_distant_fork(pid_t pid);
 
-/* Whether what executes is krgrun, which has had its place already. */
+/*
+ * Returns whether the process is currently running krgrun, in which case placement has already been decided.
+ */
 bool is_krgrun(pid_t pid);
 
-/* What the file is called. */
+/* Stores the sanitized base name of the open file `fd` in `name`. */
 void read_file_name(int fd, char name[NAME_BYTES]);
 
-/* KIND_OTHER: nothing the kernel executes by itself, code for another kind of CPU, or a program that
- * changes its user. */
+/*
+ * Distinguishes x86-64 ELF programs from #! scripts. Returns KIND_OTHER for any other format or architecture,
+ * and for a file with setuid, setgid or file capabilities.
+ */
 enum file_kind classify_executable(int fd);
 
-/* Names are words of a line: what is none of it is replaced, what is too long left out. */
+/*
+ * Appends `text` to `name`. A name must be a single token of the line protocol, so spaces and unprintable
+ * characters become '_'. Text that does not fit is truncated.
+ */
 void append_to_name(char name[NAME_BYTES], const char *text, size_t length);
 
-/* What comes after the last slash. */
 const char *base_name(const char *path);
 
-/* mounts.c: asks the kernel to be told of every program that is executed from a mount of this node. It marks
- * mounts, not file systems, which others share. */
+/*
+ * mounts.c: subscribes to fanotify execve events on this node's mounts. Marks are placed on mounts rather
+ * than file systems, because other mount namespaces share the file systems.
+ */
 
-/* Marks all mounts of this mount namespace from which programs can be executed; again after they have
- * changed. Returns how many. */
+/*
+ * Marks every mount in this mount namespace that can hold executables, and returns the number of marked
+ * mounts. Call again whenever the mount table changes.
+ */
 int mark_mounts(int fanotify);
 
-/* send-away.c: processes that wait in execve(2) until the agent has said where, and those that are on their
- * way to krgrun. None waits for long. */
+/*
+ * redirect.c: tracks processes that wait in execve(2) for the agent's placement decision, and processes that
+ * are being redirected to krgrun. Both waits have short timeouts.
+ */
 
 struct pending_exec {
     pid_t pid;
-    int event; /* the descriptor of its event, which is its name in the answer */
+    int event; /* fanotify event descriptor; identifies the event in the response */
     bool is_script;
     char name[NAME_BYTES];
 };
 
-/* Asks the agent about it. False: it shall go on at once, since the agent is silent or too many wait
- * already. */
+/*
+ * Sends a placement query to the agent. Returns false if the execve should continue immediately, because the
+ * agent timed out recently or too many queries are pending.
+ */
 bool request_placement(const struct pending_exec *exec);
 
-/* The agent's answer to question `id`; `answer` lets the execve of an event go on, and `begin` is told of
- * who stays. */
+/*
+ * Applies the agent's answer to query `id`, and starts a redirect to krgrun if `runs_remotely` is set. In
+ * both cases, calls `start_tracking` for the process and then `allow_exec` to let the execve continue.
+ */
 void resolve_placement(unsigned long id, bool runs_remotely, void (*allow_exec)(int event),
                        void (*start_tracking)(pid_t pid, const char *name));
 
-/* Lets go of whoever has waited too long. */
+/* Lets each execve whose query has timed out continue locally, and interrupts overdue redirects. */
 void expire_pending_execs(void (*allow_exec)(int event), void (*start_tracking)(pid_t pid, const char *name));
 
-/* Whether somebody waits. */
+/* Returns whether any query or redirect is in progress. */
 bool has_pending_execs(void);
 
-/* Takes what wait(2) has to tell of processes on their way. */
+/*
+ * Collects the ptrace stops of processes that are being redirected, and advances each redirect. `krgrun` is
+ * the path of the krgrun executable.
+ */
 void poll_redirects(const char *krgrun);
 
-/* send-away.c: a process that has just become a program becomes krgrun with that program for its command,
- * before an instruction of it has run. */
+/*
+ * redirect.c: the state of one redirect. After the process's own execve completes, and before the new
+ * program's first instruction, ptrace makes the process execute krgrun with that program as the command.
+ */
 
 struct redirect {
-    pid_t pid; /* 0: nobody */
+    pid_t pid; /* 0 if the slot is free */
     bool is_script;
     enum { STEP_AWAIT_EXEC, STEP_AWAIT_EXEC_RETURN, STEP_AWAIT_KRGRUN_CALL, STEP_AWAIT_KRGRUN_EXEC } step;
-    int stop_signal; /* one that came in between, for afterwards */
+    int stop_signal; /* stop signal received meanwhile; resent after detaching */
     struct user_regs_struct registers;
 };
 
 enum redirect_result { REDIRECT_PENDING, REDIRECT_DONE, REDIRECT_FAILED };
 
-/* To be called while its execve(2) waits for an answer. False after fail(): nothing has changed. */
+/*
+ * Attaches to the process with ptrace. Call while the process's execve(2) still waits for the fanotify
+ * response. Returns false after fail(), with the process unaffected.
+ */
 bool start_redirect(struct redirect *redirect, pid_t pid, bool is_script);
 
-/* After wait(2) has told `status` of it. PROGRESS_KEPT, after fail(): it runs as if nothing had been
- * tried, or has ended. Our own death at any time leaves it as it is just then: the program, or krgrun. */
+/*
+ * Advances the redirect after waitpid() has reported `status` for the process. Returns REDIRECT_FAILED after
+ * fail(); the process then runs the original program or has exited. If krg-exec-watch dies at any step, the
+ * process is left running either the original program or krgrun.
+ */
 enum redirect_result advance_redirect(struct redirect *redirect, int status, const char *krgrun);
 
-/* It was not seen to execute anything: stops it, so that it can be let go. */
+/*
+ * Interrupts a process whose execve was not observed in time, because ptrace can detach only from a stopped
+ * process.
+ */
 void interrupt_redirect(const struct redirect *redirect);

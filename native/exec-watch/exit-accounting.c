@@ -1,4 +1,8 @@
-/* What programs have computed when they end: a pidfd for each that was let go. */
+/*
+ * Part of krg-exec-watch: reports each program's CPU time to the agent when the program exits. The agent uses
+ * these times to decide which programs are worth launching on another node. Each process is watched through a
+ * pidfd from the moment when its execve is allowed.
+ */
 #include "exec-watch/exec-monitor.h"
 
 #include "lib/clock.h"
@@ -12,11 +16,11 @@
 #include <sys/resource.h>
 #include <time.h>
 
-/* More than that at once nobody needs to learn from. */
+/* Processes beyond MAX_TRACKED are not tracked; the agent does not need more samples than that at once. */
 enum { MAX_TRACKED = 2048, MAX_SAMPLES = 4, MS_PER_TICK = 10 };
 
 static struct tracked_process {
-    pid_t pid; /* 0: free */
+    pid_t pid; /* 0 if the slot is free */
     int pidfd;
     bool report_immediately;
     bool is_remote;
@@ -33,8 +37,10 @@ static struct tracked_process *find_free_slot(void) {
     return NULL;
 }
 
-/* Half of the descriptors are for programs that wait: the kernel refuses to execute one for which there is
- * none. */
+/*
+ * Half of the descriptor limit is reserved for fanotify events. The kernel denies an execve if no descriptor
+ * is available for its event.
+ */
 static bool is_within_fd_budget(int fd) {
     struct rlimit files;
     return fd >= 0 && getrlimit(RLIMIT_NOFILE, &files) == 0 && (rlim_t)fd < files.rlim_cur / 2;
@@ -74,8 +80,10 @@ bool is_tracked(pid_t pid) {
     return false;
 }
 
-/* With the children it has waited for, in milliseconds; -1 when its parent has taken leave of it already.
- * Ticks are of 10 ms. */
+/*
+ * Returns the CPU time in milliseconds of the process and of the children that it has waited for. Returns -1
+ * if the parent has already reaped the process.
+ */
 static long read_cpu_time_ms(pid_t pid) {
     char text[1024];
     unsigned long user, system, children, children_system;

@@ -1,4 +1,7 @@
-/* What a program that is stopped before its first instruction needs to execute krgrun instead. */
+/*
+ * Part of krg-exec-watch: sets up an execve of krgrun in a traced program that is stopped before its first
+ * instruction. krgrun then launches that program on another node. redirect.c drives the ptrace steps.
+ */
 #include "exec-watch/exec-monitor.h"
 
 #include "lib/errors.h"
@@ -11,8 +14,10 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-/* The stack has 128 KiB of room from the start (exec(2) of the kernel); a longer list of arguments stays
- * here. */
+/*
+ * The new argument list must fit in the 128 KiB of free stack that the kernel's exec code provides from the
+ * start. A program with more than MAX_ARGUMENTS arguments runs locally.
+ */
 enum {
     MAX_ARGUMENTS = 8192,
     MAX_STRING_BYTES = 4096,
@@ -25,9 +30,11 @@ static const unsigned long long NO_SYSCALL = ~0ULL, CODE_SEGMENT_64 = 0x33;
 
 struct process_image {
     int memory;
-    /* Addresses: stack pointer, name of the executed file, a syscall instruction. */
+    /*
+     * Addresses in the tracee: the stack pointer, the path of the executed file, and a syscall instruction.
+     */
     uint64_t stack, file, instruction;
-    uint64_t arguments[MAX_ARGUMENTS + 1]; /* addresses of the strings; ends with 0 */
+    uint64_t arguments[MAX_ARGUMENTS + 1]; /* argv pointers, terminated by 0 */
     uint64_t count;
 };
 
@@ -85,8 +92,11 @@ static bool are_strings_equal(uint64_t left, uint64_t right) {
     return strcmp(texts[0], texts[1]) == 0;
 }
 
-/* The kernel has put the interpreter, and one argument of it, before the name of a script. Returns where
- * that is. */
+/*
+ * Returns the index in argv at which the original command starts. For a script, the kernel has inserted the
+ * interpreter and at most one interpreter argument before the script's path. Returns image.count if the path
+ * is not found there.
+ */
 static uint64_t first_argument_index(bool is_script) {
     if (!is_script) return 0;
     for (uint64_t i = 1; i <= 2 && i < image.count; i++)

@@ -1,4 +1,8 @@
-/* Looks into the memory of a process that is in execve(2) for what it is to run. */
+/*
+ * Part of krg-exec-watch: examines a process that is blocked in execve(2), and the file being executed, to
+ * decide whether the program may be launched on another node. The arguments and environment are read from the
+ * process's memory.
+ */
 #include "exec-watch/exec-monitor.h"
 
 #include "lib/proc.h"
@@ -14,7 +18,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-/* Nobody has more; where one does, the rest is not looked at. */
+/* More variables than any normal environment has. Further variables are ignored. */
 enum { MAX_VARIABLES = 1024 };
 
 bool is_interpreter(const char *name) {
@@ -30,12 +34,15 @@ bool is_interpreter(const char *name) {
     return false;
 }
 
-/* Addresses of the lists that execve(2) was given. */
+/* The argv and envp pointers that the process passed to execve(2). */
 struct execve_arguments {
     unsigned long arguments, environment;
 };
 
-/* False when it is in another call. */
+/*
+ * Reads the execve arguments from /proc/PID/syscall. Returns false if the process is in a different system
+ * call.
+ */
 static bool read_execve_arguments(pid_t pid, struct execve_arguments *command) {
     char text[256];
     long number;
@@ -52,7 +59,9 @@ static int open_memory_of(pid_t pid) {
 
 static const char WHITESPACE[] = " \t\n", WORD_DELIMITERS[] = " \t\n;&|<>()`";
 
-/* The first word of a shell's command line that is a command; variables may be set before it. */
+/*
+ * Appends the base name of the first command in a shell command line, skipping leading variable assignments.
+ */
 static void append_shell_command(char name[NAME_BYTES], const char *text) {
     for (int tries = 0; tries < 8; tries++) {
         text += strspn(text, WHITESPACE);
@@ -74,7 +83,7 @@ static size_t read_string(int memory, unsigned long address, char *text, size_t 
     return strlen(text);
 }
 
-/* Adds to the name of a shell or interpreter what it is to run: "dash" becomes "dash:gcc". */
+/* For a shell or interpreter, appends the command or script to `name`: "dash" becomes "dash:gcc". */
 static void append_interpreter_target(pid_t pid, const struct execve_arguments *command,
                                       char name[NAME_BYTES]) {
     char text[256];
@@ -121,16 +130,21 @@ static bool is_inherited(pid_t pid, int fd) {
     return flags != 0 && (flags & O_CLOEXEC) == 0;
 }
 
-/* Make gives its descriptors to those it expects to be makes. From 4.4 on it tells all the name of a pipe
- * instead, of whom only other makes use it: those stay by their name. */
+/*
+ * Returns whether the process inherits the jobserver descriptor named in MAKEFLAGS. make passes that
+ * descriptor only to commands that it expects to be recursive makes. From version 4.4, make instead gives
+ * every command the path of a FIFO. Only other makes use the FIFO, and the agent keeps those local by name.
+ */
 static bool has_jobserver_fd(pid_t pid, const char *flags) {
     const char *jobs = strstr(flags, "--jobserver-auth=");
     int fd = -1;
     return jobs != NULL && sscanf(jobs, "--jobserver-auth=%d", &fd) == 1 && fd >= 0 && is_inherited(pid, fd);
 }
 
-/* Whether it takes part in the job server of a make: what it starts finds places of its own, and a token
- * that went elsewhere with it might be lost. */
+/*
+ * Returns whether the process takes part in a make jobserver. Such a process stays local: its children are
+ * placed individually, and a job token taken to another node could be lost.
+ */
 static bool uses_jobserver(pid_t pid, const struct execve_arguments *command) {
     static unsigned long variables[MAX_VARIABLES + 1];
     static char text[4096];
@@ -156,12 +170,15 @@ bool inspect_execve(pid_t pid, enum file_kind kind, char name[NAME_BYTES]) {
     return should_query_agent(name) && !uses_jobserver(pid, &command);
 }
 
-/* Looks at a process that is about to execute a file, and at that file. */
+/* Checks on a process that is about to execute a file, and on that file. */
 
-/* proto/capabilities.ts. */
+/* The bit of this krg capability, as defined in proto/capabilities.ts. */
 static const unsigned DISTANT_FORK = 1U << 2;
 
-/* The name of a capability cgroup: proto/capability-cgroup.ts. Whether root has made it the agent looks. */
+/*
+ * krg encodes a process's capabilities in the name of its cgroup (proto/capability-cgroup.ts). The agent, not
+ * this function, verifies that root created the cgroup.
+ */
 bool has_distant_fork(pid_t pid) {
     char path[64], text[4096];
     unsigned effective, permitted, inheritable_effective, inheritable, locked;
@@ -169,7 +186,7 @@ bool has_distant_fork(pid_t pid) {
     snprintf(path, sizeof path, "/proc/%d/cgroup", pid);
     if (read_text(path, text, sizeof text) <= 0) return false;
     const char *line = strncmp(text, "0::", 3) == 0 ? text : strstr(text, "\n0::");
-    const char *name = line == NULL ? NULL : strrchr(line, '/'); /* this hierarchy is the last */
+    const char *name = line == NULL ? NULL : strrchr(line, '/'); /* the cgroup v2 line is the last line */
     if (name == NULL) return false;
     if (sscanf(name, "/e%o.p%o.d%o.i%o.l%u%n", &effective, &permitted, &inheritable_effective, &inheritable,
                &locked, &used) != 5 ||

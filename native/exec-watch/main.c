@@ -1,6 +1,11 @@
-/* krg-exec-watch: sees every program that a process of this node executes before it runs, and has those born
- * elsewhere that the agent says. The kernel lets every program go on when this process ends. It holds up
- * nobody who has no DISTANT_FORK. */
+/*
+ * krg-exec-watch KRGRUN: intercepts every execve on this node with fanotify, to start programs on other nodes
+ * transparently. The agent (krgd) starts this program and answers its placement queries on standard input. A
+ * program chosen for another node is redirected to krgrun, which performs the remote launch.
+ *
+ * Processes without krg's DISTANT_FORK capability continue immediately. Interception fails open: the kernel
+ * allows every pending execve when this process exits. See docs/design/remote-exec.md.
+ */
 #include "exec-watch/exec-monitor.h"
 #include "lib/clock.h"
 #include "lib/daemon.h"
@@ -26,7 +31,7 @@ static const uint64_t PROCESS_EXIT_TAG = (uint64_t)TAG_PROCESS_EXIT << 32;
 
 static int fanotify, epoll_fd, watchdog_fd;
 static const char *krgrun;
-static pid_t scripts[MAX_SCRIPTS]; /* whose next file is the interpreter of a script */
+static pid_t scripts[MAX_SCRIPTS]; /* processes whose next event is for a script's interpreter */
 static size_t next_script;
 
 static void allow_exec(int event) {
@@ -35,7 +40,10 @@ static void allow_exec(int event) {
     close(event);
 }
 
-/* The agent counts on those it was asked about. */
+/*
+ * Tracks a process for which a placement query was sent. The agent's scheduling counts such processes, so the
+ * exit is reported immediately.
+ */
 static void track_queried_process(pid_t pid, const char *name) {
     track_process(epoll_fd, PROCESS_EXIT_TAG, pid, name, true);
 }
@@ -49,7 +57,10 @@ static bool is_interpreter_of_script(pid_t pid) {
     return false;
 }
 
-/* krgrun becomes the command it was given, or its deputy. */
+/*
+ * Handles an execve by krgrun. krgrun executes either its command, locally, or krg-deputy, the relay for a
+ * command that was launched on another node.
+ */
 static void handle_exec_from_krgrun(pid_t pid, const char *name) {
     bool is_remote = strcmp(name, "krg-deputy") == 0;
     long elapsed_ms = is_remote ? mark_process_remote(pid) : -1;
@@ -57,14 +68,20 @@ static void handle_exec_from_krgrun(pid_t pid, const char *name) {
     if (!is_remote && !is_tracked(pid)) track_process(epoll_fd, PROCESS_EXIT_TAG, pid, name, false);
 }
 
-/* Of most programs of users the name is enough. */
+/*
+ * For most programs of non-root users, the name alone rules out a query, which saves a round trip to the
+ * memory reader.
+ */
 static bool can_run_remotely(uid_t user, pid_t pid, enum file_kind kind, char name[NAME_BYTES]) {
     if (kind == KIND_OTHER || !is_single_threaded(pid)) return false;
     if (user == 0) return inspect_execve(pid, kind, name);
     return (is_interpreter(name) || should_query_agent(name)) && inspect_user_execve(user, pid, kind, name);
 }
 
-/* True when it waits for the agent's word. */
+/*
+ * Handles one fanotify event. Returns true if the execve must wait for the agent's placement decision, and
+ * false if the caller should allow the execve now.
+ */
 static bool handle_exec_event(pid_t pid, int event) {
     struct pending_exec exec = {.pid = pid, .event = event};
     uid_t user;
@@ -74,7 +91,7 @@ static bool handle_exec_event(pid_t pid, int event) {
     if (kind == KIND_SCRIPT) scripts[next_script++ % MAX_SCRIPTS] = pid;
     if (is_script_interpreter) return false;
     read_file_name(event, exec.name);
-    if (strcmp(exec.name, "krgrun") == 0) return false; /* what it becomes is looked at */
+    if (strcmp(exec.name, "krgrun") == 0) return false; /* krgrun's own execve is handled later */
     if (is_krgrun(pid)) return handle_exec_from_krgrun(pid, exec.name), false;
     exec.is_script = kind == KIND_SCRIPT;
     if (can_run_remotely(user, pid, kind, exec.name) && should_query_agent(exec.name) &&
@@ -143,7 +160,10 @@ void raise_priority(void) {
     raise_descriptor_limit();
 }
 
-/* Before Linux 6.8 the file was opened under a lock that a tracer needs, too. */
+/*
+ * Before Linux 6.8, execve opened the file while holding a lock that ptrace also needs, so a process could
+ * not be attached to while waiting for fanotify.
+ */
 static void require_kernel_version(void) {
     struct utsname name;
     int major = 0, minor = 0;
@@ -159,7 +179,8 @@ int main(int argc, char **argv) {
     if (argc != 2) die(EXIT_USAGE, "usage: krg-exec-watch KRGRUN_PATH");
     krgrun = argv[1];
     require_kernel_version();
-    watchdog_fd = start_watchdog(); /* before there is anything that it should not keep open */
+    /* Fork first, so that the watchdog does not inherit the fanotify descriptor. */
+    watchdog_fd = start_watchdog();
     start_memory_reader();
     raise_priority();
     open_agent_pipe();

@@ -1,5 +1,9 @@
-/* Looks into the memory of users' processes. It may be a file that never answers who reads it, so a process
- * of its own reads it, and is given up when it is silent: every program of the node would wait. */
+/*
+ * Part of krg-exec-watch: reads the execve arguments of non-root processes in a helper process. A user can
+ * map a file whose reads never complete (over FUSE, for example), and a blocked krg-exec-watch would stall
+ * every execve on the node. A helper that times out is killed and replaced, and that user's programs run
+ * locally for a while.
+ */
 #include "exec-watch/exec-monitor.h"
 
 #include <errno.h>
@@ -27,22 +31,25 @@ struct inspection {
 
 static int reader = -1;
 static pid_t reader_pid;
-static bool is_ready; /* on a busy machine it takes a while until it comes before others */
+static bool is_ready; /* On a busy machine, the helper takes a while to start and raise its priority. */
 
-/* Users whose memory kept a reader waiting, which may not have ended yet. */
+/*
+ * Users whose memory made a helper time out. A user stays blocked until the deadline has passed and the stuck
+ * helper has exited.
+ */
 static struct blocked_user {
     uid_t user;
-    pid_t reader_pid; /* 0: free */
+    pid_t reader_pid; /* 0 if the slot is free */
     long long deadline_ms;
 } blocked_users[MAX_BLOCKED_USERS];
 
 static _Noreturn void run_reader(int socket) {
     struct inspection inspection = {0};
-    /* What krg-exec-watch has open must end with it. */
+    /* Close all inherited descriptors, so that they do not stay open after krg-exec-watch exits. */
     if (dup2(socket, 0) != 0 || syscall(SYS_close_range, 1U, ~0U, 0U) != 0) _exit(1);
     prctl(PR_SET_NAME, "krg-exec-reader");
     raise_priority();
-    clear_query_policies(); /* krg-exec-watch knows who is asked about */
+    clear_query_policies(); /* the parent has the current policies and applies them */
     send(0, &inspection, sizeof inspection, MSG_NOSIGNAL);
     while (recv(0, &inspection, sizeof inspection, 0) == (ssize_t)sizeof inspection) {
         inspection.can_run_remotely = inspect_execve(inspection.pid, inspection.kind, inspection.name);
@@ -73,7 +80,7 @@ static bool has_block_expired(const struct blocked_user *entry) {
     return entry->reader_pid == 0 || (now_ms() > entry->deadline_ms && kill(entry->reader_pid, 0) != 0);
 }
 
-/* When there is no room for one more, all are barred. */
+/* If the table is full, every user counts as blocked. */
 static bool is_user_blocked(uid_t user) {
     bool has_free_slot = false;
     for (size_t i = 0; i < MAX_BLOCKED_USERS; i++) {

@@ -1,5 +1,7 @@
-/* Asks the kernel to be told of every program that is executed from a mount of this node. It marks mounts,
- * not file systems, which others share. */
+/*
+ * Part of krg-exec-watch: subscribes to fanotify permission events for every execve from this node's mounts.
+ * Marks are placed on mounts rather than file systems, because other mount namespaces share the file systems.
+ */
 #include "exec-watch/exec-monitor.h"
 
 #include <fcntl.h>
@@ -10,7 +12,10 @@
 #include <string.h>
 #include <sys/fanotify.h>
 
-/* Every program's second step; to hear of it would cost as much again. */
+/*
+ * The dynamic loader is ignored. Every dynamically linked program raises a second event for the loader, which
+ * would double the overhead.
+ */
 static const char LOADER[] = "/lib64/ld-linux-x86-64.so.2";
 
 static bool can_hold_executables(const char *options, const char *type) {
@@ -19,12 +24,18 @@ static bool can_hold_executables(const char *options, const char *type) {
                                                 "bpf",    "configfs", "fusectl", "nsfs"};
     for (size_t i = 0; i < sizeof skipped_types / sizeof *skipped_types; i++)
         if (strcmp(type, skipped_types[i]) == 0) return false;
-    /* Reading a file of it may wait for a program, which may wait for us. */
+    /*
+     * Reading a FUSE file waits for the FUSE server, which may itself be waiting for krg-exec-watch to allow
+     * an execve.
+     */
     if (strncmp(type, "fuse", 4) == 0) return false;
     return strstr(options, "noexec") == NULL;
 }
 
-/* proc(5): space, tab, newline and backslash are written as \ooo. */
+/*
+ * Decodes a path from mountinfo in place. According to proc(5), space, tab, newline and backslash are escaped
+ * as \ooo.
+ */
 static void unescape(char *path) {
     char *to = path;
     for (const char *at = path; *at != '\0'; to++) {

@@ -1,5 +1,8 @@
-/* Processes that wait in execve(2) until the agent has said where, and those that are on their way to
- * krgrun. None waits for long. */
+/*
+ * Part of krg-exec-watch: holds processes in execve(2) until the agent has decided on which node the program
+ * runs. A process chosen for another node is redirected with ptrace to execute krgrun, which performs the
+ * remote launch. Both stages have short timeouts.
+ */
 #include "exec-watch/exec-monitor.h"
 
 #include "lib/clock.h"
@@ -13,14 +16,16 @@
 #include <sys/ptrace.h>
 #include <sys/wait.h>
 
-/* The agent answers within milliseconds, those of another node's answer included. One that does not is not
- * asked for a while. */
+/*
+ * The agent normally answers within milliseconds, including the round trip to another node. After a timeout,
+ * no queries are sent for BACKOFF_MS.
+ */
 static const long long PLACEMENT_TIMEOUT_MS = 300, BACKOFF_MS = 2000, EXEC_TIMEOUT_MS = 1000;
 enum { MAX_PENDING = 128 };
 
 static struct placement_request {
     struct pending_exec exec;
-    unsigned long id; /* 0: free */
+    unsigned long id; /* 0 if the slot is free */
     long long since_ms;
 } placement_requests[MAX_PENDING];
 
@@ -68,7 +73,10 @@ static void redirect_to_krgrun(const struct pending_exec *exec) {
     slot->deadline_ms = now_ms() + EXEC_TIMEOUT_MS;
 }
 
-/* Its life begins before it may have ended. */
+/*
+ * Tracking starts before the execve is allowed, because the program could otherwise exit before being
+ * tracked.
+ */
 static void release_exec(struct placement_request *request, void (*allow_exec)(int event),
                          void (*start_tracking)(pid_t pid, const char *name)) {
     start_tracking(request->exec.pid, request->exec.name);
@@ -111,8 +119,10 @@ void poll_redirects(const char *krgrun) {
     }
 }
 
-/* A process that has just become a program becomes krgrun with that program for its command, before an
- * instruction of it has run. */
+/*
+ * The ptrace state machine. After the process's own execve completes, and before the new program's first
+ * instruction, the process is made to execute krgrun with that program as the command.
+ */
 
 static const long PTRACE_OPTIONS = PTRACE_O_TRACEEXEC | PTRACE_O_TRACESYSGOOD;
 static const int SYSCALL_STOP = SIGTRAP | 0x80;
@@ -145,7 +155,10 @@ static enum redirect_result continue_to_syscall(const struct redirect *redirect,
     return REDIRECT_FAILED;
 }
 
-/* At the very end of its execve(2): nothing the kernel does on the way out spoils the registers any more. */
+/*
+ * Called at the syscall-exit stop of the process's own execve(2). From this point on, the kernel no longer
+ * overwrites the registers on the way back to user space.
+ */
 static enum redirect_result inject_krgrun_execve(struct redirect *redirect, const char *krgrun) {
     struct user_regs_struct registers;
     if (ptrace(PTRACE_GETREGS, redirect->pid, NULL, &registers) != 0)
@@ -159,7 +172,7 @@ static enum redirect_result inject_krgrun_execve(struct redirect *redirect, cons
     return continue_to_syscall(redirect, 0);
 }
 
-/* krgrun could not be executed: the program begins after all. */
+/* The execve of krgrun failed. Restores the registers, so that the original program starts locally. */
 static enum redirect_result roll_back_redirect(const struct redirect *redirect) {
     struct user_regs_struct registers;
     long error = ptrace(PTRACE_GETREGS, redirect->pid, NULL, &registers) == 0 ? -(long)registers.rax : EIO;

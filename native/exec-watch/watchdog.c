@@ -1,5 +1,7 @@
-/* Ends krg-exec-watch when it does not answer, for then no program of the node can begin, nor any that the
- * agent would need to help. */
+/*
+ * A watchdog process that kills krg-exec-watch if it stops answering pings. While krg-exec-watch hangs, no
+ * program on the node can start, including any program that the agent would need for recovery.
+ */
 #include "exec-watch/exec-monitor.h"
 
 #include <errno.h>
@@ -13,7 +15,10 @@
 static const int PING_INTERVAL_MS = 1000;
 static const int PING_TIMEOUT_MS = 2000;
 
-/* False: krg-exec-watch has ended. */
+/*
+ * Waits up to `timeout_ms` and sets `answered` if a reply arrived. Returns false if krg-exec-watch has
+ * exited.
+ */
 static bool wait_for_reply(int socket, short events, int timeout_ms, bool *answered) {
     struct pollfd poll_entry = {.fd = socket, .events = events};
     char answer;
@@ -26,7 +31,7 @@ static _Noreturn void run_watchdog(pid_t monitor_pid, int socket) {
     bool answered = true;
     prctl(PR_SET_NAME, "krg-exec-guard");
     for (int fd = 0; fd <= 2; fd++)
-        close(fd); /* the agent hears that krg-exec-watch has ended by their end */
+        close(fd); /* the agent detects the exit of krg-exec-watch by EOF on these pipes */
     while (answered) {
         if (!wait_for_reply(socket, 0, PING_INTERVAL_MS, &answered) ||
             send(socket, "?", 1, MSG_NOSIGNAL) != 1)

@@ -1,4 +1,8 @@
-/* What the agent says, and what it hears: now, and again when another one comes. */
+/*
+ * Control connection to the local agent (krgd), used by both ends of krg-homefs and krg-netproxy. These
+ * programs outlive the agent, so this module remembers the latest status reports and resends them whenever a
+ * restarted agent connects.
+ */
 #include "homefs/agent-link.h"
 
 #include "homefs/supervisor.h"
@@ -9,18 +13,26 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Whoever starts it connects and says what to do at once, or is dead. */
+/*
+ * The agent that starts this program connects and sends the configuration immediately. After this timeout,
+ * the agent is assumed to have died.
+ */
 static const int CONFIG_TIMEOUT_MS = 10000;
 
 struct saved_report {
-    enum frame_type type; /* 0: nothing yet */
+    enum frame_type type; /* 0: nothing reported yet */
     size_t size;
     char payload[256];
 };
 
 static struct agent agent;
-static int *connected; /* shared: the agent's connection, which outlives a killed worker; 0: none */
-static struct saved_report endpoint_report, link_report; /* LISTENING or ROOM; LINKED or BROKEN */
+/*
+ * Descriptor of the agent's connection, or 0. In shared memory, so that the connection outlives a killed
+ * worker process (see supervisor.h).
+ */
+static int *connected;
+/* The latest FRAME_LISTENING or FRAME_SANDBOX, and the latest FRAME_CONNECTED or FRAME_DISCONNECTED. */
+static struct saved_report endpoint_report, link_report;
 static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
 
 void init_agent_link(void) {
@@ -32,7 +44,7 @@ static void resend_report(const struct saved_report *saved) {
     if (saved->type != 0) agent_queue(&agent, saved->type, saved->payload, saved->size);
 }
 
-/* After poll(2) over what agent_watch filled in. */
+/* Handles the events that poll(2) returned for the entries filled in by agent_watch(). */
 static void service_agent(const struct pollfd *poll_entries, frame_handler *handle) {
     pthread_mutex_lock(&state_lock);
     if (agent_receive(&agent, poll_entries, handle, NULL)) {

@@ -1,4 +1,7 @@
-/* What the agent says, and what it hears: now, and again when another one comes. */
+/*
+ * Control connection to the local agent (krgd), used by both ends of krg-homefs and krg-netproxy. These
+ * programs outlive the agent, so status reports are resent whenever a restarted agent connects.
+ */
 #pragma once
 #include "lib/frames.h"
 
@@ -6,30 +9,44 @@
 
 enum { AGENT_LINK_DESCRIPTORS = 2 };
 
-/* Listens where the agent has said and goes into the background. */
+/* Listens on the socket address that the agent chose, and moves the process into the background. */
 void init_agent_link(void);
 
-/* Handles what agents say, for ever or until `*told`: an agent that goes before it has said so does not come
- * back. */
+/*
+ * Passes frames from the agent to `handle`. Runs forever if `is_configured` is NULL, and otherwise until the
+ * handler sets `*is_configured`. Exits the process if the agent disconnects or times out before sending the
+ * configuration, because such an agent never reconnects.
+ */
 void serve_agent(frame_handler *handle, const bool *is_configured);
 
-/* Handles what the agent has said so far, without waiting: for who has one thread, which waits for the
- * descriptors of list_report_descriptors. */
+/*
+ * Handles the frames that have already arrived, without blocking. Meant for single-threaded callers whose
+ * event loop waits on the descriptors from list_agent_link_descriptors().
+ */
 void poll_agent(frame_handler *handle);
 
-/* In a worker that follows a killed one: the agent notices nothing. */
+/*
+ * Takes over the existing connection in a worker process that replaces a killed worker (see supervisor.h).
+ * The agent sees no disconnection.
+ */
 void recover_agent_link(void);
 
-/* Appends the descriptors that are kept, REPORT_DESCRIPTORS at most; returns how many there are then. */
+/*
+ * Appends this module's descriptors, at most AGENT_LINK_DESCRIPTORS, to the `count` entries of `into`.
+ * Returns the new count.
+ */
 size_t list_agent_link_descriptors(int *into, size_t count);
 
-/* Says it, from any thread. Of LISTENING and ROOM, and of LINKED and BROKEN, the last is said to every new
- * agent. */
+/*
+ * Sends a status frame to the agent; thread-safe. Every newly connected agent receives the latest
+ * FRAME_LISTENING or FRAME_SANDBOX, and the latest FRAME_CONNECTED or FRAME_DISCONNECTED.
+ */
 void report_status(enum frame_type type, const void *payload, size_t size);
+/* Calls report_status() with a string as the payload. */
 void report_status_text(enum frame_type type, const char *text);
 
-/* Answers, within a frame_handler. */
+/* Queues a reply to the agent. Call only from within a frame_handler. */
 void reply_to_agent(enum frame_type type, const void *payload, size_t size);
 
-/* Says why it cannot go on, and exits. */
+/* Sends the reason for a fatal error to the agent, and exits. */
 _Noreturn void report_fatal(const char *reason);

@@ -1,12 +1,19 @@
-/* krg-homefs: one end of a room, where programs have their home's files wherever they run. `home` serves
- * them, `host` mounts them. Both go on when the agent is gone. */
+/*
+ * krg-homefs: a FUSE file system that gives migrated processes the files of their home node. Mode `home` runs
+ * on the home node and serves the files. Mode `remote` runs on the node where the processes run, and mounts
+ * the files as the root of their sandbox. The agent (krgd) starts both ends, which keep running if the agent
+ * exits.
+ */
 #include "homefs/home/home.h"
 #include "homefs/remote/remote.h"
 #include "lib/errors.h"
 
 #include <string.h>
 
-/* By its ID the next agent knows whose it is. */
+/*
+ * The ID argument is unused here. A restarted agent reads the ID from the command line to match the process
+ * to its sandbox.
+ */
 int main(int argc, char **argv) {
     program_name = "krg-homefs";
     if (argc == 3 && strcmp(argv[1], "home") == 0) run_home();

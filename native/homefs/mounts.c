@@ -1,4 +1,7 @@
-/* Mounts that are made and put in place by descriptor, so that no name leads them elsewhere. */
+/*
+ * Wrappers for the descriptor-based mount API, used by both ends of krg-homefs. Creating and attaching mounts
+ * by descriptor ensures that a symbolic link cannot redirect a mount.
+ */
 #include "homefs/mounts.h"
 
 #include <errno.h>

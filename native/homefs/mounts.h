@@ -1,19 +1,30 @@
-/* Mounts that are made and put in place by descriptor, so that no name leads them elsewhere. */
+/*
+ * Wrappers for the descriptor-based mount API, used by both ends of krg-homefs. Creating and attaching mounts
+ * by descriptor ensures that a symbolic link cannot redirect a mount.
+ */
 #pragma once
 #include <stdbool.h>
 
-/* A new file system that is mounted nowhere yet; `options` are keys and values, then NULL. `attributes`:
- * MOUNT_ATTR_*. Returns -1 with errno. */
+/*
+ * Creates a new file system as a detached mount. `options` alternates keys and values, and ends with NULL.
+ * `attributes` are MOUNT_ATTR_* flags. Returns the mount's descriptor, or -1 with errno.
+ */
 int make_mount(const char *type, unsigned attributes, const char *const *options);
 
-/* A copy of what is mounted there, likewise; `whole`: with all that is mounted below. */
+/*
+ * Creates a detached bind mount of `path`, including submounts if `recursive`. Returns the mount's
+ * descriptor, or -1 with errno.
+ */
 int clone_mount(int directory, const char *path, bool recursive);
 
-/* Adds attributes; `whole`: below, too. */
+/* Sets MOUNT_ATTR_* flags on a mount, and on its submounts if `recursive`. */
 bool restrict_mount(int mount, unsigned long long attributes, bool recursive);
 
-/* Opens a path below `directory` with O_PATH; not through links. Returns -1 with errno. */
+/*
+ * Opens `path`, relative to `directory`, with O_PATH and without following links. Returns -1 with errno on
+ * failure.
+ */
 int open_mount_point(int directory, const char *path);
 
-/* Mounts on what is open there, and closes both. */
+/* Attaches a detached mount to `mount_point`, and closes both descriptors. Returns false with errno. */
 bool attach_mount(int mount, int mount_point);

@@ -1,4 +1,7 @@
-/* Whose rights a process of a room has. */
+/*
+ * Privilege dropping for krg-homefs and krg-netproxy, which start as root: changes of user, capability sets,
+ * and a seccomp filter.
+ */
 #include "homefs/privileges.h"
 
 #include "lib/text-files.h"

@@ -1,4 +1,7 @@
-/* Whose rights a process of a room has. */
+/*
+ * Privilege dropping for krg-homefs and krg-netproxy, which start as root: changes of user, capability sets,
+ * and a seccomp filter.
+ */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -7,8 +10,11 @@
 
 enum { MAX_USER_GROUPS = 1024 };
 
-/* Who answers the kernel. Not `nobody`, as whom others run: they could kill it, and everybody's files with
- * it. Distributions give this number to none. */
+/*
+ * The user of the endpoints on the remote node. Not `nobody`: other services run as `nobody` and could kill
+ * the FUSE server, cutting every user's migrated processes off from their files. Distributions leave this UID
+ * unassigned.
+ */
 enum { UNPRIVILEGED_UID = 65533 };
 
 struct user {
@@ -18,15 +24,21 @@ struct user {
     size_t group_count;
 };
 
-/* Reads "UID:GID" or "UID:GID:GROUP,GROUP...". */
+/* Parses "UID:GID" or "UID:GID:GROUP,GROUP...". Returns false if the text is malformed. */
 bool parse_user(const char *text, struct user *user);
 
-/* For good: these users and groups and no others, and of the capabilities only `kept` (a set of bits). Nobody
- * can look into the process. False with errno. */
+/*
+ * Permanently switches to exactly this user and these groups, keeping only the capabilities in the bit mask.
+ * Also makes the process non-dumpable, so that the user cannot inspect or trace the process. Returns false
+ * with errno.
+ */
 bool switch_credentials(const struct user *user, uint64_t capabilities);
 
-/* No more capabilities than these. */
+/* Drops all capabilities outside the bit mask. Returns false with errno. */
 bool keep_capabilities(uint64_t capabilities);
 
-/* Refuses to execute anything and to look into other processes; with `reaches` it can still connect. */
+/*
+ * Installs a seccomp filter that denies exec, access to other processes, and a few other risky system calls.
+ * socket(2) and connect(2) are denied too, unless `allow_connect` is set. Returns false with errno.
+ */
 bool restrict_syscalls(bool allow_connect);

@@ -1,4 +1,8 @@
-/* What both ends say to each other: a hello, then the messages of the kernel's FUSE protocol as they are. */
+/*
+ * Wire protocol between the two ends of krg-homefs: the FUSE client on the remote node and the file server on
+ * the home node. After a hello in each direction, the TLS connection carries the kernel's FUSE messages, with
+ * the extensions defined here.
+ */
 #pragma once
 #include <linux/fuse.h>
 #include <stdint.h>
@@ -8,42 +12,60 @@ enum {
     MAX_MESSAGE_BYTES = MAX_DATA_BYTES + 8192,
 };
 
-/* The host's end begins, the home's answers with the same; with session 0 if another has taken its place.
- * `notices` is how many notifications the host's end has had, so that none is lost with a connection. */
+/*
+ * The remote end sends the first hello, and the home end echoes the hello. A reply with session 0 means that
+ * a newer remote end has replaced this one. `invalidation_count` is the number of notifications that the
+ * remote end has received, so that the home end can replay those lost with a connection.
+ */
 struct hello {
     uint64_t magic, session, invalidation_count;
 };
 
 #define HELLO_MAGIC 0x326d6f6f72677268ULL
 
-/* Sent again: the request may have been done. It is the kernel's own mark (FUSE_UNIQUE_RESEND). */
+/*
+ * Set in `unique` of a resent request, which may already have been executed. This is the kernel's own
+ * FUSE_UNIQUE_RESEND bit.
+ */
 #define RESEND_BIT (1ULL << 63)
 
-/* In the place of its PID a request that may change a file has that of the program which makes it: of the
- * first process of what has moved as one. Others have NO_PROGRAM, as has what krg itself does in a room. */
+/*
+ * In a request that may change a file, the remote end replaces the PID with the root PID of the requesting
+ * process tree (the processes that migrated together). All other requests carry NO_TREE, as do those of krg's
+ * own helpers. UNKNOWN_TREE means that the tree could not be determined.
+ */
 enum { NO_TREE = 0, UNKNOWN_TREE = INT32_MAX };
 
-/* A kernel keeps no ACL of node 1, since it knows that before it agrees on ACLs, and would ask for one on
- * every way that begins there. So node 1 is an empty directory, and in it, by this name, is the home's /. */
+/*
+ * The kernel never caches the ACL of the FUSE root (node ID 1), because it creates that inode before ACL
+ * support is negotiated. Every path lookup from the root would then request the ACL. The FUSE root is
+ * therefore an empty directory, in which the home's / appears under this name.
+ */
 #define HOME_ROOT_NAME "home"
 
-/* In fuse_attr.flags, where the kernel looks at two others: the file has no extended attributes. */
+/* Flag in fuse_attr.flags, where the kernel uses only two other bits: the file has no extended attributes. */
 #define ATTR_NO_XATTRS (1U << 30)
 
-/* In fuse_open_out.open_flags, likewise: the home has too few descriptors to keep it open for all who read
- * it. */
+/*
+ * Flag in fuse_open_out.open_flags that the kernel ignores: the home end is short of descriptors, so the
+ * remote end must not keep this handle open to share among readers.
+ */
 #define OPEN_NOT_SHAREABLE (1U << 30)
 
-/* linux/fuse.h of newer kernels. */
+/* Constants from linux/fuse.h of newer kernels. */
 #define FUSE_DIRECT_IO_ALLOW_MMAP_ (1ULL << 36)
 #define FUSE_HAS_RESEND_ (1ULL << 39)
 enum { NOTIFY_RESEND = 7 };
 
-/* Among the notifications, and not for the kernel: the home has ended the room. */
+/*
+ * A notification code for the remote end itself, never passed to the kernel: the home end is shutting down.
+ */
 enum { NOTIFY_GOODBYE = 1000 };
 
-/* The home adds to these answers, when they are no errors, the attributes (fuse_attr_out) of the node that
- * was asked about: they have changed, or are asked for next. */
+/*
+ * Whether the home end appends a fuse_attr_out for the request's inode to a successful reply. After these
+ * operations, the attributes have changed or are about to be requested.
+ */
 static inline int has_trailing_attributes(uint32_t opcode) {
     switch (opcode) {
     case FUSE_OPEN:
@@ -61,7 +83,7 @@ static inline int has_trailing_attributes(uint32_t opcode) {
     }
 }
 
-/* Whether the kernel waits for an answer to it. */
+/* Whether the kernel expects a reply to this opcode. */
 static inline int expects_reply(uint32_t opcode) {
     return opcode != FUSE_FORGET && opcode != FUSE_BATCH_FORGET && opcode != FUSE_INTERRUPT;
 }

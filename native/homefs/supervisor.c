@@ -1,5 +1,8 @@
-/* A worker that may be killed, and the process that then starts the next. Both have one table of descriptors,
- * and shared memory for what must not be forgotten. */
+/*
+ * Crash recovery for both ends of krg-homefs. The process splits into a supervisor and a worker, and the
+ * supervisor starts a new worker whenever the worker is killed. All of these processes share one descriptor
+ * table and the memory from allocate_shared(), so a new worker inherits open files and state.
+ */
 #include "homefs/supervisor.h"
 
 #include "lib/errors.h"
@@ -17,7 +20,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* A worker that fails at once does not keep the processor busy. */
+/* Keeps a worker that fails immediately from causing a busy loop. */
 static const int RESTART_DELAY_MS = 10;
 
 enum { EXIT_RESET = 100, MAX_REGIONS = 16 };
@@ -25,7 +28,7 @@ enum { EXIT_RESET = 100, MAX_REGIONS = 16 };
 static struct region {
     void *memory;
     size_t size;
-} regions[MAX_REGIONS]; /* that are forgotten then */
+} regions[MAX_REGIONS]; /* the shared memory that reset_worker() clears */
 static size_t region_count;
 
 static void clear_memory(void) {
@@ -37,14 +40,17 @@ void reset_worker(void) {
     _exit(EXIT_RESET);
 }
 
-/* Killed, but with a thread in the kernel that waits for what only the next worker can answer. */
+/*
+ * Whether the worker was killed but cannot be reaped, because one of its threads is blocked in the kernel on
+ * a FUSE request that only the next worker can answer.
+ */
 static bool is_stuck(pid_t worker) {
     char path[32], text[512];
     snprintf(path, sizeof path, "/proc/%d/stat", worker);
     return read_text(path, text, sizeof text) > 0 && strstr(text, ") Z ") != NULL;
 }
 
-/* Returns its status as waitpid(2) does. */
+/* Waits until the worker exits or is stuck. Returns a status in the format of waitpid(2). */
 static int await_worker_exit(pid_t worker, const sigset_t *child) {
     static const struct timespec POLL_INTERVAL = {.tv_sec = 1};
     int status = SIGKILL;
@@ -61,7 +67,7 @@ bool supervise_worker(void) {
     sigaddset(&child, SIGCHLD);
     sigprocmask(SIG_BLOCK, &child, NULL);
     for (bool is_restart = false;; is_restart = true) {
-        /* As fork, but with one table of descriptors for both. */
+        /* Like fork(2), but parent and child share one descriptor table. */
         pid_t worker = (pid_t)syscall(SYS_clone, CLONE_FILES | SIGCHLD, 0, 0, 0, 0);
         if (worker == 0) return is_restart;
         int status = worker > 0 ? await_worker_exit(worker, &child) : SIGKILL;

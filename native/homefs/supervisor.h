@@ -1,17 +1,29 @@
-/* A worker that may be killed, and the process that then starts the next. Both have one table of descriptors,
- * and shared memory for what must not be forgotten. */
+/*
+ * Crash recovery for both ends of krg-homefs. The process splits into a supervisor and a worker, and the
+ * supervisor starts a new worker whenever the worker is killed. All of these processes share one descriptor
+ * table and the memory from allocate_shared(), so a new worker inherits open files and state.
+ */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
 
-/* Returns in each worker; true when it follows a killed one. The keeper ends when a worker exits. */
+/*
+ * Turns the caller into the supervisor, and returns only in the workers. Returns true in a worker that
+ * replaces an earlier worker. The supervisor exits when a worker exits normally.
+ */
 bool supervise_worker(void);
 
-/* Ends the worker; the next one begins with nothing. */
+/* Ends the worker. The next worker starts with zeroed shared memory, except for `survives_reset` regions. */
 _Noreturn void reset_worker(void);
 
-/* Zeroed memory that all workers have; `lasting`: also one that begins afresh. */
+/*
+ * Allocates zeroed memory that all workers share. Call before supervise_worker(). If `survives_reset` is set,
+ * reset_worker() does not clear the memory.
+ */
 void *allocate_shared(size_t size, bool survives_reset);
 
-/* Closes every descriptor above 2 but these, which are sorted by it: what a killed worker has left. */
+/*
+ * Closes every descriptor above 2 that is not in `kept`, to clean up after a killed worker. Sorts `kept` in
+ * place.
+ */
 void close_all_but(int *kept, size_t count);

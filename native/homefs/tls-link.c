@@ -1,4 +1,7 @@
-/* The connection between the ends: whole messages over TLS, one thread that receives and any that send. */
+/*
+ * Blocking TLS connection between the two ends of krg-homefs, on top of a non-blocking socket. One thread
+ * receives while other threads send.
+ */
 #include "homefs/tls-link.h"
 
 #include "lib/clock.h"
@@ -55,7 +58,7 @@ bool tls_link_send(struct tls_link *connection, const void *bytes, size_t size) 
 
 bool tls_link_receive(struct tls_link *connection, void *bytes, size_t size, int timeout_ms) {
     while (size > 0) {
-        /* What came is looked at first only if there may be some: most often there is not. */
+        /* Unless OpenSSL has buffered data, poll before reading, because usually no data has arrived yet. */
         if (!SSL_has_pending(connection->session) && !wait_for(connection->fd, POLLIN, timeout_ms))
             return false;
         pthread_mutex_lock(&connection->session_lock);

@@ -1,4 +1,7 @@
-/* The connection between the ends: whole messages over TLS, one thread that receives and any that send. */
+/*
+ * Blocking TLS connection between the two ends of krg-homefs, on top of a non-blocking socket. One thread
+ * receives while other threads send.
+ */
 #pragma once
 #include "tls/tls.h"
 
@@ -7,23 +10,28 @@
 #include <stddef.h>
 
 struct tls_link {
-    int fd; /* -1: none */
+    int fd; /* -1: not connected */
     SSL *session;
-    pthread_mutex_t session_lock; /* OpenSSL wants one at a time; never held while waiting */
+    pthread_mutex_t session_lock; /* serializes calls into OpenSSL; never held while blocking */
 };
 
-/* Shakes hands over a connected, non-blocking socket, which is taken over. False, and closed, when that
- * fails or takes longer than `limit_ms`. */
+/*
+ * Performs the TLS handshake on a connected, non-blocking socket, and takes over `fd`. Closes `fd` and
+ * returns false if the handshake fails or takes longer than `timeout_ms`.
+ */
 bool tls_link_open(struct tls_link *connection, SSL_CTX *context, int fd, bool server, int timeout_ms);
 
-/* Sends all of it; callers take turns. False: the connection is broken. */
+/* Sends all `size` bytes. Callers must serialize their calls. Returns false if the connection is broken. */
 bool tls_link_send(struct tls_link *connection, const void *bytes, size_t size);
 
-/* Waits for all of it, at most `limit_ms` between two pieces (-1: for ever). */
+/*
+ * Receives exactly `size` bytes. Returns false if the connection breaks, or if no data arrives for
+ * `timeout_ms` (-1: no timeout).
+ */
 bool tls_link_receive(struct tls_link *connection, void *bytes, size_t size, int timeout_ms);
 
-/* Whoever sends or receives finds the connection broken. */
+/* Shuts the socket down, so that blocked and future sends and receives fail. */
 void tls_link_shutdown(const struct tls_link *connection);
 
-/* When nobody uses it. */
+/* Frees the connection. Call only when no other thread uses the connection. */
 void tls_link_close(struct tls_link *connection);

@@ -1,5 +1,14 @@
-/* krg-init: pid 1 of a PID namespace. Reaps, keeps the PID cursor in its range, may keep one command
- * running. Refuses everything else: no service files, no ordering, no logging. */
+/*
+ * krg-init: PID 1 of a PID namespace, either the namespace in which migrated processes run or a virtual lab
+ * node.
+ *
+ * krg-init reaps orphans and can keep one command running. It also keeps the PID cursor (ns_last_pid, from
+ * which the kernel allocates new PIDs) within the node's PID range. By design, krg-init has no service files,
+ * no ordering and no logging.
+ *
+ *   krg-init [--pids LOW:HIGH] [--first-pid N] [--pid-max N] [--pid-file FILE]
+ *            [--mount-proc] [--ready FD] [--respawn] [-- COMMAND [ARGS...]]
+ */
 #include "lib/clock.h"
 #include "lib/errors.h"
 #include "lib/text-files.h"
@@ -21,21 +30,23 @@
 #include <time.h>
 #include <unistd.h>
 
-/* The command line of krg-init as a structure. */
 struct init_options {
-    long pid_low; /* 0: the cursor is left alone */
+    long pid_low; /* 0: do not manage the PID cursor */
     long pid_high;
-    long pid_first;       /* 0: pid_low */
-    long pid_max;         /* 0: left alone */
+    long pid_first;       /* initial PID cursor; 0: use pid_low */
+    long pid_max;         /* 0: do not change pid_max */
     const char *pid_file; /* NULL: none */
     int ready_fd;         /* -1: none */
     bool mount_proc;
     bool respawn;
-    char **command; /* NULL: none; ends with NULL */
+    char **command; /* NULL-terminated argv; NULL: no command */
 };
 
 static const long PID_LIMIT = 4194304;
-/* Half of the range is kept free for bursts of forks: it must be worth having. */
+/*
+ * Half of the range is reserved for bursts of forks, so the range must be large enough for that reserve to be
+ * useful.
+ */
 static const long MIN_PID_RANGE = 4096;
 
 static void parse_range(char *text, struct init_options *options) {
@@ -49,7 +60,7 @@ static void parse_range(char *text, struct init_options *options) {
             MIN_PID_RANGE, PID_LIMIT);
 }
 
-/* Reads argv; a mistake is one sentence and exit 2. */
+/* Parses argv. On invalid usage, prints a message and exits with status 2. */
 static void parse_options(int argc, char **argv, struct init_options *options) {
     static const struct option long_options[] = {
         {"pids", required_argument, NULL, 'p'},    {"first-pid", required_argument, NULL, 'F'},
@@ -88,27 +99,34 @@ static void parse_options(int argc, char **argv, struct init_options *options) {
 
 static const char *CURSOR_FILE = "/proc/sys/kernel/ns_last_pid";
 static const int TICK_MS = 1000;
-/* With processes about, a storm may begin at any moment: half the range lasts this long at 160 PIDs a
- * millisecond. */
+/*
+ * The longest interval between cursor checks while other processes exist, because a burst of forks can start
+ * at any time. At 160 PIDs per millisecond, the reserved half of the range lasts this long.
+ */
 static const int BUSY_POLL_INTERVAL_MS = 100;
 static const int MIN_POLL_INTERVAL_MS = 5;
-/* The status of an init whose namespace shall begin anew: what a shell calls the end that reboot(2) gives it.
+/*
+ * Exit status that requests a reboot of the namespace. reboot(2) in a PID namespace kills init with SIGHUP,
+ * which a shell reports as this status.
  */
 static const int REBOOT_STATUS = 128 + SIGHUP;
-/* PIDs may be used this many times faster than between the last two looks. */
+/* Assume that PIDs may be allocated this many times faster than between the last two checks. */
 static const long RATE_SAFETY_FACTOR = 4;
 
 struct init {
     struct init_options options;
-    pid_t child;             /* 0: not running */
-    sigset_t inherited_mask; /* what the command gets back */
-    int signals;             /* signalfd of SIGCHLD, SIGTERM and SIGHUP */
-    long started_ms;         /* the command, last */
-    long cursor, cursor_ms;  /* at the last look, and when that was */
-    long next_check_ms;      /* when the next look is due */
+    pid_t child;             /* the command; 0: not running */
+    sigset_t inherited_mask; /* signal mask to restore for the command */
+    int signals;             /* signalfd for SIGCHLD, SIGTERM and SIGHUP */
+    long started_ms;         /* when the command was last started */
+    long cursor, cursor_ms;  /* the PID cursor at the last check, and the time of that check */
+    long next_check_ms;      /* when the next cursor check is due */
 };
 
-/* /proc is still the parent's: /proc/self names us there as the parent namespace sees us. */
+/*
+ * Writes this process's PID as the parent namespace sees it. Must run before the new /proc is mounted, while
+ * /proc/self still resolves in the parent namespace.
+ */
 static void write_pid_file(const char *path) {
     char link[32], text[40];
     ssize_t length = readlink("/proc/self", link, sizeof link - 1);
@@ -119,8 +137,8 @@ static void write_pid_file(const char *path) {
 }
 
 /*
- * Always in a mount namespace taken here: in one that anybody else lives in, the new /proc would hide theirs.
- * Slave: what the outside mounts later is seen here, never the other way round.
+ * Mounts a new /proc, always in a new mount namespace, because the mount would otherwise hide the /proc of
+ * other processes. With MS_SLAVE, later mounts propagate into the namespace but never out of it.
  */
 static void mount_private_proc(void) {
     if (unshare(CLONE_NEWNS) != 0) die(EXIT_REFUSED, "cannot create a mount namespace: %m");
@@ -136,17 +154,17 @@ static void raise_pid_max(long pid_max) {
     snprintf(text, sizeof text, "%ld", pid_max);
     if (write_text(path, text) == 0) return;
     int saved_errno = errno;
-    /* Before Linux 6.14 the limit belongs to the machine: good enough if it is high enough. */
+    /* Before Linux 6.14, pid_max is global to the machine. Accept the current value if it is high enough. */
     if (read_text(path, text, sizeof text) > 0 && strtol(text, NULL, 10) >= pid_max) return;
     die(EXIT_REFUSED, "cannot set pid_max to %ld: %s", pid_max, strerror(saved_errno));
 }
 
-/* Pid 1 is not counted among all others. */
+/* kill(-1, 0) addresses every process except PID 1. */
 static bool is_only_process(void) {
     return kill(-1, 0) != 0 && errno == ESRCH;
 }
 
-/* When to look again: the sooner the faster PIDs are being used. */
+/* Returns the time of the next cursor check. The faster PIDs are allocated, the sooner the check is due. */
 static long next_check_time(const struct init *init, long cursor, long pids_left, long now) {
     long used = cursor - init->cursor, elapsed = now - init->cursor_ms;
     long max_wait_ms = is_only_process() ? TICK_MS : BUSY_POLL_INTERVAL_MS;
@@ -157,7 +175,10 @@ static long next_check_time(const struct init *init, long cursor, long pids_left
                                               : wait);
 }
 
-/* Keeps the kernel's PID cursor inside the range. Returns -1 with errno if it cannot be read or set. */
+/*
+ * Resets the PID cursor to the start of the range when the cursor has left the lower half of the range.
+ * Returns -1 with errno set if the cursor cannot be read or written.
+ */
 static int keep_cursor_in_range(struct init *init) {
     char text[32];
     long low = init->options.pid_low, high = init->options.pid_high, now = now_ms();
@@ -206,13 +227,16 @@ static void reap_all(struct init *init) {
         if (exited <= 0) return;
         if (exited != init->child) continue;
         init->child = 0;
-        /* whoever is killed can say nothing itself */
+        /* A command that was killed cannot report its own failure. */
         if (WIFSIGNALED(status))
             warn("%s was killed by signal %d", init->options.command[0], WTERMSIG(status));
     }
 }
 
-/* The command begins again as soon as it has ended; one that fails at once does so once a second. */
+/*
+ * Returns when to restart the command, or LONG_MAX for never. The command restarts as soon as it exits, but
+ * at most once per second.
+ */
 static long respawn_ms(const struct init *init) {
     return init->options.respawn && init->child == 0 ? init->started_ms + TICK_MS : LONG_MAX;
 }
@@ -252,8 +276,7 @@ _Noreturn static void run(struct init *init) {
     }
 }
 
-/* All signals stay blocked for good: what the kernel would do to others by default must not happen to pid
- * 1. */
+/* Blocks all signals permanently, so that no default signal action can affect PID 1. */
 static void open_signalfd(struct init *init) {
     sigset_t all, handled;
     sigfillset(&all);

@@ -1,4 +1,7 @@
-/* What the files of krg-inject know of each other. */
+/*
+ * Internal interfaces of krg-inject, which uses ptrace to make a frozen process execute krg-deputy after a
+ * migration. See main.c.
+ */
 #pragma once
 #include "lib/traced-process.h"
 
@@ -6,59 +9,71 @@
 #include <sys/types.h>
 #include <sys/user.h>
 
-/* machine-code.c: the machine code that runs inside the frozen program. */
+/* machine-code.c: the stub, the machine code that runs inside the frozen process. */
 
-/* What the code does: fcntl(fd, F_SETFD, flag) for each int of a list that ends with -1; then, given a
- * path, execve; if that fails, or without a path, pause(2) for ever. Were the injector to die half-way,
- * the program would thus become the deputy or sleep: it can never go on as itself. From stub_hold on: a
- * child that shares the memory is made, closes its descriptors and makes another such process; the first
- * ends, is waited for, and the other sleeps like everybody (it is stopped from its birth on, so it does
- * not even do that). From stub_forget on: the thread forgets where the kernel would write at its end. */
+/*
+ * Entry points of the stub.
+ * - stub_start calls fcntl(fd, F_SETFD, flag) for each descriptor in a list that ends with -1, and then calls
+ *   execve if a path is given. Without a path, or if execve fails, the thread idles. If krg-inject dies
+ *   midway, the process thus becomes the deputy or sleeps, and never resumes the original program.
+ * - stub_hold creates the memory holder. The thread clones an intermediate child that shares the address
+ *   space. That child closes its descriptors, clones the holder in the same way and exits, and the thread
+ *   reaps the child. The holder would idle, but is stopped before its first instruction.
+ * - stub_forget clears the addresses that the kernel writes to when the thread exits.
+ * - stub_idle calls pause(2) forever.
+ */
 extern const unsigned char stub_start[], stub_hold[], stub_forget[], stub_idle[], stub_end[];
 
 struct stub_call {
-    unsigned long code;                         /* where stub_start lies in the program */
-    unsigned long descriptors;                  /* address of the list */
+    unsigned long code;                         /* address of stub_start in the traced process */
+    unsigned long descriptors;                  /* address of the descriptor list */
     int close_on_exec;                          /* the flag to set: 0 or FD_CLOEXEC */
-    unsigned long path, arguments, environment; /* path 0: no execve */
-    unsigned long holder_name;                  /* address of what the holder is called */
+    unsigned long path, arguments, environment; /* addresses for execve; path 0: no execve */
+    unsigned long holder_name;                  /* address of the memory holder's process name */
 };
 
-/* Registers with which a thread that had `before` runs the call. */
+/*
+ * Returns the registers that make a thread run stub_start with the arguments in `call`. `saved` holds the
+ * thread's original registers.
+ */
 struct user_regs_struct stub_registers(const struct user_regs_struct *saved, const struct stub_call *call);
 
-/* How far an entry of the stub lies behind its start. */
+/* Returns the offset of an entry point from stub_start. */
 unsigned long stub_entry_offset(const unsigned char *entry);
 
-/* Registers with which a thread that had `before` runs the stub from that entry on. */
+/* Returns the registers that make a thread run the stub from the offset `entry`. */
 struct user_regs_struct entry_registers(const struct user_regs_struct *saved, const struct stub_call *call,
                                         unsigned long entry);
 
-/* Registers with which a thread that had `before` sleeps for ever in the stub at `code`. */
+/* Returns the registers that make a thread sleep forever in the stub that is installed at `code`. */
 struct user_regs_struct idle_registers(const struct user_regs_struct *saved, unsigned long code);
 
-/* After the code has come to pause: the errno of execve. */
+/*
+ * Returns the errno of the failed execve or clone, given the registers of a thread that has reached pause(2).
+ */
 int stub_error(const struct user_regs_struct *after);
 
-/* main.c: the command line of krg-inject as a structure. */
+/* main.c: the parsed command line. */
 
 enum { MAX_VARIABLES = 64 };
 
 struct inject_options {
     pid_t pid;
-    const char *
-        holder_cgroup_procs; /* cgroup.procs for the holder of its memory; NULL: nobody needs that any more */
-    const char *path;        /* what to execute */
-    bool wake;               /* if it is stopped, it goes on as what it executes */
-    bool was_stopped;        /* when it was dumped */
-    const char *run_cgroup_procs; /* cgroup.procs of the cgroup in which it executes */
-    const char
-        *final_cgroup_procs; /* of the one it is put into afterwards, which may be frozen; NULL: none */
-    char *environment[MAX_VARIABLES + 2]; /* ends with NULL; one is krg-inject's own */
-    char **arguments;                     /* ends with NULL */
+    /* cgroup.procs file for the memory holder; NULL if the memory is no longer needed */
+    const char *holder_cgroup_procs;
+    const char *path;        /* the program to execute */
+    bool wake;               /* if the process is stopped by a signal, continue it after execve */
+    bool was_stopped;        /* the process was stopped at the time of the dump */
+    const char *run_cgroup_procs; /* cgroup.procs file of the unfrozen cgroup in which execve runs */
+    /* cgroup.procs file of the cgroup to join after execve, which may be frozen; NULL: none */
+    const char *final_cgroup_procs;
+    char *environment[MAX_VARIABLES + 2]; /* NULL-terminated; one slot is reserved for KRG_WOKEN */
+    char **arguments;                     /* NULL-terminated */
 };
 
-/* payload.c: what the stub needs inside the program: its code, the strings of exec, the list of descriptors.
+/*
+ * payload.c: the data that krg-inject writes into the traced process: the stub, the arguments of execve and
+ * the descriptor list.
  */
 
 enum { MAX_DESCRIPTORS = 256 };
@@ -66,29 +81,39 @@ enum { MAX_DESCRIPTORS = 256 };
 struct payload {
     struct memory_patch code, data;
     struct stub_call call;
-    int descriptors[MAX_DESCRIPTORS + 1]; /* what exec would close and the deputy needs; ends with -1 */
+    int descriptors[MAX_DESCRIPTORS + 1]; /* close-on-exec descriptors that the deputy needs; ends with -1 */
 };
 
-/* Writes everything into the stopped program's memory. False after fail(); what was borrowed is in
- * `payload`. */
+/*
+ * Writes the payload into the memory of the stopped process. `memory` is a descriptor of /proc/PID/mem.
+ * Returns false after calling fail(). In either case, `payload` records the overwritten bytes.
+ */
 bool install_payload(struct payload *payload, const struct inject_options *options, int memory);
 
-/* Gives the memory back as it was. */
+/* Restores the bytes that install_payload() overwrote. */
 bool remove_payload(struct payload *payload, int memory);
 
-/* memory-holder.c: a process that keeps the memory of the stopped program when that executes something else.
- * It never runs. */
+/*
+ * memory-holder.c: krg-holder, a frozen process that keeps the address space alive after the traced process
+ * has called execve, so that post-copy can still read the pages.
+ */
 
-/* Makes the holder: it shares the program's memory, has no descriptors, a session of its own, init for
- * parent, and is in the (frozen) cgroup of `procs`. Its PID, or -1 after fail(): then nothing of it is
- * left. The leader sleeps in the stub afterwards. */
+/*
+ * Creates the memory holder. The holder shares the tracee's address space, has no descriptors, leads its own
+ * session, is a child of init, and belongs to the frozen cgroup given by `cgroup_procs`. Afterwards the
+ * tracee's main thread idles in the stub.
+ *
+ * @returns the holder's PID, or -1 after calling fail(), in which case no holder remains
+ */
 pid_t create_memory_holder(const struct tracee *tracee, const struct payload *payload,
                            const char *cgroup_procs, bool *stop_pending);
 
-/* Makes every thread forget the places in memory that the kernel would write to when it ends: the word
- * that pthread_join waits for, and its list of robust mutexes. Without a holder nobody is left to read
- * them. All threads sleep in the stub afterwards. */
+/*
+ * Clears each thread's clear_child_tid address (the word that pthread_join waits on) and robust futex list.
+ * The kernel would otherwise write to those locations when the thread ends, which would change memory that
+ * the holder or other processes still read. Afterwards all threads idle in the stub.
+ */
 bool clear_exit_futexes(const struct tracee *tracee, const struct payload *payload, bool *stop_pending);
 
-/* For a program that is put back. */
+/* Kills the memory holder during a rollback. Does nothing if `holder` is not positive. */
 void kill_memory_holder(pid_t holder);

@@ -1,8 +1,14 @@
-/* The machine code that runs inside the frozen program. */
+/*
+ * The stub: x86-64 machine code that krg-inject copies into a frozen process and runs there with ptrace.
+ * inject.h describes the entry points.
+ */
 #include "inject/inject.h"
 
-/* From stub_hold on r12 is the holder's name. r12 descriptors, ebp flag, r13 path, r14 arguments, r15
- * environment; rbx gets the result of execve. syscall spoils rcx and r11. */
+/*
+ * Register arguments of stub_start: r12 is the descriptor list, ebp the F_SETFD flag, r13 the path, r14 argv
+ * and r15 envp. For stub_hold, r12 is the name of the memory holder. rbx receives the result of execve or
+ * clone. The syscall instruction clobbers rcx and r11.
+ */
 __asm__(".macro call_clone\n"
         "    xor %esi, %esi\n"
         "    xor %edx, %edx\n"
@@ -33,7 +39,7 @@ __asm__(".macro call_clone\n"
         "    mov %rax, %rbx\n"
         "    jmp stub_idle\n"
         "stub_hold:\n"
-        "    mov $0x100, %edi\n" /* CLONE_VM, and no signal at its end */
+        "    mov $0x100, %edi\n" /* CLONE_VM, with no exit signal */
         "    call_clone\n"
         "    mov %rax, %rbx\n"
         "    test %rax, %rax\n"
@@ -57,7 +63,7 @@ __asm__(".macro call_clone\n"
         "    syscall\n"
         "    mov $112, %eax\n" /* setsid */
         "    syscall\n"
-        "    mov $0x500, %edi\n" /* CLONE_VM, and CLONE_FILES: none */
+        "    mov $0x500, %edi\n" /* CLONE_VM | CLONE_FILES; the descriptor table is empty */
         "    call_clone\n"
         "    test %rax, %rax\n"
         "    jz stub_idle\n"
@@ -82,7 +88,10 @@ __asm__(".macro call_clone\n"
         "stub_end:\n"
         ".popsection\n");
 
-/* -1 keeps the kernel from restarting the call the thread was in: that would move rip. */
+/*
+ * An orig_rax of -1 prevents the kernel from restarting the thread's interrupted system call. A restart would
+ * move rip back.
+ */
 static const unsigned long long NO_SYSCALL = ~0ULL;
 
 struct user_regs_struct stub_registers(const struct user_regs_struct *saved, const struct stub_call *call) {

@@ -1,5 +1,17 @@
-/* krg-inject: makes a frozen process execute the deputy. Either that, or the process is put back as it
- * was, frozen. The old program runs no instruction of its own any more. */
+/*
+ * krg-inject: uses ptrace to make a frozen process execute krg-deputy. The home agent runs krg-inject after a
+ * process has migrated away, so that the deputy (a relay) keeps the PID, the parent and the descriptors of
+ * the original process.
+ *
+ * Either the execve succeeds, or the process is rolled back to its previous state and stays frozen. In both
+ * cases, the original program executes no instruction of its own.
+ *
+ *   krg-inject --pid PID --procs CGROUP_PROCS [--stay CGROUP_PROCS] [--holder CGROUP_PROCS]
+ *              [--wake] [--stopped] --exec PATH [--env NAME=VALUE]... -- ARGV...
+ *
+ * With --holder, krg-inject first creates a process that keeps the old memory alive for post-copy, and prints
+ * that process's PID. The exit status is 1 after a rollback, or 3 if the memory holder could not be created.
+ */
 #include "inject/inject.h"
 
 #include "lib/cgroup-files.h"
@@ -20,12 +32,15 @@
 #include <sys/ptrace.h>
 #include <unistd.h>
 
-/* Far above the milliseconds it takes; a thread stuck in the kernel must not hold the injector for ever. */
+/*
+ * An injection takes milliseconds. The timeout keeps a thread that is stuck in the kernel from blocking
+ * krg-inject forever.
+ */
 static const unsigned INJECT_TIMEOUT_S = 15;
 static const unsigned STARTUP_TIMEOUT_S = 1;
 enum { EXIT_NO_HOLDER = 3 };
 
-/* Reads argv; a mistake is one sentence and exit 2. */
+/* Parses argv. On invalid usage, prints a message and exits with status 2. */
 static void parse_options(int argc, char **argv, struct inject_options *options) {
     static const struct option long_options[] = {
         {"pid", required_argument, NULL, 'p'},
@@ -76,20 +91,23 @@ struct injection {
     struct tracee tracee;
     int memory;
     struct payload payload;
-    char cgroups[8192]; /* /proc/PID/cgroup as it was */
-    pid_t holder;       /* 0: not asked for, or not made yet */
+    char cgroups[8192]; /* the original contents of /proc/PID/cgroup */
+    pid_t holder;       /* the memory holder; 0: not requested or not yet created */
     bool left_frozen_cgroup;
-    bool leader_lost; /* the leader went out of our hands: its memory is not ours to change any more */
+    bool leader_lost; /* control of the main thread was lost, so its memory must not be changed */
     bool stop_pending;
-    bool wake; /* it was stopped and shall not be any more */
+    bool wake; /* the process was stopped by a signal and must be continued */
 };
 
 static struct user_regs_struct leader_registers(const struct injection *injection) {
     return stub_registers(&injection->tracee.threads[0].registers, &injection->payload.call);
 }
 
-/* From here on nobody's death lets the program go on: the leader would execute, the others sleep. A memory
- * that is still needed waits for its holder. */
+/*
+ * Points every thread into the injected stub. From here on, the original program cannot resume even if
+ * krg-inject dies: the main thread would call execve and the other threads would sleep. If the memory is
+ * still needed, the main thread also sleeps until the memory holder exists.
+ */
 static bool redirect_threads(const struct injection *injection) {
     bool exec_directly = injection->options.holder_cgroup_procs == NULL;
     for (int i = 0; i < injection->tracee.count; i++) {
@@ -109,7 +127,10 @@ static bool move_to_cgroup(const char *cgroup_procs, pid_t pid) {
 }
 
 static bool leave_frozen_cgroup(struct injection *injection) {
-    /* Only now: what is still frozen cannot be run to put it back. */
+    /*
+     * Set the flag only after the move succeeds, because the rollback cannot run the stub in a process that
+     * is still frozen.
+     */
     injection->left_frozen_cgroup =
         move_to_cgroup(injection->options.run_cgroup_procs, injection->options.pid);
     return injection->left_frozen_cgroup;
@@ -123,7 +144,10 @@ static bool preserve_memory(struct injection *injection) {
     return injection->holder > 0;
 }
 
-/* The program lives on elsewhere, with the locks that it has in memory which it shares with others. */
+/*
+ * Clears the robust futex lists and points the main thread at execve. The program keeps running on another
+ * node, so the mutexes that it holds in shared memory must not be marked as abandoned.
+ */
 static bool prepare_exec(struct injection *injection) {
     if (!clear_exit_futexes(&injection->tracee, &injection->payload, &injection->stop_pending)) return false;
     struct user_regs_struct registers = leader_registers(injection);
@@ -163,7 +187,7 @@ static bool inject(struct injection *injection) {
            run_exec(injection);
 }
 
-/* The descriptors were told to survive an exec that did not come. */
+/* Sets FD_CLOEXEC again on the descriptors from which the stub cleared the flag for the failed execve. */
 static void restore_cloexec(struct injection *injection) {
     struct stub_call call = injection->payload.call;
     bool ignored;
@@ -183,7 +207,10 @@ static void return_to_cgroups(const struct injection *injection) {
             move_to_cgroup(path, injection->options.pid);
 }
 
-/* Every thread is stopped when it goes back into the frozen cgroup, so that it wakes up frozen. */
+/*
+ * Restores the original state of the process. All threads are stopped under ptrace when the process returns
+ * to the frozen cgroup, so the threads are frozen as soon as they are detached.
+ */
 static void roll_back(struct injection *injection) {
     kill_memory_holder(injection->holder);
     if (!injection->leader_lost) restore_cloexec(injection);
@@ -199,24 +226,34 @@ static void on_alarm(int signal_number) {
     (void)signal_number;
 }
 
-/* Once it is stopped the deputy could not even begin to listen. */
+/*
+ * Detaches from the new deputy and gives the deputy the correct stop state. A deputy that must be stopped
+ * first runs until its first ppoll(2), because a stopped deputy could not even start listening for the agent.
+ */
 static void release_deputy(struct injection *injection) {
     if (injection->wake) {
-        kill(injection->options.pid, SIGCONT); /* waits until the deputy drops it */
+        kill(injection->options.pid, SIGCONT); /* stays pending until the deputy discards it */
     } else if (injection->stop_pending || injection->tracee.stopped) {
         alarm(STARTUP_TIMEOUT_S);
         run_until_ppoll(&injection->tracee, &injection->stop_pending);
         if (injection->stop_pending && !is_signal_pending(injection->options.pid, SIGCONT))
             kill(injection->options.pid, SIGSTOP);
     } else if (injection->options.was_stopped) {
-        kill(injection->options.pid, SIGCONT); /* the one that ended the stop, for its body */
+        /*
+         * The process was continued after the dump. The deputy forwards this SIGCONT to the migrated copy,
+         * which is still stopped.
+         */
+        kill(injection->options.pid, SIGCONT);
     }
     if (injection->options.final_cgroup_procs != NULL)
         move_to_cgroup(injection->options.final_cgroup_procs, injection->options.pid);
     ptrace(PTRACE_DETACH, injection->options.pid, NULL, NULL);
 }
 
-/* Nothing but SIGKILL may end the injector half-way, and nothing may hold it for ever. */
+/*
+ * Blocks signals so that only SIGKILL can interrupt krg-inject midway, and sets an alarm so that no wait
+ * blocks forever.
+ */
 static void set_up_signals(void) {
     struct sigaction action = {.sa_handler = on_alarm};
     sigset_t blocked;
@@ -239,7 +276,7 @@ int main(int argc, char **argv) {
         die(holder_failed ? EXIT_NO_HOLDER : EXIT_REFUSED, "%s", failure());
     }
     if (injection.holder > 0) {
-        remove_payload(&injection.payload, injection.memory); /* out of what the holder keeps */
+        remove_payload(&injection.payload, injection.memory); /* restore the memory that the holder keeps */
         printf("%d\n", injection.holder);
     }
     release_deputy(&injection);

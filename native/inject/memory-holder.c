@@ -1,4 +1,8 @@
-/* A process that keeps the memory of the stopped program when that executes something else. It never runs. */
+/*
+ * Creates krg-holder, the process that keeps the address space of a migrated process alive after krg-inject
+ * has made that process execute the deputy. During post-copy, krg-pages reads the remaining pages from the
+ * holder. The holder is frozen and never runs.
+ */
 #include "inject/inject.h"
 
 #include "lib/errors.h"
@@ -16,7 +20,7 @@ enum stop { STOP_CLONED, STOP_IDLE, STOP_EXITED, STOP_LOST };
 
 static const char TIMED_OUT[] = "timed out";
 
-/* Lets one thread run the stub until it has made a process, has come to pause(2) or has ended. */
+/* Lets one thread run the injected stub until the thread clones a process, reaches pause(2) or exits. */
 static enum stop run_stub(pid_t tid, int *status, bool *stop_pending) {
     for (;;) {
         struct user_regs_struct registers;
@@ -34,8 +38,10 @@ static enum stop run_stub(pid_t tid, int *status, bool *stop_pending) {
     }
 }
 
-/* The process that `maker` has just made, stopped before its first instruction; it dies with us unless we
- * let it go. */
+/*
+ * Returns the PID of the process that `parent` has just cloned, or -1. The child is stopped before its first
+ * instruction, and is killed if krg-inject exits without detaching.
+ */
 static pid_t attach_new_child(pid_t parent) {
     unsigned long child = 0;
     int status;
@@ -49,7 +55,7 @@ static bool freeze_holder(pid_t holder, const char *cgroup_procs) {
     snprintf(text, sizeof text, "%d", holder);
     if (write_text(cgroup_procs, text) != 0)
         return fail("cannot move process %d to %s: %m", holder, cgroup_procs);
-    /* It is stopped, so it wakes up frozen. */
+    /* The holder is stopped under ptrace, so it is frozen as soon as it is detached. */
     return ptrace(PTRACE_DETACH, holder, NULL, NULL) == 0 ||
            fail("cannot detach from process %d: %m", holder);
 }
@@ -57,11 +63,14 @@ static bool freeze_holder(pid_t holder, const char *cgroup_procs) {
 void kill_memory_holder(pid_t holder) {
     if (holder <= 0) return;
     kill(holder, SIGKILL);
-    waitpid(holder, NULL, __WALL); /* if it is still traced; init reaps it anyhow */
+    /* needed only while the holder is traced; init reaps the holder in any case */
+    waitpid(holder, NULL, __WALL);
 }
 
-/* `between` is a child of the program that makes the holder and ends, so that the holder is nobody's child
- * but init's. */
+/*
+ * Runs `intermediate`, a child of the traced process that clones the holder and exits. The holder is thus
+ * reparented to init.
+ */
 static pid_t create_via_intermediate(pid_t intermediate, const char *cgroup_procs) {
     int status;
     bool ignored;

@@ -1,4 +1,8 @@
-/* What the stub needs inside the program: its code, the strings of exec, the list of descriptors. */
+/*
+ * Writes the payload of krg-inject into the frozen traced process: the machine code of the stub, the
+ * arguments with which the stub executes krg-deputy, and the list of descriptors that must survive the
+ * execve.
+ */
 #include "inject/inject.h"
 
 #include "lib/errors.h"
@@ -11,11 +15,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* So that nobody who ends programs by their names ends it. */
+/* The memory holder gets its own name, so that killing the program by name does not kill the holder. */
 static const char HOLDER_NAME[] = "krg-holder";
 
-/* KRG_CHANNELS=<id>:<kind>:<dir>:<fd>,..., KRG_KEPT=<fd>,... and KRG_LOCKED=<fd>,...: the descriptors that
- * must outlive the exec. */
+/*
+ * Collects the close-on-exec descriptors that the deputy needs. The deputy's environment lists them in
+ * KRG_CHANNELS=<id>:<kind>:<dir>:<fd>,..., KRG_KEPT=<fd>,... and KRG_LOCKED=<fd>,....
+ */
 static void find_descriptors(struct payload *payload, const struct inject_options *options) {
     int count = 0, fd;
     for (char *const *variable = options->environment; *variable != NULL; variable++) {
@@ -34,8 +40,10 @@ static void find_descriptors(struct payload *payload, const struct inject_option
     payload->descriptors[count] = -1;
 }
 
-/* Writes the strings of a list from *at on and their addresses (in the program) as an array ending with
- * NULL. */
+/*
+ * Copies the strings of `list` into `block`, starting at offset *at. Fills `pointers` with a NULL-terminated
+ * array of the strings' addresses in the traced process, where `block` will be located at `address`.
+ */
 static void pack_strings(unsigned char *block, unsigned long address, char *const *list, size_t *at,
                          unsigned long *pointers) {
     for (; *list != NULL; list++) {
@@ -54,7 +62,10 @@ static size_t measure_strings(char *const *list, size_t *count) {
     return size;
 }
 
-/* Layout: pointers of argv, pointers of envp, descriptor list, name of the holder, path, strings. */
+/*
+ * Layout of the data: argv pointers, envp pointers, descriptor list, name of the memory holder, path, and the
+ * strings of argv and envp.
+ */
 static bool install_data(struct payload *payload, const struct inject_options *options, int memory) {
     size_t arguments, variables;
     size_t strings =

@@ -1,4 +1,7 @@
-/* Joins the streams of this process to those of a job that was begun again. */
+/*
+ * `krg-job-streams attach`: connects the caller's standard streams to a job that krg restarted from a
+ * checkpoint after a reboot. This is the client of stream-holder.c.
+ */
 #include "job-streams/job.h"
 
 #include "lib/errors.h"
@@ -17,7 +20,7 @@
 #include <termios.h>
 #include <unistd.h>
 
-static const char DETACH_KEY = ']' - '@'; /* as telnet(1) has it */
+static const char DETACH_KEY = ']' - '@'; /* Ctrl-], as in telnet(1) */
 static struct termios saved_termios;
 static bool is_raw;
 
@@ -50,7 +53,7 @@ static void send_window_size(int job) {
     if (ioctl(0, TIOCGWINSZ, &size) == 0) send_packet(job, PACKET_WINDOW_SIZE, &size, sizeof size);
 }
 
-/* The keys go to the job's terminal, which knows what they mean. */
+/* Switches the local terminal to raw mode, so that the job's terminal interprets the keys. */
 static void enter_raw_mode(int job) {
     struct termios raw;
     if (tcgetattr(0, &saved_termios) != 0) return;
@@ -62,7 +65,7 @@ static void enter_raw_mode(int job) {
     send_window_size(job);
 }
 
-/* Returns false when there is nothing more to pass on. */
+/* Forwards one read of standard input to the job. Returns false at the end of the input. */
 static bool forward_input(int job) {
     char bytes[PACKET_BYTES];
     ssize_t count = read(0, bytes, sizeof bytes);
@@ -117,7 +120,7 @@ void attach_to_job(const char *path) {
     struct pollfd pollfds[] = {{.fd = job, .events = POLLIN},
                                {.fd = 0, .events = POLLIN},
                                {.fd = signalfd(-1, &resized, SFD_CLOEXEC), .events = POLLIN}};
-    receive_packet(job); /* what kind of streams it has */
+    receive_packet(job); /* the first packet says whether the job has a terminal */
     for (;;) {
         struct signalfd_siginfo info;
         if (poll(pollfds, 3, -1) < 0) continue;

@@ -1,25 +1,34 @@
-/* What the files of krg-job-streams know of each other. */
+/*
+ * Internal interfaces of krg-job-streams, which holds the standard streams of a job that was restarted from a
+ * checkpoint after a reboot. See main.c.
+ */
 #pragma once
 #include <stdbool.h>
 #include <sys/types.h>
 
 enum { STREAM_COUNT = 3, PACKET_BYTES = 4096 };
 
-/* What begins each packet between who keeps the streams of a job and who is attached to them. */
+/*
+ * The first byte of each packet between the stream holder and the attached client. The client sends the first
+ * three types, and the holder sends the others.
+ */
 enum packet_type {
-    PACKET_INPUT = 'i',       /* bytes for the program */
-    PACKET_EOF = 'e',         /* there are no more */
-    PACKET_WINDOW_SIZE = 'w', /* of the terminal, a struct winsize */
-    PACKET_TERMINAL = 't',    /* the program has one; said first */
-    PACKET_PIPES = 'p',       /* it has none */
-    PACKET_STDOUT = 'o',      /* bytes of its standard output, or of its terminal */
-    PACKET_STDERR = 'r',      /* bytes of its standard error */
-    PACKET_STATUS = 's',      /* it has ended, with this one of wait(2) */
+    PACKET_INPUT = 'i',       /* input for the job */
+    PACKET_EOF = 'e',         /* end of input */
+    PACKET_WINDOW_SIZE = 'w', /* a struct winsize */
+    PACKET_TERMINAL = 't',    /* first packet, if the job has a terminal */
+    PACKET_PIPES = 'p',       /* first packet, if the job has no terminal */
+    PACKET_STDOUT = 'o',      /* data from standard output or the terminal */
+    PACKET_STDERR = 'r',      /* data from standard error */
+    PACKET_STATUS = 's',      /* the job exited; carries the wait status */
 };
 
-/* keeper.c: holds the other ends of the standard streams of `child` until that has ended. `ends`: a terminal
- * is at all its numbers, -1 is nothing. */
+/*
+ * Holds the other ends of the standard streams of `child` until the child exits, and serves clients on
+ * `listener`, which is bound to `path`. In `ends`, a terminal's master appears once for each stream that uses
+ * the terminal, and -1 means no stream. Defined in stream-holder.c.
+ */
 _Noreturn void hold_streams(int listener, const char *path, const int ends[STREAM_COUNT], pid_t child);
 
-/* attach.c: joins the streams of this process to those of the job that is kept at `path`. */
+/* Connects this process's standard streams to the job whose holder listens at `path`. Defined in attach.c. */
 _Noreturn void attach_to_job(const char *path);

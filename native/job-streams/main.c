@@ -1,9 +1,16 @@
 /*
- * krg-job-streams: stands for what a job had at the other ends of its standard streams, which is gone when it
- * is begun again after a start of the machine: there is no end of its input, and nothing that it writes is
- * lost. krg-job-streams socket=PATH uid=UID streams=KIND,KIND,KIND -- COMMAND [ARGS...]     KIND: tty, pipe,
- * sock or none krg-job-streams attach PATH     joins the streams of this process to it, until the job ends or
- * Ctrl-] is typed COMMAND has descriptor 3 as well.
+ * krg-job-streams: holds the other ends of a restarted job's standard streams.
+ *
+ * A job is a process tree that krg checkpoints periodically. When the agent restarts a job after a reboot,
+ * the job's original terminal and pipes no longer exist. This program replaces them, so that the job neither
+ * sees EOF on its input nor loses its output.
+ *
+ *   krg-job-streams socket=PATH uid=UID streams=KIND,KIND,KIND -- COMMAND [ARGS...]
+ *   krg-job-streams attach PATH
+ *
+ * The first form runs COMMAND with new standard streams. KIND is tty, pipe, sock or none. COMMAND also
+ * inherits descriptor 3, on which it reports to the agent. The second form connects the caller's streams to
+ * the job until the job exits or the user types Ctrl-].
  */
 #include "job-streams/job.h"
 
@@ -48,7 +55,7 @@ static void read_plan(struct plan *plan, char **next) {
     plan->command = next + 1;
 }
 
-/* The kernel lets nobody in but its user, and root. */
+/* Listens on a socket with mode 0600, so that only the job's user and root can connect. */
 static int listen_for_user(const struct plan *plan) {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     if (strlen(plan->socket) >= sizeof address.sun_path) die(EXIT_USAGE, "%s is too long", plan->socket);
@@ -63,7 +70,7 @@ static int listen_for_user(const struct plan *plan) {
     return fd;
 }
 
-/* Both ends of a new terminal. */
+/* Opens both ends of a new pty whose slave belongs to `uid`. */
 static void open_terminal(uid_t uid, int *master, int *slave) {
     const struct winsize default_size = {.ws_row = 24, .ws_col = 80};
     int locked = 0;

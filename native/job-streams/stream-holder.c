@@ -1,6 +1,11 @@
-/* Keeps the other ends of a job's streams. Who reads from it waits until somebody attaches something; what it
- * writes to a pipe waits there, and the job with it when the pipe is full; of a terminal the end is kept, as
- * on a screen. */
+/*
+ * The server of krg-job-streams, which holds the other ends of the standard streams of a job that was
+ * restarted after a reboot. One client at a time can attach (attach.c).
+ *
+ * While no client is attached, the job's reads block. Output to a pipe stays in the pipe, and the job blocks
+ * when the pipe is full. Of the output to a terminal, only the most recent part is kept, like the scrollback
+ * of a screen.
+ */
 #include "job-streams/job.h"
 
 #include "lib/linux-calls.h"
@@ -20,16 +25,16 @@
 enum { SCROLLBACK_BYTES = 16 * PACKET_BYTES, COLLECT_TIMEOUT_MS = 24 * 3600 * 1000, PIPE_BYTES = 1 << 20 };
 
 struct packet {
-    char bytes[PACKET_BYTES + 1]; /* what it is, then what it says */
-    size_t size;                  /* 0: there is none */
+    char bytes[PACKET_BYTES + 1]; /* the packet type, followed by the payload */
+    size_t size;                  /* 0: no packet is pending */
 };
 
 static struct holder {
-    int ends[STREAM_COUNT]; /* -1: there is nothing at that end, or it was closed */
-    bool terminal;          /* one of them is one */
-    int client;             /* -1: nobody is attached */
+    int ends[STREAM_COUNT]; /* -1: no stream, or closed */
+    bool terminal;          /* at least one stream is a terminal */
+    int client;             /* -1: no client is attached */
     struct packet in, out;
-    char scrollback[SCROLLBACK_BYTES]; /* what a terminal has shown last */
+    char scrollback[SCROLLBACK_BYTES]; /* recent terminal output */
     size_t scrollback_length;
     int status;
     bool exited;
@@ -40,7 +45,10 @@ static bool is_terminal(int fd) {
     return fd >= 0 && ioctl(fd, (int)TIOCGPTN, &number) == 0;
 }
 
-/* Where the program's bytes come from; -1: from nowhere. A terminal is read once, whatever else it is. */
+/*
+ * Returns the descriptor from which to read the job's output for `stream`, or -1 if there is none. A terminal
+ * that serves several streams is returned only for the first stream.
+ */
 static int output_fd(int stream) {
     int fd = holder.ends[stream];
     for (int i = 0; i < stream; i++)
@@ -54,7 +62,10 @@ static void drop_client(void) {
     holder.out.size = 0;
 }
 
-/* False: it waits in keeper.out. */
+/*
+ * Sends a packet to the client. Returns false if the socket is full, in which case the packet stays in
+ * `holder.out`.
+ */
 static bool send_packet(char type, const void *bytes, size_t size) {
     holder.out.bytes[0] = type;
     if (bytes != holder.out.bytes + 1) memcpy(holder.out.bytes + 1, bytes, size);
@@ -89,7 +100,7 @@ static void accept_client(int listener) {
     holder.scrollback_length = 0;
 }
 
-/* Returns false at the end of the stream. */
+/* Forwards one read of output to the client or the scrollback. Returns false at the end of the stream. */
 static bool forward_output(int stream) {
     char *bytes = holder.out.bytes + 1;
     ssize_t count = read(holder.ends[stream], bytes, PACKET_BYTES);
@@ -109,7 +120,7 @@ static void close_end(int stream) {
 static void write_input(void) {
     ssize_t count = write(holder.ends[0], holder.in.bytes, holder.in.size);
     if (count < 0 && (errno == EAGAIN || errno == EINTR)) return;
-    if (count < 0) count = (ssize_t)holder.in.size; /* the job does not read any more */
+    if (count < 0) count = (ssize_t)holder.in.size; /* the job has closed its input */
     holder.in.size -= (size_t)count;
     memmove(holder.in.bytes, holder.in.bytes + count, holder.in.size);
 }
@@ -134,7 +145,7 @@ static void receive_packet(void) {
     } else if (received.bytes[0] == PACKET_EOF && is_terminal(holder.ends[0])) {
         holder.in = (struct packet){.bytes = {'D' - '@'}, .size = 1};
     } else if (received.bytes[0] == PACKET_EOF) {
-        close_end(0); /* whoever has attached it says so */
+        close_end(0); /* only an attached client can end the job's input */
     }
 }
 
@@ -142,11 +153,11 @@ static void reap_child(int signals, pid_t child) {
     struct signalfd_siginfo info;
     if (read(signals, &info, sizeof info) < 0) return;
     while (waitpid(child, &holder.status, WNOHANG | WUNTRACED) == child)
-        if (WIFSTOPPED(holder.status)) kill(child, SIGCONT); /* there is no shell that would */
+        if (WIFSTOPPED(holder.status)) kill(child, SIGCONT); /* no shell exists to continue the job */
         else holder.exited = true;
 }
 
-/* Whether the job has left something in a pipe that somebody will want. */
+/* Returns whether the job has left output that a current or future client should receive. */
 static bool has_pending_output(void) {
     int bytes, total = 0;
     for (int i = 0; i < STREAM_COUNT; i++)
@@ -163,7 +174,10 @@ _Noreturn static void finish(const char *path) {
     exit(WIFEXITED(holder.status) ? WEXITSTATUS(holder.status) : 128 + WTERMSIG(holder.status));
 }
 
-/* False: nobody has come for what an ended job has left. */
+/*
+ * Waits for events and handles them. Returns false if the job has exited and no client collected the
+ * remaining output within COLLECT_TIMEOUT_MS.
+ */
 static bool poll_once(int listener, int signals, pid_t child) {
     bool can_send = holder.out.size == 0;
     struct pollfd pollfds[STREAM_COUNT + 4] = {

@@ -1,5 +1,7 @@
-/* krg-kexec: has the kernel keep another one, with its initramfs and command line, to be started in its place
- * by the next reboot (kexec_file_load(2)). The package for that brings a hypervisor's libraries along. */
+/*
+ * krg-kexec KERNEL INITRAMFS CMDLINE: loads a kernel with kexec_file_load(2), so that the next kexec reboot
+ * starts that kernel. Replaces the kexec-tools package, which depends on a hypervisor's libraries.
+ */
 #include "lib/errors.h"
 
 #include <fcntl.h>

@@ -1,4 +1,9 @@
-/* krgrun's connection to the agent: lines there and back. */
+/*
+ * krgrun's side of the line protocol with the local agent (krgd) on run.sock, including the handshake for
+ * launching the command on another node. After a remote launch, krgrun executes the deputy, which relays the
+ * remote command's streams, signals and exit status. The server is
+ * agent/scheduling/remote-exec/run-server.ts.
+ */
 #include "krgrun/krgrun.h"
 
 #include "lib/errors.h"
@@ -78,7 +83,7 @@ bool receive_line(struct agent_client *client, char line[LINE_BYTES]) {
     return true;
 }
 
-/* The agent's own limits are shorter. */
+/* Longer than the agent's own timeouts for a launch. */
 static const int LAUNCH_TIMEOUT_S = 120;
 
 static void parse_deputy_setting(struct deputy_config *deputy_config, const char *line) {
@@ -90,7 +95,10 @@ static void parse_deputy_setting(struct deputy_config *deputy_config, const char
     else if ((value = value_of(line, "kept")) != NULL) deputy_config->kept_fds = strdup(value);
 }
 
-/* They come before the commit, so that nobody has to be asked after it. */
+/*
+ * Reads `key=value` lines up to an empty line. The agent sends these settings before committing the launch,
+ * so that krgrun does not depend on the agent after the commit.
+ */
 static bool receive_deputy_config(struct agent_client *client, struct deputy_config *deputy_config) {
     char line[LINE_BYTES];
     *deputy_config = (struct deputy_config){0};
@@ -146,10 +154,16 @@ bool launch_remotely(struct agent_client *client, char *const *command, const st
     if (strcmp(reply, "ready") != 0) return false;
     reply[0] = '\0';
     if (!receive_deputy_config(client, deputy_config)) return false;
-    /* Until here a signal ends this process, and nothing begins. From here on the command shall have it. */
+    /*
+     * Until this point, a signal kills krgrun and cancels the launch. From now on, signals stay pending, so
+     * that the command receives them.
+     */
     change_signal_mask(~0ULL, SIG_SETMASK);
     send_to_agent(client, "waiting\n", strlen("waiting\n"));
     if (receive_line(client, reply)) return strcmp(reply, "away") == 0;
-    /* An agent that is gone commits nothing more: whether it did is on disk. */
+    /*
+     * If the agent has died, no commit can follow. The record file exists exactly if the agent committed the
+     * launch before dying.
+     */
     return *failure() == '\0' && access(deputy_config->record, F_OK) == 0;
 }

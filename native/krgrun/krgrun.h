@@ -1,68 +1,100 @@
-/* What the files of krgrun know of each other. */
+/*
+ * Internal interface of krgrun, which starts a command on this node or on another node. After a remote
+ * launch, the krgrun process becomes the command's deputy: a relay for streams, signals and the exit status.
+ * See docs/design/remote-exec.md.
+ *
+ * "After fail()" means that failure() from lib/errors.h returns the reason.
+ */
 #pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
-/* inherited.c: what a process that is about to become a command has inherited, as text, for the node where
- * the command is born. */
+/*
+ * launch-state.c: serializes the process state that the command inherits, for the node that launches the
+ * command.
+ */
 
-/* What this process has changed of itself since it began, and cannot read any more. */
+/*
+ * State that the serializer cannot read from the kernel, partly because krgrun has changed that state since
+ * starting.
+ */
 struct launch_origin {
-    uint64_t mask;    /* blocked signals, as the kernel has them */
-    bool filtered;    /* the filter against io_uring is in force */
-    const char *file; /* of the command; NULL: it is looked for */
+    uint64_t mask;    /* original signal mask, in the kernel's format */
+    bool filtered;    /* krg's seccomp filter against io_uring is active */
+    const char *file; /* the command's executable; NULL to search PATH */
 };
 
-/* NUL-terminated strings `key=value` (docs/native-protocol.md, PROGRAM), never freed. NULL if it has
- * something that cannot be said so, such as a working directory without a name. */
+/*
+ * Returns the payload of the PROGRAM frame (docs/reference/native-protocol.md): NUL-terminated `key=value`
+ * strings, `size` bytes in total. The result is never freed. Returns NULL if some state cannot be
+ * represented, such as a working directory without a path.
+ */
 char *serialize_launch_state(char *const *command, const struct launch_origin *origin, size_t *size);
 
-/* agent.c: krgrun's connection to the agent: lines there and back. */
+/* agent.c: the line protocol with the local agent (krgd). */
 
-/* As sigprocmask(2), with the kernel's own masks: the C library hides three signals in its. Returns the mask
- * before. */
+/*
+ * Like sigprocmask(2), but uses the kernel's mask format, because musl hides three signals in its own masks.
+ * Returns the previous mask.
+ */
 uint64_t change_signal_mask(uint64_t signals, int how);
 
 enum { LINE_BYTES = 8192 };
 
 struct agent_client {
     int fd;
-    char input[LINE_BYTES]; /* what came behind the last line */
+    char input[LINE_BYTES]; /* received bytes after the last returned line */
     size_t length;
 };
 
-/* Connects. False after fail(). */
+/* Connects to the agent. Returns false after fail(). */
 bool open_agent_client(struct agent_client *client);
 
-/* The agent must be able to move this process, which it is not while it has the connection. */
+/* Closes the connection. The agent cannot migrate this process while the connection is open. */
 void close_agent_client(struct agent_client *client);
 
-/* False if the agent is gone. */
+/* Returns false if the agent has closed the connection. */
 bool send_to_agent(const struct agent_client *client, const void *bytes, size_t size);
 
-/* The next line, without its end. False if the agent is gone, or after fail() if it is silent for too long.
+/*
+ * Reads the next line, without the newline. Returns false if the agent has closed the connection, or after
+ * fail() on a timeout or an overlong line.
  */
 bool receive_line(struct agent_client *client, char line[LINE_BYTES]);
 
-/* What a process needs to become the deputy of a command that runs elsewhere. */
+/*
+ * The agent's instructions for becoming the deputy. `record` is the path of the file that exists once the
+ * launch is committed, and `deputy` is the path of krg-deputy. The other fields become the deputy's
+ * environment.
+ */
 struct deputy_config {
     char *record, *deputy, *address, *channels, *kept_fds;
 };
 
-/* The agent has said "tell": tells it what the command shall begin with. True once it begins elsewhere, with
- * all signals blocked. Else `answer` is the agent's next word, or "" if the agent is gone and nothing has
- * begun, or it is silent, after fail(). */
+/*
+ * Performs a remote launch after the agent has replied "tell", by sending the state that the command
+ * inherits. Returns true, with all signals blocked, once the launch is committed.
+ *
+ * Otherwise returns false with the agent's next reply in `reply`. The reply is "" if the agent died before
+ * the commit, or after fail(), for example on a timeout.
+ */
 bool launch_remotely(struct agent_client *client, char *const *command, const struct launch_origin *origin,
                      struct deputy_config *deputy_config, char reply[LINE_BYTES]);
 
-/* All signals are blocked and wait: the deputy takes them, and passes them on. It is called `name`. */
+/*
+ * Executes krg-deputy, with the base name of `name` as the process name. All signals must be blocked, so that
+ * the deputy receives the pending signals and forwards them to the command.
+ */
 _Noreturn void become_deputy(const struct deputy_config *deputy_config, char *const *command,
                              const char *name);
 
-/* later.c: a command that began while no agent was there: has the next agent treat it as krgrun's. */
+/* late-registration.c: registers a command that started while no agent was running. */
 
-/* To be called just before the command is executed. `arguments`: those of krgrun, `size`
- * bytes. */
+/*
+ * Starts a background process that sends `request` until an agent accepts the request or the command exits.
+ * Call just before executing the command. `arguments` is krgrun's own argument area of `size` bytes, which
+ * the background process erases in its copy.
+ */
 void register_in_background(const char *request, char *arguments, size_t size);

@@ -1,4 +1,7 @@
-/* A command that began while no agent was there: has the next agent treat it as krgrun's. */
+/*
+ * Registers a command that krgrun started while no agent (krgd) was running. A background process retries
+ * until an agent is up, so that the agent treats the command like any other command started by krgrun.
+ */
 #include "krgrun/krgrun.h"
 
 #include "lib/daemon.h"
@@ -12,8 +15,10 @@
 
 enum { RETRY_INTERVAL_MS = 1000, MAX_RETRY_INTERVAL_MS = 60000 };
 
-/* Ends with the command, or when an agent knows it. One that refuses may do so because its user has too many
- * connections just now. */
+/*
+ * Retries until an agent accepts the request or the command exits. A refusal is retried with exponential
+ * backoff, because the user may only have too many connections at the moment.
+ */
 _Noreturn static void retry_registration(int pidfd, const char *request) {
     static struct agent_client client;
     struct pollfd command = {.fd = pidfd, .events = POLLIN};
@@ -31,16 +36,16 @@ _Noreturn static void retry_registration(int pidfd, const char *request) {
 
 void register_in_background(const char *request, char *arguments, size_t size) {
     int command = pidfd_open(getpid());
-    /* Without a signal at its end, which the command might find waiting. */
+    /* Fork without an exit signal, so that the command does not start with a SIGCHLD pending. */
     long child = command < 0 ? -1 : syscall(SYS_clone, 0, 0, 0, 0, 0);
     if (child > 0) waitpid((pid_t)child, NULL, __WALL);
     if (child != 0) {
         if (command >= 0) close(command);
         return;
     }
-    /* Nobody's child, so that the command does not find it among its own. */
+    /* Fork again, so that the background process is not a child of the command. */
     daemonize(command);
-    /* Who looks for the command by its arguments finds it once. */
+    /* Erase the command line, so that a search by arguments (ps, pgrep) finds the command only once. */
     memset(arguments, 0, size);
     retry_registration(command, request);
 }

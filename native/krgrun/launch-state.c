@@ -1,5 +1,8 @@
-/* What a process that is about to become a command has inherited, as text, for the node where the command
- * is born. */
+/*
+ * Serializes the process state that krgrun's command inherits (arguments, environment, limits, timers,
+ * credentials and signal state), so that another node can launch the command with the same state.
+ * lib/launch-spec.c parses and applies the result.
+ */
 #include "krgrun/krgrun.h"
 
 #include "lib/text-files.h"
@@ -87,7 +90,7 @@ static void add_timers(struct text *text) {
 
 static void add_priority(struct text *text) {
     char adjustment[32];
-    int priority = 0; /* struct sched_param; the C library's own calls do nothing */
+    int priority = 0; /* stands for struct sched_param; musl's sched_* wrappers are stubs */
     long policy = syscall(SYS_sched_getscheduler, 0);
     add_formatted(text, "nice=", "%d", getpriority(PRIO_PROCESS, 0));
     if (policy >= 0 && syscall(SYS_sched_getparam, 0, &priority) == 0)
@@ -111,7 +114,7 @@ static void add_user_ids(struct text *text) {
     free(supplementary);
 }
 
-/* A line of /proc/self/status, in hexadecimal. */
+/* Returns the value of a hexadecimal field of /proc/self/status, or 0 if the field is missing. */
 static unsigned long long status_field(const char *status, const char *name) {
     const char *at = strstr(status, name);
     return at == NULL ? 0 : strtoull(at + strlen(name), NULL, 16);
@@ -140,8 +143,10 @@ static void add_attributes(struct text *text) {
                   (unsigned long)personality(0xffffffffUL));
 }
 
-/* Whether it leads its session, which may have a terminal, or its process group, or neither; whether the
- * terminal is others'. */
+/*
+ * Records whether the process leads a session (with or without a controlling terminal), a process group, or
+ * neither. Also records whether the process is in the background of its terminal.
+ */
 static void add_session_role(struct text *text) {
     pid_t pid = getpid();
     int terminal = open("/dev/tty", O_RDONLY | O_NOCTTY | O_NONBLOCK | O_CLOEXEC);

@@ -1,5 +1,9 @@
-/* krgrun: asks the agent for capabilities, lock and a place to begin, then becomes the command, or the
- * deputy of one that began elsewhere. There is no parent in between. */
+/*
+ * krgrun: runs a command on this node or on another node of the cluster. krgrun asks the local agent (krgd)
+ * for the command's krg capabilities, migration lock and placement. krgrun then executes either the command
+ * itself or, if the command was launched on another node, the deputy that relays the command's streams,
+ * signals and exit status. No intermediate parent process remains. See docs/design/remote-exec.md.
+ */
 #include "krgrun/krgrun.h"
 #include "lib/clock.h"
 #include "lib/errors.h"
@@ -16,28 +20,35 @@
 #include <time.h>
 #include <unistd.h>
 
-/* A program this small moves in a fraction of a second. */
+/* A generous limit: a process as small as krgrun migrates in a fraction of a second. */
 enum { MIGRATION_TIMEOUT_MS = 120000 };
-/* krg-exec-watch makes a program krgrun that was just executed: --distant FILE. Whatever goes wrong it then
- * begins here. */
+/*
+ * The usage omits the internal option --distant FILE, with which krg-exec-watch redirects a newly executed
+ * program to krgrun. With that option, the program starts locally if anything goes wrong.
+ */
 static const char USAGE[] =
     "krgrun [--node NODE | --best | --home] [--files home|node] [--network home|node] [--allow NODES] [--deny NODES] [--lock] [--survive [--output=held]] [--io-uring | --no-io-uring] [--ipc] [--] CMD ARGS...";
 
 enum { MAX_NODES_BYTES = 1024 };
 
 struct options {
-    const char *placement; /* "node", "best", "home", or "auto": the agent sees whether this node is loaded */
-    const char *node;      /* of "node" */
-    const char *files;     /* whose it sees: "home", or "node": those of where it runs */
-    const char *network;   /* likewise; NULL: of the same as the files */
-    const char *allow, *deny; /* nodes it may run on, and nodes it may not; "": as inherited */
+    /* "node", "best", "home", "distant", or "auto", which lets the agent decide by this node's load. */
+    const char *placement;
+    const char *node;      /* the argument of --node */
+    /*
+     * Which files the command sees: "home" for this node's, or "node" for those of the node that runs the
+     * command.
+     */
+    const char *files;
+    const char *network;   /* "home" or "node"; NULL to follow `files` */
+    const char *allow, *deny; /* allowed and forbidden nodes; "" to inherit */
     bool lock;
-    bool survive;       /* saved while it runs, and begun again when its machine has died */
-    bool buffer_output; /* and its output waits until it is saved with that behind it */
-    bool io_uring;      /* leave it to the command */
-    bool no_io_uring;   /* keep it from the command, though it can gain no rights then */
-    bool ipc;           /* System V IPC of its own */
-    const char *file;   /* of the command, when it is not to be looked for */
+    bool survive;       /* checkpoint periodically, and restart after a node failure */
+    bool buffer_output; /* withhold output until a checkpoint covers the output */
+    bool io_uring;      /* allow io_uring: install no seccomp filter */
+    bool no_io_uring;   /* block io_uring, even if that requires no_new_privs */
+    bool ipc;           /* use a private System V IPC namespace */
+    const char *file;   /* the command's executable; NULL to search PATH */
     char **command;
 };
 
@@ -48,7 +59,7 @@ static void set_placement(struct options *options, const char *placement) {
     options->placement = placement;
 }
 
-/* What goes into one word of a line to the agent. */
+/* Returns the option's value, after checking that the value fits in a single token of the request line. */
 static const char *parse_nodes_argument(char **next, const char *expected) {
     if (next[1] == NULL || next[1][0] == '\0' || next[1][strcspn(next[1], " \t\r\n=")] != '\0')
         die(EXIT_USAGE, "%s requires %s", *next, expected);
@@ -63,7 +74,7 @@ static const char *parse_home_or_node(char **next) {
     return next[1];
 }
 
-/* Options with a word behind them. False: it is none. */
+/* Parses an option that takes a value. Returns false if `*next` is no such option. */
 static bool parse_option_with_value(char **next, struct options *options) {
     if (strcmp(*next, "--files") == 0) options->files = parse_home_or_node(next);
     else if (strcmp(*next, "--network") == 0) options->network = parse_home_or_node(next);
@@ -82,7 +93,7 @@ static bool parse_option_with_value(char **next, struct options *options) {
     return true;
 }
 
-/* Returns how many words it took; 0: it is no option. */
+/* Returns the number of arguments consumed, or 0 for an unknown option. */
 static int parse_option(char **next, struct options *options) {
     if (strcmp(*next, "--lock") == 0) options->lock = true;
     else if (strcmp(*next, "--survive") == 0) options->survive = true;
@@ -96,7 +107,10 @@ static int parse_option(char **next, struct options *options) {
     return 1;
 }
 
-/* A task: cli/standalone/task/krgrun-task.ts reads the arguments, for it needs them all. */
+/*
+ * Returns whether the options include --task, which starts a JavaScript program that migrates without CRIU.
+ * cli/standalone/task/krgrun-task.ts handles tasks and needs all arguments, so this scan consumes none.
+ */
 static bool is_task(char **next) {
     static const char *const value_options[] = {
         "--node", "--files", "--network", "--checkpoint-every", "--checkpoint-dir", "--allow", "--deny"};
@@ -141,18 +155,18 @@ static void check_files_and_network(struct options *options) {
         die(EXIT_USAGE, "--%s node requires --node NODE", node_files ? "files" : "network");
 }
 
-/* Where the command begins. */
+/* Where the command starts. */
 enum launch_outcome {
-    LAUNCH_LOCAL,   /* this process becomes it, wherever the agent has moved it */
-    LAUNCH_REMOTE,  /* this process becomes its deputy */
-    LAUNCH_REFUSED, /* nowhere: failure() says why */
+    LAUNCH_LOCAL,   /* this process, which may have been migrated, executes the command */
+    LAUNCH_REMOTE,  /* launched on another node; this process becomes the deputy */
+    LAUNCH_REFUSED, /* not started; failure() gives the reason */
 };
 
 static struct options options;
-static int refusal_status = EXIT_REFUSED; /* the exit status that goes with REFUSED */
-static bool is_unregistered;              /* no agent knows of the command, which begins here */
+static int refusal_status = EXIT_REFUSED; /* exit status for LAUNCH_REFUSED */
+static bool is_unregistered;              /* the command starts locally, unknown to any agent */
 
-/* "no <code> <sentence>", or a bare sentence. */
+/* Records the agent's refusal, which is either "no <exit status> <message>" or a bare message. */
 static enum launch_outcome refuse(const char *reply) {
     int code, used = 0;
     if (sscanf(reply, "no %d %n", &code, &used) == 1 && used > 0 && code >= 1 && code <= 255)
@@ -162,7 +176,10 @@ static enum launch_outcome refuse(const char *reply) {
     return LAUNCH_REFUSED;
 }
 
-/* There is no agent, or it has ended: where this very node will do the command begins here, and at once. */
+/*
+ * Handles an agent that is not running or has died. The command starts locally right away, unless an option
+ * restricts the choice of nodes.
+ */
 static enum launch_outcome start_without_agent(void) {
     const char *choice = strcmp(options.placement, "node") == 0 ? "--node"
                          : options.allow[0] != '\0'             ? "--allow"
@@ -176,14 +193,16 @@ static enum launch_outcome start_without_agent(void) {
     return is_unregistered ? LAUNCH_LOCAL : LAUNCH_REFUSED;
 }
 
-/* Sends a line and puts the answer in its place. */
+/* Sends the line in `text` and overwrites `text` with the reply. */
 static bool call_agent(struct agent_client *client, char text[LINE_BYTES]) {
     return (send_to_agent(client, text, strlen(text)) && receive_line(client, text)) ||
            fail("the agent closed the connection without replying");
 }
 
-/* The agent freezes this very process, moves it, and says so by SIGUSR1, or by SIGUSR2 that it could not.
- * Both are blocked and wait. */
+/*
+ * Waits while the agent freezes and migrates the krgrun process itself. The agent reports success with
+ * SIGUSR1 and failure with SIGUSR2. Both signals are already blocked, so neither can be missed.
+ */
 static enum launch_outcome wait_for_migration(struct agent_client *client) {
     char text[LINE_BYTES];
     struct timespec second = {.tv_sec = 1};
@@ -231,7 +250,7 @@ static enum launch_outcome request_placement(bool filtered, struct launch_origin
     return strcmp(text, "ok") == 0 ? LAUNCH_LOCAL : refuse(text);
 }
 
-/* What the next agent shall know of the command. */
+/* Arranges for the next agent that starts to learn about the command and its options. */
 static void register_later(char **argv, int argc, bool filtered) {
     char request[96];
     snprintf(request, sizeof request, "late pid=%d lock=%d survive=%d held=%d filter=%d\n", getpid(),
@@ -250,7 +269,10 @@ int main(int argc, char **argv) {
         die(EXIT_REFUSED, "--ipc: cannot create an IPC namespace: %m");
     if (options.io_uring && options.no_io_uring)
         die(EXIT_USAGE, "--io-uring and --no-io-uring are mutually exclusive");
-    /* Before the agent is asked: it has to know that there is exactly this filter. */
+    /*
+     * Install the seccomp filter before contacting the agent, which must know that exactly this filter is
+     * active.
+     */
     bool filter = !options.io_uring && options.file == NULL && (options.no_io_uring || geteuid() == 0);
     if (filter && geteuid() != 0) prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
     bool filtered = filter && install_seccomp_filter();
@@ -258,7 +280,10 @@ int main(int argc, char **argv) {
     if (outcome == LAUNCH_REMOTE)
         become_deputy(&deputy_config, options.command,
                       options.file == NULL ? *options.command : options.file);
-    /* What krg-exec-watch has sent was to begin here anyway. */
+    /*
+     * A program redirected by krg-exec-watch (options.file is set) was going to run locally anyway, so a
+     * refusal is not fatal.
+     */
     if (outcome == LAUNCH_REFUSED && options.file == NULL) die(refusal_status, "%s", failure());
     if (is_unregistered && options.file == NULL) register_later(argv, argc, filtered);
     change_signal_mask(origin.mask, SIG_SETMASK);

@@ -1,13 +1,19 @@
-/* What the files of krg-lab-enter know of each other. */
+/*
+ * Internal interface of krg-lab-enter, which runs a command inside a lab node: one of the virtual nodes that
+ * krglab creates from namespaces on a single machine.
+ */
 #pragma once
 #include <stdbool.h>
 #include <sys/types.h>
 
-/* join.c: the ways into a node: its namespaces, its root, its cgroups. */
+/* join.c: enters a node's namespaces, root directory and cgroups. */
 
 enum { MAX_NAMESPACES = 8, MAX_CGROUPS = 16 };
 
-/* Everything opened from outside, because inside the outside's /proc and cgroup mounts are out of sight. */
+/*
+ * Descriptors for entering a node. All are opened beforehand, because the host's /proc and cgroup mounts are
+ * not visible inside the node.
+ */
 struct node_handles {
     int namespaces[MAX_NAMESPACES];
     int namespace_count;
@@ -16,12 +22,17 @@ struct node_handles {
     int root;
 };
 
-/* Opens the entrance of the node whose init is `pid`; `cgroup` (or NULL) names another cgroup v2 directory
- * than the init's. */
+/*
+ * Opens the handles of the node whose init process is `pid`. If `cgroup` is not NULL, that cgroup v2
+ * directory is used instead of the init process's cgroup. Exits on failure.
+ */
 void open_node_handles(struct node_handles *node_handles, long pid, const char *cgroup);
 
-/* Moves this process into the namespaces; its children will be in the PID namespace too. */
+/*
+ * Moves this process into the node's namespaces and root directory. The PID namespace applies only to
+ * children forked afterwards.
+ */
 void join_namespaces(const struct node_handles *node_handles);
 
-/* Moves `pid` (a PID of the outside) into the cgroups. */
+/* Moves process `pid`, as numbered in the host's PID namespace, into the node's cgroups. */
 void join_cgroups(const struct node_handles *node_handles, pid_t pid);

@@ -1,4 +1,7 @@
-/* The ways into a node: its namespaces, its root, its cgroups. */
+/*
+ * Part of krg-lab-enter: enters the namespaces, root directory and cgroups of a lab node, which is one of the
+ * virtual nodes that krglab creates on a single machine.
+ */
 #include "lab-enter/enter.h"
 
 #include "lib/cgroup-files.h"
@@ -15,14 +18,17 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* The mount namespace comes last: it takes away the outside's /proc. The user namespace is the caller's. */
+/*
+ * The mount namespace comes last, because joining it hides the host's /proc. The user namespace is not
+ * changed.
+ */
 static const char *const NAMESPACES[] = {"cgroup", "ipc", "uts", "net", "pid", "time", "mnt"};
 
 static void open_namespace(struct node_handles *node_handles, long pid, const char *name) {
     char path[64];
     struct stat own_ns, target_ns;
     snprintf(path, sizeof path, "/proc/self/ns/%s", name);
-    if (stat(path, &own_ns) != 0 && errno == ENOENT) return; /* the kernel has no such kind */
+    if (stat(path, &own_ns) != 0 && errno == ENOENT) return; /* the kernel lacks this namespace type */
     snprintf(path, sizeof path, "/proc/%ld/ns/%s", pid, name);
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0 || fstat(fd, &target_ns) != 0)

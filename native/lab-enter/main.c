@@ -1,5 +1,12 @@
-/* krg-lab-enter: runs a command inside a lab node as if it had been started there, and is that command for
- * its caller: streams, terminal, signals, status. No descriptor of the outside stays inside. */
+/*
+ * krg-lab-enter: runs a command inside a lab node (a virtual node that krglab creates from namespaces) as if
+ * the command had been started there. For the caller, this process stands in for the command by relaying
+ * streams, terminal, signals and exit status. The command gets new pipes or a new pty, so that no descriptor
+ * from outside the node is open inside.
+ *
+ *   krg-lab-enter --pid INIT_PID [--env K=V ...] [--cwd DIR] [--cgroup DIR] [--cpus LIST] [--tty]
+ *                 -- CMD ARGS...
+ */
 #include "lab-enter/enter.h"
 #include "lib/errors.h"
 #include "lib/exec-command.h"
@@ -19,18 +26,17 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* The command line of krg-lab-enter as a structure. */
 struct enter_options {
     long pid;
-    const char *cwd;    /* NULL: the node's / */
-    const char *cgroup; /* NULL: that of the node's init */
-    bool tty;           /* a terminal whatever standard input is */
-    bool pinned;        /* cpus holds what --cpus named */
+    const char *cwd;    /* NULL for the node's root directory */
+    const char *cgroup; /* NULL for the cgroup of the node's init */
+    bool tty;           /* use a pty even if standard input is no terminal */
+    bool pinned;        /* --cpus was given, so `cpus` is valid */
     cpu_set_t cpus;
-    char **command; /* ends with NULL */
+    char **command; /* NULL-terminated */
 };
 
-/* "0,2-3" as /sys writes it. */
+/* Parses a CPU list in the sysfs format, such as "0,2-3". */
 static void parse_cpus(const char *list, struct enter_options *options) {
     const char *at = list;
     CPU_ZERO(&options->cpus);
@@ -57,7 +63,10 @@ static void parse_environment(char *pair) {
     if (putenv(pair) != 0) die(EXIT_REFUSED, "cannot set %s: %m", pair);
 }
 
-/* Reads argv; a mistake is one sentence and exit 2. --env takes effect on the environment at once. */
+/*
+ * Parses argv, and exits with status 2 on a usage error. --env changes this process's environment
+ * immediately.
+ */
 static void parse_options(int argc, char **argv, struct enter_options *options) {
     static const struct option long_options[] = {
         {"pid", required_argument, NULL, 'p'},
@@ -91,16 +100,22 @@ static void parse_options(int argc, char **argv, struct enter_options *options) 
 static const int RELAYED_SIGNALS[] = {SIGINT,  SIGTERM, SIGHUP,  SIGQUIT,  SIGUSR1,
                                       SIGUSR2, SIGCONT, SIGTSTP, SIGWINCH, SIGCHLD};
 
-/* Index of the terminal on descriptor 0 as something to write to, after the three streams. */
+/*
+ * Index into the array of outside descriptors. Entries 0 to 2 are the standard streams; OUTSIDE_SCREEN is the
+ * terminal on descriptor 0, reopened for writing.
+ */
 enum { OUTSIDE_SCREEN = 3, OUTSIDE_COUNT };
 
-/* What becomes descriptors 0, 1 and 2 of the command, and our ends of them. */
+/*
+ * The command's standard streams. `inner` holds the ends that become the command's descriptors 0, 1 and 2,
+ * and `outer` holds this process's ends.
+ */
 struct ends {
     bool on_pty[3];
     int inner[3];
-    int outer[3];      /* pipes only */
-    int master;        /* -1: no pty */
-    int start_read_fd; /* the command waits for a byte here */
+    int outer[3];      /* -1 for a stream on the pty */
+    int master;        /* pty master, or -1 without a pty */
+    int start_read_fd; /* the child waits for one byte on this pipe before exec */
     int start_write_fd;
 };
 
@@ -114,7 +129,10 @@ static void make_ends(struct ends *ends, bool forced) {
     ends->master = -1;
     if (terminal) open_pty(&ends->master, &slave);
     for (int fd = 0; fd <= 2; fd++) {
-        /* Output that goes to a file outside goes there untouched by any terminal. */
+        /*
+         * A stream that is redirected outside uses a pipe, so that no terminal line discipline alters the
+         * data.
+         */
         ends->on_pty[fd] = terminal && (forced || isatty(fd));
         ends->inner[fd] = slave;
         ends->outer[fd] = -1;
@@ -143,7 +161,7 @@ _Noreturn static void exec_command(const struct ends *ends, const struct enter_o
                                    const sigset_t *mask) {
     char byte;
     close(ends->start_write_fd);
-    /* End of file instead of the byte: the cgroups could not be joined. */
+    /* End of file instead of the byte means that the parent could not move this process into the cgroups. */
     if (read(ends->start_read_fd, &byte, 1) != 1) _exit(EXIT_REFUSED);
     if (options->pinned && sched_setaffinity(0, sizeof options->cpus, &options->cpus) != 0)
         die(EXIT_REFUSED, "cannot set the CPU affinity: %m");
@@ -166,19 +184,25 @@ static int open_signalfd(sigset_t *inherited) {
     return signalfd(-1, &relayed, SFD_CLOEXEC | SFD_NONBLOCK);
 }
 
-/* Where the pty's output appears: standard output if that is on it, else wherever the terminal is. */
+/*
+ * Returns the index of the outside descriptor that shows the pty's output: standard output or standard error
+ * if that stream is on the pty, and otherwise the terminal on standard input.
+ */
 static int pty_output_fd(const struct ends *ends) {
     for (int fd = 1; fd <= 2; fd++)
         if (ends->on_pty[fd]) return fd;
     return OUTSIDE_SCREEN;
 }
 
-/* Done before the outside's /proc is out of sight. */
+/* Must run before joining the node's mount namespace, because fdio_open() needs the host's /proc. */
 static void open_outside(struct fdio *outside) {
     fdio_open(&outside[0], 0, FDIO_READ);
     fdio_open(&outside[1], 1, FDIO_WRITE);
     fdio_open(&outside[2], 2, FDIO_WRITE);
-    /* Never for a pipe: opened for writing here as well, it would not end. */
+    /*
+     * Reopen standard input for writing only if it is a terminal. A pipe would never reach end of file while
+     * this process held a write end.
+     */
     outside[OUTSIDE_SCREEN] = (struct fdio){.fd = -1, .private_fd = -1};
     if (isatty(0)) fdio_open(&outside[OUTSIDE_SCREEN], fcntl(0, F_DUPFD_CLOEXEC, 3), FDIO_READ | FDIO_WRITE);
 }

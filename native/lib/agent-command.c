@@ -1,4 +1,9 @@
-/* Commands that the agent of this node runs for whoever types them (agent/api/services/command-server.ts). */
+/*
+ * Client for commands such as krgadm and migrate, which run inside the local agent (krgd) to avoid the
+ * startup time of Node.js. Sends the command line over command.sock and prints the streamed output. If the
+ * agent cannot run the command, a standalone Node.js process runs it instead. The server is
+ * agent/api/services/command-server.ts.
+ */
 #include "lib/agent-command.h"
 
 #include "lib/agent-socket.h"
@@ -15,11 +20,11 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-/* It says that it is alive each second, while a command may take minutes. */
+/* A command may take minutes, but the agent sends a heartbeat every second. */
 static const int HEARTBEAT_TIMEOUT_S = 5;
 enum { MAX_REQUEST_BYTES = 512, MAX_RESPONSE_BYTES = 1 << 26 };
 
-/* What a message of the agent is, its first byte. */
+/* Reply types, given by the first byte of each message from the agent. */
 enum {
     REPLY_HEARTBEAT = 'a',
     REPLY_STDOUT = 'o',
@@ -38,7 +43,10 @@ _Noreturn static void exec_standalone(const char *name, char **arguments) {
     exec_package_script("dist/cli/standalone/main.js", args);
 }
 
-/* The length, then each word with a NUL behind. 0 if they are more than an agent reads. */
+/*
+ * Builds the request: a u32 length followed by NUL-terminated strings (terminal columns and rows, parent PID,
+ * command name and arguments). Returns the total size, or 0 if the request exceeds the agent's limit.
+ */
 static size_t write_request(char request[MAX_REQUEST_BYTES], const char *name, char **arguments) {
     struct winsize size = {0};
     char columns[12] = "", rows[12] = "", parent[12];
@@ -65,13 +73,13 @@ static void print(int fd, const char *bytes, size_t size) {
     signal(SIGPIPE, SIG_IGN);
     while (size > 0) {
         ssize_t count = write(fd, bytes, size);
-        if (count < 0 && errno == EPIPE) exit(0); /* `krgps | head -1` is no failure of krgps */
+        if (count < 0 && errno == EPIPE) exit(0); /* `krgps | head -1` is not an error */
         if (count < 0 && errno != EINTR) die(EXIT_REFUSED, "cannot write to stdout: %m");
         if (count > 0) bytes += count, size -= (size_t)count;
     }
 }
 
-/* The next message, to be freed; NULL when none came. */
+/* Returns the next message, which the caller frees, or NULL on a timeout, an error or an empty message. */
 static char *receive_reply(int agent, size_t *size) {
     char *message = receive_message(agent, MAX_RESPONSE_BYTES, size);
     return message != NULL && *size > 0 ? message : NULL;
@@ -83,7 +91,10 @@ void run_command_in_agent(const char *name, char **arguments) {
     const char *socket_override = getenv("KRG_SOCKET");
     bool standalone = length == 0 || (socket_override != NULL && *socket_override != '\0');
     int agent = standalone ? -1 : connect_to_agent("command.sock", HEARTBEAT_TIMEOUT_S);
-    /* One that hangs might read the request later, when somebody else has done it. */
+    /*
+     * Wait for a first heartbeat before sending the request. A hung agent could otherwise run the request
+     * later, after the standalone fallback has already done so.
+     */
     if (agent < 0 || receive_reply(agent, &size) == NULL) exec_standalone(name, arguments);
     if (send(agent, request, length, MSG_NOSIGNAL) != (ssize_t)length) exec_standalone(name, arguments);
     for (char *message; (message = receive_reply(agent, &size)) != NULL; free(message)) {

@@ -1,7 +1,11 @@
-/* Commands that the agent of this node runs for whoever types them: starting Node.js takes thirty times as
- * long as most of them. */
+/*
+ * Runs command-line tools such as krgadm and migrate inside the local agent (krgd), because starting Node.js
+ * takes thirty times as long as most of these commands.
+ */
 #pragma once
 
-/* Runs a command with these arguments, prints what it says and exits with its status. Where the agent does
- * not run it, this process becomes the same in JavaScript (cli/standalone/main.ts). */
+/*
+ * Runs the command `name`, prints its output and exits with its status. If the agent is unavailable or
+ * declines, this process executes the standalone implementation (cli/standalone/main.ts) instead.
+ */
 _Noreturn void run_command_in_agent(const char *name, char **arguments);

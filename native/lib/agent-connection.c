@@ -1,4 +1,7 @@
-/* The agent's end of a program that goes on without it: one connection at a time, which may go and come back.
+/*
+ * The control socket of a daemon that outlives the agent (krgd), such as krg-pages or krg-homefs. The daemon
+ * listens and serves one agent connection at a time. The agent may disconnect and reconnect, for example
+ * after a restart.
  */
 #include "lib/agent-connection.h"
 
@@ -23,7 +26,11 @@ void agent_prepare(struct agent *agent) {
         die(EXIT_REFUSED, "cannot listen: %s",
             errno == EADDRINUSE ? "another instance is already running" : strerror(errno));
     daemonize(agent->listener);
-    raise_descriptor_limit(); /* poll(2) takes no more at once, and each forked process has one */
+    /*
+     * poll(2) accepts at most RLIMIT_NOFILE entries, and each process that the migrated program forks needs a
+     * descriptor.
+     */
+    raise_descriptor_limit();
     signal(SIGPIPE, SIG_IGN);
 }
 

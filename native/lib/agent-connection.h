@@ -1,4 +1,7 @@
-/* The agent's end of a program that goes on without it: one connection at a time, which may go and come back.
+/*
+ * The control socket of a daemon that outlives the agent (krgd), such as krg-pages or krg-homefs. The daemon
+ * listens and serves one agent connection at a time. The agent may disconnect and reconnect, for example
+ * after a restart.
  */
 #pragma once
 #include "lib/frames.h"
@@ -9,30 +12,35 @@
 struct agent {
     int listener;
     struct connection connection;
-    bool ever_connected; /* there was one */
+    bool ever_connected; /* an agent has connected at least once */
 };
 
 enum { AGENT_POLLS = 2 };
 
-/* Listens where the agent has said and goes into the background; does not come back if that cannot be. */
+/* Listens on the abstract address that the agent passed in KRG_ADDRESS, and daemonizes. Exits on failure. */
 void agent_prepare(struct agent *agent);
 
-/* Fills in what to wait for: AGENT_POLLS entries. */
+/* Fills in AGENT_POLLS entries of `pollfds`. */
 void agent_watch(const struct agent *agent, struct pollfd *pollfds);
 
-/* Receives, after poll(2) over what agent_watch filled in; true when the connection is a new one, which
- * has heard nothing yet. */
+/*
+ * Accepts connections and passes received frames to `handle`. Call after poll(2) on the entries from
+ * agent_watch(). Returns true for a new connection, to which the caller should resend its current state.
+ */
 bool agent_receive(struct agent *agent, const struct pollfd *pollfds, frame_handler *handle, void *context);
 
-/* An agent came and went. One that goes on with what it began comes back; one that had not said yet what
- * shall be done does not. */
+/*
+ * Returns whether an agent was connected and is now gone. An agent reconnects to work that it has already
+ * configured. An agent that disconnected before sending the configuration does not come back.
+ */
 bool has_agent_disconnected(const struct agent *agent);
 
+/* Queues a frame for agent_flush(). The frame is dropped if no agent is connected. */
 void agent_queue(struct agent *agent, enum frame_type type, const void *payload, size_t size);
 void agent_queue_text(struct agent *agent, enum frame_type type, const char *text);
 
-/* Sends what there is to send. */
+/* Sends as much queued output as the socket accepts without blocking. */
 void agent_flush(struct agent *agent);
 
-/* The last words before an exit: waits for up to a second until they are out. */
+/* Sends a last frame before the daemon exits, waiting up to one second for the output to drain. */
 void agent_send_final(struct agent *agent, enum frame_type type, const char *text);

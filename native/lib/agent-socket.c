@@ -1,4 +1,4 @@
-/* The sockets at which the agent of this node answers everybody. */
+/* Connects to the public Unix sockets in /run/krg, on which the local agent (krgd) serves all users. */
 #include "lib/agent-socket.h"
 
 #include <errno.h>

@@ -1,4 +1,7 @@
-/* See lib/append-mode.h. */
+/*
+ * Sets or clears O_APPEND on an open file, so that a migrated process and a process that stays behind can
+ * both write to the file without sharing an offset.
+ */
 #include "lib/append-mode.h"
 
 #include <fcntl.h>

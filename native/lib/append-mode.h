@@ -1,7 +1,9 @@
-/* Two writers of one open file, one of which has moved, have one end of the file in common, but not its
- * offset. */
+/*
+ * When two processes write to one open file and one of them migrates, they no longer share the file offset.
+ * They still share the end of the file, so O_APPEND keeps them from overwriting each other's output.
+ */
 #pragma once
 #include <stdbool.h>
 
-/* Whether writes through this open file go to its end, wherever it stands. False with errno. */
+/* Sets or clears O_APPEND on the open file description. Returns false with errno. */
 bool set_append(int fd, bool append);

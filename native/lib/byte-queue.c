@@ -1,4 +1,7 @@
-/* A growing byte queue. Memory is held while it is used, and given back by ring_rest(). */
+/*
+ * A growable ring buffer of bytes, used for stream and socket buffers. The buffer keeps its memory until
+ * ring_shrink() is called.
+ */
 #include "lib/byte-queue.h"
 
 #include <signal.h>
@@ -7,8 +10,11 @@
 #include <unistd.h>
 
 static const size_t MIN_CAPACITY_BYTES = 4096;
-/* More than this is given back. Not as soon as the queue is empty: a busy one is so many times a second,
- * and fresh pages cost more than copying does. */
+/*
+ * ring_shrink() frees only buffers larger than this size. A buffer is not freed as soon as it is empty,
+ * because a busy queue empties many times per second, and faulting in fresh pages costs more than the
+ * copying.
+ */
 static const size_t RETAINED_CAPACITY_BYTES = 16384;
 
 void kill_self(void) {

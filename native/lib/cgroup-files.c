@@ -1,4 +1,4 @@
-/* From a line of /proc/PID/cgroup to the file that takes processes in. */
+/* Maps a line of /proc/PID/cgroup to the cgroup.procs file through which a process joins that cgroup. */
 #include "lib/cgroup-files.h"
 
 #include <limits.h>
@@ -6,7 +6,7 @@
 #include <string.h>
 
 struct cgroup_mount {
-    char root[PATH_MAX]; /* the part of the hierarchy that is mounted */
+    char root[PATH_MAX]; /* the subtree of the hierarchy that is mounted */
     char point[PATH_MAX];
 };
 
@@ -22,7 +22,10 @@ static bool has_any_option(const char *list, const char *options) {
     return false;
 }
 
-/* A line of mountinfo, fields as proc(5) describes them; `controllers` "" is v2. */
+/*
+ * Parses a mountinfo line (see proc(5)) and returns whether the line mounts the hierarchy with `controllers`.
+ * An empty `controllers` means cgroup v2.
+ */
 static bool parse_mount(char *line, const char *controllers, struct cgroup_mount *mount) {
     char type[64], options[1024];
     const char *dash = strstr(line, " - ");

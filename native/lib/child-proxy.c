@@ -1,4 +1,7 @@
-/* Being there for a program that runs as a child: its signals, stops and end. */
+/*
+ * Lets a process act as a transparent proxy for its child: the process forwards signals to the child, and
+ * mirrors the child's job-control stops and exit status. Used by krg-parent and krg-restart.
+ */
 #include "lib/child-proxy.h"
 
 #include <signal.h>
@@ -18,7 +21,7 @@ void block_forwarded_signals(void) {
     sigfillset(&blocked);
     for (int signal_number = 1; signal_number < NSIG; signal_number++)
         if (is_job_control_stop(signal_number)) sigdelset(&blocked, signal_number);
-    signal(SIGCHLD, SIG_DFL); /* who ignores it is not told how a child ended */
+    signal(SIGCHLD, SIG_DFL); /* an ignored SIGCHLD would discard the child's exit status */
     sigprocmask(SIG_BLOCK, &blocked, NULL);
 }
 
@@ -28,7 +31,7 @@ int find_terminal_fd(void) {
     return -1;
 }
 
-/* Whoever is in the background is stopped for this, unless it blocks the signal. */
+/* A background process that calls tcsetpgrp() is stopped by SIGTTOU unless that signal is blocked. */
 void put_in_foreground(pid_t group) {
     sigset_t stop, old_mask;
     sigemptyset(&stop);
@@ -54,7 +57,10 @@ static void reclaim_terminal(void) {
     child_has_terminal = false;
 }
 
-/* A core file would be this process's own. */
+/*
+ * Core dumps are disabled before the signal is raised, because the dump would show the proxy instead of the
+ * child.
+ */
 _Noreturn void exit_with_wait_status(int status) {
     struct rlimit no_core = {0, 0};
     sigset_t fatal;
@@ -75,9 +81,12 @@ static void continue_child(pid_t pid) {
     kill(group > 0 && group != getpgrp() ? -group : pid, SIGCONT);
 }
 
-/* As a shell with its job: one that wanted the terminal gets it if it is ours; else the shell above shall
- * see that its job stands still, and can have it go on. Who is stopped by SIGSTOP may be told to go on
- * behind our back. */
+/*
+ * Handles the child's state changes as a shell does for a job. A child that stopped because it needs the
+ * terminal (SIGTTIN or SIGTTOU) gets the terminal if the proxy is in the foreground. Otherwise the proxy
+ * stops itself, so that the parent shell sees a stopped job and can continue the job. A stop by SIGSTOP is
+ * not mirrored, because the child could be continued without the proxy's knowledge.
+ */
 static void check_child(pid_t pid) {
     int status;
     while (waitpid(pid, &status, WNOHANG | WUNTRACED) == pid) {
@@ -90,7 +99,10 @@ static void check_child(pid_t pid) {
     }
 }
 
-/* What a terminal sends it sends to the whole group. */
+/*
+ * A terminal sends its signals to the whole process group, so a child in the proxy's group already has the
+ * signal.
+ */
 static bool child_already_received(const siginfo_t *signal_info, pid_t pid) {
     return signal_info->si_code == SI_KERNEL && getpgid(pid) == getpgrp();
 }

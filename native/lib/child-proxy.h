@@ -1,23 +1,30 @@
-/* Being there for a program that runs as a child: its signals, stops and end. */
+/*
+ * Lets a process act as a transparent proxy for its child: the process forwards signals to the child, and
+ * mirrors the child's job-control stops and exit status. Used by krg-parent and krg-restart.
+ */
 #pragma once
 #include <sys/types.h>
 
-/* From here on signals wait for stand_for, but those of job control, which stop this process as they stop
- * the program, unless they are blocked already. */
+/*
+ * Blocks signals so that they stay pending for proxy_child(). SIGTSTP, SIGTTIN and SIGTTOU are left as they
+ * are: unless already blocked, they stop the proxy just as they stop the child.
+ */
 void block_forwarded_signals(void);
 
-/* The descriptor of the terminal among the standard streams; -1: there is none. */
+/* Returns the first standard stream that is a terminal, or -1. */
 int find_terminal_fd(void);
 
-/* Gives this terminal to a group of the session. */
+/* Makes `group`, which must be in this session, the terminal's foreground process group. */
 void put_in_foreground(pid_t group);
 
-/* A program with a process group of its own comes to the foreground of this terminal, if this process is
- * there. */
+/*
+ * Moves the process group of `pid` to the terminal's foreground. Does nothing unless the caller is in the
+ * foreground and `pid` is in another group of the same session.
+ */
 void give_terminal_to(pid_t pid);
 
-/* Passes signals on until the child has ended, and ends as it did. */
+/* Forwards signals to the child `pid` until the child terminates, and then terminates in the same way. */
 _Noreturn void proxy_child(pid_t pid);
 
-/* Ends as wait(2) says that the program did. */
+/* Terminates this process with the exit code or signal in the wait(2) `status`. */
 _Noreturn void exit_with_wait_status(int status);

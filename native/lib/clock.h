@@ -1,4 +1,4 @@
-/* Time that only goes forward. */
+/* The monotonic clock, in microseconds and milliseconds. */
 #pragma once
 #include <time.h>
 

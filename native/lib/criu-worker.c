@@ -1,5 +1,7 @@
-/* CRIU as a worker (`criu swrk`) that is started before it is needed and takes its request over a socket
- * of packets. The messages are those of CRIU's images/rpc.proto. */
+/*
+ * Minimal client for a CRIU RPC worker (`criu swrk`). The worker can be started ahead of time, and receives
+ * its request over a SOCK_SEQPACKET socket. The messages are defined in CRIU's images/rpc.proto.
+ */
 #include "lib/criu-worker.h"
 
 #include "lib/frames.h"
@@ -50,7 +52,7 @@ bool swrk_send(int fd, const void *request, size_t size) {
 }
 
 bool swrk_ack_notify(int fd, bool proceed) {
-    /* criu_req: type = NOTIFY, notify_success. */
+    /* A hand-encoded criu_req: field 1 (type) is NOTIFY, and field 3 (notify_success) is `proceed`. */
     const unsigned char response[] = {1 << 3, CRIU_NOTIFY, 3 << 3, proceed};
     return swrk_send(fd, response, sizeof response);
 }
@@ -62,10 +64,13 @@ long swrk_receive(int fd, unsigned char *message, size_t size) {
     return count;
 }
 
-/* Protocol buffers, as far as these messages go: numbers and bytes. */
+/*
+ * A protobuf field. Only the varint and length-delimited wire types are supported, which suffices for these
+ * messages.
+ */
 struct field {
-    uint64_t key, number;       /* `number`: of a number */
-    const unsigned char *bytes; /* NULL: it is a number */
+    uint64_t key, number;       /* `number` is the varint's value, or the length of `bytes` */
+    const unsigned char *bytes; /* NULL for a varint */
 };
 
 static uint64_t read_varint(struct reader *reader) {
@@ -79,7 +84,7 @@ static uint64_t read_varint(struct reader *reader) {
     return 0;
 }
 
-/* False at the end, or when the reader is not good any more. */
+/* Returns false at the end of the message, or if the message is malformed. */
 static bool next_field(struct reader *reader, struct field *field) {
     if (!reader->ok || bytes_left(reader) == 0) return false;
     uint64_t tag = read_varint(reader);

@@ -1,5 +1,7 @@
-/* CRIU as a worker (`criu swrk`) that is started before it is needed and takes its request over a socket
- * of packets. The messages are those of CRIU's images/rpc.proto. */
+/*
+ * Minimal client for a CRIU RPC worker (`criu swrk`). The worker can be started ahead of time, and receives
+ * its request over a SOCK_SEQPACKET socket. The messages are defined in CRIU's images/rpc.proto.
+ */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -7,31 +9,37 @@
 
 enum { CRIU_MAX_BYTES = 65536, CRIU_NOTIFY = 6 };
 
-/* What the other programs here read of an answer. */
+/* The fields of a CRIU response that krg's C programs need. */
 struct criu_response {
-    /* Of the request it answers; CRIU_NOTIFY: a stage was reached, and CRIU waits for swrk_answer. */
+    /*
+     * The type of the request being answered, or CRIU_NOTIFY if CRIU has reached a stage and waits for
+     * swrk_ack_notify().
+     */
     uint32_t type;
     bool success;
-    char stage[32]; /* of a notification, such as "post-restore"; else "" */
+    char stage[32]; /* for a notification, such as "post-restore"; otherwise "" */
 };
 
-/* Makes the two ends, both closed at exec. False with errno. */
+/* Creates the socket pair, with close-on-exec set on both ends. Returns false with errno. */
 bool swrk_pair(int *parent_end, int *worker_end);
 
-/* Signals as a program begins with them: none caught, ignored or blocked. */
+/* Resets all signals to their default action and unblocks them. */
 void reset_signals(void);
 
-/* Becomes `command` with the arguments that make it a worker at `fd`. Comes back with errno. */
+/* Executes `command` with the extra arguments `swrk FD`. Returns only on failure, with errno. */
 void swrk_exec(char *const *command, int fd);
 
-/* Sends one request. False with errno. */
+/* Sends one request. Returns false with errno. */
 bool swrk_send(int fd, const void *request, size_t size);
 
-/* Says to a notification whether CRIU shall go on. False if CRIU is gone. */
+/* Answers a notification; `proceed` tells CRIU whether to continue. Returns false if CRIU has exited. */
 bool swrk_ack_notify(int fd, bool proceed);
 
-/* Reads one message if there is one: its length, 0 at the end, -1 with errno. */
+/*
+ * Reads one message without blocking. Returns the message's length, 0 at end of file, or -1 with errno
+ * (EAGAIN if no message is waiting).
+ */
 long swrk_receive(int fd, unsigned char *message, size_t size);
 
-/* False if it is no answer of CRIU. */
+/* Returns false if `message` is not a valid CRIU response. */
 bool parse_criu_response(const unsigned char *message, size_t size, struct criu_response *response);

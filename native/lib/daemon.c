@@ -1,4 +1,4 @@
-/* What programs do that go on for long. */
+/* Helpers for long-running programs: daemonizing and raising the descriptor limit. */
 #include "lib/daemon.h"
 
 #include "lib/errors.h"

@@ -1,12 +1,16 @@
-/* What programs do that go on for long. */
+/* Helpers for long-running programs: daemonizing and raising the descriptor limit. */
 #pragma once
 #include <sys/types.h>
 
-/* The parent ends at once, so that the rest is a child of its namespace's init and nobody waits for it. */
+/*
+ * Forks and exits in the parent, so that the daemon is reparented to the init of its PID namespace and the
+ * caller's parent does not wait for the daemon. The daemon gets a new session and /dev/null as standard
+ * streams. All other descriptors except `kept_fd` are closed.
+ */
 void daemonize(int kept_fd);
 
-/* The same under a PID of choice, if that is free; 0: under any. */
+/* Like daemonize(), but gives the daemon `preferred_pid` if that PID is free. 0 means any PID. */
 void daemonize_with_pid(int kept_fd, pid_t preferred_pid);
 
-/* As many descriptors as this process may ask for. */
+/* Raises the soft limit on open descriptors to the hard limit. */
 void raise_descriptor_limit(void);

@@ -1,4 +1,7 @@
-/* One clear sentence on standard error, then out. */
+/*
+ * Error reporting for krg's C programs: one-line messages on standard error, and a recorded failure reason
+ * for functions that return false.
+ */
 #include "lib/errors.h"
 
 #include <errno.h>
@@ -12,7 +15,7 @@ int error_fd = 2;
 static void print_message(const char *format, va_list arguments) {
     char message[1024];
     vsnprintf(message, sizeof message, format, arguments);
-    /* One write, so that lines of several processes do not mix. */
+    /* Use a single write, so that lines from several processes do not interleave. */
     dprintf(error_fd, "%s: %s\n", program_name, message);
 }
 
@@ -33,7 +36,7 @@ void warn(const char *format, ...) {
     errno = saved_errno;
 }
 
-/* The first reason why a piece of work failed, kept while everything is put back. */
+/* The first failure reason. Later errors, such as errors during cleanup, do not overwrite this reason. */
 
 static char first_failure[1024];
 

@@ -1,4 +1,7 @@
-/* One clear sentence on standard error, then out. */
+/*
+ * Error reporting for krg's C programs: one-line messages on standard error, and a recorded failure reason
+ * for functions that return false.
+ */
 #pragma once
 #include <stdbool.h>
 
@@ -8,26 +11,34 @@
 
 enum exit_code { EXIT_REFUSED = 1, EXIT_USAGE = 2 };
 
-/* The name that begins every sentence; each main() sets it. */
+/* The prefix of every message. Each main() sets this name. */
 extern const char *program_name;
 
-/* Where sentences go: standard error, unless that is somebody else's. */
+/*
+ * The descriptor that receives messages. The default is standard error; a program changes this value if its
+ * standard error belongs to another program.
+ */
 extern int error_fd;
 
-/* Prints "name: sentence" and exits with `code`. `%m` is the text of errno. */
+/* Prints "program_name: message" and exits with `code`. `%m` expands to the description of errno. */
 _Noreturn void die(int code, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* Prints "name: sentence" and goes on. */
+/* Prints "program_name: message" and returns with errno unchanged. */
 void warn(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
-/* The first reason why a piece of work failed, kept while everything is put back. */
+/*
+ * The recorded failure reason. A function documented to return false "after fail()" has recorded a reason,
+ * which the caller can read with failure() after cleaning up.
+ */
 
-/* Keeps the sentence unless there is one already; always returns false, so that `return fail(...)` reads
- * well. */
+/*
+ * Records the message, unless a reason is already recorded. Always returns false, so that callers can write
+ * `return fail(...)`.
+ */
 bool fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
-/* The sentence, or "". */
+/* Returns the recorded reason, or "". */
 const char *failure(void);
 
-/* For who goes on with other work. */
+/* Clears the recorded reason, before starting unrelated work. */
 void clear_failure(void);

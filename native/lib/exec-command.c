@@ -1,4 +1,7 @@
-/* Becoming a command as a shell would. */
+/*
+ * Executes commands with a shell's conventions for PATH search and exit codes, and locates and runs the
+ * Node.js scripts of the installed krg package.
+ */
 #include "lib/exec-command.h"
 
 #include "lib/errors.h"
@@ -12,7 +15,10 @@
 
 enum { EXIT_NOT_EXECUTABLE = 126, EXIT_NOT_FOUND = 127 };
 
-/* A script without #! is the shell's, as every shell and exec family but this C library's has it. */
+/*
+ * Runs a script without a #! line through /bin/sh. Shells and other C libraries do so on ENOEXEC, but musl's
+ * execvp() does not.
+ */
 static void exec_shell_script(char **command) {
     size_t count = 0;
     while (command[count] != NULL) count++;
@@ -45,7 +51,7 @@ void package_file_path(char *path, size_t size, const char *name) {
     snprintf(path, size, "%s/%s", dirname(dirname(dirname(self))), name);
 }
 
-/* Debian's package of krg brings the Node.js that it needs. */
+/* Prefers the Node.js binary that krg's Debian package bundles, and falls back to `node` in PATH. */
 void exec_package_script(const char *name, char **arguments) {
     static char bundled_node[4200];
     char script[4200];

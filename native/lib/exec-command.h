@@ -1,16 +1,30 @@
-/* Becoming a command as a shell would. */
+/*
+ * Executes commands with a shell's conventions for PATH search and exit codes, and locates and runs the
+ * Node.js scripts of the installed krg package.
+ */
 #pragma once
 #include <stddef.h>
 
-/* Executes argv; without success one sentence and exit 127 (not found) or 126 (not executable). */
+/*
+ * Executes `command`, searching PATH. On failure, prints an error and exits with 127 (not found) or 126 (not
+ * executable).
+ */
 _Noreturn void exec_or_die(char **command);
 
-/* The same for a file that need not be looked for. */
+/*
+ * Executes `file` with the argument list `command`, without searching PATH. On failure, prints an error and
+ * exits with 127 (not found) or 126 (not executable).
+ */
 _Noreturn void exec_file_or_die(const char *file, char **command);
 
-/* Executes a program of the package that is written for Node.js, such as dist/cli/processes/krgps-main.js,
- * with these arguments. */
+/*
+ * Executes Node.js on the script `name`, which is relative to the package root (for example
+ * dist/cli/standalone/main.js), with `arguments`.
+ */
 _Noreturn void exec_package_script(const char *name, char **arguments);
 
-/* The path of a file of the package, of which the running program is native/build/PROGRAM. */
+/*
+ * Stores in `path` the absolute path of `name`, which is relative to the package root. Assumes that the
+ * running executable is native/build/PROGRAM in the package.
+ */
 void package_file_path(char *path, size_t size, const char *name);

@@ -1,4 +1,4 @@
-/* When a file was made. */
+/* Reads a file's creation time (btime) with statx(2). */
 #include "lib/file-btime.h"
 
 #include <linux/fcntl.h>

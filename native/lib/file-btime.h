@@ -1,6 +1,12 @@
-/* When a file was made. The number of one that was removed may be the next one's; this time is not. */
+/*
+ * Reads a file's creation time (btime). A new file can reuse the inode number of a deleted file, and the
+ * creation time tells the two apart.
+ */
 #pragma once
 #include <stdint.h>
 
-/* In ns since 1970, of the name itself where that is a link; 0: its file system does not tell. */
+/*
+ * Returns the creation time of `name` in `directory`, in nanoseconds since the epoch, without following a
+ * symbolic link. Returns 0 on an error or if the file system does not report creation times.
+ */
 int64_t file_btime_ns(int directory, const char *name);

@@ -1,5 +1,8 @@
-/* Frames over one non-blocking connection, with a queue for what the socket does not take at once. The
- * format is in docs/native-protocol.md. */
+/*
+ * Sends and receives frames (u32 length, u8 type, payload) on a non-blocking socket, and queues output that
+ * the socket does not accept immediately. The agent and krg's C programs communicate in these frames; see
+ * docs/reference/native-protocol.md.
+ */
 #include "lib/frames.h"
 
 #include <errno.h>
@@ -10,11 +13,14 @@
 #include <unistd.h>
 
 static const size_t INPUT_MIN_BYTES = 4096;
-/* Enough for two full DATA frames; only a START or STATE needs more, and gives it back. */
+/*
+ * Enough for two full DATA frames. Only a START or STATE frame needs a larger buffer, which is shrunk again
+ * afterwards.
+ */
 static const size_t INPUT_RETAINED_BYTES = 131072;
-/* Header, head and tail of a frame. */
+/* A frame is assembled from the header and two payload pieces, head and tail. */
 enum { PIECES = 3 };
-/* A frame with less is cheaper copied than sent by a system call of its own. */
+/* For a smaller payload, copying into the queue is cheaper than a separate system call. */
 static const size_t DIRECT_SEND_MIN_BYTES = 8192;
 
 void connection_open(struct connection *connection, int fd) {
@@ -29,8 +35,10 @@ void connection_close(struct connection *connection) {
     *connection = (struct connection){.fd = -1};
 }
 
-/* What the socket takes at once need not be copied into the queue. An error is met again by whoever
- * flushes. */
+/*
+ * Sends directly from the caller's buffers, to avoid a copy into the queue, and returns the number of bytes
+ * sent. Errors are ignored, because flush_frames() will hit the same error.
+ */
 static size_t send_direct(const struct connection *connection, struct iovec *pieces) {
     struct msghdr message = {.msg_iov = pieces, .msg_iovlen = PIECES};
     ssize_t sent = sendmsg(connection->fd, &message, MSG_DONTWAIT | MSG_NOSIGNAL);
@@ -55,8 +63,10 @@ void queue_frame(struct connection *connection, enum frame_type type, const void
     }
 }
 
-/* The other side has closed. What it said before that is still to be read, an END perhaps, so the
- * connection ends where that is read. */
+/*
+ * Discards all output after the peer has closed the connection. The socket stays open until receive_frames()
+ * reaches end of file, because the peer's last frames may still be unread.
+ */
 static void stop_sending(struct connection *connection) {
     free(connection->output.data);
     connection->output = (struct ring){0};
@@ -78,8 +88,10 @@ void flush_frames(struct connection *connection) {
     }
 }
 
-/* Hands over the complete frames from the front. Returns the bytes used, or SIZE_MAX for a frame that
- * cannot be. */
+/*
+ * Passes each complete frame in the input buffer to `handle`. Returns the number of bytes consumed, or
+ * SIZE_MAX if a frame has an invalid length.
+ */
 static size_t dispatch_complete_frames(struct connection *connection, frame_handler *handle, void *context) {
     size_t used = 0;
     int fd = connection->fd;
@@ -91,13 +103,15 @@ static size_t dispatch_complete_frames(struct connection *connection, frame_hand
         struct frame frame = {.type = read_u8(&header), .payload = header.pos, .size = length - 1};
         used += 4 + length;
         handle(context, &frame);
-        if (connection->fd != fd) return 0; /* the handler closed it */
+        if (connection->fd != fd) return 0; /* the handler closed the connection */
     }
     return used;
 }
 
-/* The bytes the buffer must hold: the whole of the frame at its front, and more while it is filled to the
- * brim. */
+/*
+ * Returns the capacity that the input buffer needs. The buffer must hold the whole first frame, and a full
+ * buffer doubles up to INPUT_RETAINED_BYTES.
+ */
 static size_t required_capacity(const struct connection *connection) {
     size_t required = INPUT_MIN_BYTES;
     bool is_full = connection->input_length > 0 && connection->input_length == connection->input_capacity;
@@ -123,8 +137,10 @@ static void reserve_input(struct connection *connection) {
     connection->input_capacity = required;
 }
 
-/* One recv(2) and what it completes. Returns 1 to go on, 0 when nothing is left, -1 when the connection is
- * lost. */
+/*
+ * Calls recv(2) once and dispatches the completed frames. Returns 1 if more data may be waiting, 0 if not,
+ * and -1 if the connection is lost.
+ */
 static int receive_some(struct connection *connection, frame_handler *handle, void *context) {
     reserve_input(connection);
     size_t space = connection->input_capacity - connection->input_length;
@@ -141,7 +157,7 @@ static int receive_some(struct connection *connection, frame_handler *handle, vo
 }
 
 bool receive_frames(struct connection *connection, frame_handler *handle, void *context) {
-    /* A few rounds at most: the descriptors want their turn too. */
+    /* Limit the number of reads, so that a busy connection does not starve the caller's other descriptors. */
     for (int round = 0; round < 4 && is_connected(connection); round++) {
         int result = receive_some(connection, handle, context);
         if (result == 0) break;

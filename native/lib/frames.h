@@ -1,4 +1,7 @@
-/* Little-endian fields of frames. */
+/*
+ * The frame protocol between the agent (krgd) and krg's C programs: helpers for little-endian fields, the
+ * frame types, and a buffered non-blocking connection. See docs/reference/native-protocol.md.
+ */
 #pragma once
 #include "lib/byte-queue.h"
 
@@ -7,7 +10,7 @@
 #include <stdint.h>
 #include <string.h>
 
-/* Reads fields; past the end they are 0 and `good` turns false. */
+/* A cursor over a byte buffer. A read past the end yields 0 and sets `ok` to false. */
 struct reader {
     const unsigned char *pos, *end;
     bool ok;
@@ -21,7 +24,7 @@ static inline size_t bytes_left(const struct reader *reader) {
     return (size_t)(reader->end - reader->pos);
 }
 
-/* `size` raw bytes, or NULL. */
+/* Consumes `size` bytes and returns a pointer to them, or NULL if fewer bytes remain. */
 static inline const unsigned char *read_bytes(struct reader *reader, size_t size) {
     const unsigned char *bytes = reader->pos;
     if (bytes_left(reader) < size) {
@@ -32,13 +35,13 @@ static inline const unsigned char *read_bytes(struct reader *reader, size_t size
     return bytes;
 }
 
-/* A reader of the next `size` bytes alone. */
+/* Consumes `size` bytes and returns a reader limited to those bytes. */
 static inline struct reader read_block(struct reader *reader, size_t size) {
     const unsigned char *bytes = read_bytes(reader, size);
     return bytes == NULL ? (struct reader){.ok = false} : make_reader(bytes, size);
 }
 
-/* x86-64 is little-endian itself. */
+/* No byte swapping is needed, because x86-64 is little-endian. */
 static inline void read_field(struct reader *reader, void *field, size_t size) {
     const unsigned char *bytes = read_bytes(reader, size);
     if (bytes != NULL) memcpy(field, bytes, size);
@@ -68,7 +71,7 @@ static inline uint64_t read_u64(struct reader *reader) {
     return value;
 }
 
-/* The writers return the place behind the field; the caller has made room. */
+/* Each write function returns the position after the written field. The caller must provide enough space. */
 static inline unsigned char *write_bytes(unsigned char *at, const void *bytes, size_t size) {
     memcpy(at, bytes, size);
     return at + size;
@@ -90,8 +93,10 @@ static inline unsigned char *write_u64(unsigned char *at, uint64_t value) {
     return write_bytes(at, &value, sizeof value);
 }
 
-/* Frames over one non-blocking connection, with a queue for what the socket does not take at once. The
- * format is in docs/native-protocol.md. */
+/*
+ * A frame is a u32 length, a u8 type and a payload. The types are described in
+ * docs/reference/native-protocol.md, and must match agent/platform/native/frames.ts.
+ */
 
 enum frame_type {
     FRAME_HELLO = 1,
@@ -169,37 +174,48 @@ struct frame {
 };
 
 struct connection {
-    int fd; /* -1: none */
+    int fd; /* -1 if not connected */
     unsigned char *input;
     size_t input_capacity, input_length;
     struct ring output;
-    /* The other side has closed: nothing is sent any more, but there may be something to read. */
+    /* The peer has closed the connection. Nothing more is sent, but unread input may remain. */
     bool peer_closed;
 };
 
 typedef void frame_handler(void *context, const struct frame *frame);
 
-/* Takes over `fd`. */
+/* Takes ownership of `fd`, and closes any previous connection. */
 void connection_open(struct connection *connection, int fd);
 
-/* Closes and forgets all that was not sent or not yet complete. */
+/* Closes the socket, and discards unsent output and incomplete input. */
 void connection_close(struct connection *connection);
 
 static inline bool is_connected(const struct connection *connection) {
     return connection->fd >= 0;
 }
 
-/* Queues a frame of up to two pieces of payload; without a connection it goes nowhere. */
+/*
+ * Queues a frame whose payload is `head` followed by `tail`; either may be empty. The frame is dropped if no
+ * connection is open.
+ */
 void queue_frame(struct connection *connection, enum frame_type type, const void *head, size_t head_size,
                  const void *tail, size_t tail_size);
 
-/* Sends what the socket takes. That the connection is lost is told by receive_frames, once all that came
- * over it is read. */
+/*
+ * Sends as much queued output as the socket accepts. A lost connection is reported by receive_frames(), after
+ * all remaining input has been read.
+ */
 void flush_frames(struct connection *connection);
 
-/* Receives what there is and hands over each complete frame. False if the connection is lost (and closed). */
+/*
+ * Reads the available input and calls `handle` for each complete frame. Returns false, and closes the
+ * connection, if the connection is lost.
+ */
 bool receive_frames(struct connection *connection, frame_handler *handle, void *context);
 
-/* Waits for a message without a type: u32 length, bytes. Returns them with a NUL behind, to be freed; NULL
- * with errno if none came or it is longer than `most`. */
+/*
+ * Blocks until an untyped message (a u32 length and that many bytes) has arrived. Returns a NUL-terminated
+ * copy, which the caller frees. Returns NULL with errno on an error, at end of file, or if the length exceeds
+ * `max_bytes`.
+ */
 char *receive_message(int fd, size_t max_bytes, size_t *size);

@@ -1,4 +1,9 @@
-/* What a PROGRAM text says of a command that begins here, and a process that is given it. */
+/*
+ * Parses a launch specification and applies it to the calling process. The specification is the payload of
+ * the PROGRAM frame: `key=value` strings with a command's arguments, environment, limits, credentials and
+ * signal state, as captured by krgrun/launch-state.c on the node where the user started the command (the home
+ * node). Used by the shim to launch that command on a remote node, and by krg-run-as.
+ */
 #include "lib/launch-spec.h"
 
 #include "lib/errors.h"
@@ -33,7 +38,7 @@ const char *next_value(const struct launch_spec *program, const char *key, const
     return NULL;
 }
 
-/* All values of a key. */
+/* Returns a NULL-terminated array of all values of `key`, or NULL if memory runs out. */
 static char **collect_values(const struct launch_spec *program, const char *key) {
     size_t count = 0;
     for (const char *at = NULL; (at = next_value(program, key, at)) != NULL;) count++;
@@ -120,7 +125,7 @@ static void apply_attributes(const struct launch_spec *program) {
 bool apply_process_state(const struct launch_spec *program) {
     ignore_signals(program);
     join_new_keyring();
-    /* A change of user takes the signal of the parent's death away, so attributes come after it. */
+    /* Changing the user clears the parent-death signal, so the attributes are applied last. */
     if (!apply_priority(program) || !apply_limits(program) || !apply_credentials(program)) return false;
     apply_attributes(program);
     return true;
@@ -148,16 +153,22 @@ void apply_deferred_state(const struct launch_spec *program) {
     syscall(SYS_rt_sigprocmask, SIG_SETMASK, &blocked, NULL, KERNEL_MASK_BYTES);
 }
 
-/* User, groups and capabilities of a command that begins here, as at home. It never gets more than it had. */
+/*
+ * Credentials. The command gets the same user, groups and Linux capabilities as on its home node, and never
+ * more.
+ */
 
 enum { MAX_CAPABILITIES = 64 };
 
-/* The sets as /proc/PID/status has them. */
+/* The capability masks as shown in /proc/PID/status. */
 struct capability_sets {
     unsigned long long inheritable, permitted, effective, bounding, ambient;
 };
 
-/* The raw calls: the C library's would look for threads that this process does not have. */
+/*
+ * Uses raw system calls. The C library's wrappers would try to synchronize threads that this process does not
+ * have.
+ */
 static bool apply_supplementary_groups(const struct launch_spec *program) {
     size_t count = 0, capacity = 0;
     for (const char *at = NULL; (at = next_value(program, "group", at)) != NULL;) capacity++;
@@ -184,7 +195,11 @@ static bool read_effective_id(const struct launch_spec *program, const char *key
     return (value != NULL && sscanf(value, "%*u:%u:", number) == 1) || fail("PROGRAM: %s= is missing", key);
 }
 
-/* As every sense of the word, for a room serves nobody else; and without what root may. */
+/*
+ * Sets the real, effective and saved IDs, because the FUSE mount of a sandbox (the namespaces that show the
+ * home node's files) admits only a process whose IDs all match its user. The change clears the effective
+ * capabilities; PR_SET_KEEPCAPS retains the permitted set.
+ */
 bool begin_user_file_access(const struct launch_spec *program) {
     unsigned user, group;
     if (!read_effective_id(program, "users", &user) || !read_effective_id(program, "groups", &group) ||
@@ -195,7 +210,10 @@ bool begin_user_file_access(const struct launch_spec *program) {
     return ok || fail("cannot open files as user %u: %s", user, strerror(errno));
 }
 
-/* It stays that user, or it would come to no file of a room any more, /proc among them. */
+/*
+ * Restores only the effective capabilities. The process keeps the user's IDs, because it would otherwise lose
+ * access to every file in the sandbox, including /proc.
+ */
 bool end_user_file_access(void) {
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
     struct __user_cap_data_struct data[_LINUX_CAPABILITY_U32S_3];
@@ -209,7 +227,10 @@ bool end_user_file_access(void) {
 static bool apply_user(const struct launch_spec *program, int securebits) {
     unsigned real, effective, saved;
     const char *users = next_value(program, "users", NULL);
-    /* What the change of user would take away is set as a whole afterwards; the bit goes at exec. */
+    /*
+     * Keep the capabilities across the change of user; apply_capabilities() sets their final values
+     * afterwards. execve clears SECBIT_KEEP_CAPS.
+     */
     if (prctl(PR_SET_SECUREBITS, securebits | SECBIT_KEEP_CAPS) != 0)
         return fail("cannot set the securebits: %s", strerror(errno));
     bool ok = users != NULL && sscanf(users, "%u:%u:%u", &real, &effective, &saved) == 3 &&

@@ -1,40 +1,68 @@
-/* What a PROGRAM text says of a command that begins here, and a process that is given it. */
+/*
+ * Parses a launch specification and applies it to the calling process. The specification is the payload of
+ * the PROGRAM frame: `key=value` strings with a command's arguments, environment, limits, credentials and
+ * signal state, as captured by krgrun/launch-state.c on the node where the user started the command (the home
+ * node). Used by the shim to launch that command on a remote node, and by krg-run-as.
+ *
+ * "After fail()" means that failure() from lib/errors.h returns the reason.
+ */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
 
 enum { MAX_LAUNCH_DESCRIPTORS = 1024 };
 
-/* Strings point into the text. */
+/* A parsed specification. All strings point into `text`. */
 struct launch_spec {
     char *text;
     size_t size;
-    char **arguments, **environment; /* both end with NULL */
-    const char *leadership; /* "none", "group", "session", or "terminal": a session with that terminal */
+    char **arguments, **environment; /* both NULL-terminated */
+    /*
+     * What the process leads: "none", "group", "session", or "terminal" for a session with a controlling
+     * terminal.
+     */
+    const char *leadership;
 };
 
-/* Takes a copy of the text apart. False after fail(). */
+/* Copies and parses `text`. Returns false after fail(). */
 bool parse_launch_spec(struct launch_spec *program, const char *text, size_t size);
 
-/* The next value of a key behind `after` (NULL: the first); NULL if there is none. */
+/*
+ * Returns the next value of `key` after the previously returned value `after`, or the first value if `after`
+ * is NULL. Returns NULL if no such value remains.
+ */
 const char *next_value(const struct launch_spec *program, const char *key, const char *after);
 
-/* The directory, with the rights of its user. False after fail(). */
+/* Sets the working directory and umask. Call with the user's credentials. Returns false after fail(). */
 bool apply_cwd_and_umask(const struct launch_spec *program);
 
-/* Everything but signals and timers: limits, priority, user, rights. In this order nothing is lost that is
- * still needed. False after fail(). */
+/*
+ * Applies ignored signals, priority, limits, credentials and process attributes, in an order that drops no
+ * privilege before its last use. Returns false after fail().
+ */
 bool apply_process_state(const struct launch_spec *program);
 
-/* What would disturb one that is held: environment, timers, the signal mask. */
+/*
+ * Applies the environment, interval timers and signal mask. Call just before exec, because this state would
+ * disturb a process that is still paused, waiting for the launch to be committed.
+ */
 void apply_deferred_state(const struct launch_spec *program);
 
-/* User, groups and capabilities of a command that begins here, as at home. It never gets more than it had. */
+/*
+ * Credentials. The command gets the same user, groups and Linux capabilities as on its home node, and never
+ * more.
+ */
 
-/* From here on it is its user, and until leave_file_rights without what root may: he may have named the
- * files. False after fail(). */
+/*
+ * Switches to the command's user, without effective capabilities until end_user_file_access(). Open files
+ * only in this state, because the user may have chosen the paths. Returns false after fail().
+ */
 bool begin_user_file_access(const struct launch_spec *program);
+/* Restores the effective capabilities, but keeps the user's IDs. Returns false after fail(). */
 bool end_user_file_access(void);
 
-/* The last thing that needs rights. False after fail(). */
+/*
+ * Installs the seccomp filter if requested, and sets the final user, groups and capabilities. Must be the
+ * last step that needs privileges. Returns false after fail().
+ */
 bool apply_credentials(const struct launch_spec *program);

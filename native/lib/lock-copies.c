@@ -1,4 +1,7 @@
-/* Copies of the descriptors that locks on files belong to, on their way from one process to the next. */
+/*
+ * Passes the descriptors that own file locks between krg's processes on the home node during a migration. A
+ * lock stays held while any copy of its descriptor is open, so the lock is never released in between.
+ */
 #include "lib/lock-copies.h"
 
 #include "lib/passed-descriptor.h"

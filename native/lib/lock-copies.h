@@ -1,5 +1,8 @@
-/* Copies of the descriptors that locks on files belong to, on their way from one process to the next: a lock
- * is held for as long as one of them is open. */
+/*
+ * Passes the descriptors that own file locks between krg's processes on the home node during a migration, for
+ * example from one krg-homefs file server to the next. A lock stays held while any copy of its descriptor is
+ * open, so the lock is never released in between.
+ */
 #pragma once
 #include <fcntl.h>
 #include <stdint.h>
@@ -7,49 +10,66 @@
 enum lock_kind {
     LOCK_KIND_RANGE,
     LOCK_KIND_FLOCK,   /* flock(2) */
-    LOCK_KIND_SANDBOX, /* of a krg-homefs, for all its programs */
-    /* A process's own on one file (fcntl(2)): nobody can have a copy. The descriptor leads to krg-locks
-     * (deputy/locks.c), which has them and does to them what it is asked to; it lets go when the last copy is
-     * closed. */
+    LOCK_KIND_SANDBOX, /* Held by a krg-homefs server on behalf of all processes that the server serves. */
+    /*
+     * A process's POSIX locks on one file (fcntl(2)), which cannot be shared through a descriptor. The
+     * descriptor is instead a socket to krg-locks (deputy/locks.c), which holds the locks and changes them on
+     * request. krg-locks releases the locks when the last copy of the socket is closed.
+     */
     LOCK_KIND_PROCESS,
 };
 
-/* What is said of a lock, both ways. Without a descriptor it asks for a copy of lock `number`, or says that
- * one was taken. */
+/*
+ * The message that describes a lock, in both directions. Without an attached descriptor, the message requests
+ * a copy of lock `id` or acknowledges a received copy.
+ */
 struct lock_copy {
-    uint32_t id;   /* of the lock, where it is held */
-    uint32_t pid;  /* who will take it, as the cluster numbers it */
+    uint32_t id;   /* the lock's ID in the process that holds the lock */
+    uint32_t pid;  /* cluster-wide PID of the process that will take the lock */
     uint32_t kind; /* enum lock_kind */
     uint32_t reserved;
-    uint64_t dev, ino; /* of a process's own: the file */
+    uint64_t dev, ino; /* the locked file, for LOCK_KIND_PROCESS */
 };
 
-/* What krg-locks is asked; it answers with the same. */
+/* A request to krg-locks. The reply uses the same structure. */
 struct lock_request {
     uint32_t serial;
-    int32_t command; /* F_SETLK or F_GETLK; 0: which locks there are */
-    int32_t error;   /* in the answer: an errno, or 0 */
+    int32_t command; /* F_SETLK, F_GETLK, or 0 to list the locks */
+    int32_t error;   /* in the reply: an errno, or 0 */
     struct flock range;
 };
 
-/* The answer to the last: as /proc/PID/fdinfo has it. */
+/* The reply to a request with command 0. `text` lists the locks in the format of /proc/PID/fdinfo. */
 struct lock_list {
     struct lock_request call;
     char text[8192];
 };
 
-/* An open file's own lock is asked for its number by F_OFD_GETLK for this one byte, which nobody locks: it
- * comes back as the start of a lock. */
+/*
+ * To learn the ID of an open file's lock on homefs (the FUSE mount of the home node's files), call
+ * F_OFD_GETLK for the byte at this offset, which no program locks. The server returns the ID in l_start.
+ */
 #define LOCK_ID_PROBE_OFFSET (INT64_MAX - 0x6b7267)
 
-/* UNIX_SHM_DMS of SQLite's os_unix.c: whoever has a database open has a lock on this byte of its memory. */
+/*
+ * UNIX_SHM_DMS in SQLite's os_unix.c. Every process that has a database open holds a lock on this byte of the
+ * database's shared-memory file.
+ */
 enum { SQLITE_DMS_OFFSET = 128 };
 
-/* Sends or receives one, waiting at most a second; `*fd` is -1 where there is none. Returns 0, or -1 with
- * errno. */
+/*
+ * Sends one message with the descriptor `fd`, or without a descriptor if `fd` is -1. Waits at most one
+ * second. Returns 0, or -1 with errno.
+ */
 int send_lock_copy(int socket, const struct lock_copy *copy, int fd);
+/*
+ * Receives one message, and sets `*fd` to the attached descriptor or -1. Waits at most one second. Returns 0,
+ * or -1 with errno.
+ */
 int receive_lock_copy(int socket, struct lock_copy *copy, int *fd);
 
-/* A copy of lock `copy->number`, and what kind it is. `*fd` is -1 when it has been let go. Returns 0, or -1
- * with errno. */
+/*
+ * Asks krg-homefs for a copy of lock `copy->id`, and fills in the lock's kind. `*fd` is -1 if the lock has
+ * been released. Returns 0, or -1 with errno.
+ */
 int request_lock_copy(int homefs_fd, struct lock_copy *copy, int *fd);

@@ -1,4 +1,4 @@
-/* What /proc/PID/maps says of a mapping, and smaps in the first of its lines. */
+/* Parses a line of /proc/PID/maps, which is also the first line of each entry in /proc/PID/smaps. */
 #include "lib/mappings.h"
 
 #include <stdio.h>

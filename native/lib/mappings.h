@@ -1,4 +1,4 @@
-/* What /proc/PID/maps says of a mapping, and smaps in the first of its lines. */
+/* Parses a line of /proc/PID/maps, which is also the first line of each entry in /proc/PID/smaps. */
 #pragma once
 #include <stdbool.h>
 
@@ -8,5 +8,5 @@ struct mapping {
     char name[256];
 };
 
-/* False for a line that is not the first of a mapping. */
+/* Returns false if `line` does not start a mapping, such as a detail line of smaps. */
 bool parse_mapping(const char *line, struct mapping *mapping);

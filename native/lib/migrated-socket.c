@@ -1,4 +1,7 @@
-/* Sockets of programs that move, on their way between those who keep them. */
+/*
+ * Hands a socket of a migrating process tree, together with its buffered data, from one krg helper to another
+ * over a Unix socket. Used by krg-netproxy and krg-user-files.
+ */
 #include "lib/migrated-socket.h"
 
 #include "lib/passed-descriptor.h"
@@ -10,7 +13,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-/* More than sockets hold on both sides, with all queues in between. */
+/* MAX_BUFFERED_BYTES exceeds the socket buffers of both sides plus all proxy queues in between. */
 enum { MAX_BUFFERED_BYTES = 64 << 20, IO_TIMEOUT_MS = 1000 };
 
 static bool transfer_bytes(int fd, unsigned char *bytes, size_t size, bool is_send) {

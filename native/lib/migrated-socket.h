@@ -1,24 +1,39 @@
-/* Sockets of programs that move, on their way between those who keep them: krg-netproxy (network/home,
- * network/host) and krg-user-files (files/moved-sockets.c). */
+/*
+ * Hands a socket of a migrating process tree, together with its buffered data, from one krg helper to another
+ * over a Unix socket. Used by krg-netproxy (socket-migration.c in netproxy/home and netproxy/remote) and by
+ * krg-user-files (user-files/socket-migration.c).
+ */
 #pragma once
 #include <stdint.h>
 
-/* What is said of one, with its descriptor beside it; then come the bytes. Without a descriptor it asks for
- * all of the unit, and stands behind the last of them. */
+/*
+ * The header for one socket, sent with the socket's descriptor and followed by `unread` + `unsent` bytes of
+ * data. Without a descriptor, the header either requests all sockets of the process tree or marks the end of
+ * that list.
+ */
 struct migrated_socket {
-    uint32_t root_pid;      /* the PID of its root, as the cluster numbers it */
-    uint32_t unread;        /* bytes that have come for the program and are not in the socket any more */
-    uint32_t unsent;        /* bytes that it has written and that are not in the socket yet */
-    uint32_t is_unaccepted; /* a connection that nobody has accepted yet */
-    uint32_t peer;          /* of a Unix socket: the inode of the one that it was connected with; else 0 */
+    uint32_t root_pid;      /* cluster-wide PID of the tree's root process */
+    uint32_t unread;        /* bytes taken from the socket that the program has not read */
+    uint32_t unsent;        /* bytes that the program wrote, not yet in the socket */
+    uint32_t is_unaccepted; /* a connection that the program has not accepted yet */
+    uint32_t peer;          /* for a Unix socket, the inode of its former peer; otherwise 0 */
 };
 
-/* Each waits for at most a second at a time, and returns 0, or -1 with errno. `*bytes` is to be freed. */
+/*
+ * Sends the header, the descriptor and the buffered `bytes`. Fails after one second without progress. Returns
+ * 0, or -1 with errno.
+ */
 int send_migrated_socket(int to, const struct migrated_socket *socket, int fd, const void *bytes);
+/*
+ * Receives the header, the descriptor (-1 if none) and the buffered data. The caller frees `*bytes`. Fails
+ * after one second without progress. Returns 0, or -1 with errno.
+ */
 int receive_migrated_socket(int from, struct migrated_socket *socket, int *fd, unsigned char **bytes);
 
-/* Whoever has received one says whether it will do: 0, or an errno. */
+/* Acknowledges a received socket. `error` is 0 if the socket was accepted, and otherwise an errno. */
 int send_socket_result(int to, int error);
 
-/* Returns that; or -1 with errno when no answer comes. */
+/*
+ * Returns the value that the receiver passed to send_socket_result(), or -1 with errno if no reply arrives.
+ */
 int await_socket_result(int from);

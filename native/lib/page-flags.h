@@ -1,4 +1,7 @@
-/* What the kernel says about the pages of a process (linux/fs.h of 6.7, which older headers lack). */
+/*
+ * Definitions for the PAGEMAP_SCAN ioctl and for /proc/PID/pagemap, which report the state of a process's
+ * pages. The ioctl definitions follow linux/fs.h of Linux 6.7, because older headers lack them.
+ */
 #pragma once
 #include <stdint.h>
 
@@ -20,8 +23,11 @@ struct krg_page_region {
     uint64_t start, end, categories;
 };
 
-/* Flags of a scan: protects what it finds, to tell when it is written to; refuses (EPERM) where that cannot
- * be. */
+/*
+ * Scan flags. KRG_SCAN_PROTECT write-protects the matching pages, so that later writes can be detected.
+ * KRG_SCAN_CHECK_WPASYNC makes the scan fail with EPERM on memory where asynchronous write protection is not
+ * enabled.
+ */
 #define KRG_SCAN_PROTECT (1ULL << 0)
 #define KRG_SCAN_CHECK_WPASYNC (1ULL << 1)
 

@@ -1,4 +1,7 @@
-/* The strings `key=value` in which the agent says things, a NUL behind each. */
+/*
+ * Parses "pairs": the lists of NUL-terminated `key=value` strings in which the agent passes parameters to
+ * krg's C programs.
+ */
 #include "lib/pairs.h"
 
 #include "lib/byte-queue.h"

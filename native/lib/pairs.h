@@ -1,10 +1,13 @@
-/* The strings `key=value` in which the agent says things, a NUL behind each. */
+/*
+ * Parses "pairs": the lists of NUL-terminated `key=value` strings in which the agent passes parameters to
+ * krg's C programs.
+ */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
 #include <string.h>
 
-/* The value of a string with this key; NULL: it has another. */
+/* Returns the value in `pair`, or NULL if the pair's key is not `key`. */
 static inline const char *value_of(const char *pair, const char *key) {
     size_t length = strlen(key);
     return strncmp(pair, key, length) == 0 && pair[length] == '=' ? pair + length + 1 : NULL;
@@ -14,9 +17,12 @@ struct pairs {
     char *text, *pos, *end;
 };
 
-/* A copy of the strings to walk through; free_pairs() when done, unless the values are kept. */
+/*
+ * Returns an iterator over a copy of `strings`. Keys and values point into the copy, so call free_pairs()
+ * only when no value is in use any more.
+ */
 struct pairs make_pairs(const void *strings, size_t size);
 void free_pairs(struct pairs *pairs);
 
-/* The next key and value; false at the end. */
+/* Stores the next key and value, and returns false at the end. A string without '=' has an empty value. */
 bool next_pair(struct pairs *pairs, char **key, char **value);

@@ -1,4 +1,4 @@
-/* Messages with a descriptor beside them, from one process of krg's to another. */
+/* Sends and receives fixed-size messages with an attached descriptor (SCM_RIGHTS) between krg's processes. */
 #include "lib/passed-descriptor.h"
 
 #include <errno.h>
@@ -16,7 +16,10 @@ union control {
     char bytes[CMSG_SPACE(sizeof(int))];
 };
 
-/* Whether to try again, what has just failed. */
+/*
+ * Returns whether the call that just failed should be retried. After EAGAIN, first waits up to IO_TIMEOUT_MS
+ * for the socket to become ready.
+ */
 static bool wait_to_retry(int socket, short events) {
     int ready;
     if (errno == EINTR) return true;

@@ -1,4 +1,4 @@
-/* What /proc says of a process. */
+/* Reads information about a process from /proc/PID. */
 #include "lib/proc.h"
 
 #include "lib/text-files.h"

@@ -1,4 +1,7 @@
-/* What /proc says of a process. A thread's number does as well where the kernel tells threads apart. */
+/*
+ * Reads information about a process from /proc/PID. A thread ID works in place of a PID for the files that
+ * the kernel provides per thread.
+ */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -7,12 +10,17 @@
 /* Reads /proc/PID/`file` as read_text() does. */
 long read_proc(pid_t pid, const char *file, char *text, size_t size);
 
-/* The fields of its stat from the state on ("S 1 ..."), behind the name, which can hold anything. NULL: it
- * is gone. */
+/*
+ * Reads /proc/PID/stat into `text` and returns a pointer to the state field ("S 1 ..."). The command name
+ * before that field is skipped, because the name can contain any character. Returns NULL if the process no
+ * longer exists.
+ */
 const char *read_stat(pid_t pid, char *text, size_t size);
 
-/* Whether a signal waits for the whole process. */
+/*
+ * Returns whether the signal is pending for the process as a whole (ShdPnd), as opposed to a single thread.
+ */
 bool is_signal_pending(pid_t pid, int signal_number);
 
-/* The flags with which it has a descriptor open, as open(2) takes them; 0: it has not. */
+/* Returns the open(2) flags of the process's descriptor `fd`, or 0 if the descriptor is not open. */
 int descriptor_flags(pid_t pid, int fd);

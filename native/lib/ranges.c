@@ -1,5 +1,8 @@
-/* Sorted, disjoint address ranges, each with the address it has at its source, and the surgery that
- * mremap, munmap and madvise ask for. */
+/*
+ * A set of sorted, disjoint address ranges, used by krg-pages and krg-precopy to track the memory of a
+ * migrating process. Each range also records its address on the source node, so that the set can follow
+ * mremap, munmap and madvise calls that the restored process makes while pages are still being transferred.
+ */
 #include "lib/ranges.h"
 
 #include "lib/byte-queue.h"
@@ -40,7 +43,7 @@ static void erase(struct ranges *ranges, size_t index, size_t count) {
     ranges->count -= count;
 }
 
-/* Makes `address` a border: no range begins before it and ends behind it. */
+/* Splits the range that contains `address`, so that no range crosses that address. */
 static void split(struct ranges *ranges, uint64_t address) {
     size_t index = ranges_first_after(ranges, address);
     if (index == ranges->count || ranges->items[index].start >= address) return;
@@ -60,7 +63,7 @@ void ranges_remove(struct ranges *ranges, uint64_t start, uint64_t end) {
     erase(ranges, first, last - first);
 }
 
-/* The neighbours may go on where this one ends, here and at the source. */
+/* Merges the range at `index` with each neighbor that is contiguous in both current and source addresses. */
 static void merge_neighbors(struct ranges *ranges, size_t index) {
     for (size_t left = index > 0 ? index - 1 : 0; left <= index && left + 1 < ranges->count;) {
         struct range *a = &ranges->items[left], *b = a + 1;
@@ -144,7 +147,10 @@ void ranges_move(struct ranges *ranges, uint64_t from, uint64_t to, uint64_t len
     free(moving);
 }
 
-/* Where range and wanted source addresses meet. */
+/*
+ * Stores in `piece` the part of `range` whose source addresses lie in [source, source + length). Returns
+ * false if that part is empty.
+ */
 static bool intersect_source(const struct range *range, uint64_t source, uint64_t length,
                              struct range *piece) {
     uint64_t source_end = range->source + (range->end - range->start);
@@ -157,7 +163,7 @@ static bool intersect_source(const struct range *range, uint64_t source, uint64_
 
 bool ranges_find_by_source(const struct ranges *ranges, uint64_t source, uint64_t length,
                            struct range *piece) {
-    if (!ranges->remapped) { /* then they are sorted by source too */
+    if (!ranges->remapped) { /* without remapping, the ranges are also sorted by source */
         size_t index = ranges_first_after(ranges, source);
         return index < ranges->count && intersect_source(&ranges->items[index], source, length, piece);
     }

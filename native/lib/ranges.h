@@ -1,46 +1,58 @@
-/* Sorted, disjoint address ranges, each with the address it has at its source, and the surgery that
- * mremap, munmap and madvise ask for. */
+/*
+ * A set of sorted, disjoint address ranges, used by krg-pages and krg-precopy to track the memory of a
+ * migrating process. Each range also records its address on the source node, so that the set can follow
+ * mremap, munmap and madvise calls that the restored process makes while pages are still being transferred.
+ */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
 struct range {
-    uint64_t start, end; /* where it is now */
-    uint64_t source;     /* where `start` was when the unit was frozen */
+    uint64_t start, end; /* current addresses; `end` is exclusive */
+    uint64_t source;     /* the address of `start` when the process was frozen */
 };
 
 struct ranges {
     struct range *items;
     size_t count, capacity;
     uint64_t bytes;
-    bool remapped; /* some range is not where it was */
+    bool remapped; /* some range has moved from its source address */
 };
 
-/* Adds addresses that are their own source; what is there already stays. */
+/*
+ * Adds [start, end), with source addresses equal to the current addresses. Parts that are already in the set
+ * stay unchanged.
+ */
 void ranges_add(struct ranges *ranges, uint64_t start, uint64_t end);
 
-/* Adds addresses behind all others, which come from `source`. */
+/* Adds [start, end), which must lie after all existing ranges, with the source address `source`. */
 void ranges_append(struct ranges *ranges, uint64_t start, uint64_t end, uint64_t source);
 
-/* Adds all of `others`, keeps what is in `others` as well: of addresses that are their own source, in one
- * pass. */
+/* Adds all addresses of `other_set`, in a single pass. Neither set may contain remapped ranges. */
 void ranges_union(struct ranges *ranges, const struct ranges *other_set);
+/*
+ * Keeps only the addresses that are also in `other_set`, in a single pass. Neither set may contain remapped
+ * ranges.
+ */
 void ranges_intersect(struct ranges *ranges, const struct ranges *other_set);
 
-/* Takes addresses out. */
+/* Removes [start, end) from the set. */
 void ranges_remove(struct ranges *ranges, uint64_t start, uint64_t end);
 
-/* mremap: what is in [from, from + length) is at `to` now. */
+/* Applies an mremap: the ranges in [from, from + length) move to `to` and keep their source addresses. */
 void ranges_move(struct ranges *ranges, uint64_t from, uint64_t to, uint64_t length);
 
-/* The range that holds `address`, or NULL. */
+/* Returns the range that contains `address`, or NULL. */
 const struct range *ranges_find(const struct ranges *ranges, uint64_t address);
 
-/* Index of the first range that ends behind `address`. */
+/* Returns the index of the first range that ends after `address`, or `count` if no range does. */
 size_t ranges_first_after(const struct ranges *ranges, uint64_t address);
 
-/* The first piece whose source lies in [source, source + length): sets where it is now and its length. */
+/*
+ * Finds the first part of the set whose source addresses lie in [source, source + length), and stores that
+ * part's current and source addresses in `piece`. Returns false if no such part exists.
+ */
 bool ranges_find_by_source(const struct ranges *ranges, uint64_t source, uint64_t length,
                            struct range *piece);
 

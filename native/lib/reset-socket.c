@@ -1,4 +1,8 @@
-/* The kernel resets a connection whose program parts from it while it is open, and tells the next who asks.
+/*
+ * Makes a TCP socket that CRIU restored without its connection look as if the peer had reset the connection.
+ * When an established socket is disconnected with connect(AF_UNSPEC), the kernel records ECONNRESET and
+ * reports the error on the next operation. This module fakes an established connection with TCP_REPAIR and
+ * then disconnects the socket.
  */
 #include "lib/reset-socket.h"
 
@@ -14,7 +18,9 @@
 
 static const struct sockaddr UNSPEC_ADDRESS = {.sa_family = AF_UNSPEC};
 
-/* Connected with nobody: under repair nothing is sent. */
+/*
+ * Puts the socket into the established state without a real peer. In repair mode, connect() sends no packets.
+ */
 static bool connect_in_repair_mode(int fd) {
     const int on = TCP_REPAIR_ON, off = TCP_REPAIR_OFF_NO_WP;
     const struct sockaddr_in ipv4 = {
@@ -31,13 +37,15 @@ static bool connect_in_repair_mode(int fd) {
 }
 
 static void reset_socket(int fd) {
-    int protocol = 0, reuse_address = 0; /* the repair takes that away */
+    int protocol = 0, reuse_address = 0; /* repair mode clears SO_REUSEADDR */
     socklen_t size = sizeof protocol, reuse_size = sizeof reuse_address;
     if (getsockopt(fd, SOL_SOCKET, SO_PROTOCOL, &protocol, &size) != 0 || protocol != IPPROTO_TCP) return;
     getsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &reuse_address, &reuse_size);
-    connect(fd, &UNSPEC_ADDRESS, sizeof UNSPEC_ADDRESS); /* CRIU has shut it down */
-    /* To the kernel who parts from a connection that is open resets it, and it notes that for the next who
-     * asks. */
+    connect(fd, &UNSPEC_ADDRESS, sizeof UNSPEC_ADDRESS); /* undo CRIU's shutdown of the socket */
+    /*
+     * Disconnecting an established socket resets the connection, and leaves ECONNRESET pending for the next
+     * operation.
+     */
     if (connect_in_repair_mode(fd)) connect(fd, &UNSPEC_ADDRESS, sizeof UNSPEC_ADDRESS);
     shutdown(fd, SHUT_RDWR);
     setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &reuse_address, sizeof reuse_address);

@@ -1,6 +1,8 @@
-/* Connections whose other end was left behind. */
+/* Resets restored TCP connections whose peer did not survive a migration or a restart from a checkpoint. */
 #pragma once
 
-/* Whoever has this socket, "PID:DESCRIPTOR", which CRIU has made, finds his connection reset, as by a machine
- * that was started anew. Nothing changes of one that is not of TCP. */
+/*
+ * Makes a socket that CRIU restored report a connection reset, as if the peer's machine had rebooted. `text`
+ * identifies the socket as "PID:DESCRIPTOR". Sockets other than TCP are left unchanged.
+ */
 void reset_process_socket(const char *text);

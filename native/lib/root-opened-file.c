@@ -1,4 +1,8 @@
-/* Opens files for users' programs that root has opened for them before. */
+/*
+ * Reopens "root-opened" files for a restore: files that a user's process has open although the user could not
+ * open them, because root originally opened them. Root reopens such a file only through a path that no other
+ * user can have chosen or swapped.
+ */
 #include "lib/root-opened-file.h"
 
 #include "lib/errors.h"
@@ -18,10 +22,16 @@
 #include <unistd.h>
 
 enum { GROUP_OTHER_WRITE_BITS = 022 };
-/* How it was made, and found: the rest says how it may be used. */
+/*
+ * Flags that only affect how a file is created or looked up. They are dropped on reopening; the other flags
+ * define how the file may be used.
+ */
 static const int CREATION_FLAGS = O_CREAT | O_EXCL | O_NOCTTY | O_TRUNC | O_CLOEXEC | O_NOFOLLOW | O_TMPFILE;
 
-/* In a sticky directory others make files, but exchange none of root's. */
+/*
+ * Returns whether only root can replace the entry `next` in `directory`. In a sticky directory, other users
+ * can create files but cannot replace root's files.
+ */
 static bool only_root_can_replace(const struct stat *directory, const struct stat *next) {
     if (directory->st_uid != 0) return false;
     return (directory->st_mode & GROUP_OTHER_WRITE_BITS) == 0 ||
@@ -57,7 +67,10 @@ static int reopen_path_fd(int path_fd, int flags, long long offset) {
     return -1;
 }
 
-/* Without a moment in which nobody has the lock. */
+/*
+ * Gets a copy of the open file that holds lock `lock_id` from the krg-homefs file server at `address`. Unlike
+ * reopening and relocking the file, this leaves no moment in which the lock is free.
+ */
 static int fetch_locked_file(const char *address, unsigned long lock_id, int flags, long long offset) {
     struct lock_copy lock = {.id = (uint32_t)lock_id};
     int fd = -1, homefs_fd = connect_to_root(address);
@@ -66,7 +79,7 @@ static int fetch_locked_file(const char *address, unsigned long lock_id, int fla
     if (homefs_fd >= 0) close(homefs_fd);
     if (fd < 0) return -1;
     fcntl(fd, F_SETFL, flags);
-    lseek(fd, (off_t)offset, SEEK_SET); /* else it is a directory */
+    lseek(fd, (off_t)offset, SEEK_SET); /* the result is ignored, because the file may be a directory */
     return fd;
 }
 

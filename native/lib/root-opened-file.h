@@ -1,20 +1,34 @@
-/* Files that a user's program has open and that he may not open himself: root has opened them for it. Root
- * does so again where it moves to, by names that nobody else can have chosen or exchanged. */
+/*
+ * Reopens "root-opened" files for a restore: files that a user's process has open although the user could not
+ * open them, because root originally opened them. Root reopens such a file on the target node only through a
+ * path that no other user can have chosen or swapped.
+ */
 #pragma once
 #include <stdbool.h>
 #include <sys/types.h>
 
-enum { MAX_ROOT_OPENED = 256 }; /* of one program */
+enum { MAX_ROOT_OPENED = 256 }; /* per migrating program */
 
-/* Finds what the kernel calls `path` below `root`, without following links. `is_roots`: every directory on
- * the way lets nobody but root exchange what is next. Returns a descriptor of O_PATH, or -1 with errno. */
+/*
+ * Resolves `path`, as reported by the kernel, below the directory `root` without following symbolic links.
+ * Sets `root_controlled` if only root can replace each component of the path. Returns an O_PATH descriptor,
+ * or -1 with errno.
+ */
 int resolve_as_root(int root, const char *path, bool *root_controlled);
 
-/* Opens "NUMBER:FLAGS:OFFSET:DEVICE:INODE:PATH", flags octal as /proc shows them, for a program that had it
- * open so; it shall have that number. Returns -1 after fail(), also when it is another file. "@ADDRESS"
- * instead of a path: the open file itself, by which the krg-homefs there holds lock INODE. */
+/*
+ * Reopens the file described by "FD:FLAGS:OFFSET:DEVICE:INODE:PATH", where FLAGS is octal as in
+ * /proc/PID/fdinfo. Stores FD, the number that the program expects, in `target_fd`. Returns the new
+ * descriptor, or -1 after fail(), which includes the case that PATH now names a different file.
+ *
+ * If PATH is "@ADDRESS", INODE is a lock ID. The function then fetches the open file that holds this lock
+ * from the krg-homefs file server at that abstract socket address.
+ */
 int reopen_root_opened(const char *text, int *target_fd);
 
-/* As fork(2); where one of the two goes, the other is too. A process can only begin in a directory to which
- * its user may not go: whoever makes it has to be there. */
+/*
+ * Like fork(2), but parent and child share the working directory (CLONE_FS). A process can get a working
+ * directory that its user may not enter only by inheriting the directory. With a shared directory, the
+ * privileged parent can move an unprivileged CRIU there before CRIU forks the restored processes.
+ */
 pid_t fork_sharing_cwd(void);

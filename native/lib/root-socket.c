@@ -1,4 +1,7 @@
-/* An abstract address where root, and nobody else, may connect. */
+/*
+ * Abstract Unix sockets that accept only root. The agent (krgd) controls krg's C daemons through these
+ * sockets.
+ */
 #include "lib/root-socket.h"
 
 #include <errno.h>
@@ -36,11 +39,13 @@ static int open_abstract_socket(const char *name, bool is_listener) {
     return -1;
 }
 
-/* Two seconds in all. */
+/* Retry for two seconds in total. */
 static const int BIND_ATTEMPTS = 400, BIND_RETRY_MS = 5;
 
-/* The one before may have ended: the agent hears of it, and starts the next, a moment before the kernel gives
- * up the address. */
+/*
+ * Retries on EADDRINUSE. The agent can notice the exit of the previous listener, and start this program, just
+ * before the kernel releases the address.
+ */
 int listen_at_env_address(void) {
     int fd;
     for (int attempt = 0;

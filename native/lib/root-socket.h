@@ -1,20 +1,31 @@
-/* An abstract address where root, and nobody else, may connect. */
+/*
+ * Abstract Unix sockets that accept only root. The agent (krgd) controls krg's C daemons through these
+ * sockets.
+ */
 #pragma once
 #include <stdbool.h>
 
-/* Listens on the abstract address in KRG_ADDRESS, which only the agent knows until then: nobody can be there
- * first; for who may just be ending there it waits. Returns the descriptor or -1 with errno. */
+/*
+ * Listens on the abstract address in KRG_ADDRESS. Only the agent knows the address beforehand, so no other
+ * user can bind it first. Waits briefly if an exiting predecessor still holds the address. Returns the
+ * descriptor, or -1 with errno.
+ */
 int listen_at_env_address(void);
 
-/* The same at the abstract address of that name. */
+/* Listens on the abstract address `name`. Returns the descriptor, or -1 with errno. */
 int listen_abstract(const char *name);
 
-/* Connects to such an address without ever waiting. Returns the descriptor or -1 with errno. */
+/* Connects to the abstract address `name` without blocking. Returns the descriptor, or -1 with errno. */
 int connect_abstract(const char *name);
 
-/* The same where root began to listen, and nobody who has taken its address since. */
+/*
+ * Like connect_abstract(), but fails with ECONNREFUSED unless the listener was root when it called listen().
+ * This rejects another user who has taken over the address.
+ */
 int connect_to_root(const char *name);
 
-/* Accepts one connection; -1 if there is none now or the peer is not root. The descriptor is not
- * inherited. */
+/*
+ * Accepts one connection, non-blocking and close-on-exec. Returns -1 if no connection is waiting or the peer
+ * is not root.
+ */
 int accept_root(int listener);

@@ -1,4 +1,7 @@
-/* Entering the room of another home's files. */
+/*
+ * Enters a sandbox: the mount, UTS and network namespaces in which a migrated process sees the files and
+ * network of its home node.
+ */
 #include "lib/sandbox.h"
 
 #include "lib/errors.h"
@@ -23,7 +26,7 @@ bool open_sandbox_namespaces(const char *pid, int namespace_fds[SANDBOX_NS_COUNT
 
 bool enter_sandbox(const char *pid) {
     int namespace_fds[SANDBOX_NS_COUNT];
-    /* Its files last: from then on /proc is the room's. */
+    /* Join the mount namespace last, because /proc is the sandbox's from then on. */
     bool ok = open_sandbox_namespaces(pid, namespace_fds);
     for (int i = SANDBOX_NS_COUNT - 1; ok && i >= 0; i--)
         ok = setns(namespace_fds[i], 0) == 0 && close(namespace_fds[i]) == 0;

@@ -1,12 +1,21 @@
-/* Rooms of other homes' files on this node, by a process that lives in one (native/homefs). */
+/*
+ * Enters a sandbox: the mount, UTS and network namespaces in which a migrated process sees the files and
+ * network of its home node. krg-homefs (native/homefs) creates sandboxes. The functions identify a sandbox by
+ * the PID of a process inside.
+ */
 #pragma once
 #include <stdbool.h>
 
 enum { SANDBOX_NS_MOUNT, SANDBOX_NS_UTS, SANDBOX_NS_NET, SANDBOX_NS_COUNT };
 
-/* Opens its namespaces, closed at exec; where it has no network of its own that is the node's. Returns false
- * with errno. */
+/*
+ * Opens the sandbox's namespaces, with close-on-exec. For a sandbox without its own network, the network
+ * namespace is the node's. Returns false with errno.
+ */
 bool open_sandbox_namespaces(const char *pid, int namespace_fds[SANDBOX_NS_COUNT]);
 
-/* For good; the working directory is `/` of the room then. Returns false after fail(). */
+/*
+ * Enters the sandbox permanently. The working directory becomes the sandbox's root. Returns false after
+ * recording the reason with fail().
+ */
 bool enter_sandbox(const char *pid);

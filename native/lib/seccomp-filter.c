@@ -1,4 +1,7 @@
-/* Keeps from a program what nothing can checkpoint, by a filter of system calls. */
+/*
+ * A seccomp filter that makes the io_uring and Landlock system calls fail with ENOSYS, because CRIU cannot
+ * checkpoint either feature.
+ */
 #include "lib/seccomp-filter.h"
 
 #include <errno.h>
@@ -13,8 +16,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* Of each the three calls are neighbours, with the same numbers for i386 programs; those of the x32 ABI carry
- * one more bit. */
+/*
+ * io_uring and Landlock each have three consecutive system call numbers. i386 uses the same numbers, and the
+ * x32 ABI adds X32_BIT.
+ */
 enum {
     URING_FIRST = SYS_io_uring_setup,
     URING_LAST = SYS_io_uring_register,
@@ -23,7 +28,10 @@ enum {
     X32_BIT = 0x40000000
 };
 
-/* Asked with nothing they make neither a ring nor a set of rules, wherever they exist. */
+/*
+ * Probes both features with empty arguments, so that a kernel that supports them creates no ring and no
+ * ruleset.
+ */
 static bool are_syscalls_blocked(void) {
     return syscall(SYS_io_uring_setup, 0, NULL) < 0 && errno == ENOSYS &&
            syscall(LANDLOCK_FIRST, NULL, 0, 0) < 0 && errno == ENOSYS;
@@ -46,7 +54,10 @@ bool install_seccomp_filter(void) {
     const struct sock_fprog filter = {INSTRUCTION_COUNT, instructions};
     memcpy(instructions, INSTRUCTIONS, sizeof instructions);
     if (are_syscalls_blocked()) return false;
-    /* Before Linux 5.16 a filter would otherwise turn on the slow mitigations of speculative execution. */
+    /*
+     * Without SPEC_ALLOW, kernels before 5.16 enable slow speculative-execution mitigations for a filtered
+     * process.
+     */
     return syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, SECCOMP_FILTER_FLAG_SPEC_ALLOW, &filter) == 0;
 }
 

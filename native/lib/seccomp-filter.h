@@ -1,18 +1,26 @@
-/* Keeps from a program what nothing can checkpoint: io_uring, and Landlock, which would be gone after a move
- * without the program knowing. */
+/*
+ * A seccomp filter that blocks two features that cannot be checkpointed: io_uring and Landlock. Landlock
+ * restrictions would silently disappear in a migration.
+ */
 #pragma once
 #include <stdbool.h>
 #include <sys/types.h>
 
-/* Lets their system calls fail with ENOSYS, as on a kernel without them, for this process and all it will
- * start. True when such a filter was added; false when the calls fail like that already, or when the kernel
- * gives no filter to a process that has neither CAP_SYS_ADMIN nor no_new_privs. */
+/*
+ * Makes the io_uring and Landlock system calls fail with ENOSYS, as on a kernel without them, for this
+ * process and its descendants. Returns true if a filter was added. Returns false if the calls already fail
+ * with ENOSYS, or if the kernel refuses because the process has neither CAP_SYS_ADMIN nor no_new_privs.
+ */
 bool install_seccomp_filter(void);
 
-/* Whether it is in force already, inherited. Any other filter would keep the process from being born
- * elsewhere. */
+/*
+ * Returns whether this process has inherited the filter. The check does not identify the filter exactly,
+ * which is safe because any other filter prevents a remote launch anyway.
+ */
 bool is_seccomp_filter_active(void);
 
-/* Whether another process has this filter and no other. It is stopped for a moment, and traced until this one
- * ends. Needs root. */
+/*
+ * Returns whether process `pid` has this filter and no other. The process is stopped with ptrace and stays
+ * traced until the caller exits, so the caller should exit promptly. Requires root.
+ */
 bool process_has_seccomp_filter(pid_t pid);

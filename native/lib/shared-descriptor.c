@@ -1,5 +1,8 @@
-/* Reading and writing a descriptor whose open file description other processes share, without ever
- * blocking and without ever setting O_NONBLOCK on it. */
+/*
+ * Non-blocking I/O on a descriptor whose open file description is shared with other processes. Setting
+ * O_NONBLOCK would affect those processes. Instead, pipes and terminals are reopened through /proc, sockets
+ * use MSG_DONTWAIT, and the fallback is to poll before each operation.
+ */
 #include "lib/shared-descriptor.h"
 
 #include <errno.h>
@@ -35,7 +38,7 @@ void fdio_open(struct fdio *io, int fd, int mode) {
     io->regular = S_ISREG(status.st_mode);
     io->terminal = S_ISCHR(status.st_mode) && isatty(fd);
     if (!S_ISFIFO(status.st_mode) && !io->terminal) return;
-    /* A regular file must not be opened again: the offset is shared on purpose. */
+    /* Only pipes and terminals are reopened. A regular file must keep sharing its offset. */
     io->private_fd = reopen_nonblocking(fd, mode);
     io->poll_first = io->private_fd < 0;
 }
@@ -46,8 +49,10 @@ void fdio_adopt(struct fdio *io, int fd) {
 }
 
 int fdio_poll_fd(const struct fdio *io) {
-    /* The kernel remembers with each description of a named pipe whether a writer had come by: the
-     * program's own knows. */
+    /*
+     * Poll a FIFO through the original descriptor. The kernel remembers per open file description whether a
+     * writer has ever connected, and only the original has that history for reporting a hangup.
+     */
     return io->private_fd >= 0 && !io->named_pipe ? io->private_fd : io->fd;
 }
 
@@ -76,7 +81,7 @@ ssize_t fdio_write(struct fdio *io, const void *buffer, size_t size) {
             errno = EAGAIN;
             return -1;
         }
-        /* POLLOUT on a pipe promises room for this much; a terminal promises less. */
+        /* POLLOUT guarantees space for PIPE_BUF bytes on a pipe, and for less on a terminal. */
         size_t max_bytes = io->terminal ? 256 : PIPE_BUF;
         if (size > max_bytes) size = max_bytes;
     }

@@ -1,4 +1,4 @@
-/* Questions to the kernel about sockets, and its answers. */
+/* Lists the sockets of the current network namespace through the sock_diag(7) netlink interface. */
 #include "lib/sock-diag.h"
 
 #include <errno.h>

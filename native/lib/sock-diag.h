@@ -1,5 +1,7 @@
-/* The sockets of the present network namespace as sock_diag(7) tells of them. /proc/net shows names as they
- * are, line breaks included, so that whoever gives a socket one can forge what it says of others. */
+/*
+ * Lists the sockets of the current network namespace through sock_diag(7). /proc/net is not used, because it
+ * prints socket names unescaped: a name with a newline could forge entries for other sockets.
+ */
 #pragma once
 #include <linux/netlink.h>
 #include <stdbool.h>
@@ -8,25 +10,31 @@
 
 typedef void sock_diag_handler(void *context, const struct nlmsghdr *response);
 
-/* -1 with errno. */
+/* Opens a sock_diag netlink socket. Returns -1 with errno on failure. */
 int open_sock_diag(void);
 
-/* `wanted` is what follows the header of the question. False with errno: not all was told. */
+/*
+ * Sends a dump request and calls `handle` for each socket in the response. `request` is the payload after the
+ * netlink header. Returns false with errno if the listing is incomplete.
+ */
 bool dump_sockets(int diag_fd, const void *request, size_t size, sock_diag_handler *handle, void *context);
 
-/* The value of this attribute, behind a message of `size` bytes, and its length; NULL: there is none. */
+/*
+ * Returns the value of the netlink attribute `type` and stores its length, or returns NULL if the attribute
+ * is missing. `size` is the size of the fixed message that precedes the attributes.
+ */
 const void *find_attribute(const struct nlmsghdr *response, size_t size, uint16_t type, size_t *length);
 
 struct unix_socket {
-    uint32_t inode, peer; /* `peer`: 0: it has none */
+    uint32_t inode, peer; /* `peer` is the peer's inode, or 0 */
     int type;
     bool is_listening;
-    uint32_t pending_connections; /* connections that it has not accepted yet */
+    uint32_t pending_connections; /* connections in the accept queue */
     size_t name_size;
-    const char *name; /* of an abstract one the first byte is NUL; another one ends with NUL */
+    const char *name; /* an abstract name starts with NUL; a path ends with NUL */
 };
 
 typedef void unix_socket_handler(void *context, const struct unix_socket *found);
 
-/* As dump_sockets(). */
+/* Calls `handle` for each Unix socket. Returns false with errno if the listing is incomplete. */
 bool list_unix_sockets(unix_socket_handler *handle, void *context);

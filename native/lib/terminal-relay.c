@@ -1,5 +1,8 @@
-/* Stands at a terminal, or between other streams, for a command that has some of its own: copies bytes until
- * the command ends. */
+/*
+ * Relays bytes between this process's terminal or standard streams (the outer side) and a command's own pty
+ * or pipes, until the command exits. Also forwards signals and window size changes. Used by krg-lab-enter and
+ * krg-restart.
+ */
 #include "lib/terminal-relay.h"
 
 #include "lib/errors.h"
@@ -14,15 +17,23 @@
 #include <termios.h>
 #include <unistd.h>
 
-/* The kernel hands a pty's output over in a worker: once silent for this long, nothing is on its way any
- * more. */
+/*
+ * The kernel delivers pty output asynchronously, from a worker thread. After this much silence, no more
+ * output is in flight.
+ */
 static const int PTY_SETTLE_MS = 20;
-/* After the command's end a pty is read no further than this: a grandchild may go on writing for ever. */
+/*
+ * The maximum that is read from a pty after the command exits, because a grandchild could keep writing
+ * forever.
+ */
 static const long PTY_MAX_TRAILING_BYTES = 65536;
-/* A shell brings a job that runs to the foreground without a word. */
+/*
+ * A shell sends no signal when it brings a running job to the foreground, so a relay in the background must
+ * poll.
+ */
 static const int FOREGROUND_POLL_INTERVAL_MS = 500;
 
-/* The terminal outside and the pty inside. */
+/* The original settings of the outer terminal, saved before switching to raw mode. */
 
 static struct termios outer_settings;
 static bool outer_saved;
@@ -48,8 +59,11 @@ void open_pty(int *master, int *slave) {
     copy_window_size(*master);
 }
 
-/* Not in the background, where the terminal is the shell's or another job's. A terminal that is nobody's to
- * share out (-1) counts as the foreground. */
+/*
+ * Returns whether this process may use the outer terminal. In the background, the terminal belongs to the
+ * shell or another job. A terminal without job control for this process (tcgetpgrp fails) counts as
+ * foreground.
+ */
 static bool is_in_foreground(void) {
     pid_t owner = tcgetpgrp(0);
     return owner < 0 || owner == getpgrp();
@@ -76,7 +90,6 @@ static char end_of_input_character(int master) {
     return tcgetattr(master, &settings) == 0 ? (char)settings.c_cc[VEOF] : 4;
 }
 
-/* The streams. */
 
 struct stream *add_stream(struct terminal_relay *relay, const struct fdio *from, const struct fdio *to) {
     struct stream *stream = &relay->streams[relay->stream_count++];
@@ -126,7 +139,7 @@ static void flush_buffer(struct stream *stream) {
     if (count >= 0) {
         stream->start += (size_t)count;
     } else if (errno != EAGAIN && errno != EINTR) {
-        /* The reader is gone: so shall be the pipe the writer writes to. */
+        /* The reader has gone. Close the source too, so that the writer sees a broken pipe. */
         stream->start = stream->end = 0;
         stop_reading(stream);
     }
@@ -140,7 +153,10 @@ static void pump_stream(struct stream *stream, const struct pollfd *from, const 
     finish_if_done(stream);
 }
 
-/* Whoever is in the background gets no keys, and leaves the terminal as it is. */
+/*
+ * Switches the outer terminal to raw mode on entering the foreground. In the background, the relay reads no
+ * keyboard input and leaves the terminal settings alone.
+ */
 static void update_foreground(struct terminal_relay *relay) {
     bool was_foreground = relay->foreground;
     relay->foreground = relay->outer_terminal && is_in_foreground();
@@ -153,7 +169,10 @@ static void relay_signal(struct terminal_relay *relay, const struct signalfd_sig
         return;
     }
     if (info->ssi_signo != SIGCHLD) relay->forward_signal(relay, info);
-    /* Whoever continued us may have changed the terminal meanwhile: a shell does. */
+    /*
+     * The shell may have changed the terminal settings while this process was stopped, so make
+     * update_foreground() set raw mode again.
+     */
     if (info->ssi_signo == SIGCONT) relay->foreground = false;
 }
 
@@ -162,7 +181,10 @@ static void relay_signals(struct terminal_relay *relay) {
     while (read(relay->signals, &info, sizeof info) == (ssize_t)sizeof info) relay_signal(relay, &info);
 }
 
-/* With the command gone a signal that ends programs ends the wait for a reader that does not read. */
+/*
+ * After the command has exited, a termination signal aborts the wait for a reader that does not consume the
+ * remaining output.
+ */
 static bool received_termination_signal(struct terminal_relay *relay) {
     struct signalfd_siginfo info;
     while (read(relay->signals, &info, sizeof info) == (ssize_t)sizeof info)
@@ -172,7 +194,10 @@ static bool received_termination_signal(struct terminal_relay *relay) {
     return false;
 }
 
-/* The command has ended: what it wrote is in the pipes now, nothing else counts. */
+/*
+ * Called when the command has exited. Closes the input streams, and limits each output stream to the data
+ * that is already buffered in its pipe or pty.
+ */
 static void limit_streams(struct terminal_relay *relay) {
     for (int i = 0; i < relay->stream_count; i++) {
         struct stream *stream = &relay->streams[i];
@@ -217,7 +242,10 @@ static int wait_for_work(struct terminal_relay *relay, struct pollfd *pollfds, i
         pollfds[2 * i + 1] = (struct pollfd){.fd = stream->to.fd < 0 ? -1 : fdio_poll_fd(&stream->to),
                                              .events = empty ? 0 : POLLOUT};
         if (stream->to_pty && relay->outer_terminal && !relay->foreground) pollfds[2 * i].fd = -1;
-        /* A pty without an open slave is POLLHUP for ever on the writing side; reading it tells. */
+        /*
+         * A pty master without an open slave reports POLLHUP forever, so do not poll the writing side while
+         * idle. The reading side detects the hangup.
+         */
         if (stream->to_pty && empty) pollfds[2 * i + 1].fd = -1;
     }
     pollfds[2 * MAX_STREAMS] = (struct pollfd){.fd = relay->signals, .events = POLLIN};

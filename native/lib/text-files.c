@@ -1,4 +1,4 @@
-/* Small text files of the kernel and of ours, read and written whole. */
+/* Reads and writes small text files, such as files in /proc and /sys, in one piece. Also parses numbers. */
 #include "lib/text-files.h"
 
 #include <errno.h>
@@ -69,7 +69,7 @@ bool parse_number(const char *text, long low, long high, long *value) {
     return true;
 }
 
-/* Without sscanf(3), which would add a third to the smallest programs. */
+/* Avoids sscanf(3), which would make the smallest static executables a third larger. */
 bool parse_hex(const char *text, unsigned char *bytes, size_t size) {
     if (strlen(text) != size * 2 || strspn(text, "0123456789abcdefABCDEF") != size * 2) return false;
     for (size_t i = 0; i < size; i++)

@@ -1,4 +1,8 @@
-/* All threads of one process, stopped under ptrace. */
+/*
+ * Stops all threads of a process with ptrace, runs injected code in the process, and temporarily patches the
+ * process's memory. krg-inject, for example, uses these functions to make a migrated process's original
+ * execute the deputy, the small relay program that stays on the home node.
+ */
 #include "lib/traced-process.h"
 
 #include "lib/errors.h"
@@ -16,12 +20,14 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* A seccomp filter of the program must not judge the exec that replaces it. Needs root; without it the
- * filter does judge. */
+/*
+ * PTRACE_O_SUSPEND_SECCOMP is added to these options where possible, so that the program's seccomp filter
+ * cannot block an injected execve. That option needs root; without root, the filter stays in force.
+ */
 static const long TRACE_OPTIONS = PTRACE_O_TRACEEXEC | PTRACE_O_TRACESYSGOOD;
 static const uint64_t ALL_SIGNALS = ~0ULL;
 static const unsigned long CODE_SEGMENT_64 = 0x33;
-/* A deputy makes some fifty calls before it listens, each with two stops. */
+/* The deputy makes about fifty system calls before it listens, and each call causes two ptrace stops. */
 static const int MAX_STARTUP_CALLS = 1000;
 
 static long trace(int request, pid_t tid, unsigned long address, const void *data) {
@@ -33,8 +39,9 @@ static bool is_event(int status, int event) {
 }
 
 /*
- * A signal caught on its way to the thread: back into the queue, from where the program's successor gets it.
- * The kernel lets nobody forge the origin of a kill(2), so that then becomes ours.
+ * Requeues a signal that ptrace intercepted, so that the signal stays pending for the program that runs next
+ * in this process. The kernel does not allow forging the sender of a kill(2), so such a signal appears to
+ * come from the tracer.
  */
 static void requeue_signal(pid_t pid, pid_t tid, int signal_number) {
     siginfo_t info;
@@ -45,8 +52,10 @@ static void requeue_signal(pid_t pid, pid_t tid, int signal_number) {
     kill(pid, signal_number);
 }
 
-/* Waits for the stop that PTRACE_INTERRUPT asked for. `stopped`: a stop signal had stopped the process
- * anyway. `mask` (or NULL) gets the signal mask as it was at the first stop. */
+/*
+ * Waits for the stop requested by PTRACE_INTERRUPT. Sets `stopped` if a stop signal had already stopped the
+ * process. If `mask` is not NULL, stores the thread's signal mask as of the first stop.
+ */
 static bool wait_for_stop(pid_t pid, pid_t tid, uint64_t *mask, bool *stopped) {
     for (;;) {
         int status;
@@ -104,7 +113,7 @@ static bool is_seized(const struct tracee *tracee, pid_t tid) {
     return false;
 }
 
-/* One pass over /proc/PID/task. `found` counts threads that were new. */
+/* Seizes the threads in /proc/PID/task that are not traced yet, and adds their number to `new_threads`. */
 static bool seize_pass(struct tracee *tracee, int *new_threads) {
     char path[64];
     snprintf(path, sizeof path, "/proc/%d/task", tracee->pid);
@@ -133,7 +142,7 @@ bool seize_all(struct tracee *tracee, pid_t pid) {
     int new_threads = 0;
     *tracee = (struct tracee){.pid = pid};
     if (!seize_thread(tracee, pid)) return false;
-    /* A thread may start another until it is stopped itself: until a pass finds nothing new. */
+    /* A thread can create more threads until it is stopped, so repeat until a pass finds no new thread. */
     do {
         new_threads = 0;
         if (!seize_pass(tracee, &new_threads)) return false;
@@ -208,7 +217,8 @@ bool restore_threads(const struct tracee *tracee) {
     bool ok = true;
     for (int i = 0; i < tracee->count; i++) {
         const struct thread *thread = &tracee->threads[i];
-        if (thread->registers.cs == 0) continue; /* not read, so not changed */
+        /* the registers were never read, so the thread is unchanged */
+        if (thread->registers.cs == 0) continue;
         ok &= set_registers(thread->tid, &thread->registers);
         ok &= trace(PTRACE_SETSIGMASK, thread->tid, sizeof thread->mask, &thread->mask) == 0;
     }
@@ -219,7 +229,7 @@ void detach_all(const struct tracee *tracee) {
     for (int i = 0; i < tracee->count; i++) trace(PTRACE_DETACH, tracee->threads[i].tid, 0, NULL);
 }
 
-/* Borrowed places in a stopped program's memory, given back as they were. */
+/* Temporary patches of a stopped process's memory, which can be reverted. */
 
 typedef bool mapping_filter(const struct mapping *mapping);
 
@@ -231,7 +241,10 @@ int open_memory(pid_t pid) {
     return fd;
 }
 
-/* Keeps what is there, proving at once that the place can be read and written. */
+/*
+ * Saves the original bytes and writes `data`. If `data` is NULL, writes the original bytes back, to verify
+ * that the memory is writable.
+ */
 static bool patch_memory(int memory, unsigned long address, size_t size, const void *data,
                          struct memory_patch *patch) {
     unsigned char *original = malloc(size);
@@ -245,7 +258,7 @@ static bool patch_memory(int memory, unsigned long address, size_t size, const v
     return true;
 }
 
-/* Borrows the beginning of the first mapping that is wanted, large enough and obliging. */
+/* Patches the start of the first mapping that passes `filter`, is large enough and can be written. */
 static bool patch_first_mapping(int memory, pid_t pid, mapping_filter *filter, const void *data, size_t size,
                                 struct memory_patch *patch) {
     char path[64], line[4608];
@@ -263,7 +276,10 @@ static bool patch_first_mapping(int memory, pid_t pid, mapping_filter *filter, c
     return done;
 }
 
-/* Preferred: such pages are never read by whoever copies the program's own memory meanwhile. */
+/*
+ * File-backed code is the preferred place for a patch, because a concurrent transfer of the process's private
+ * memory never reads those pages.
+ */
 static bool is_file_code(const struct mapping *mapping) {
     return mapping->inode != 0 && strcmp(mapping->permissions, "r-xp") == 0 && mapping->name[0] != '[';
 }

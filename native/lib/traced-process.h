@@ -1,4 +1,8 @@
-/* All threads of one process, stopped under ptrace. */
+/*
+ * Stops all threads of a process with ptrace, runs injected code in the process, and temporarily patches the
+ * process's memory. krg-inject, for example, uses these functions to make a migrated process's original
+ * execute the deputy, the small relay program that stays on the home node.
+ */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -8,74 +12,93 @@
 
 struct thread {
     pid_t tid;
-    struct user_regs_struct registers; /* as they were */
-    uint64_t mask;                     /* blocked signals as they were */
+    struct user_regs_struct registers; /* original registers */
+    uint64_t mask;                     /* original signal mask */
 };
 
 struct tracee {
     pid_t pid;
     int count;
     int capacity;
-    bool stopped;           /* by a stop signal: goes on being so when it is let go */
-    struct thread *threads; /* the leader comes first */
+    bool stopped;           /* stopped by a signal; stays stopped after detaching */
+    struct thread *threads; /* the thread group leader comes first */
 };
 
-/* All functions return false after fail() with a sentence. None waits for ever: SIGALRM must be set up to
- * interrupt, and is taken for "too late". */
+/*
+ * Unless noted otherwise, these functions return false after recording a reason with fail(). To bound their
+ * waits, the caller must arrange for SIGALRM to interrupt system calls; EINTR is reported as a timeout.
+ */
 
-/* Seizes and stops every thread and keeps its registers and mask. What was seized before a failure is in
- * `tracee`. */
+/*
+ * Seizes and stops every thread, and saves the registers and signal masks. After a failure, `tracee` contains
+ * the threads seized so far.
+ */
 bool seize_all(struct tracee *tracee, pid_t pid);
 
-/* Traces a stopped thread as all are traced, and with `more` (PTRACE_O_...). */
+/* Sets the module's default ptrace options plus `extra_options` (PTRACE_O_ flags) on a stopped thread. */
 bool set_trace_options(pid_t tid, long extra_options);
 
 /* Blocks every signal in every thread. */
 bool block_signals(const struct tracee *tracee);
 
-/* Sets a thread's registers. */
 bool set_registers(pid_t tid, const struct user_regs_struct *registers);
 
-/* What became of the leader after it was continued. */
+/*
+ * The result of run_leader(): the leader executed a new program, entered pause(2), or was lost (exit, timeout
+ * or ptrace error).
+ */
 enum outcome { OUTCOME_EXECUTED, OUTCOME_IDLE, OUTCOME_LOST };
 
-/* Lets the leader run until it has executed a new program or enters pause(2), then stopped again. A
- * SIGSTOP that arrives meanwhile is kept back and `stop_wanted` set. Reaps the other threads as exec kills
- * them. */
+/*
+ * Runs the thread group leader until it has executed a new program or enters pause(2), and leaves the leader
+ * stopped. A SIGSTOP that arrives meanwhile is suppressed and sets `stop_pending`. Also reaps the other
+ * threads when execve kills them.
+ */
 enum outcome run_leader(const struct tracee *tracee, bool *stop_pending);
 
-/* Lets the leader, which has executed a new program, run until it enters poll(2): it is set up then. Gives
- * up silently when it does not within a moment. */
+/*
+ * Runs the leader, which has executed a new program, until it enters ppoll(2) and has therefore finished
+ * initializing. Gives up silently after a bounded number of system calls.
+ */
 void run_until_ppoll(const struct tracee *tracee, bool *stop_pending);
 
-/* A thread at the entry of pause(2): stops it as it was stopped first, so that its registers may be set. */
+/*
+ * Moves a thread from the entry of pause(2) into a PTRACE_INTERRUPT stop, like the initial stop, so that its
+ * registers can be set.
+ */
 bool stop_again(pid_t pid, pid_t tid);
 
-/* Puts registers and masks back. */
+/* Restores the original registers and signal masks of all threads. */
 bool restore_threads(const struct tracee *tracee);
 
 void detach_all(const struct tracee *tracee);
 
-/* Borrowed places in a stopped program's memory, given back as they were. */
+/* Temporary patches of a stopped process's memory, which can be reverted. */
 
-/* A stretch of the program's memory that was overwritten. */
+/* An overwritten region of the tracee's memory, with the original contents. */
 struct memory_patch {
     unsigned long address;
     size_t size;
-    unsigned char *original; /* NULL: nothing borrowed */
+    unsigned char *original; /* NULL if no patch is active */
 };
 
-/* Opens /proc/PID/mem; -1 after fail(). */
+/* Opens /proc/PID/mem for reading and writing. Returns -1 after fail(). */
 int open_memory(pid_t pid);
 
-/* Borrows private executable memory for `size` bytes of code and writes them there. False after fail(). */
+/*
+ * Writes `size` bytes of `code` into one of the process's private executable mappings, and saves the original
+ * bytes in `patch`.
+ */
 bool patch_code(int memory, pid_t pid, const unsigned char *code, size_t size, struct memory_patch *patch);
 
-/* Borrows private writable memory of `size` bytes; nothing is written yet. False after fail(). */
+/*
+ * Reserves `size` bytes of private writable memory by saving their contents in `patch`. The memory is not
+ * changed until write_patch().
+ */
 bool reserve_data_patch(int memory, pid_t pid, size_t size, struct memory_patch *patch);
 
-/* Overwrites the loan from its first byte on. */
+/* Overwrites the whole reserved region with `data`. */
 bool write_patch(int memory, const struct memory_patch *patch, const void *data);
 
-/* Gives the loan back; false if the program's memory could not be written. */
+/* Restores the original bytes. Returns false, without calling fail(), if the memory cannot be written. */
 bool revert_patch(int memory, struct memory_patch *patch);

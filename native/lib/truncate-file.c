@@ -1,4 +1,8 @@
-/* Gives files the length back that they had. */
+/*
+ * Truncates files to their size at a checkpoint, because a restarted program writes again whatever it
+ * appended after the checkpoint. Also provides the checks that keep such a rollback from touching the wrong
+ * file.
+ */
 #include "lib/truncate-file.h"
 
 #include <errno.h>

@@ -1,4 +1,8 @@
-/* What a program appended after it was saved it writes again: its file gets the length that it had. */
+/*
+ * Truncates files to their size at a checkpoint, because a restarted program writes again whatever it
+ * appended after the checkpoint. Also provides the checks that keep such a rollback from touching the wrong
+ * file.
+ */
 #pragma once
 
 #include <stdbool.h>
@@ -7,23 +11,35 @@
 #include <sys/types.h>
 
 /*
- * With the rights of this process. `path` is as the kernel had it, so nothing on the way is a link; `inode`
- * is of the file that is meant, 0 of any. One that was changed after `since_ms` (ms since 1970; 0: it does
- * not matter) is not only the program's. Returns why it is left as it is, with errno where that says more;
- * NULL: it is not too long.
+ * Truncates the file to `size`, using the caller's credentials. `path` must be the path that the kernel
+ * reported, so symbolic links are rejected. `inode` identifies the expected file; 0 accepts any inode.
+ *
+ * A file modified after `since_ms` (milliseconds since the epoch; 0 disables the check) has another writer
+ * and is left alone.
+ *
+ * Returns NULL if the file is now at most `size` bytes long. Otherwise returns the reason for leaving the
+ * file unchanged, with errno set if a system call failed.
  */
 const char *truncate_if_unchanged(const char *path, uint64_t inode, off_t size, int64_t since_ms);
 
-/* Whether an open file may be the one with this inode (0: any) of which somebody has told the path: root goes
- * by a name that others may have given to something else only where they could have removed that. */
+/*
+ * Returns whether a file opened by a supplied path is acceptable: a regular file with the given inode (0
+ * accepts any inode). For root, the file must also be owned by root and have a single link. Other users could
+ * then have put the file at that path only if they could also have removed the file.
+ */
 bool is_expected_file(const struct stat *file_stat, uint64_t inode);
 
-/* Opens a regular file by the path that the kernel had, or makes it. Returns -1 with errno. */
+/*
+ * Opens a regular file, or creates the file if `flags` say so, without following symbolic links, and fills in
+ * `file_stat`. Returns the descriptor, or -1 with errno (EPERM if is_expected_file() rejects the file).
+ */
 int open_expected_file(const char *path, int flags, mode_t mode, struct stat *file_stat);
 
-/* Locks all of an open file, F_RDLCK or F_WRLCK, until it is closed: SQLite and whoever else locks keeps out.
- * False, without waiting, where somebody has a lock against that. */
+/*
+ * Locks the whole file with `type` (F_RDLCK or F_WRLCK) until the file is closed, which excludes SQLite and
+ * other users of fcntl locks. Returns false immediately if a conflicting lock exists.
+ */
 bool lock_whole_file(int file, short type);
 
-/* Whether nothing was done to an open file since fstat(2) said this of it. */
+/* Returns whether the file's size and ctime still match `file_stat`. */
 bool is_unchanged_since_stat(int file, const struct stat *file_stat);

@@ -1,4 +1,7 @@
-/* Becomes the user of a program, with the few capabilities that CRIU needs to restore it. */
+/*
+ * Switches a root process to the user of a migrating program, keeping only the few Linux capabilities that
+ * CRIU needs to dump or restore that program. Runs in the process that is about to execute CRIU.
+ */
 #include "lib/user-credentials.h"
 
 #include "lib/sandbox.h"
@@ -25,13 +28,20 @@
 #define CLONE_NEWTIME 0x80
 #endif
 
-/* Threads of a program lose them one after the other at the end of a restore, and its user may write into the
- * memory of all as soon as the first has: he can come to whatever stands here. So never one that opens or
- * changes what is not his, like SETPCAP: root does before and after what takes more. */
+/*
+ * The capabilities that an unprivileged CRIU keeps. Assume that the user can obtain every capability in this
+ * list: restored threads drop them one by one, and the user can write to the memory of all threads as soon as
+ * the first thread has done so. Never add a lasting capability that gives access to other users' resources,
+ * such as CAP_SETPCAP. Root performs the steps that need more, before and after the restore.
+ */
 static const int CRIU_CAPABILITIES[] = {
-    CAP_CHECKPOINT_RESTORE, /* PIDs, /proc/PID/exe */
-    CAP_WAKE_ALARM,         /* systemd gives it to everybody who sits at a machine */
-    CAP_SYS_ADMIN,          /* this and the next until it is in its room, before it has read anything there */
+    CAP_CHECKPOINT_RESTORE, /* to set PIDs and /proc/PID/exe */
+    CAP_WAKE_ALARM,         /* systemd grants this to every locally logged-in user */
+    /*
+     * CAP_SYS_ADMIN and CAP_SYS_CHROOT are needed only to enter a sandbox (the namespaces with the home
+     * node's files). CRIU drops both before reading anything there.
+     */
+    CAP_SYS_ADMIN,
     CAP_SYS_CHROOT,
 };
 enum {
@@ -55,8 +65,11 @@ bool parse_user_credentials(const char *text, struct user_credentials *credentia
     return true;
 }
 
-/* CRIU would have to be root to take these away from the program: its images say that it has them all
- * (agent/platform/criu/unprivileged-images.ts). */
+/*
+ * Drops the capabilities that are not in `kept_mask` from the bounding set. CRIU would need root to do so for
+ * the restored program, so the images are edited to claim a full bounding set
+ * (agent/platform/criu/unprivileged-images.ts).
+ */
 static bool drop_bounding_set(uint64_t kept_mask) {
     for (int i = 0; i < 64 && prctl(PR_CAPBSET_READ, i) >= 0; i++)
         if ((kept_mask >> i & 1) == 0 && prctl(PR_CAPBSET_READ, i) == 1 && prctl(PR_CAPBSET_DROP, i) != 0)
@@ -64,7 +77,10 @@ static bool drop_bounding_set(uint64_t kept_mask) {
     return true;
 }
 
-/* A user may lower these, as CRIU does to those of the program. Root of a container cannot raise them. */
+/*
+ * Raises all hard limits to the maximum. An unprivileged CRIU can then lower them to the program's values.
+ * Errors are ignored, because root in a container cannot raise hard limits.
+ */
 static void raise_hard_limits(void) {
     char max_files[32] = "";
     struct rlimit limit;
@@ -100,12 +116,13 @@ bool switch_to_criu_user(const struct user_credentials *credentials, bool enters
     struct __user_cap_data_struct current[2], desired[2] = {{0}};
     if (syscall(SYS_capget, &head, current) != 0) return false;
     for (int i = 0; i < count; i++) {
-        /* Root of a container has not all. */
+        /* Root in a container may lack some of these capabilities. */
         int half = CRIU_CAPABILITIES[i] / 32;
         uint32_t bit = (1U << (CRIU_CAPABILITIES[i] % 32)) & current[half].permitted;
         desired[half] = (struct __user_cap_data_struct){
             desired[half].effective | bit, desired[half].permitted | bit, desired[half].inheritable | bit};
-        current[half].inheritable |= bit; /* while it is in the bounding set */
+        /* Make the capability inheritable while it is still in the bounding set. */
+        current[half].inheritable |= bit;
     }
     if (syscall(SYS_capset, &head, current) != 0 || !drop_bounding_set(credentials->bounding) ||
         setgroups(credentials->group_count, credentials->groups) != 0 ||
@@ -121,7 +138,10 @@ bool switch_to_criu_user(const struct user_credentials *credentials, bool enters
     return true;
 }
 
-/* CRIU sets the clocks of what it restores as root only: here it finds them set. */
+/*
+ * Creates a time namespace with the program's clock offsets, given as "MONOTONIC:BOOTTIME" in microseconds.
+ * CRIU sets clock offsets only when running as root, so an unprivileged CRIU must inherit them.
+ */
 static bool set_clock_offsets(const char *offsets) {
     enum { US_PER_S = 1000000, NS_PER_US = 1000 };
     static const char *const CLOCKS[] = {"monotonic", "boottime"};
@@ -141,10 +161,14 @@ static void set_criu_environment(void) {
     char pid[16];
     snprintf(pid, sizeof pid, "%d", getpid());
     setenv("KRG_CRIU", pid, 1);
-    setenv("XDG_RUNTIME_DIR", ".", 1); /* criu.kdat is among the images */
+    setenv("XDG_RUNTIME_DIR", ".", 1); /* CRIU's feature cache, criu.kdat, is in the images directory */
 }
 
-/* CRIU enters once it has loaded all it needs from this node: in a room that would be somebody else's. */
+/*
+ * Passes descriptors of the sandbox's namespaces to CRIU in KRG_SANDBOX. CRIU enters the sandbox only after
+ * loading its libraries from this node, because the files in the sandbox belong to another node
+ * (preload/enter-sandbox.c).
+ */
 static bool export_sandbox_fds(const char *pid) {
     char fd_list[64];
     int namespace_fds[SANDBOX_NS_COUNT], images_fd = open(".", O_PATH | O_DIRECTORY);
@@ -155,14 +179,18 @@ static bool export_sandbox_fds(const char *pid) {
     return setenv("KRG_SANDBOX", fd_list, 1) == 0;
 }
 
-/* What root does before it takes the rights of a user. */
+/*
+ * Performs the steps that need root, before switching to the user. Returns NULL, or a description of the
+ * failed step.
+ */
 static const char *prepare_user(const struct criu_context *criu) {
     if (criu->clock_offsets != NULL && !set_clock_offsets(criu->clock_offsets))
         return "cannot set the clock offsets";
     set_criu_environment();
-    write_text("/proc/self/loginuid", "4294967295"); /* a user can set it once; there may be none */
+    /* Unset the login UID, which an unprivileged CRIU can set only once. The file may not exist. */
+    write_text("/proc/self/loginuid", "4294967295");
     raise_hard_limits();
-    setpriority(PRIO_PROCESS, 0, 0); /* nor can he go below what it is now */
+    setpriority(PRIO_PROCESS, 0, 0); /* an unprivileged CRIU cannot lower the nice value */
     if (criu->seccomp_filter) install_seccomp_filter();
     return NULL;
 }

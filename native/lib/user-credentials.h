@@ -1,5 +1,8 @@
-/* Becomes the user of a program, with the few capabilities that CRIU needs to restore it. None of them opens
- * what the user may not open. */
+/*
+ * Switches a root process to the user of a migrating program, keeping only the few Linux capabilities that
+ * CRIU needs to dump or restore that program. None of these capabilities gives access to files that the user
+ * may not open.
+ */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -11,36 +14,53 @@ enum { MAX_GROUPS = 1024 };
 struct user_credentials {
     uid_t uid;
     gid_t gid;
-    uint64_t bounding; /* capabilities that it can come to by executing files */
+    uint64_t bounding; /* capability bounding set */
     gid_t groups[MAX_GROUPS];
     size_t group_count;
 };
 
-/* Reads "UID:GID:BOUNDING:GROUP,GROUP..." of anybody but root. Returns false if `text` is anything else. */
+/*
+ * Parses "UID:GID:BOUNDING:GROUP,GROUP...", with BOUNDING in hexadecimal. Returns false if `text` is
+ * malformed or the UID is 0.
+ */
 bool parse_user_credentials(const char *text, struct user_credentials *credentials);
 
-/* Becomes him, with nothing beyond his rights. Returns false with errno. */
+/* Switches to the user, without keeping any capabilities. Returns false with errno. */
 bool switch_to_user(const struct user_credentials *credentials);
 
-/* For good, and for what is executed next too. `enters_room`: with what it takes to enter one, until it has
- * (preload/enter-room.c). Returns false with errno. */
+/*
+ * Switches to the user permanently, keeping CRIU's capabilities as ambient capabilities that survive execve.
+ * `enters_sandbox` adds the capabilities for entering a sandbox (the namespaces with the home node's files),
+ * which preload/enter-sandbox.c drops after entering. Returns false with errno.
+ */
 bool switch_to_criu_user(const struct user_credentials *credentials, bool enters_sandbox);
 
-/* Gives a thread that was restored, and has not run, what only root can give: "TID:NICE:POLICY:PRIORITY:OOM",
- * with the numbers of sched(7) and an oom_score_adj, which counts if it is below 0. What this root cannot
- * give either is not given. */
+/*
+ * Sets the scheduling attributes that need root on a restored thread that has not run yet. `text` is
+ * "TID:NICE:POLICY:PRIORITY:OOM", with the values of sched(7) and an oom_score_adj that is applied only if
+ * negative. Settings that even root cannot apply, for example in a container, are skipped.
+ */
 void apply_sched_attributes(const char *text);
 
-/* A CRIU with a user's rights, as a PLAN says it (docs/native-protocol.md). */
+/*
+ * The user and environment in which CRIU runs, as given for example by a PLAN frame
+ * (docs/reference/native-protocol.md).
+ */
 struct criu_context {
-    const char *user;       /* NULL: it is root's */
-    const char *images_dir; /* the directory of the images, where the user cannot come */
-    const char
-        *clock_offsets;  /* of the program, as far as they are from those of the kernel; NULL: it has them */
-    bool seccomp_filter; /* it has krgrun's (lib/call-filter.h), which a user's CRIU cannot give */
-    const char *sandbox_pid; /* PID of a process in the room where the program lives; NULL: in none */
+    const char *user;       /* text for parse_user_credentials(); NULL to stay root */
+    const char *images_dir; /* the images directory, which the user cannot reach by path */
+    /*
+     * The offsets of the program's clocks from the kernel's clocks, as "MONOTONIC:BOOTTIME" in microseconds;
+     * NULL for no offsets.
+     */
+    const char *clock_offsets;
+    /* Install krgrun's filter (lib/seccomp-filter.h), which an unprivileged CRIU cannot restore. */
+    bool seccomp_filter;
+    const char *sandbox_pid; /* PID of a process in the program's sandbox, or NULL */
 };
 
-/* Takes the rights and all that goes with them, in the process that will be CRIU. Returns NULL, or what could
- * not be done, with errno. */
+/*
+ * Applies `criu` to the calling process, which is about to execute CRIU. Returns NULL on success, or a
+ * description of the failed step with errno set.
+ */
 const char *enter_criu_context(const struct criu_context *criu);

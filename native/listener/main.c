@@ -1,7 +1,12 @@
-/* krg-listener [SOCKET...]: listens on sockets that everybody may open, connects to programs that the agent
- * names, and hands each connection to the agent with whom the kernel says is at its other end: SO_PEERCRED,
- * which Node.js cannot ask. A library that calls C from Node.js (koffi) costs the agent 1 MB of memory of its
- * own, this program 12 KiB. */
+/*
+ * krg-listener [SOCKET...]: identifies local peers for the agent (krgd), because Node.js cannot query
+ * SO_PEERCRED. The program accepts connections on the given world-accessible Unix sockets, and connects to
+ * abstract addresses on the agent's request. Each connection is passed to the agent over the Node.js IPC
+ * channel, together with the peer's UID, GID and PID.
+ *
+ * Calling getsockopt through an FFI library (koffi) would cost the agent 1 MB of private memory; this program
+ * needs 12 KiB.
+ */
 #include "lib/errors.h"
 #include "lib/root-socket.h"
 
@@ -21,11 +26,16 @@
 
 enum { MAX_SOCKETS = 8, LISTEN_BACKLOG = 128 };
 
-/* The channel first: what comes on it ends a wait for it. */
+/*
+ * pollfds[0] is the IPC channel to the agent, and the listening sockets follow. While waiting for an
+ * acknowledgment, only the first entry is polled.
+ */
 struct listener {
     struct pollfd pollfds[1 + MAX_SOCKETS];
     nfds_t count;
-    /* The agent has not said yet that it has the last one: Node.js takes one descriptor at a time. */
+    /*
+     * The agent has not yet acknowledged the last connection. Node.js accepts only one descriptor at a time.
+     */
     bool awaits_ack;
 };
 
@@ -46,7 +56,7 @@ static void send_message(int channel, struct msghdr *message, size_t size) {
     ssize_t sent;
     do sent = sendmsg(channel, message, MSG_NOSIGNAL);
     while (sent < 0 && errno == EINTR);
-    if (sent != (ssize_t)size) exit(0); /* nobody is there any more */
+    if (sent != (ssize_t)size) exit(0); /* the agent has exited */
 }
 
 static void send_text(int channel, const char *text) {
@@ -54,7 +64,10 @@ static void send_text(int channel, const char *text) {
     send_message(channel, &(struct msghdr){.msg_iov = &part, .msg_iovlen = 1}, part.iov_len);
 }
 
-/* In the words of Node.js's own channel between parent and child (docs/native-protocol.md, krg-listener). */
+/*
+ * Passes a connection in the format of Node.js's parent-child IPC channel: a NODE_HANDLE message with the
+ * descriptor attached. `socket` is the index of the listening socket.
+ */
 static void send_connection(int channel, nfds_t socket, int connection, const struct ucred *peer) {
     char text[256];
     _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof connection)] = {0};
@@ -73,7 +86,10 @@ static void send_connection(int channel, nfds_t socket, int connection, const st
     send_message(channel, &message, part.iov_len);
 }
 
-/* False if nobody knows who is there. The connection is the agent's then. */
+/*
+ * Passes the connection to the agent and closes the local copy. Returns false, without passing the
+ * connection, if the peer's credentials are unavailable.
+ */
 static bool pass_with_credentials(int channel, nfds_t socket, int connection) {
     struct ucred peer;
     socklen_t size = sizeof peer;
@@ -84,7 +100,7 @@ static bool pass_with_credentials(int channel, nfds_t socket, int connection) {
     return has_credentials;
 }
 
-/* Whoever has gone again meanwhile is nobody's business. */
+/* A client that has already disconnected is silently ignored. */
 static void accept_connection(struct listener *listener, nfds_t socket) {
     int connection = accept4(listener->pollfds[1 + socket].fd, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
     if (connection < 0 && errno != EINTR && errno != EAGAIN && errno != ECONNABORTED)
@@ -93,7 +109,10 @@ static void accept_connection(struct listener *listener, nfds_t socket) {
         listener->awaits_ack = true;
 }
 
-/* "PID ADDRESS": where that process is, whose network has addresses of its own; else here. */
+/*
+ * Connects to an abstract socket. `text` is either "ADDRESS", or "PID ADDRESS" to connect in the network
+ * namespace of that process, because each network namespace has its own abstract addresses.
+ */
 static int connect_in_namespace(const char *text) {
     char path[64];
     const char *name = strchr(text, ' ');
@@ -104,7 +123,7 @@ static int connect_in_namespace(const char *text) {
     int connection =
         target_netns >= 0 && setns(target_netns, CLONE_NEWNET) == 0 ? connect_abstract(name + 1) : -1;
     if (own_netns < 0 || setns(own_netns, CLONE_NEWNET) != 0)
-        exit(EXIT_REFUSED); /* the agent starts another */
+        exit(EXIT_REFUSED); /* the agent starts a new krg-listener */
     close(own_netns);
     if (target_netns >= 0) close(target_netns);
     return connection;
@@ -116,8 +135,11 @@ static void handle_connect_request(int channel, const char *text) {
         send_text(channel, "{\"socket\":0}\n");
 }
 
-/* A text is the address of a program to connect to, the next when the last was answered. All else that the
- * agent says is that it has a connection, or could not take it. */
+/*
+ * Reads lines from the agent. A JSON string is an address to connect to; the agent sends the next address
+ * only after the previous reply. Any other line acknowledges a passed connection, whether or not the agent
+ * could accept the connection.
+ */
 static void read_agent_messages(struct listener *listener) {
     char buffer[4096], *rest = buffer, *line;
     int channel = listener->pollfds[0].fd;
@@ -130,7 +152,10 @@ static void read_agent_messages(struct listener *listener) {
     }
 }
 
-/* In turns: who connects to one socket all the time would keep everybody from those behind it. */
+/*
+ * Serves the sockets in round-robin order, so that a flood of connections on one socket cannot starve the
+ * other sockets.
+ */
 _Noreturn static void serve(struct listener *listener) {
     for (nfds_t next_index = 0;;) {
         nfds_t count = listener->awaits_ack ? 1 : listener->count;
@@ -150,7 +175,7 @@ int main(int argc, char **argv) {
     if (argc > 1 + MAX_SOCKETS || channel == NULL)
         die(EXIT_USAGE, "usage: krg-listener [SOCKET...] (internal to krgd)");
     listener.pollfds[0] = (struct pollfd){.fd = atoi(channel), .events = POLLIN};
-    fcntl(listener.pollfds[0].fd, F_SETFL, 0); /* it waits where there is no room */
+    fcntl(listener.pollfds[0].fd, F_SETFL, 0); /* blocking mode: wait if the channel is full */
     for (int i = 1; i < argc; i++)
         listener.pollfds[i] = (struct pollfd){.fd = listen_public(argv[i]), .events = POLLIN};
     listener.count = (nfds_t)argc;

@@ -1,4 +1,8 @@
-/* All the work of an end, in one thread. */
+/*
+ * The single-threaded epoll loop that both endpoints of krg-netproxy run (one on the home node, one on the
+ * remote node). The loop serves the proxied sockets, the TLS link to the other endpoint, the control
+ * connection to the agent (krgd) and a periodic tick.
+ */
 #include "netproxy/event-loop.h"
 
 #include "homefs/agent-link.h"
@@ -12,7 +16,10 @@
 #include <unistd.h>
 
 enum { MAX_EVENTS = 256 };
-/* As long as a kernel tries to deliver what is left of a closed connection. */
+/*
+ * Maximum time to keep delivering data after a shutdown request. The kernel tries for equally long to deliver
+ * the remaining data of a closed connection.
+ */
 static const int LINGER_MS = 60000;
 
 static int epoll_fd;
@@ -20,13 +27,16 @@ static long long next_tick_ms;
 static message_handler *handle_message;
 static frame_handler *handle_frame;
 static int (*tick)(void);
-static long long exit_deadline_ms; /* when it exits at the latest; 0: it does not */
+static long long exit_deadline_ms; /* latest time to exit; 0: no shutdown requested */
 static struct event_handler link_handler, agent_handler;
 static short watched_events;
 static bool is_link_ready;
 static unsigned iterations;
 
-/* The other end decides how much there is to keep: a thousand full flows take half of that. */
+/*
+ * Limits the heap to 1 GiB, because the other endpoint controls how much data this process must buffer. A
+ * thousand connections with full buffers use half of the limit.
+ */
 static void limit_memory(void) {
     static const struct rlimit LIMIT = {1 << 30, 1 << 30};
     setrlimit(RLIMIT_DATA, &LIMIT);
@@ -38,14 +48,17 @@ static void mark_link_ready(struct event_handler *self, uint32_t events) {
     is_link_ready = true;
 }
 
-/* An agent comes and goes: each connection is another one. */
+/*
+ * Handles the agent's frames, then registers the agent's descriptors with epoll again: a restarted agent
+ * reconnects on a new descriptor.
+ */
 static void handle_agent_event(struct event_handler *self, uint32_t events) {
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = self};
     int descriptors[AGENT_LINK_DESCRIPTORS];
     (void)events;
     poll_agent(handle_frame);
     for (size_t left = list_agent_link_descriptors(descriptors, 0); left > 0; left--)
-        epoll_ctl(epoll_fd, EPOLL_CTL_ADD, descriptors[left - 1], &event); /* unless it is there */
+        epoll_ctl(epoll_fd, EPOLL_CTL_ADD, descriptors[left - 1], &event); /* EEXIST is harmless */
 }
 
 void drain_agent_frames(void) {
@@ -68,7 +81,7 @@ static void service_link(void) {
     if (fd < 0 || !peer.is_established) return;
     is_link_ready = false;
     if (!link_transfer(&peer, is_ready, handle_message)) {
-        epoll_ctl(epoll_fd, EPOLL_CTL_DEL, fd, NULL); /* it may be open still */
+        epoll_ctl(epoll_fd, EPOLL_CTL_DEL, fd, NULL); /* the socket may still be open */
         report_status_text(FRAME_DISCONNECTED, "connection lost");
     }
     if (peer.fd < 0 || peer.events == watched_events) return;
@@ -84,7 +97,7 @@ void exit_when_drained(void) {
 void watch_link(void) {
     struct epoll_event event = {.events = EPOLLIN | EPOLLOUT, .data.ptr = &link_handler};
     link_handler.handle = mark_link_ready;
-    is_link_ready = true; /* more than the handshake may have been read */
+    is_link_ready = true; /* OpenSSL may have read beyond the handshake */
     watched_events = POLLIN | POLLOUT;
     if (epoll_ctl(epoll_fd, EPOLL_CTL_MOD, peer.fd, &event) != 0)
         epoll_ctl(epoll_fd, EPOLL_CTL_ADD, peer.fd, &event);
@@ -98,7 +111,10 @@ unsigned loop_iterations(void) {
     return iterations;
 }
 
-/* For epoll_wait(2). */
+/*
+ * Returns the timeout for epoll_wait(2), or -1 for none. Also schedules the delayed acknowledgments that are
+ * due.
+ */
 static int next_timeout_ms(void) {
     int left_ms = tick != NULL ? (int)(next_tick_ms - now_ms()) : exit_deadline_ms == 0 ? -1 : LINGER_MS;
     int ack_ms = send_delayed_acks();

@@ -1,26 +1,39 @@
-/* All the work of an end, in one thread. */
+/*
+ * The single-threaded epoll loop that both endpoints of krg-netproxy run (one on the home node, one on the
+ * remote node).
+ */
 #pragma once
 #include "lib/frames.h"
 #include "netproxy/flows.h"
 
-/* Returns what to give to epoll(7): a struct watched behind each descriptor. `message` gets what the other
- * end says, `frame` what the agent does. */
+/*
+ * Creates the loop. `message` handles messages from the other endpoint, and `frame` handles frames from the
+ * agent (krgd).
+ *
+ * @returns the epoll descriptor. Register each descriptor with a struct event_handler in `data.ptr`.
+ */
 int create_loop(message_handler *message, frame_handler *frame);
 
-/* `tick` returns after how many milliseconds it is called again; NULL: never. */
+/*
+ * Runs the loop forever. `tick` is a periodic callback that returns the milliseconds until its next call, or
+ * NULL for no callback.
+ */
 _Noreturn void run_loop(int (*tick)(void));
 
-/* Whatever the agent said first is done first: it and what it sets in motion come over different sockets. */
+/*
+ * Handles all frames that the agent has already sent. Call this before handling a request that the agent
+ * triggered indirectly: such requests arrive on other sockets and could overtake the agent's earlier frames.
+ */
 void drain_agent_frames(void);
 
-/* How often something has happened so far. */
+/* Returns the number of loop iterations so far. */
 unsigned loop_iterations(void);
 
-/* It is called at once. */
+/* Makes the tick callback run in the current iteration instead of at its scheduled time. */
 void schedule_tick_now(void);
 
-/* Nobody needs this end any more: it exits when all that programs have sent is delivered. */
+/* Starts a graceful shutdown: the process exits when all proxied connections have finished, or after 60 s. */
 void exit_when_drained(void);
 
-/* There is another link. */
+/* Registers the socket of a newly established link to the other endpoint with the loop. */
 void watch_link(void);

@@ -1,4 +1,11 @@
-/* The flows of one end: what its sockets give and take, and what the other end must hear of them. */
+/*
+ * Flows of krg-netproxy, used by both the home endpoint and the remote endpoint. A flow is one proxied
+ * connection of a guest (a process that runs away from its home node). This module relays bytes between each
+ * flow's local socket and the TLS link to the other endpoint. Bytes are numbered and stay buffered until
+ * acknowledged, so flows survive a reconnection of the link.
+ *
+ * `parity` is 1 in the home endpoint and 2 in the remote endpoint.
+ */
 #include "netproxy/flows.h"
 
 #include "lib/clock.h"
@@ -13,7 +20,10 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-/* The lower half of an id is its place, the upper tells those apart that had the same. */
+/*
+ * The low 16 bits of a flow ID are its index in flow_table. The high 16 bits distinguish flows that reuse an
+ * index.
+ */
 enum { MAX_FLOWS = 1 << 16, MAX_DATA_BYTES = 1 << 16 };
 
 struct link peer = {.fd = -1};
@@ -22,9 +32,15 @@ static struct flow *flow_table[MAX_FLOWS], *newest_entry;
 static struct flow *send_queue_head, **send_queue_tail = &send_queue_head;
 static uint32_t parity, last_id;
 static int loop_epoll_fd, reset_count;
-/* A program that does not read hears of it nevertheless. */
+/*
+ * On the remote node, a reset waits this long for pending data to reach the guest's socket. The limit ensures
+ * that a guest that does not read still gets the reset.
+ */
 static const int RESET_GRACE_MS = 1000;
-/* How long an acknowledgement waits at most, and since when the first one does; 0: none. */
+/*
+ * ACK_DELAY_MS is the maximum delay of an acknowledgment. ack_delayed_since_ms is the time when the oldest
+ * waiting acknowledgment was delayed, or 0 if none is waiting.
+ */
 static const int ACK_DELAY_MS = 5;
 static long long ack_delayed_since_ms;
 
@@ -48,7 +64,11 @@ struct flow *find_flow_by_endpoints(const struct endpoints *endpoints) {
     return flow;
 }
 
-/* Descriptors cannot go along: who sends one by a Unix socket is told, or has no connection any more. */
+/*
+ * Reads from a Unix socket. Descriptors (SCM_RIGHTS) cannot be relayed to another node. From Linux 6.16 on,
+ * disable_fd_passing() gives the sender EPERM. On older kernels this read fails instead, which ends the
+ * connection.
+ */
 static ssize_t read_without_fds(struct channel *channel, void *buffer, size_t size) {
     struct iovec part = {buffer, size};
     struct msghdr message = {.msg_iov = &part, .msg_iovlen = 1};
@@ -89,7 +109,7 @@ static struct flow *make_flow(uint32_t id, const struct endpoints *endpoints) {
 struct flow *initiate_flow(const struct endpoints *endpoints) {
     for (int tries = 0; tries < MAX_FLOWS / 2; tries++) {
         last_id += 2;
-        if (last_id == 0) last_id = 2; /* no flow */
+        if (last_id == 0) last_id = 2; /* ID 0 means "no flow" */
         if (flow_table[last_id % MAX_FLOWS] != NULL) continue;
         struct flow *flow = make_flow(last_id, endpoints);
         flow->is_initiator = true;
@@ -112,7 +132,10 @@ void schedule_flow(struct flow *flow) {
     send_queue_tail = &flow->next_queued;
 }
 
-/* epoll(7) forgets a socket that is closed only when nobody else has it. */
+/*
+ * Removes the flow's socket from epoll explicitly. Closing is not enough: epoll(7) keeps reporting a socket
+ * while any process still has it open.
+ */
 static void unwatch_flow(struct flow *flow) {
     int fd = flow->watched_fd >= 0 ? flow->watched_fd : flow->channel.io.fd;
     if (flow->is_watched && fd >= 0) epoll_ctl(loop_epoll_fd, EPOLL_CTL_DEL, fd, NULL);
@@ -130,7 +153,10 @@ static void update_flow_watch(struct flow *flow) {
         unwatch_flow(flow);
         return;
     }
-    /* Without an event it is told of errors all the same, for ever: then it is not watched. */
+    /*
+     * epoll reports errors and hangups endlessly even with an empty event mask, so a socket that waits for no
+     * event is removed from the set.
+     */
     int action = wanted.fd < 0 ? EPOLL_CTL_DEL : flow->is_watched ? EPOLL_CTL_MOD : EPOLL_CTL_ADD;
     bool needs_update = flow->is_watched ? wanted.fd < 0 || event.events != flow->events : wanted.fd >= 0;
     if (needs_update) epoll_ctl(loop_epoll_fd, action, fd, &event);
@@ -163,7 +189,7 @@ void start_flow(struct flow *flow, int fd) {
 void attach_flow_socket(struct flow *flow, int fd) {
     flow->is_shared = true;
     open_flow(flow, fd);
-    channel_work(&flow->channel, POLLOUT); /* what has come meanwhile */
+    channel_work(&flow->channel, POLLOUT); /* write the data buffered so far */
     close_finished(&flow->channel);
     update_flow_watch(flow);
     schedule_flow(flow);
@@ -185,14 +211,14 @@ void set_flow_paused(struct flow *flow, bool paused) {
     schedule_flow(flow);
 }
 
-/* Whoever is connected to it hears that it was reset. */
+/* Closes the flow's socket so that the other side of the socket gets a TCP reset. */
 static void reset_socket_now(struct flow *flow) {
     static const struct linger ABORTIVE_CLOSE = {.l_onoff = 1};
     int fd = flow->socket >= 0 ? flow->socket : flow->channel.io.fd;
     if (fd < 0) return;
     setsockopt(fd, SOL_SOCKET, SO_LINGER, &ABORTIVE_CLOSE, sizeof ABORTIVE_CLOSE);
     if (flow->socket >= 0) {
-        epoll_ctl(loop_epoll_fd, EPOLL_CTL_DEL, fd, NULL); /* others may still have it */
+        epoll_ctl(loop_epoll_fd, EPOLL_CTL_DEL, fd, NULL); /* other processes may still hold the socket */
         close(fd);
     } else {
         fdio_close(&flow->channel.io);
@@ -229,7 +255,7 @@ static void free_flow(struct flow *flow) {
     free(flow);
 }
 
-/* Its socket has said that the connection is broken, not just closed. */
+/* Returns true if the flow's socket reports an error, as opposed to an orderly close. */
 static bool has_error(const struct flow *flow) {
     int error = 0;
     socklen_t size = sizeof error;
@@ -240,13 +266,14 @@ static bool has_error(const struct flow *flow) {
 static void handle_flow_event(struct event_handler *self, uint32_t events) {
     struct flow *flow = (struct flow *)self;
     if ((events & EPOLLERR) != 0 && has_error(flow)) flow->channel.failed = true;
-    flow->channel.read_drains = (events & (EPOLLRDHUP | EPOLLHUP)) == 0; /* else its end comes behind it */
+    /* After a hangup, EOF follows the data, so one read is not enough. */
+    flow->channel.read_drains = (events & (EPOLLRDHUP | EPOLLHUP)) == 0;
     channel_work(&flow->channel, (short)events);
     update_flow_watch(flow);
     schedule_flow(flow);
 }
 
-/* Both ways have come to their end, and both ends know it. */
+/* Returns true when both directions of the flow have ended and both endpoints have been informed. */
 static bool is_finished(const struct flow *flow) {
     const struct sender *sender = &flow->channel.sender;
     const struct receiver *receiver = &flow->channel.receiver;
@@ -258,16 +285,22 @@ void handle_flow_message(enum message type, uint32_t id, struct reader *reader) 
     struct flow *flow = find_flow(id);
     uint64_t offset = type == MESSAGE_READ_CLOSED || type == MESSAGE_RESET ? 0 : read_u64(reader);
     if (flow == NULL || !reader->ok) {
-        /* A flow that is over here may be spoken of until the other end has heard so. */
+        /*
+         * Messages for a flow that has ended here can arrive until the other endpoint learns of the end.
+         * Ignore them, but answer a RESYNC with a RESET.
+         */
         if (type == MESSAGE_RESYNC) link_send(&peer, MESSAGE_RESET, id, NULL, 0, NULL, 0);
         return;
     }
     struct receiver *receiver = &flow->channel.receiver;
     if (type == MESSAGE_DATA) {
-        /* Without bytes it would be a terminal's end of input. */
+        /* Skip empty data, which the shared channel code would treat as a terminal's end-of-input mark. */
         if (bytes_left(reader) > 0) receiver_accept(receiver, offset, reader->pos, bytes_left(reader));
         channel_work(&flow->channel, POLLOUT);
-        /* Whoever sends more than it may means ill. What the program had elsewhere is not counted. */
+        /*
+         * Abort the flow if the other endpoint exceeds its window, which only a malicious endpoint does.
+         * Bytes that the guest wrote on an earlier node, before a migration, do not count.
+         */
         size_t queued_bytes = receiver->ring.length;
         if (queued_bytes > receiver->received) queued_bytes = (size_t)receiver->received;
         if (queued_bytes > MAX_QUEUED_BYTES + WINDOW_BYTES) return abort_flow(flow);
@@ -284,7 +317,10 @@ void handle_flow_message(enum message type, uint32_t id, struct reader *reader) 
         flow->is_peer_read_closed = true;
         if (!flow->is_paused) stop_sender(&flow->channel);
     } else if (type == MESSAGE_RESET && (!flow->is_paused || parity == 2)) {
-        /* At home one is held for the program's next socket. */
+        /*
+         * The home endpoint ignores a reset of a paused flow: the connection is being kept for the guest's
+         * socket on the next node.
+         */
         if (flow->reset_deadline_ms == 0) reset_count++;
         flow->reset_deadline_ms = now_ms() + (parity == 2 ? RESET_GRACE_MS : 0);
     }
@@ -301,7 +337,8 @@ void resync_flows(void) {
         flow->channel.sender.linked = !is_open;
         flow->channel.sender.eof_sent = false;
         flow->channel.receiver.hup_sent = false;
-        flow->channel.receiver.ack_due = true; /* the last one may be lost, and the sender wait for it */
+        /* The last acknowledgment may have been lost, and the sender may be waiting for it. */
+        flow->channel.receiver.ack_due = true;
         flow->is_eof_ack_sent = false;
         flow->is_open_sent = false;
         schedule_flow(flow);
@@ -314,7 +351,11 @@ static void send_offset(const struct flow *flow, enum message type, uint64_t off
     link_send(&peer, type, flow->id, bytes, sizeof bytes, NULL, 0);
 }
 
-/* The question, or the answer to it. At home programs are accepted, at the host they want to be connected. */
+/*
+ * Sends the request that opens the flow, or the reply to that request. The home endpoint requests with
+ * MESSAGE_ACCEPTED (a client has connected to a guest's port), and the remote endpoint with MESSAGE_CONNECT
+ * (a guest is connecting).
+ */
 static void send_open_message(struct flow *flow) {
     unsigned char error[4];
     enum message request_type = parity == 1 ? MESSAGE_ACCEPTED : MESSAGE_CONNECT;
@@ -328,8 +369,11 @@ static void send_open_message(struct flow *flow) {
     flow->is_open_sent = true;
 }
 
-/* How much can be said now. What came along with a program may be more than the other end takes at once; one
- * that leaves says all. */
+/*
+ * Returns how many bytes may be sent now. Data carried over from a migration can exceed the other endpoint's
+ * window, so the window is enforced here. A flow whose guest is leaving the node ignores the window and sends
+ * everything.
+ */
 static size_t sendable_bytes(const struct flow *flow) {
     const struct sender *sender = &flow->channel.sender;
     uint64_t end = sender_end(sender), window_end = sender->base + WINDOW_BYTES;
@@ -337,7 +381,7 @@ static size_t sendable_bytes(const struct flow *flow) {
     return end > sender->sent ? (size_t)(end - sender->sent) : 0;
 }
 
-/* Returns whether there is more. */
+/* Sends at most one DATA message, followed by EOF if due. Returns true if more data can be sent now. */
 static bool send_flow_data(struct flow *flow) {
     struct sender *sender = &flow->channel.sender;
     if (!sender->linked || sender->reader_closed) return false;
@@ -353,7 +397,7 @@ static bool send_flow_data(struct flow *flow) {
         sender->sent += size;
     }
     if (sender->sent < sender_end(sender)) return sendable_bytes(flow) > 0;
-    /* Its connection was reset: it is lost when all that came before has been delivered. */
+    /* The local connection was reset. Abort the flow only after all earlier data has been acknowledged. */
     if (flow->channel.failed && sender->eof) {
         flow->is_aborted = sender->ring.length == 0;
         return false;
@@ -363,7 +407,10 @@ static bool send_flow_data(struct flow *flow) {
     return false;
 }
 
-/* Each message wakes the other end: who answers what it has been sent says so with the answer. */
+/*
+ * Returns true if the acknowledgment can wait. Every message wakes the other endpoint, so in request-response
+ * traffic the acknowledgment is sent together with the response.
+ */
 static bool can_delay_ack(const struct flow *flow) {
     const struct sender *sender = &flow->channel.sender;
     const struct receiver *receiver = &flow->channel.receiver;
@@ -384,12 +431,18 @@ int send_delayed_acks(void) {
     return 0;
 }
 
-/* Returns whether there is more. */
+/*
+ * Sends the flow's pending control messages and at most one DATA message. Returns true if more data can be
+ * sent now.
+ */
 static bool send_flow(struct flow *flow) {
     struct receiver *receiver = &flow->channel.receiver;
     send_open_message(flow);
     if (!flow->is_answered || flow->error != 0) return false;
-    /* The end counts as one byte more. What the program wrote on an earlier host is none of this one's. */
+    /*
+     * In acknowledgments, EOF counts as one extra byte. Bytes that the guest wrote on an earlier node are not
+     * acknowledged, because the current remote endpoint did not send them.
+     */
     bool is_end = receiver->eof && receiver->ring.length == 0 && !flow->is_eof_ack_sent;
     bool is_from_this_node = receiver->ring.length <= receiver->received;
     bool needs_ack = is_from_this_node && is_ack_due(receiver);
@@ -413,7 +466,10 @@ void flush_flow(struct flow *flow) {
     while (send_flow(flow)) continue;
 }
 
-/* A reset would take away what the program's socket has not got yet. */
+/*
+ * Carries out pending resets once the socket's send queue is empty or the grace period has expired. An
+ * immediate reset would discard data that has not yet reached the guest's socket.
+ */
 static void finish_resets(void) {
     for (struct flow *flow = reset_count > 0 ? newest_entry : NULL; flow != NULL; flow = flow->older) {
         int unsent = 0;

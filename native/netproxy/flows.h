@@ -1,11 +1,15 @@
-/* The flows of one end: what its sockets give and take, and what the other end must hear of them. */
+/*
+ * Flows of krg-netproxy. A flow is one proxied connection of a guest (a process that runs away from its home
+ * node). The home endpoint holds the real socket, and the remote endpoint holds a socket connected to the
+ * guest. Both endpoints relay the bytes over one shared TLS link; see docs/design/network-proxy.md.
+ */
 #pragma once
 #include "netproxy/link.h"
 #include "streams/channel.h"
 
 #include <stddef.h>
 
-/* Who waits for a descriptor; epoll(7) gives it back. */
+/* Callback for a watched descriptor. A pointer to this struct is stored in epoll's `data.ptr`. */
 struct event_handler {
     void (*handle)(struct event_handler *self, uint32_t events);
 };
@@ -14,91 +18,119 @@ struct flow {
     struct event_handler handler;
     uint32_t id;
     struct endpoints endpoints;
-    bool is_initiator; /* by this end */
-    bool is_answered;  /* by who was asked */
-    int error;         /* the answer */
-    bool is_open_sent; /* question or answer, over the present link */
-    bool is_aborted;   /* to be told; then it is forgotten */
+    bool is_initiator; /* this endpoint requested the flow */
+    bool is_answered;  /* the open request has been answered */
+    int error;         /* the answer: 0 or an errno */
+    bool is_open_sent; /* request or answer sent on the current link */
+    bool is_aborted;   /* send RESET, then free the flow */
     long long
-        reset_deadline_ms; /* until then its socket may deliver what it has, and is reset; 0: it is not */
+        reset_deadline_ms; /* time when a pending reset stops waiting for data delivery; 0: none */
     struct channel channel;
-    struct event_handler connect_handler; /* of who connects it */
-    int socket;     /* that is not open yet: it connects, or waits for the answer; else -1 */
-    bool is_shared; /* others may have it open, too, for a while */
-    int watched_fd; /* a copy that is waited for instead then; else -1 */
+    struct event_handler connect_handler; /* handles completion of a non-blocking connect */
+    int socket;     /* socket that is still connecting or awaiting the answer; else -1 */
+    bool is_shared; /* other processes may hold the socket for a while */
+    int watched_fd; /* if is_shared, a duplicate that epoll watches instead; else -1 */
     bool is_watched;
-    uint32_t events;           /* of epoll(7), that it waits for */
-    bool is_eof_acked;         /* by the other end */
-    bool is_eof_ack_sent;      /* that this end has heard its */
-    bool has_delayed_ack;      /* which can wait for data to go with */
-    unsigned char packet[128]; /* how the program has asked for it, at the host; the name of a service */
+    uint32_t events;           /* current epoll event mask */
+    bool is_eof_acked;         /* the other endpoint acknowledged our EOF */
+    bool is_eof_ack_sent;      /* we acknowledged the other endpoint's EOF */
+    bool has_delayed_ack;      /* an acknowledgment is waiting for data to accompany */
+    unsigned char packet[128]; /* the guest's SYN (remote endpoint), or the name of a Unix service */
     size_t packet_size;
     bool is_queued;
-    uint32_t tree_pid; /* of the program, when it is on its way to another node; else 0 */
-    /* Nothing is done with the socket: the end of the one that a program leaves behind is not that of its
-     * next. */
+    uint32_t tree_pid; /* root PID of the guest's process tree while it migrates; else 0 */
+    /*
+     * No I/O is done on the socket. A flow is paused during a migration, because closing the socket that the
+     * guest leaves behind must not end the connection that continues on the next node.
+     */
     bool is_paused;
-    bool is_peer_read_closed; /* the other end has said that nobody reads any more */
-    bool is_unaccepted;       /* it has not accepted the connection there */
-    struct ring unread;       /* at home: what it had not read there */
+    bool is_peer_read_closed; /* the other endpoint sent MESSAGE_READ_CLOSED */
+    bool is_unaccepted;       /* the migrating guest had not accepted the connection */
+    struct ring unread;       /* home endpoint: data that the migrating guest had not read */
     struct flow *next_queued, *older, *newer;
 };
 
-/* What a program that leaves has written and the home has not delivered yet comes all at once. With more it
- * does not leave. */
+/*
+ * When a guest leaves a node, all data that the guest has written and that the home endpoint has not yet
+ * delivered is sent at once. A guest with more than this many such bytes on one connection cannot leave.
+ */
 enum { MAX_QUEUED_BYTES = 8 << 20 };
 
+/* The TLS link to the other endpoint. */
 extern struct link peer;
 
-/* `first_id`: 1 at home, 2 at the host, so that they never take the same. */
+/*
+ * `first_id` is 1 in the home endpoint and 2 in the remote endpoint. The endpoints then allocate odd and even
+ * flow IDs respectively, which never collide.
+ */
 void init_flows(int epoll_fd, uint32_t first_id);
 
-/* A flow that this end asks for, or that the other has asked for as `id` (NULL: that makes no sense). */
+/* Creates a flow and schedules the open request to the other endpoint. Returns NULL if no flow ID is free. */
 struct flow *initiate_flow(const struct endpoints *endpoints);
+/*
+ * Creates the flow that the other endpoint has requested. Returns NULL if `id` is invalid or already in use.
+ */
 struct flow *accept_flow(uint32_t id, const struct endpoints *endpoints);
+/* Returns NULL if no flow has this ID. */
 struct flow *find_flow(uint32_t id);
 
-/* Of all flows; the next one is `older`. */
+/* Returns the head of the list of all flows, or NULL. Follow `older` to iterate. */
 struct flow *newest_flow(void);
 
-/* The one that joins these. */
+/* Returns the flow with these local and remote addresses, or NULL. */
 struct flow *find_flow_by_endpoints(const struct endpoints *endpoints);
 
-/* Whoever was asked answers: from now on bytes go both ways between the link and this socket, which is taken
- * over. Or it cannot be (`fd` -1), and why. */
+/*
+ * Answers the other endpoint's open request. On success (`error` is 0), the flow takes ownership of `fd` and
+ * starts relaying; pass -1 to attach the socket later. On failure, `fd` is -1 and `error` is an errno.
+ */
 void answer_flow(struct flow *flow, int fd, int error);
 
-/* The other end has answered that it can be; this is the socket here. */
+/*
+ * Starts relaying through `fd`, after the other endpoint has accepted our open request. Takes ownership of
+ * `fd`.
+ */
 void start_flow(struct flow *flow, int fd);
 
-/* The socket of a flow that was answered without one: others may still have it. */
+/* Gives a socket to a flow that was answered without one. Other processes may still hold the socket. */
 void attach_flow_socket(struct flow *flow, int fd);
 
-/* Nothing is read from its socket or written to it, or it is again. */
+/* Suspends or resumes all reads and writes on the flow's socket. */
 void set_flow_paused(struct flow *flow, bool paused);
 
-/* Its program goes on elsewhere, with its socket: here it is forgotten. */
+/*
+ * Ends the flow without resetting the connection, because the socket has been handed over and stays in use
+ * elsewhere.
+ */
 void detach_flow(struct flow *flow);
 
-/* It ends at once, as a connection that is reset. */
+/* Ends the flow immediately and resets its connection. */
 void abort_flow(struct flow *flow);
 void abort_all_flows(void);
 
-/* Something is to be said of it. */
+/* Queues the flow for send_scheduled_flows(), because the flow may have messages to send. */
 void schedule_flow(struct flow *flow);
 
-/* Handles a message about the bytes of a flow. */
+/* Handles a stream message: DATA, ACK, RESYNC, EOF, READ_CLOSED or RESET. */
 void handle_flow_message(enum message type, uint32_t id, struct reader *reader);
 
-/* Over a new link all is said again. */
+/*
+ * Call after the link has reconnected. Reports each flow's receive offset and repeats the messages that may
+ * have been lost.
+ */
 void resync_flows(void);
 
-/* Says all that is due of one, whatever room the link has. */
+/* Queues all pending messages of the flow on the link, ignoring link_has_capacity(). */
 void flush_flow(struct flow *flow);
 
-/* Acknowledges what has waited for long enough. Returns after how many milliseconds to do so again; -1:
- * nothing waits. */
+/*
+ * Schedules the delayed acknowledgments whose time has come. Returns the milliseconds until the next call is
+ * needed, or -1 if no acknowledgment is waiting.
+ */
 int send_delayed_acks(void);
 
-/* Says what is due, as long as the link has room. */
+/*
+ * Sends the pending messages of scheduled flows, round robin, while the link has capacity. Frees the flows
+ * that have ended.
+ */
 void send_scheduled_flows(void);

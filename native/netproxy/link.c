@@ -1,4 +1,7 @@
-/* The link between both ends: messages over TLS, without waiting. */
+/*
+ * The link between the home endpoint and the remote endpoint of krg-netproxy: non-blocking exchange of
+ * length-prefixed messages (protocol.h) over one TLS connection.
+ */
 #include "netproxy/link.h"
 
 #include <poll.h>
@@ -6,7 +9,10 @@
 #include <unistd.h>
 
 enum { QUEUE_BYTES = 1 << 18, INPUT_BYTES = 1 << 20 };
-/* Who does not hear what it is told is not heard either: a question of nine bytes has an answer of 90 KB. */
+/*
+ * Stop reading while this much output is queued. Otherwise an endpoint that sends requests but never reads
+ * could exhaust our memory: a 9-byte request can have a 90 KB reply.
+ */
 enum { BACKPRESSURE_BYTES = 1 << 23 };
 
 static bool is_backpressured(const struct link *link) {
@@ -46,7 +52,7 @@ bool link_has_capacity(const struct link *link) {
     return link->is_established && link->output.length < QUEUE_BYTES;
 }
 
-/* False: what came makes no sense. */
+/* Passes each complete buffered message to `handle`. Returns false on a protocol violation. */
 static bool dispatch_messages(struct link *link, message_handler *handle) {
     size_t at = 0;
     while (link->input_length - at >= MESSAGE_HEADER_BYTES && !is_backpressured(link)) {
@@ -57,10 +63,11 @@ static bool dispatch_messages(struct link *link, message_handler *handle) {
         struct reader message = read_block(&reader, length);
         enum message type = read_u8(&message);
         uint32_t flow = read_u32(&message);
-        if (type == MESSAGE_HELLO && link->has_hello) return false; /* the agent hears of each */
+        /* each HELLO is reported to the agent, so allow only one */
+        if (type == MESSAGE_HELLO && link->has_hello) return false;
         link->has_hello = link->has_hello || type == MESSAGE_HELLO;
         handle(type, flow, &message);
-        if (link->fd < 0) return true; /* whoever handled it has closed the link */
+        if (link->fd < 0) return true; /* the handler closed the link */
         at += sizeof length + length;
     }
     link->input_length -= at;
@@ -68,7 +75,10 @@ static bool dispatch_messages(struct link *link, message_handler *handle) {
     return true;
 }
 
-/* What comes while it is at it poll(2) tells of. */
+/*
+ * Reads and dispatches messages until OpenSSL's buffer is empty. Data that reaches the socket in the meantime
+ * is left for the next poll. Returns false if the link is broken.
+ */
 static bool receive(struct link *link, message_handler *handle) {
     for (bool is_first = true;; is_first = false) {
         if (!dispatch_messages(link, handle)) return false;
@@ -105,12 +115,14 @@ enum tls_result link_handshake(struct link *link) {
 
 bool link_transfer(struct link *link, bool is_ready, message_handler *handle) {
     if (link->fd < 0) return false;
-    if (link->input == NULL) link->input = malloc(INPUT_BYTES); /* strangers get none */
+    /* not allocated for unauthenticated clients */
+    if (link->input == NULL) link->input = malloc(INPUT_BYTES);
     if (link->input == NULL) kill_self();
     bool ok = !is_ready || receive(link, handle);
     if (is_ready) link->has_unhandled = is_backpressured(link);
     if (ok && (link->fd < 0 || send_queue(link))) {
-        if (link->has_unhandled && !is_backpressured(link)) link->events |= POLLOUT; /* at once */
+        /* wake up immediately to handle the backlog */
+        if (link->has_unhandled && !is_backpressured(link)) link->events |= POLLOUT;
         return link->fd >= 0;
     }
     link_close(link);

@@ -1,4 +1,7 @@
-/* The link between both ends: messages over TLS, without waiting. */
+/*
+ * The link between the home endpoint and the remote endpoint of krg-netproxy: non-blocking exchange of
+ * messages (protocol.h) over one TLS connection.
+ */
 #pragma once
 #include "lib/byte-queue.h"
 #include "lib/frames.h"
@@ -6,36 +9,48 @@
 #include "tls/tls.h"
 
 struct link {
-    int fd; /* -1: there is none */
+    int fd; /* -1: closed */
     SSL *session;
-    bool is_established; /* hands */
-    bool has_hello;      /* by the other end */
-    bool has_unhandled;  /* messages may have come that nothing was done with */
+    bool is_established; /* the TLS handshake is complete */
+    bool has_hello;      /* MESSAGE_HELLO has been received */
+    bool has_unhandled;  /* backpressure may have left input undispatched */
     bool keeps_descriptor;
-    short events; /* of poll(2), to wait for */
+    short events; /* poll(2) events to wait for */
     struct ring output;
     unsigned char *input;
     size_t input_length;
 };
 
-/* Of a message: its type, its flow, and the rest. */
+/*
+ * Handles one received message. `flow` is the ID of the proxied connection, or 0, and `reader` holds the
+ * payload.
+ */
 typedef void message_handler(enum message type, uint32_t flow, struct reader *reader);
 
-/* Shakes hands over a connected, non-blocking socket. */
+/* Starts a TLS session on a connected, non-blocking socket. Call link_handshake() next. */
 void link_open(struct link *link, SSL_CTX *context, int fd, bool server);
 
-/* Forgets what was not sent. The descriptor of one that `keeps_descriptor` stays open. */
+/* Closes the link and discards unsent messages. The socket stays open if `keeps_descriptor` is set. */
 void link_close(struct link *link);
 
-/* Goes on with the handshake; what breaks is closed. */
+/* Advances the TLS handshake. Closes the link if the handshake fails. */
 enum tls_result link_handshake(struct link *link);
 
-/* Sends what was said, and receives if poll(2) has found it ready. False: it broke and is closed. */
+/*
+ * Sends queued messages, and receives messages if `is_ready` (poll reported the socket). Returns false if the
+ * link has broken and is closed.
+ */
 bool link_transfer(struct link *link, bool is_ready, message_handler *handle);
 
-/* Without a link it goes nowhere. */
+/*
+ * Queues a message whose payload is `head` followed by `data`. The message is dropped if the link is not
+ * established.
+ */
 void link_send(struct link *link, enum message type, uint32_t flow, const void *head, size_t head_size,
                const void *data, size_t size);
 
-/* Whether more data shall be queued: queues stay short, so that what is due first goes first. */
+/*
+ * Returns true if more bulk data should be queued. The queue is kept short so that new messages do not wait
+ * behind a long backlog.
+ */
 bool link_has_capacity(const struct link *link);

@@ -1,5 +1,7 @@
-/* On which ports programs hear: asked of the kernel by sock_diag(7), which sees what a program
- * has opened without being told. */
+/*
+ * Discovers for krg-netproxy which ports are bound in a network namespace. Programs do not announce their
+ * ports, so the proxy queries the kernel with sock_diag(7).
+ */
 #include "netproxy/listening-ports.h"
 
 #include "lib/sock-diag.h"
@@ -12,10 +14,10 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { FAMILIES = 2, LOOPBACK = 1 /* its number in each network namespace */ };
+enum { FAMILIES = 2, LOOPBACK = 1 /* interface index of `lo` in every network namespace */ };
 
 static int diag_fd;
-/* How many sockets there are that have a port. */
+/* /proc/net/sockstat and sockstat6, which count the sockets that have a port. */
 static int sockstat_fds[FAMILIES];
 
 bool init_listening_ports(void) {
@@ -25,7 +27,7 @@ bool init_listening_ports(void) {
     return diag_fd >= 0;
 }
 
-/* The number behind `name`, such as "TCP: inuse "; else -1. */
+/* Returns the number that follows `name` (such as "TCP: inuse ") in `text`, or -1. */
 static long number_after(const char *text, const char *name) {
     const char *at = strstr(text, name);
     return at == NULL ? -1 : strtol(at + strlen(name), NULL, 10);
@@ -50,7 +52,10 @@ bool have_ports_changed(void) {
     return changed;
 }
 
-/* All that is heard comes by another device (network/host/taken-ports.c). */
+/*
+ * Recognizes the port reservations of remote/port-reservations.c, which are bound to the loopback device.
+ * Real traffic arrives through the TUN device instead.
+ */
 static bool is_port_placeholder(const struct inet_diag_msg *socket) {
     return socket->id.idiag_if == LOOPBACK;
 }

@@ -1,15 +1,20 @@
-/* On which ports programs hear, in a room or at home. */
+/*
+ * Discovers for krg-netproxy which ports are bound, either on the home node or in a sandbox (the namespaces
+ * in which migrated processes run on a remote node).
+ */
 #pragma once
 #include "netproxy/protocol.h"
 
 #include <stddef.h>
 
-/* In the network namespace to ask about. */
+/* Call inside the network namespace to be inspected. Returns false if sock_diag(7) is unavailable. */
 bool init_listening_ports(void);
 
-/* Whether more or fewer sockets have a port than at the last call. Cheaper than a list; of one
- * that has taken the place of another it says nothing. */
+/*
+ * Returns true if the number of sockets with a port has changed since the last call. This check is cheaper
+ * than listing the ports, but misses a socket that has replaced another.
+ */
 bool have_ports_changed(void);
 
-/* Fills in those that there are in a room; returns how many. */
+/* Lists the sandbox's listening TCP ports and bound UDP ports, up to `max`. Returns the count. */
 size_t list_listening_ports(struct port *ports, size_t max);

@@ -1,12 +1,19 @@
-/* krg-netproxy: one end of the network that programs have wherever they run, which is their home's. `home`
- * has the sockets, `host` what programs see. Both go on when the agent is gone. */
+/*
+ * krg-netproxy gives migrated processes the network of their home node (the node where they started),
+ * wherever they run. The agent (krgd) starts two endpoints. Mode `home` runs on the home node and owns the
+ * real sockets. Mode `remote` runs on the remote node and provides the network that the processes see. Both
+ * endpoints keep running if the agent exits. See docs/design/network-proxy.md.
+ */
 #include "lib/errors.h"
 #include "netproxy/home/home.h"
 #include "netproxy/remote/remote.h"
 
 #include <string.h>
 
-/* By its ID the next agent knows whose it is. */
+/*
+ * The ID argument is unused here. A restarted agent reads the ID from the command line to identify the
+ * process.
+ */
 int main(int argc, char **argv) {
     program_name = "krg-netproxy";
     if (argc == 3 && strcmp(argv[1], "home") == 0) run_home();

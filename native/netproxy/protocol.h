@@ -1,63 +1,90 @@
-/* What both ends say to each other: messages about flows, each a connection of a program's. Whatever is said
- * of a flow can be said again over a new link. */
+/*
+ * Wire protocol between the two endpoints of krg-netproxy. The home endpoint owns the real sockets on the
+ * home node, and the remote endpoint runs beside the guests (migrated processes). Most messages concern a
+ * flow, which is one proxied connection of a guest. Every message about a flow can safely be repeated after
+ * the link reconnects.
+ */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 
-/* A message has u32 length of what follows, u8 type and u32 flow (0: none) before it. */
+/*
+ * Message types. Each message starts with a u32 length of the rest, a u8 type and a u32 flow ID (0: no flow).
+ * A "home:" or "remote:" prefix below names the sender; other messages go in both directions.
+ */
 enum message {
-    MESSAGE_HELLO = 1,   /* u64 session: the first over each link, both ways */
-    MESSAGE_CONNECT,     /* host: struct ends; the program wants to be connected */
-    MESSAGE_ACCEPTED,    /* home: struct ends; somebody wants to be connected with the program */
-    MESSAGE_OPENED,      /* i32: 0, or why not (errno) */
-    MESSAGE_RESYNC,      /* u64 bytes received: an old flow over a new link */
-    MESSAGE_DATA,        /* u64 offset, bytes */
-    MESSAGE_ACK,         /* u64 offset up to which all was written */
-    MESSAGE_EOF,         /* u64 offset behind which nothing comes */
-    MESSAGE_READ_CLOSED, /* nobody reads any more */
-    MESSAGE_RESET,       /* there is no such flow any more */
-    MESSAGE_PORTS, /* host: struct port each, all on which programs hear; home: those of them that it holds */
-    MESSAGE_DATAGRAM,    /* struct ends, bytes */
-    MESSAGE_UNREACHABLE, /* home: i32 errno, struct ends of a datagram */
-    MESSAGE_UNREAD, /* host: u64 offset, bytes that the program has not read and that nobody will send again
-                     */
-    MESSAGE_DEPARTURE, /* host: struct parted, the program leaves; home: it has all that there was to say */
-    MESSAGE_DEPARTURE_CANCELED, /* both ways: the program has not left */
-    MESSAGE_PORT_DEPARTURE,     /* both ways: struct parted, struct port, which takes nobody any more */
-    MESSAGE_SERVICES,           /* host: which are there? home: their names, each with its NUL */
-    MESSAGE_LOG,  /* host: what a program has written to the system's log; home: one is written there */
-    MESSAGE_ECHO, /* both ways: struct ends, whose ports are the number of who asks, and an ICMP message */
-    MESSAGE_USED_PORTS, /* host: which ports are taken? home: u32 user, u32 how many were said before, u32 of
-                      all, struct port each, on which others hear */
-    MESSAGE_ECHO_ERROR, /* home: i32 errno, what was asked (MESSAGE_ECHO) */
+    MESSAGE_HELLO = 1,   /* u64 session ID; the first message on each link */
+    MESSAGE_CONNECT,     /* remote: struct endpoints, optional service name; a guest connects */
+    MESSAGE_ACCEPTED,    /* home: struct endpoints; a client connects to a guest */
+    MESSAGE_OPENED,      /* i32 result of CONNECT or ACCEPTED: 0 or an errno */
+    MESSAGE_RESYNC,      /* u64 bytes received; resumes a flow on a new link */
+    MESSAGE_DATA,        /* u64 offset, data */
+    MESSAGE_ACK,         /* u64 offset up to which data was written to the socket */
+    MESSAGE_EOF,         /* u64 offset at which the stream ends */
+    MESSAGE_READ_CLOSED, /* the reader has closed; stop sending */
+    MESSAGE_RESET,       /* the flow no longer exists */
+    /*
+     * An array of struct port. remote: all ports of the guests. home: the ports that it has bound for them.
+     */
+    MESSAGE_PORTS,
+    MESSAGE_DATAGRAM,    /* struct endpoints, UDP payload */
+    MESSAGE_UNREACHABLE, /* home: i32 errno, struct endpoints of an undeliverable datagram */
+    /*
+     * remote: u64 offset, then data that a departing guest has not read and that the original sender will not
+     * retransmit.
+     */
+    MESSAGE_UNREAD,
+    /*
+     * struct departure. remote: the guest is leaving the node. home: confirms that all of the flow's data has
+     * arrived.
+     */
+    MESSAGE_DEPARTURE,
+    MESSAGE_DEPARTURE_CANCELED, /* the guest stays on the node after all */
+    /* struct departure, struct port. remote: pause forwarding on this port. home: confirms. */
+    MESSAGE_PORT_DEPARTURE,
+    MESSAGE_SERVICES,           /* remote: requests the Unix services. home: their NUL-terminated names. */
+    MESSAGE_LOG,  /* remote: a guest's syslog message. home: acknowledges one message. */
+    /* struct endpoints, whose local port is the ping identifier, then an ICMP echo request or reply. */
+    MESSAGE_ECHO,
+    /*
+     * remote: requests the ports that other processes use on the home node. home: u32 UID, u32 index of the
+     * first port in this message, u32 total count, then an array of struct port.
+     */
+    MESSAGE_USED_PORTS,
+    MESSAGE_ECHO_ERROR, /* home: i32 errno, then the payload of the failed MESSAGE_ECHO */
 };
 
 enum { MESSAGE_HEADER_BYTES = 9, MAX_MESSAGE_BYTES = 1 << 17 };
 
-/* Taken ports: of one message, and at most. */
+/* Limits for MESSAGE_USED_PORTS: ports per message, and ports in total. */
 enum { PORTS_PER_MESSAGE = 4096, MAX_USED_PORTS = 4 * PORTS_PER_MESSAGE };
 
-/* Of the system's log: of one message, and how many the home may not have answered yet. */
+/* Limits for syslog forwarding: the size of one message, and the number of unacknowledged messages. */
 enum { MAX_LOG_BYTES = 1 << 16, MAX_LOG_MESSAGES = 64 };
 
 enum { FAMILY_UNIX = 1 };
 
-/* The place of a socket. */
+/* A socket address in wire format. */
 struct address {
-    uint8_t family; /* 4 or 6; FAMILY_UNIX: service_place() */
+    uint8_t family; /* 4, 6 or FAMILY_UNIX (see service_address()) */
     uint8_t padding;
-    uint16_t port; /* in the order of the network */
+    uint16_t port; /* network byte order */
     uint8_t bytes[16];
 };
 
-/* As the program sees them. */
+/* The two addresses of a connection or datagram. `local` is the guest's side. */
 struct endpoints {
     struct address local, remote;
 };
 
-/* An end of a connection with a service in /run. Local, `number` is the inode of the host's socket. Remote,
- * it is that of the last host's, from where this `unit` has brought the connection; both 0: it is new. */
+/*
+ * Builds the pseudo-address of one side of a connection to a Unix socket service in /run.
+ *
+ * In a local address, `number` is the inode of the remote endpoint's socket. In a remote address, `number` is
+ * the inode that the connection had on the previous node, and `tree_pid` is the root PID of the process tree
+ * that brought the connection along. Both are 0 for a new connection.
+ */
 static inline struct address service_address(uint32_t tree_pid, uint32_t number) {
     struct address address = {.family = FAMILY_UNIX};
     memcpy(address.bytes, &tree_pid, sizeof tree_pid);
@@ -72,18 +99,18 @@ static inline uint32_t service_inode(const struct endpoints *endpoints) {
     return number;
 }
 
-/* Where a program hears. */
+/* A listening TCP port or a bound UDP port. */
 struct port {
     struct address address;
     uint8_t protocol;
     bool ipv6_only; /* IPV6_V6ONLY */
 };
 
-/* A program that is on its way to another host. */
+/* Announces that the guest that owns a flow or port is migrating to another node. */
 struct departure {
-    uint64_t sent;          /* bytes that it has written here */
-    uint32_t tree_pid;      /* the PID of its unit; 0 of a port: it does not leave after all */
-    uint32_t is_unaccepted; /* it has not accepted the connection yet */
+    uint64_t sent;          /* total bytes that the guest wrote on this node */
+    uint32_t tree_pid;      /* root PID of the guest's process tree; for a port, 0 cancels */
+    uint32_t is_unaccepted; /* the guest has not accepted the connection yet */
 };
 
 static inline bool is_same_address(const struct address *left, const struct address *right) {

@@ -1,15 +1,21 @@
-/* Services that are heard on in the home's /run, by their names there. */
+/*
+ * Names of the Unix socket services that krg-netproxy offers to migrated processes. A service's name is the
+ * path of its socket relative to the home node's /run.
+ */
 #pragma once
 #include <stdbool.h>
 #include <string.h>
 
-/* With the NUL. */
+/* Includes the terminating NUL. */
 enum { MAX_SERVICE_NAME_BYTES = 100 };
 
-/* Where the system's log is to be found from /dev/log. */
+/* The syslog socket, to which /dev/log points. */
 #define LOG_SERVICE "systemd/journal/dev-log"
 
-/* What belongs to a user's session is not for other nodes, and krg's own is each node's. */
+/*
+ * Returns true if a service with this name may be offered. Sockets of user sessions (user/) must not be
+ * exposed to other nodes, and each node has its own krg sockets (krg*).
+ */
 static inline bool is_service_name(const char *name) {
     return *name != '\0' && *name != '/' && strlen(name) < MAX_SERVICE_NAME_BYTES &&
            strstr(name, "..") == NULL && strncmp(name, "user/", 5) != 0 && strncmp(name, "krg", 3) != 0;

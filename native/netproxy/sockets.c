@@ -1,4 +1,7 @@
-/* What kind of socket a program has, and where programs hear. */
+/*
+ * Socket helpers for both endpoints of krg-netproxy: inspecting a program's socket, reading a socket's error
+ * queue, and listing bound ports with sock_diag(7).
+ */
 #include "netproxy/sockets.h"
 
 #include "lib/sock-diag.h"

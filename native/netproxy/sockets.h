@@ -1,4 +1,7 @@
-/* Addresses of the wire as the kernel has them. */
+/*
+ * Socket helpers for both endpoints of krg-netproxy, including the conversion between wire addresses
+ * (protocol.h) and the kernel's socket addresses.
+ */
 #pragma once
 #include "netproxy/protocol.h"
 
@@ -13,7 +16,7 @@ union socket_address {
     struct sockaddr_storage storage;
 };
 
-/* Returns its length. */
+/* Returns the length of the socket address. */
 static inline socklen_t to_sockaddr(const struct address *address, union socket_address *socket_address) {
     memset(socket_address, 0, sizeof *socket_address);
     if (address->family == 4) {
@@ -28,7 +31,7 @@ static inline socklen_t to_sockaddr(const struct address *address, union socket_
     return sizeof socket_address->ipv6;
 }
 
-/* What came over IPv4 to a socket of both families has an address of IPv4. */
+/* An IPv4-mapped IPv6 address, as reported by a dual-stack socket, becomes a plain IPv4 address. */
 static inline struct address from_sockaddr(const union socket_address *socket_address) {
     struct address address = {.family = 4};
     if (socket_address->any.sa_family == AF_INET) {
@@ -50,24 +53,29 @@ static inline int family_of(const struct address *address) {
     return address->family == 4 ? AF_INET : AF_INET6;
 }
 
-/* Whether this socket is one that others begin to talk to, not a connection. */
+/* Returns true for a listening stream socket or any datagram socket, and false for a connection. */
 bool is_listening_socket(int fd);
 
-/* Where it hears, as sock_diag(7) says it. False with errno. */
+/* Reads the socket's bound port, in the same form as list_ports(). Returns false with errno on failure. */
 bool read_socket_port(int fd, struct port *port);
 
-/* Whom a connection joins. False with errno. */
+/* Reads the local and remote addresses of a connected socket. Returns false with errno on failure. */
 bool read_socket_endpoints(int fd, struct endpoints *endpoints);
 
-/* Has what was sent by it and does not arrive come back to take_error(). */
+/* Makes undeliverable datagrams available to read_error_queue(). */
 void enable_error_queue(int fd, bool is_ipv6);
 
-/* Reads one such message, and where it should have gone. Returns its size; -1: there is none. `*error`: why,
- * an errno; 0: that is not said. */
+/*
+ * Reads one undeliverable datagram and its destination from the socket's error queue. Sets `*error` to the
+ * reason, an errno, or to 0 if the reason is unknown. Returns the datagram's size, or -1 if the queue is
+ * empty.
+ */
 ssize_t read_error_queue(int fd, void *bytes, size_t size, union socket_address *remote, int *error);
 
 typedef bool socket_filter(const struct inet_diag_msg *socket);
 
-/* Lists where sockets of this protocol hear, in the network namespace in which `diagnosis` was opened
- * (lib/sock-diag.h), but for those that it `leaves_out`. Returns how many. */
+/*
+ * Lists up to `max` listening TCP ports or bound UDP ports, in the network namespace in which `diag_fd` was
+ * opened (lib/sock-diag.h). Skips the sockets for which `is_excluded` returns true. Returns the count.
+ */
 size_t list_ports(int diag_fd, uint8_t protocol, socket_filter *is_excluded, struct port *ports, size_t max);

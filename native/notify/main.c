@@ -1,6 +1,8 @@
-/* krg-notify: tells systemd what the agent says on standard input, a line for each message, tabs between
- * its assignments (sd_notify(3)). Node.js has no Unix datagrams. Ends with its input, so that the last
- * word of an agent that is gone is told, too. */
+/*
+ * krg-notify: forwards the agent's sd_notify(3) messages to systemd, because Node.js has no Unix datagram
+ * sockets. Each line on standard input is one message, with tabs between the assignments. The program exits
+ * only at end of input, so the last message of an agent that has exited is still delivered.
+ */
 #include "lib/errors.h"
 
 #include <errno.h>
@@ -32,7 +34,8 @@ static int connect_notify_socket(const char *path) {
 static void send_notification(int fd, char *line, size_t length) {
     for (size_t at = 0; at < length; at++)
         if (line[at] == '\t') line[at] = '\n';
-    while (send(fd, line, length, MSG_NOSIGNAL) < 0) /* The agent starts another one. */
+    /* On failure, exit; the agent starts a new krg-notify. */
+    while (send(fd, line, length, MSG_NOSIGNAL) < 0)
         if (errno != EINTR) die(EXIT_REFUSED, "cannot notify the service manager: %m");
 }
 

@@ -1,6 +1,8 @@
-/* krg-nsenter: runs a command in the PID and mount namespace of a process, and ends as it does. nsenter(1)
- * does the same, ten times as slow: it loads libraries and locales first, and each birth and move waits for
- * that. krg-nsenter PID COMMAND [ARGS...] */
+/*
+ * krg-nsenter PID COMMAND [ARGS...]: runs a command in the PID and mount namespaces of a process, and
+ * terminates with the command's exit code or signal. nsenter(1) does the same but takes ten times as long,
+ * because it loads libraries and locales first, and every remote launch and migration would wait for that.
+ */
 #include "lib/errors.h"
 #include "lib/exec-command.h"
 #include "lib/text-files.h"
@@ -28,10 +30,10 @@ int main(int argc, char **argv) {
     if (argc < 3 || !parse_number(argv[1], 1, 4194304, &pid))
         die(EXIT_USAGE, "usage: krg-nsenter PID COMMAND ARGS...");
     int pid_namespace = open_namespace(pid, "pid"),
-        mount_namespace = open_namespace(pid, "mnt"); /* before /proc is another */
+        mount_namespace = open_namespace(pid, "mnt"); /* open both before setns changes /proc */
     if (setns(pid_namespace, CLONE_NEWPID) != 0 || setns(mount_namespace, CLONE_NEWNS) != 0)
         die(EXIT_REFUSED, "cannot enter the namespaces of process %ld: %m", pid);
-    pid_t child = fork(); /* only children are in the PID namespace */
+    pid_t child = fork(); /* the new PID namespace applies only to children */
     if (child < 0) die(EXIT_REFUSED, "cannot fork: %m");
     if (child == 0) exec_or_die(argv + 2);
     while (waitpid(child, &status, 0) < 0)

@@ -1,5 +1,7 @@
-/* The target's door: who connects must have the right certificate and then the right token, within a few
- * seconds. Refuses everybody else. */
+/*
+ * The TLS listener of `krg-pages fetch`, on the target node of a migration. A client must present the source
+ * node's certificate and then the migration's token, within 5 s. All other clients are rejected.
+ */
 #include "pages/accept.h"
 
 #include "lib/errors.h"
@@ -13,8 +15,8 @@
 #include <unistd.h>
 
 static const long long HANDSHAKE_TIMEOUT_MS = 5000;
-/* As much as serve lets be on the way. */
-static const int BUFFER_BYTES = 1 << 21; /* the kernel doubles it */
+/* The receive buffer matches the amount of data that `krg-pages serve` keeps in flight (4 MiB). */
+static const int BUFFER_BYTES = 1 << 21; /* the kernel doubles the value */
 
 static bool listen_on(struct acceptor *acceptor, const struct sockaddr *address, socklen_t size) {
     int yes = 1;
@@ -29,7 +31,7 @@ static bool listen_on(struct acceptor *acceptor, const struct sockaddr *address,
         return fail("cannot listen: %m");
     if (getsockname(acceptor->listener, (struct sockaddr *)&bound, &bound_size) != 0)
         return fail("cannot listen: %m");
-    acceptor->port = ntohs(bound.sin6_port); /* at the same place in both families */
+    acceptor->port = ntohs(bound.sin6_port); /* same offset in sockaddr_in and sockaddr_in6 */
     return true;
 }
 
@@ -47,8 +49,10 @@ bool acceptor_open(struct acceptor *acceptor, const struct endpoint *endpoint) {
     return fail("address=%.64s: expected a numeric IP address", endpoint->host);
 }
 
-/* A free place, or that of whoever has been silent for longest; NULL while all have shown the right
- * certificate. */
+/*
+ * Returns a free slot, or else the slot of the oldest client that has not completed its TLS handshake.
+ * Returns NULL if every slot holds a client with a valid certificate.
+ */
 static const struct pending_client *find_slot(const struct acceptor *acceptor) {
     const struct pending_client *found = NULL;
     for (const struct pending_client *client = acceptor->clients;
@@ -97,7 +101,10 @@ static bool has_valid_token(const struct pending_client *client, const unsigned 
     return hello && CRYPTO_memcmp(client->hello + sizeof message, token, TOKEN_BYTES) == 0;
 }
 
-/* True when the guest has said who it is. */
+/*
+ * Advances the client's TLS handshake and reads its HELLO message. Returns true when the whole message has
+ * arrived. `peer` is the expected common name.
+ */
 static bool advance_handshake(struct pending_client *client, const char *peer) {
     if (!client->handshake_done) {
         enum tls_result result = tls_handshake(client->session, peer, &client->events);

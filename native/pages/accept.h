@@ -1,5 +1,8 @@
-/* The target's door: who connects must have the right certificate and then the right token, within a few
- * seconds. Refuses everybody else, and whoever says nothing has to make room. */
+/*
+ * The TLS listener of `krg-pages fetch`, on the target node of a migration. A client must present the source
+ * node's certificate and then the migration's token, within 5 s. All other clients are rejected, and a client
+ * that stalls in the TLS handshake is evicted when a new client needs its slot.
+ */
 #pragma once
 #include "pages/endpoint.h"
 #include "pages/link.h"
@@ -10,7 +13,7 @@
 enum { MAX_PENDING_CLIENTS = 16, ACCEPTOR_POLLS = 1 + MAX_PENDING_CLIENTS };
 
 struct pending_client {
-    int fd; /* -1: none */
+    int fd; /* -1: free slot */
     SSL *session;
     short events;
     bool handshake_done;
@@ -27,11 +30,14 @@ struct acceptor {
     struct pending_client clients[MAX_PENDING_CLIENTS];
 };
 
-/* Listens. False with failure(). */
+/* Starts listening and sets `acceptor->port`. Returns false on error, with the reason in failure(). */
 bool acceptor_open(struct acceptor *acceptor, const struct endpoint *endpoint);
 
+/* Fills in ACCEPTOR_POLLS entries for poll(2). */
 void acceptor_watch(const struct acceptor *acceptor, struct pollfd *pollfds);
 
-/* Goes on with those who knock, after poll(2) over what door_watch filled in; true when the link has been
- * opened to the right one. */
+/*
+ * Accepts clients and advances their handshakes, after poll(2) on the entries from acceptor_watch(). Returns
+ * true if a client has authenticated and `link` is now connected to that client.
+ */
 bool acceptor_work(struct acceptor *acceptor, const struct pollfd *pollfds, struct link *link, long long now);

@@ -1,4 +1,9 @@
-/* One address space whose memory is still on its way: what it misses, and which of its threads wait. */
+/*
+ * Address spaces of restored processes whose memory is still arriving (post-copy). Part of `krg-pages fetch`,
+ * on the target node of a migration. For each address space, this module tracks the missing ranges and the
+ * pending page faults, follows fork, mremap, munmap and madvise through userfaultfd events, and installs the
+ * pages that arrive from the source node.
+ */
 #include "pages/address-space.h"
 
 #include "lib/byte-queue.h"
@@ -64,12 +69,15 @@ void spaces_remove_exited(struct spaces *spaces) {
     spaces->count = live_count;
 }
 
-/* Until the kernel has let go of an address space, whoever touches memory there tries again at once and,
- * where the kernel preempts nobody, keeps its CPU: the rest may have to be done on another one. */
+/*
+ * Lets this process run on any CPU. While the kernel releases a userfaultfd, a thread that faults in that
+ * address space retries immediately. On a kernel without preemption that thread keeps its CPU, so the release
+ * may have to finish on another CPU.
+ */
 static void clear_cpu_affinity(void) {
     cpu_set_t all;
     memset(&all, 0xff, sizeof all);
-    sched_setaffinity(0, sizeof all, &all); /* of those that this may use */
+    sched_setaffinity(0, sizeof all, &all); /* the kernel limits the mask to the permitted CPUs */
 }
 
 void spaces_release(struct spaces *spaces) {
@@ -80,16 +88,16 @@ void spaces_release(struct spaces *spaces) {
     }
 }
 
-/* What the kernel says about an address space: faults, and what the program does to its own memory. */
+/* ---- userfaultfd events: page faults, and changes that the process makes to its mappings ---- */
 
-/* A place at the very end of user memory where nothing is ever registered. */
+/* An address at the very end of user space that is never registered with a userfaultfd. */
 static const uint64_t PROBE_ADDRESS = 0x7fffffffe000;
 
 enum { UFFD_BATCH = 32 };
 
 void space_wake(const struct space *space, uint64_t start, uint64_t length) {
     struct uffdio_range range = {.start = start, .len = length};
-    /* Nobody waits there, or the process is gone: both are fine. */
+    /* Errors are harmless: either no thread is waiting in the range, or the process has exited. */
     if (space->uffd >= 0 && ioctl(space->uffd, UFFDIO_WAKE, &range) != 0) return;
 }
 
@@ -104,20 +112,22 @@ static void handle_fault(struct spaces *spaces, struct space *space, uint64_t ad
     spaces->faults++;
     for (int i = 0; i < space->pending_count; i++)
         if (space->pending_faults[i] == page) return;
-    /* With so many at once the thread asks again when its page is woken. */
+    /* If the table is full, wake the thread, which then faults again. */
     if (space->pending_count == MAX_PENDING_FAULTS) space_wake(space, page, KRG_PAGE_BYTES);
     else space->pending_faults[space->pending_count++] = page;
 }
 
-/* The child misses what the parent missed at that moment. */
+/* A forked child lacks the same pages that its parent lacked at the time of the fork. */
 static void handle_fork(struct spaces *spaces, const struct space *parent, int uffd) {
     struct space *child = spaces_add(spaces, parent->image_pid);
     child->uffd = uffd;
     ranges_copy(&child->missing, &parent->missing);
 }
 
-/* Threads that wait in a range whose meaning has changed look again, for their answer may be another one
- * now. */
+/*
+ * Handles munmap and madvise. Threads that wait in the range are woken to repeat their access, whose result
+ * may now be different.
+ */
 static void handle_removal(struct space *space, uint64_t start, uint64_t end) {
     ranges_remove(&space->missing, start, end);
     space_wake(space, start, end - start);
@@ -148,12 +158,18 @@ void space_read_events(struct spaces *spaces, struct space *space) {
     }
 }
 
-/* Puts pages into address spaces where they are still missing. */
+/* ---- installing pages ---- */
 
-/* A program that changes its memory makes us wait for as long as its system call takes; so long none does. */
+/*
+ * A process that changes its mappings blocks UFFDIO_COPY until its system call returns. No such call takes
+ * this long.
+ */
 static const long long FILL_TIMEOUT_MS = 30000;
 
-/* Tries to fill a piece. Returns the bytes at its beginning that are settled; 0 with errno. */
+/*
+ * Copies `bytes` into the range with UFFDIO_COPY. Returns the number of leading bytes that were installed, or
+ * 0 with errno.
+ */
 static uint64_t copy(const struct space *space, const struct range *piece, const unsigned char *bytes) {
     struct uffdio_copy copy = {
         .dst = piece->start, .src = (uintptr_t)bytes, .len = piece->end - piece->start};
@@ -170,26 +186,32 @@ static void resolve_range(struct spaces *spaces, struct space *space, const stru
     else space_wake(space, piece->start, length);
 }
 
-/* One step of filling a piece. False with failure(). */
+/*
+ * Makes one attempt to fill `piece`, which may make partial or no progress. Returns false on a fatal error,
+ * with the reason in failure().
+ */
 static bool fill_piece(struct spaces *spaces, struct space *space, const struct range *piece,
                        const unsigned char *bytes) {
     struct range first = {piece->start, piece->start + KRG_PAGE_BYTES, piece->source};
     uint64_t done = copy(space, piece, bytes);
-    /* A piece may lie in several mappings, which the kernel wants one by one. */
+    /*
+     * A piece may span several mappings, but the kernel fills only one mapping per call. Retry with the first
+     * page alone.
+     */
     if (done == 0 && errno == ENOENT && piece->end > first.end) done = copy(space, &first, bytes);
     if (done > 0) {
         resolve_range(spaces, space, piece, done, true);
         return true;
     }
     switch (errno) {
-    case EAGAIN: /* the program is changing its memory: first hear how */
+    case EAGAIN: /* the process is changing its mappings: read that event first */
         poll(&(struct pollfd){.fd = space->uffd, .events = POLLIN}, 1, 1);
         space_read_events(spaces, space);
         return true;
-    case EEXIST: /* somebody has put a page there */
+    case EEXIST: /* the page is already present */
         resolve_range(spaces, space, piece, KRG_PAGE_BYTES, false);
         return true;
-    case ENOENT: /* nothing is mapped there any more, or nothing of ours */
+    case ENOENT: /* the address is unmapped, or no longer registered */
         spaces->unplaced_pages++;
         resolve_range(spaces, space, piece, KRG_PAGE_BYTES, false);
         return true;
@@ -202,7 +224,7 @@ bool install_pages(struct spaces *spaces, uint32_t image_pid, uint64_t source, c
                    uint64_t length) {
     struct range piece;
     long long stalled_since_ms = 0;
-    /* Spaces may be added on the way: a child that was forked while its parent is being filled. */
+    /* The list can grow during the loop, if a process forks while it is being filled. */
     for (int i = 0; i < spaces->count; i++) {
         struct space *space = spaces->items[i];
         if (space->image_pid != image_pid || space->uffd < 0) continue;
@@ -233,6 +255,6 @@ bool install_zero_page(struct space *space, uint64_t page) {
     if (ioctl(space->uffd, UFFDIO_ZEROPAGE, &zero) == 0) return true;
     if (errno == EAGAIN) return false;
     if (errno == ESRCH) space_mark_exited(space);
-    else space_wake(space, page, KRG_PAGE_BYTES); /* there is a page, or no mapping: the thread will see */
+    else space_wake(space, page, KRG_PAGE_BYTES); /* page already present or unmapped: the thread retries */
     return true;
 }

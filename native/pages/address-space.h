@@ -1,4 +1,10 @@
-/* One address space whose memory is still on its way: what it misses, and which of its threads wait. */
+/*
+ * Address spaces of restored processes whose memory is still arriving (post-copy). Part of `krg-pages fetch`,
+ * on the target node of a migration.
+ *
+ * A "source" address is the address that a page had on the source node; mremap can move the page elsewhere
+ * after the restore. `image_pid` is a process's PID in CRIU's images.
+ */
 #pragma once
 #include "lib/ranges.h"
 
@@ -8,62 +14,74 @@
 enum { MAX_PENDING_FAULTS = 1024 };
 
 struct space {
-    uint32_t image_pid; /* whose memory it is made of; a forked child's is its parent's */
-    int uffd;           /* -1: not here yet */
-    bool exited;        /* the process has ended or become another program */
+    uint32_t image_pid; /* dumped process whose pages fill this space; inherited across fork */
+    int uffd;           /* userfaultfd; -1: not received yet, or closed */
+    bool exited;        /* the process has exited or called execve */
     struct ranges missing;
-    uint64_t pending_faults[MAX_PENDING_FAULTS]; /* pages whose fault is not answered yet */
+    uint64_t pending_faults[MAX_PENDING_FAULTS]; /* addresses of pages with unhandled faults */
     int pending_count;
 };
 
 struct spaces {
     struct space **items;
     int count;
-    int removed_count; /* how many have been forgotten */
+    int removed_count; /* spaces freed by spaces_remove_exited() */
     uint64_t faults, filled_bytes, unplaced_pages;
 };
 
-/* A new one, which belongs to `member`. */
+/* Adds an empty address space whose pages come from the dumped process `image_pid`. */
 struct space *spaces_add(struct spaces *spaces, uint32_t image_pid);
 
-/* The one that CRIU's task of this PID will have. */
+/*
+ * Returns the address space of the process that CRIU restores as `image_pid`, adding the space if necessary.
+ */
 struct space *spaces_find_or_add(struct spaces *spaces, uint32_t image_pid);
 
 uint64_t spaces_missing_bytes(const struct spaces *spaces);
 
-/* Whether any of `member` still misses the page that is at `source` there. */
+/* Returns true if any address space of `image_pid` still lacks the page with the source address `source`. */
 bool spaces_is_missing(const struct spaces *spaces, uint32_t image_pid, uint64_t source);
 
-/* The process is no more: forgets what it missed. */
+/* Marks the process as gone, discards its missing ranges and closes its userfaultfd. */
 void space_mark_exited(struct space *space);
 
-/* Frees those whose process is no more: a program may fork many times. */
+/* Frees the spaces of exited processes, which would accumulate if a program forks many times. */
 void spaces_remove_exited(struct spaces *spaces);
 
-/* Closes every descriptor, which lets the kernel fill what is absent from now on. */
+/* Closes every userfaultfd. From then on, the kernel fills absent pages with zeros. */
 void spaces_release(struct spaces *spaces);
 
-/* What the kernel says about an address space: faults, and what the program does to its own memory. */
+/* ---- userfaultfd events: page faults, and changes that the process makes to its mappings ---- */
 
-/* Reads what there is: faults join the waiting ones, other events take effect at once; fork may add a
- * space. */
+/*
+ * Reads all queued events. Page faults are added to `pending_faults`, and other events take effect
+ * immediately. A fork adds a new space to `spaces`.
+ */
 void space_read_events(struct spaces *spaces, struct space *space);
 
-/* Whether the process is still there; ends the space if not. */
+/* Calls space_mark_exited() if the address space no longer exists. */
 void space_check_alive(struct space *space);
 
-/* Lets threads that wait for a page of the range look again. */
+/* Wakes the threads that wait for a page in the range, so that they repeat their access. */
 void space_wake(const struct space *space, uint64_t start, uint64_t length);
 
-/* Puts pages into address spaces where they are still missing. */
+/* ---- installing pages ---- */
 
-/* Puts `length` bytes that were at `source` in `member` wherever they are missing. False with failure(). */
+/*
+ * Installs `length` bytes from the source address `source` in every address space of `image_pid` that still
+ * lacks them. Returns false on error, with the reason in failure().
+ */
 bool install_pages(struct spaces *spaces, uint32_t image_pid, uint64_t source, const unsigned char *bytes,
                    uint64_t length);
 
-/* The same for pages that are absent at the source: nothing is put there, and a thread that waits gets a
- * zero page. */
+/*
+ * Records that a range has no contents on the source node. No pages are installed; a waiting thread is woken
+ * and gets a zero page on its next fault.
+ */
 void mark_absent(struct spaces *spaces, uint32_t image_pid, uint64_t source, uint64_t length);
 
-/* Puts a zero page to a page that is not missing. False: the kernel wants its events read first. */
+/*
+ * Resolves a fault on a page that is not expected from the source, by mapping a zero page. Returns false if
+ * pending userfaultfd events must be read before a retry.
+ */
 bool install_zero_page(struct space *space, uint64_t page);

@@ -1,5 +1,8 @@
-/* What `criu restore --lazy-pages` says to its lazy-pages daemon, whose place krg-pages takes: a PID and a
- * userfaultfd a task, and in the end that the restore is finished. */
+/*
+ * `krg-pages fetch` takes the place of CRIU's lazy-pages daemon on the target node of a migration. This
+ * module receives the messages that `criu restore --lazy-pages` sends to that daemon: a PID and a userfaultfd
+ * for each restored process, and finally a marker that the restore has finished.
+ */
 #include "pages/criu-socket.h"
 
 #include "lib/errors.h"
@@ -20,14 +23,14 @@ static const uint32_t RESTORE_FINISHED = 0x52535446;
 
 bool criu_listen(struct criu_socket *criu, int directory) {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
-    /* A path through the descriptor is short however deep the directory is. */
+    /* A path through the descriptor fits into sun_path, however long the directory's own path is. */
     snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d/%s", directory, SOCKET_NAME);
     unlinkat(directory, SOCKET_NAME, 0);
     criu->listener = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (criu->listener < 0 || bind(criu->listener, (struct sockaddr *)&address, sizeof address) != 0 ||
         listen(criu->listener, 2) != 0)
         return fail("cannot listen on %s: %m", SOCKET_NAME);
-    /* CRIU may have the rights of a user. Nobody else comes to the directory. */
+    /* CRIU may run as an ordinary user. The mode is safe because nobody else can access the directory. */
     fchmodat(directory, SOCKET_NAME, 0666, 0);
     return true;
 }
@@ -42,14 +45,14 @@ static void close_connection(struct criu_socket *criu) {
     criu->connection = -1;
 }
 
-/* Whether something came; the end of the connection counts as not. */
+/* Returns true if the read returned data. Closes the connection on EOF or an error. */
 static bool check_received(struct criu_socket *criu, ssize_t count) {
     if (count > 0) return true;
     if (count == 0 || (errno != EAGAIN && errno != EINTR)) close_connection(criu);
     return false;
 }
 
-/* A PID (negative for a zombie, which has no memory) or the word that all is restored. */
+/* Receives either a PID (negative for a zombie, which has no memory) or RESTORE_FINISHED. */
 static bool receive_pid(struct criu_socket *criu) {
     uint32_t number;
     if (!check_received(criu, recv(criu->connection, &number, sizeof number, 0))) return false;
@@ -58,7 +61,10 @@ static bool receive_pid(struct criu_socket *criu) {
     return true;
 }
 
-/* To hear of forks takes CAP_SYS_PTRACE: CRIU of a user leaves it to us. Root's has done so, and this fails.
+/*
+ * Enables the userfaultfd's events. Fork events need CAP_SYS_PTRACE, so an unprivileged CRIU leaves
+ * UFFDIO_API to this process (preload/unprivileged.c). A CRIU that runs as root has already made the call,
+ * and the second call fails harmlessly.
  */
 static void enable_uffd_events(int fd) {
     struct uffdio_api api = {.api = UFFD_API,

@@ -1,4 +1,7 @@
-/* What LISTEN and CONNECT have in common: where the other side is, and how each proves who it is. */
+/*
+ * Parses the connection settings that the agent (krgd) gives to both sides of krg-pages, in the LISTEN frame
+ * (fetch) and the CONNECT frame (serve): the address, the TLS credentials and the migration's token.
+ */
 #include "pages/endpoint.h"
 
 #include "lib/errors.h"

@@ -1,4 +1,7 @@
-/* What LISTEN and CONNECT have in common: where the other side is, and how each proves who it is. */
+/*
+ * Connection settings that the agent (krgd) gives to both sides of krg-pages, in the LISTEN frame (fetch) and
+ * the CONNECT frame (serve): the address, the TLS credentials and the migration's token.
+ */
 #pragma once
 #include "pages/messages.h"
 #include "tls/tls.h"
@@ -13,8 +16,11 @@ struct endpoint {
     bool has_token;
 };
 
-/* Takes the pair if it is one of these. False: it is, and makes no sense (failure() is set). */
+/*
+ * Stores one `key=value` setting without copying `value`, and ignores unknown keys. Returns false for an
+ * invalid value, with the reason in failure().
+ */
 bool parse_endpoint(struct endpoint *endpoint, const char *key, const char *value);
 
-/* Whether everything is there that a connection needs. */
+/* Returns true if all credentials and the token are set. Otherwise the reason is in failure(). */
 bool is_endpoint_complete(const struct endpoint *endpoint);

@@ -1,5 +1,11 @@
-/* The target's side of a move: writes image files, and fills the memory of the restored unit. It does not
- * run on with pages missing. */
+/*
+ * `krg-pages fetch`, which the agent (krgd) starts on the target node of a migration. It receives CRIU's
+ * image files from `krg-pages serve` on the source node, and then installs the memory of the restored process
+ * tree (the guest) through userfaultfd.
+ *
+ * The guest must never run with zeros in place of missing pages: if this process fails, the guard (guard.c)
+ * kills the guest. See docs/design/memory-transfer.md.
+ */
 #include "pages/fetch.h"
 
 #include "lib/clock.h"
@@ -13,7 +19,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Whoever starts it connects and says what is to come at once, or is dead. */
+/*
+ * The agent connects and sends LISTEN immediately after starting this program, so after STARTUP_TIMEOUT_MS
+ * the agent is presumed dead. LINGER_TIMEOUT_MS limits the wait for SHUTDOWN after the transfer has
+ * completed.
+ */
 static const long long STARTUP_TIMEOUT_MS = 10000, LINGER_TIMEOUT_MS = 600000, PROGRESS_INTERVAL_MS = 1000,
                        LIVENESS_INTERVAL_MS = 500;
 static const int POLL_ERROR_DELAY_MS = 20;
@@ -34,7 +44,8 @@ static bool handle_message(void *context, const struct message *message, const u
     case MESSAGE_END_IMAGES:
         store_end(&fetch->store, message);
         if (fetch->store.quota_bytes != 0)
-            fetch->fill_allowed = fetch->ranges_known = true; /* nothing is restored from them */
+            /* images with a quota are only stored, so no memory follows */
+            fetch->fill_allowed = fetch->ranges_known = true;
         fetch_handle_frame(fetch, &(struct frame){.type = FRAME_IMAGES_RECEIVED});
         return true;
     case MESSAGE_CHUNK: return decoder_begin(&fetch->decoder, message, payload);
@@ -77,7 +88,7 @@ static void work_on_link(struct fetch *fetch, const struct pollfd *pollfds, long
     static const struct link_handlers HANDLERS = {.message = handle_message, .tail = handle_chunk_data};
     if (acceptor_work(&fetch->acceptor, &pollfds[POLL_ACCEPTOR], &fetch->link, now)) handle_new_link(fetch);
     if (!is_linked(&fetch->link)) return;
-    /* A few messages, then faults want their turn. */
+    /* Handle only a few messages, so that page faults are not delayed. */
     int received = 1;
     for (int i = 0; i < 4 && received > 0; i++) received = link_receive(&fetch->link, &HANDLERS, fetch);
     if (received < 0) return handle_link_lost(fetch);
@@ -126,7 +137,7 @@ static bool has_pending_faults(const struct fetch *fetch) {
     return false;
 }
 
-/* Waits for something to happen; what poll(2) said is good until the next time. */
+/* Blocks until an event or a timeout. The returned poll(2) results are valid until the next call. */
 static const struct pollfd *wait_for_events(struct fetch *fetch) {
     static struct pollfd *pollfds;
     static int capacity;
@@ -149,7 +160,7 @@ static const struct pollfd *wait_for_events(struct fetch *fetch) {
              : has_pending_faults(fetch) ? 1
                                          : 500) < 0 &&
         errno != EINTR)
-        poll(NULL, 0, POLL_ERROR_DELAY_MS); /* more processes than RLIMIT_NOFILE */
+        poll(NULL, 0, POLL_ERROR_DELAY_MS); /* more entries than RLIMIT_NOFILE: avoid spinning */
     return pollfds;
 }
 
@@ -183,8 +194,7 @@ _Noreturn void fetch_run(void) {
     for (;;) handle_events(&fetch, wait_for_events(&fetch));
 }
 
-/* What the agent says to the target's side, and what it hears. Refuses orders that make no sense, and ends
- * then. */
+/* ---- frames from and to the agent; an invalid request is fatal ---- */
 
 _Noreturn void fetch_abort(struct fetch *fetch, const char *reason) {
     agent_send_final(&fetch->agent, FRAME_FATAL, reason);
@@ -200,7 +210,7 @@ static void report_listening(struct fetch *fetch) {
 static void handle_listen(struct fetch *fetch, const struct frame *frame) {
     char *key, *value, *directory = NULL;
     struct endpoint endpoint = {0};
-    struct pairs pairs = make_pairs(frame->payload, frame->size); /* the meeting keeps its strings */
+    struct pairs pairs = make_pairs(frame->payload, frame->size); /* never freed: `endpoint` points into it */
     if (fetch->acceptor.listener >= 0) return report_listening(fetch);
     while (next_pair(&pairs, &key, &value)) {
         if (strcmp(key, "directory") == 0) directory = value;
@@ -220,7 +230,9 @@ static void handle_expect(struct fetch *fetch, const struct frame *frame) {
     char *key, *value;
     unsigned image_pid;
     unsigned long long start, end;
-    /* Said again, by an agent that was started anew: some of it may be here by now. */
+    /*
+     * Ignore a repetition from a restarted agent, because some of the ranges may have been installed by now.
+     */
     if (fetch->ranges_known) return;
     struct pairs pairs = make_pairs(frame->payload, frame->size);
     while (next_pair(&pairs, &key, &value)) {
@@ -278,7 +290,7 @@ void fetch_handle_frame(void *context, const struct frame *frame) {
     }
 }
 
-/* Tells the source what is missing, and what a thread waits for. */
+/* ---- requests to the source for missing ranges and faulted pages ---- */
 
 enum { RANGES_PER_MESSAGE = MAX_PAYLOAD_BYTES / sizeof(struct wire_range) };
 

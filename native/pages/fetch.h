@@ -1,5 +1,8 @@
-/* The target's side of a move: writes image files, and fills the memory of the restored unit. It does not
- * run on with pages missing. */
+/*
+ * `krg-pages fetch`, which the agent (krgd) starts on the target node of a migration. It receives CRIU's
+ * image files from the source node, and then installs the memory of the restored process tree (the guest)
+ * through userfaultfd. The guest is killed rather than left to run without its pages.
+ */
 #pragma once
 #include "lib/agent-connection.h"
 #include "pages/accept.h"
@@ -29,31 +32,38 @@ struct fetch {
     struct spaces spaces;
     struct chunk_decoder decoder;
     struct urgent_request
-        urgent_history[MAX_URGENT_HISTORY]; /* the last urgent pages, to ask for again over another link */
+        urgent_history[MAX_URGENT_HISTORY]; /* recently faulted pages, requested again after a reconnection */
     unsigned urgent_count;
-    bool ranges_known;                     /* the agent has named all ranges */
-    bool fill_allowed;                     /* memory may be filled */
-    bool urgent_resent;                    /* this link's other side knows what threads wait for, */
-    bool missing_requested;                /* and what is missing */
-    uint64_t installed_bytes, acked_bytes; /* of chunks over this link; the source has been told of so many */
+    bool ranges_known;                     /* the agent has listed all expected ranges */
+    bool fill_allowed;                     /* the restore is done, so pages may be installed */
+    bool urgent_resent;                    /* urgent_history was sent on this connection */
+    bool missing_requested;                /* missing ranges were requested on this connection */
+    uint64_t installed_bytes, acked_bytes; /* chunk bytes installed and acknowledged on this connection */
     bool complete;
-    bool shutdown_requested; /* the agent has said END; criu shall not find its socket closed */
+    bool shutdown_requested; /* exit once CRIU has disconnected, so that CRIU never finds the socket closed */
     uint8_t outcome;
     long long deadline_ms, progress_ms, check_ms;
 };
 
-/* Runs until the agent says END. */
+/* Runs until the agent sends FRAME_SHUTDOWN. */
 _Noreturn void fetch_run(void);
 
-/* The agent's frames, and what a new connection of the agent is told. */
+/* Handles one frame from the agent. `context` is the struct fetch. */
 void fetch_handle_frame(void *context, const struct frame *frame);
+/* Sends the current state to an agent that has just connected. */
 void fetch_report_state(struct fetch *fetch);
 void fetch_report_progress(struct fetch *fetch);
 void fetch_report_complete(struct fetch *fetch);
 
-/* Says why, and ends; the guardian sees to the body. */
+/*
+ * Reports a fatal error to the agent and exits. The guard process then kills the guest if pages are missing.
+ */
 _Noreturn void fetch_abort(struct fetch *fetch, const char *reason);
 
-/* Tells the source what is missing, and what a thread waits for. */
+/* Requests the missing ranges and the recently faulted pages from the source, once per connection. */
 void fetch_send_requests(struct fetch *fetch);
+/*
+ * Handles the pending page faults of `space`: requests missing pages from the source urgently, and maps a
+ * zero page for all other faults.
+ */
 void fetch_resolve_faults(struct fetch *fetch, struct space *space);

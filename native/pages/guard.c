@@ -1,5 +1,9 @@
-/* A process that shares the worker's descriptors and outlives it: if the worker ends while memory is
- * missing, the body is killed before the descriptors close, for it would find zeros then. */
+/*
+ * The guard of `krg-pages fetch`, on the target node of a migration. The guard is a parent process that
+ * shares the descriptor table of the worker, and so keeps the userfaultfds open if the worker dies. Closing a
+ * userfaultfd would make missing pages read as zeros. If pages are still missing, the guard therefore kills
+ * the guest (the restored process tree) before exiting.
+ */
 #include "pages/guard.h"
 
 #include "lib/errors.h"
@@ -17,7 +21,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* By descriptor: another attempt to bring the body here makes a cgroup of the same name. */
+/*
+ * The cgroup is addressed by descriptor, because a later attempt to migrate the same guest here creates a new
+ * cgroup with the same name.
+ */
 static const char *cgroup_file_path(const struct guard *guard, const char *file) {
     static char path[64];
     snprintf(path, sizeof path, "/proc/self/fd/%d/%s", guard->cgroup, file);
@@ -30,19 +37,21 @@ static bool is_populated(const struct guard *guard) {
            strstr(text, "populated 1") != NULL;
 }
 
-/* A killed process may still read its memory inside a system call: only when none is left may the
- * descriptors go. */
+/*
+ * Kills the guest and waits until its cgroup is empty. A killed process may still read its memory inside a
+ * system call, so the userfaultfds must stay open until every process is gone.
+ */
 static void kill_guest(const struct guard *guard) {
     if (guard->cgroup < 0) return;
     do {
         if (write_text(cgroup_file_path(guard, "cgroup.kill"), "1") != 0)
-            return; /* it is gone, and so is the body */
+            return; /* the cgroup is gone, and so is the guest */
         poll(NULL, 0, 5);
     } while (is_populated(guard));
 }
 
 static void disable_oom_kill(void) {
-    /* Not every root may; then the kernel chooses as for others. */
+    /* Root may lack the permission. The OOM killer then treats this process like any other. */
     if (write_text("/proc/self/oom_score_adj", "-1000") != 0) return;
 }
 
@@ -52,7 +61,7 @@ struct guard *guard_prepare(void) {
     if (guard == MAP_FAILED) die(EXIT_REFUSED, "out of memory");
     guard->cgroup = -1;
     disable_oom_kill();
-    /* As fork, but with one table of descriptors for both. */
+    /* Like fork(2), but both processes share one descriptor table. */
     pid_t worker = (pid_t)syscall(SYS_clone, CLONE_FILES | SIGCHLD, 0, 0, 0, 0);
     if (worker < 0) die(EXIT_REFUSED, "cannot fork: %m");
     if (worker == 0) return guard;

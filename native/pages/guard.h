@@ -1,15 +1,21 @@
-/* A process that shares the worker's descriptors and outlives it: if the worker ends while memory is
- * missing, the body is killed before the descriptors close, for it would find zeros then. */
+/*
+ * The guard of `krg-pages fetch`: a parent process that shares the worker's descriptor table and outlives the
+ * worker. Closing a userfaultfd would make missing pages read as zeros. If the worker exits while pages are
+ * missing, the guard therefore kills the guest (the restored process tree) before the descriptors close.
+ */
 #pragma once
 #include <stdbool.h>
 
 struct guard {
-    volatile bool armed; /* somebody's memory is missing */
-    volatile int cgroup; /* of the body, which both have open; below 0: not known yet */
+    volatile bool armed; /* the guest still lacks pages */
+    volatile int cgroup; /* descriptor of the guest's cgroup; negative: not known yet */
 };
 
-/* Forks: the caller goes on as the worker, and what it returns is shared with the guardian. */
+/*
+ * Forks, and returns only in the child, which becomes the worker. The parent becomes the guard. The returned
+ * struct is in memory that both processes share.
+ */
 struct guard *guard_prepare(void);
 
-/* Remembers the cgroup, which must be there. */
+/* Opens the guest's cgroup directory, which must already exist. */
 void guard_set_cgroup(struct guard *guard, const char *cgroup);

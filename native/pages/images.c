@@ -1,4 +1,8 @@
-/* CRIU's image files on their way to the target: those that grow while they grow, the others in the end. */
+/*
+ * Transfer of CRIU's image files in krg-pages. The `images_` functions send the files from the source node:
+ * pages-*.img while CRIU is still writing them, and all other files after the dump. The `store_` functions
+ * write the files on the target node.
+ */
 #include "pages/images.h"
 
 #include "lib/errors.h"
@@ -41,7 +45,10 @@ static bool has_suffix(const char *name, const char *suffix) {
     return length >= tail && strcmp(name + length - tail, suffix) == 0;
 }
 
-/* Before the end only what is appended to and never changed otherwise may go. */
+/*
+ * During the dump, only the append-only page images may be sent. Afterwards every file except the logs is
+ * sent.
+ */
 static bool is_sendable(const struct images *images, const char *name) {
     if (images->dump_finished) return !has_suffix(name, ".log");
     return strncmp(name, "pages-", 6) == 0 && has_suffix(name, ".img");
@@ -72,7 +79,7 @@ void images_scan(struct images *images) {
     closedir(directory);
 }
 
-/* Reads the next block of a file behind its name. Returns the bytes, or -1. */
+/* Reads the next unsent block of the image. Returns its size, or -1 with the reason in failure(). */
 static ssize_t read_block(struct images *images, const struct image *image, unsigned char *into) {
     char path[4096];
     snprintf(path, sizeof path, "%s/%s", images->directory, image->name);
@@ -121,7 +128,7 @@ int images_fill(struct images *images, struct link *link) {
     return images->dump_finished ? queue_end(images, link) : 0;
 }
 
-/* Image files that arrive are written into one directory. Refuses names that lead out of it. */
+/* ---- receiving: images are written into one directory, and names that escape it are rejected ---- */
 
 bool store_open(struct store *store, const char *directory) {
     store->directory = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -145,7 +152,11 @@ static bool switch_file(struct store *store, const char *name, size_t length, bo
     return store->file >= 0 || fail("cannot write %s: %m", store->name);
 }
 
-/* A file costs a block, however empty, and none has a hole that makes it look larger than what came. */
+/*
+ * Charges a FILE message to the quota, and returns false if the message must be rejected. Each file costs one
+ * extra block, even if it is empty. The offset is limited too, so that a sparse file cannot appear larger
+ * than the data received.
+ */
 static bool charge_quota(struct store *store, const struct message *message) {
     static const uint64_t BLOCK = 4096;
     if (store->quota_bytes == 0) return true;
@@ -154,7 +165,10 @@ static bool charge_quota(struct store *store, const struct message *message) {
            message->address <= store->used_bytes;
 }
 
-/* As a rule it is all of /run, and whoever sends images may be anybody. */
+/*
+ * Returns true while the file system has a reserve of free space. The file system is usually the node's whole
+ * /run, and the sender may be untrusted.
+ */
 static bool has_disk_reserve(int directory) {
     struct statvfs disk;
     if (fstatvfs(directory, &disk) != 0) return true;

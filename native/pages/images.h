@@ -1,4 +1,8 @@
-/* CRIU's image files on their way to the target: those that grow while they grow, the others in the end. */
+/*
+ * Transfer of CRIU's image files in krg-pages. `struct images` sends the files from the source node:
+ * pages-*.img while CRIU is still writing them, and all other files after the dump. `struct store` writes the
+ * files on the target node.
+ */
 #pragma once
 #include "pages/link.h"
 #include "pages/messages.h"
@@ -8,11 +12,11 @@
 struct image {
     char name[MAX_NAME_BYTES];
     uint64_t size, sent;
-    bool started; /* an empty file goes too */
+    bool started; /* a block was sent; an empty file needs one too */
 };
 
 struct images {
-    char *directory; /* NULL: there are none yet */
+    char *directory; /* NULL: no images yet */
     bool dump_finished, end_sent;
     struct image *files;
     uint32_t count;
@@ -20,39 +24,46 @@ struct images {
     unsigned char *payload;
 };
 
+/* Starts sending the images in `directory`, replacing any earlier transfer. */
 void images_begin(struct images *images, const char *directory);
 
-/* Everything in the directory is as it shall be. */
+/* Marks the dump as finished: all files in the directory are now final. */
 void images_end(struct images *images);
 
-/* A new connection: everything goes again, unless the other side has it all. */
+/*
+ * Call on a new connection. Restarts the transfer from the beginning, unless the target has received all
+ * images.
+ */
 void images_rewind(struct images *images, bool all_received);
 
-/* Looks for what has grown. */
+/* Scans the directory for new and grown files. */
 void images_scan(struct images *images);
 
-/* Puts what comes next into the link's free outbox. 1: something, 0: nothing, -1: a file cannot be read
- * (failure()). */
+/*
+ * Puts the next message into the link's outbox, which must be empty. Returns 1 if a message was queued, 0 if
+ * nothing is ready, or -1 if a file cannot be read (see failure()).
+ */
 int images_fill(struct images *images, struct link *link);
 
-/* Image files that arrive are written into one directory. Refuses names that lead out of it. */
+/* The receiving side, which writes the images into one directory and rejects names that would escape it. */
 
 struct store {
     int directory; /* -1: none */
-    int file;      /* the one written last; -1: none */
+    int file;      /* most recently written file; -1: none */
     char name[MAX_NAME_BYTES];
-    bool complete; /* all have arrived */
+    bool complete; /* all images have arrived */
     uint32_t files;
     uint64_t bytes;
-    uint64_t quota_bytes; /* bytes: they are kept, and whoever sends them may be anybody; 0: unlimited */
+    /* limit for images that are only stored, whose sender may be untrusted; 0: unlimited */
+    uint64_t quota_bytes;
     uint64_t used_bytes;
 };
 
-/* False with failure(). */
+/* Opens the destination directory. Returns false on error, with the reason in failure(). */
 bool store_open(struct store *store, const char *directory);
 
-/* One FILE message. False with failure(). */
+/* Handles MESSAGE_FILE. Returns false on error, with the reason in failure(). */
 bool store_write(struct store *store, const struct message *message, const unsigned char *payload);
 
-/* END_IMAGES. */
+/* Handles MESSAGE_END_IMAGES. */
 void store_end(struct store *store, const struct message *message);

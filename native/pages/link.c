@@ -1,5 +1,8 @@
-/* The connection between the two sides: messages out, one after the other, and messages in, all without
- * waiting. */
+/*
+ * The data connection of a migration, between `krg-pages serve` on the source node and `krg-pages fetch` on
+ * the target node. Sends and receives messages (messages.h) over TLS without blocking. Small messages are
+ * copied into a control queue, and bulk data is sent in place from the outbox.
+ */
 #include "pages/link.h"
 
 #include "lib/clock.h"
@@ -53,7 +56,7 @@ static ssize_t write_some(struct link *link, const void *bytes, size_t size) {
     return count;
 }
 
-/* 1: all of the small messages are out. */
+/* Sends the control queue. Returns 1 when the queue is empty, 0 if the socket is full, or -1 on error. */
 static int send_control(struct link *link) {
     while (link->control.length > 0) {
         size_t size;
@@ -81,8 +84,10 @@ static int send_outbox(struct link *link) {
 
 bool link_send(struct link *link) {
     if (!is_linked(link)) return true;
-    /* Messages do not mix: a small one that has begun, or the outbox that has, goes first; the outbox is
-     * filled only when the small ones are out. */
+    /*
+     * Messages must not interleave. The outbox is filled only while the control queue is empty, so sending
+     * the outbox first never interrupts a partly sent control message.
+     */
     int result = is_outbox_free(link) ? 1 : send_outbox(link);
     if (result > 0) result = send_control(link);
     int flushed = result >= 0 ? tls_flush(link->session) : -1;
@@ -93,7 +98,10 @@ bool link_send(struct link *link) {
     return false;
 }
 
-/* The bytes that were waited for are here. False: the message makes no sense. */
+/*
+ * Advances to the next receive stage, after the bytes of the current stage have arrived. Returns false if the
+ * message is invalid.
+ */
 static bool advance_receive(struct link *link, const struct link_handlers *handlers, void *context,
                             bool *message_done) {
     size_t size = 0;
@@ -138,8 +146,10 @@ int link_receive(struct link *link, const struct link_handlers *handlers, void *
     return is_linked(link) ? 1 : -1;
 }
 
-/* What is left comes for certain, with more bytes around it than it has itself; but some may be in the
- * session already. */
+/*
+ * The threshold is safe because the `remaining` bytes are certain to arrive, and TLS framing only adds to
+ * them. The factor of 3 allows for bytes that OpenSSL has already buffered.
+ */
 void link_update_low_water(struct link *link) {
     int threshold =
         link->stage == RECEIVE_TAIL && link->remaining >= 3 * LOW_WATER_BYTES ? LOW_WATER_BYTES : 1;

@@ -1,5 +1,7 @@
-/* The connection between the two sides: messages out, one after the other, and messages in, all without
- * waiting. */
+/*
+ * The data connection of a migration, between `krg-pages serve` on the source node and `krg-pages fetch` on
+ * the target node. Sends and receives messages (messages.h) over TLS without blocking.
+ */
 #pragma once
 #include "lib/byte-queue.h"
 #include "pages/messages.h"
@@ -10,23 +12,23 @@
 
 enum { MAX_PIECES = CHUNK_PAGES + 4 };
 
-/* Bytes that are sent from where they are; they stay there until none is left. */
+/* One bulk message, sent without copying. The buffers must stay unchanged until the outbox is empty. */
 struct outbox {
     struct iovec pieces[MAX_PIECES];
     int count, next;
 };
 
 struct link {
-    int fd; /* -1: none */
+    int fd; /* -1: not connected */
     SSL *session;
-    const char *close_reason; /* why the last one is gone */
-    struct ring control;      /* messages that are copied, sent before the outbox's next one */
+    const char *close_reason; /* why the last connection closed */
+    struct ring control;      /* small messages, sent before the next bulk message */
     struct outbox outbox;
-    int low_water; /* bytes that poll(2) waits for */
-    bool flushing; /* some of what was sent is not out yet */
+    int low_water; /* current SO_RCVLOWAT */
+    bool flushing; /* the TLS write buffer still holds data */
     uint64_t sent_bytes;
     long long last_received_ms, last_sent_ms;
-    /* What is being received. */
+    /* State of the message that is being received. */
     struct message header;
     unsigned char *payload;
     void *into;
@@ -35,50 +37,62 @@ struct link {
 };
 
 struct link_handlers {
-    /* A message with its payload. False: it makes no sense, the link is to be dropped. */
+    /* Handles a message and its payload. Returns false for an invalid message, which closes the link. */
     bool (*message)(void *context, const struct message *message, const unsigned char *payload);
-    /* Where the next bytes behind the payload go; false when there are none (any more), which ends the
-     * message. */
+    /*
+     * For MESSAGE_CHUNK, supplies the buffer for the next page data that follows the payload. Returns false
+     * when no more data follows, which ends the message.
+     */
     bool (*tail)(void *context, void **into, size_t *size);
 };
 
-/* Takes over a session that has shaken hands. */
+/* Takes ownership of `fd` and of `session`, whose handshake is complete. */
 void link_open(struct link *link, SSL *session, int fd);
+/* Closes the connection and discards unsent messages. `reason` is stored without being copied. */
 void link_close(struct link *link, const char *reason);
 
 static inline bool is_linked(const struct link *link) {
     return link->fd >= 0;
 }
 
-/* Queues a small message. */
+/* Queues a copy of a small message. Does nothing if the link is not connected. */
 void link_queue_control(struct link *link, const struct message *message, const void *payload);
 
 static inline bool is_outbox_free(const struct link *link) {
     return link->outbox.next == link->outbox.count;
 }
 
-/* Whether a message may be put into the outbox: it must not come into the middle of another. */
+/*
+ * Returns true if a message may be put into the outbox, which requires that no other message is partly sent.
+ */
 static inline bool can_fill_outbox(const struct link *link) {
     return is_linked(link) && is_outbox_free(link) && link->control.length == 0 && !link->flushing;
 }
 
-/* Puts bytes into the outbox; a message of several pieces is put there at once. */
+/*
+ * Adds a buffer to the outbox without copying it. Queue all pieces of one message before calling link_send().
+ */
 static inline void link_queue_bulk(struct link *link, const void *bytes, size_t size) {
     if (size > 0) link->outbox.pieces[link->outbox.count++] = (struct iovec){(void *)(uintptr_t)bytes, size};
 }
 
-/* Sends what the socket takes. False: the link broke (and is closed). */
+/* Sends as much as the socket accepts. Returns false if the link has broken and is closed. */
 bool link_send(struct link *link);
 
-/* Receives up to the end of one message. 1: there may be more, 0: not now, -1: the link broke (and is
- * closed). */
+/*
+ * Receives at most up to the end of one message. Returns 1 if more data may be waiting, 0 if no data is
+ * available, or -1 if the link has broken and is closed.
+ */
 int link_receive(struct link *link, const struct link_handlers *handlers, void *context);
 
-/* In the middle of something long: poll(2) shall not report every packet of it. */
+/* Raises SO_RCVLOWAT in the middle of a long message, so that poll(2) does not wake up for every packet. */
 void link_update_low_water(struct link *link);
 
-/* The events to poll for. */
+/* Returns the poll(2) events to wait for. */
 short link_events(const struct link *link);
 
-/* Pings when it is time, and gives a silent link up. False: it broke. */
+/*
+ * Sends a keepalive when one is due, and closes the link after 8 s without input. Returns false if the link
+ * has broken.
+ */
 bool link_tick(struct link *link, long long now);

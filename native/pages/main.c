@@ -1,12 +1,19 @@
-/* krg-pages: one side of a move's data connection: `serve` sends image files and the memory of a frozen
- * unit, `fetch` writes and fills them. Goes on when the agent is gone. */
+/*
+ * krg-pages transfers the bulk data of a migration. The agent (krgd) starts `serve` on the source node to
+ * send CRIU's image files and the memory of the frozen process tree. It starts `fetch` on the target node to
+ * write the files and install the memory. Both sides keep running if the agent exits. See
+ * docs/design/memory-transfer.md.
+ */
 #include "lib/errors.h"
 #include "pages/fetch.h"
 #include "pages/serve.h"
 
 #include <string.h>
 
-/* By its ID the next agent knows whose it is. */
+/*
+ * The ID argument is unused here. A restarted agent reads the ID from the command line to identify the
+ * process.
+ */
 int main(int argc, char **argv) {
     program_name = "krg-pages";
     if (argc == 3 && strcmp(argv[1], "serve") == 0) serve_run();

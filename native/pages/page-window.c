@@ -1,5 +1,9 @@
-/* The last pages that went over the connection, which both sides keep at the same places, so that one of
- * them need not go again. No hash is trusted: pages are compared. */
+/*
+ * Page deduplication for krg-pages. The source and the target of a migration both keep the most recently
+ * transferred pages in a window, in identical slots, so a duplicate page can be sent as a slot number. The
+ * hash only finds candidates; pages are always compared byte for byte. This file also decodes incoming chunks
+ * on the target.
+ */
 #include "pages/page-window.h"
 
 #include "lib/byte-queue.h"
@@ -39,7 +43,7 @@ bool is_zero_page(const unsigned char *page) {
     return true;
 }
 
-/* A few words from all over the page. */
+/* Hashes a few words spread across the page. */
 static uint64_t sample_hash(const unsigned char *page) {
     const uint64_t *words = (const uint64_t *)(const void *)page;
     uint64_t hash = 0;
@@ -59,10 +63,11 @@ int window_find_duplicate(struct window *window, uint32_t slot) {
     return -1;
 }
 
-/* A chunk of pages as it comes in: into the window first, then to the address spaces that miss them.
- * Refuses what makes no sense. */
+/* ---- decoding a chunk: pages are received into the window, then installed where they are missing ---- */
 
-/* The words that a run takes: its own, and a slot a page if it is a copy. */
+/*
+ * Returns the encoded length of a run in 32-bit words: one word, plus one slot number per page for RUN_COPY.
+ */
 static uint32_t run_words(uint32_t run) {
     return RUN_KIND(run) == RUN_COPY ? 1 + RUN_COUNT(run) : 1;
 }

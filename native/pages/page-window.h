@@ -1,5 +1,8 @@
-/* The last pages that went over the connection, which both sides keep at the same places, so that one of
- * them need not go again. No hash is trusted: pages are compared. */
+/*
+ * Page deduplication for krg-pages. The source and the target of a migration both keep the most recently
+ * transferred pages in a window, in identical slots, so a duplicate page can be sent as a slot number. The
+ * hash only finds candidates; pages are always compared byte for byte.
+ */
 #pragma once
 #include "pages/address-space.h"
 #include "pages/messages.h"
@@ -9,18 +12,19 @@
 #include <stdint.h>
 
 struct window {
-    unsigned char *pages;                    /* WINDOW_PAGES of them */
-    bool literal[WINDOW_PAGES];              /* whether the other side has this slot's page */
-    uint16_t slot_by_hash[WINDOW_PAGES * 2]; /* by hash */
+    unsigned char *pages;                    /* WINDOW_PAGES slots */
+    bool literal[WINDOW_PAGES];              /* the target has this slot's page */
+    uint16_t slot_by_hash[WINDOW_PAGES * 2]; /* last slot with each hash value */
     uint32_t next;
 };
 
+/* Allocates the window's memory. */
 void window_prepare(struct window *window);
 
-/* The other side knows nothing (any more). */
+/* Forgets which pages the target has. Call for each new connection. */
 void window_reset(struct window *window);
 
-/* `count` slots in a row, whose former pages are forgotten. Returns the first. */
+/* Allocates `count` consecutive slots, evicting their previous pages. Returns the first slot. */
 uint32_t window_allocate(struct window *window, int count);
 
 static inline unsigned char *window_page(const struct window *window, uint32_t slot) {
@@ -29,27 +33,31 @@ static inline unsigned char *window_page(const struct window *window, uint32_t s
 
 bool is_zero_page(const unsigned char *next_page);
 
-/* The slot of a page like the one in `slot` that the other side has; or -1, and then it is to be sent, and
- * is known from now on. */
+/*
+ * Returns the slot of a page that the target already has and that is identical to the page in `slot`. If none
+ * is found, returns -1 and records the page as sent, so the caller must send it.
+ */
 int window_find_duplicate(struct window *window, uint32_t slot);
 
-/* A chunk of pages as it comes in: into the window first, then to the address spaces that miss them.
- * Refuses what makes no sense. */
+/*
+ * Decodes one MESSAGE_CHUNK on the target. The pages are received into the window, and then installed in the
+ * address spaces that lack them.
+ */
 
 struct chunk_decoder {
     struct window window;
     struct message chunk;
     uint32_t runs[CHUNK_PAGES * 2];
     uint32_t word_count;
-    uint32_t next_word, next_page; /* how far the literal pages have been asked for */
+    uint32_t next_word, next_page; /* position of decoder_next_literal() */
 };
 
-/* Begins with a CHUNK message. False: it makes no sense. */
+/* Starts decoding a MESSAGE_CHUNK. Returns false if the message is invalid. */
 bool decoder_begin(struct chunk_decoder *decoder, const struct message *message,
                    const unsigned char *payload);
 
-/* Where the next literal pages go; false when all are there. */
+/* Supplies the buffer for the next run of literal pages. Returns false when no such run remains. */
 bool decoder_next_literal(struct chunk_decoder *decoder, void **into, size_t *size);
 
-/* Places all pages of the chunk. False with failure(). */
+/* Installs all pages of the chunk. Returns false on error, with the reason in failure(). */
 bool decoder_install(struct chunk_decoder *decoder, struct spaces *spaces);

@@ -1,5 +1,9 @@
-/* The memory of a frozen process, through descriptors that keep meaning it even after the process has
- * become another program, as long as somebody holds it. */
+/*
+ * Memory transfer in `krg-pages serve`, on the source node of a migration. The `memory_` functions read a
+ * frozen process through /proc/PID/mem and /proc/PID/pagemap. Those descriptors keep referring to the
+ * original address space even after the process calls execve, as long as another process keeps that address
+ * space alive. The `source_` functions choose which pages to send next and encode them.
+ */
 #include "pages/serve-memory.h"
 
 #include "lib/clock.h"
@@ -15,7 +19,7 @@
 
 enum { ENTRIES = 512 };
 
-static bool can_scan = true; /* PAGEMAP_SCAN, Linux 6.7 */
+static bool can_scan = true; /* PAGEMAP_SCAN is available (Linux 6.7) */
 
 void memory_disable_scan(void) {
     can_scan = false;
@@ -43,8 +47,11 @@ bool memory_open(struct memory *memory, long pid) {
     return true;
 }
 
-/* What is in RAM or swap, but for zero pages, which are as good as absent, and guard pages, which nobody
- * can read. */
+/*
+ * Uses PAGEMAP_SCAN to find the pages that are in RAM or swap. Excludes file pages, the shared zero page
+ * (equivalent to an absent page) and guard pages (unreadable). Returns the number of regions, or -1 with
+ * errno.
+ */
 static long scan(const struct memory *memory, uint64_t start, uint64_t end, struct krg_page_region *regions,
                  size_t count, uint64_t max_pages, uint64_t *walk_end) {
     static uint64_t excluded = KRG_PAGE_ZERO | KRG_PAGE_FILE | KRG_PAGE_GUARD;
@@ -64,11 +71,11 @@ static long scan(const struct memory *memory, uint64_t start, uint64_t end, stru
         long found = ioctl(memory->pagemap, KRG_PAGEMAP_SCAN, &arguments);
         *walk_end = arguments.walk_end;
         if (found >= 0 || errno != EINVAL || (excluded & KRG_PAGE_GUARD) == 0) return found;
-        excluded &= ~KRG_PAGE_GUARD; /* before Linux 6.15 */
+        excluded &= ~KRG_PAGE_GUARD; /* unsupported before Linux 6.15 */
     }
 }
 
-/* The same from /proc/PID/pagemap of older kernels. */
+/* Implements memory_present() for kernels without PAGEMAP_SCAN, by reading /proc/PID/pagemap. */
 static int read_entries(const struct memory *memory, uint64_t address, int pages, bool *present) {
     uint64_t entries[ENTRIES];
     int count = 0;
@@ -150,7 +157,7 @@ bool memory_read(struct memory *memory, uint64_t address, void *into, size_t siz
     return true;
 }
 
-/* The source's pages on their way: which come next, and in what form. */
+/* ---- choosing and encoding the pages to send ---- */
 
 void source_prepare(struct source *source) {
     window_prepare(&source->window);
@@ -190,7 +197,8 @@ void source_request_urgent(struct source *source, uint32_t image_pid, uint64_t a
     source_memory(source, image_pid);
     source->last_fault_ms = now_ms();
     if (source->first_ms == 0) source->first_ms = source->last_fault_ms;
-    if (source->urgent_count == MAX_URGENT) { /* the oldest will come in its turn */
+    if (source->urgent_count == MAX_URGENT) {
+        /* drop the oldest; the background transfer will send its page */
         source->urgent_first = (source->urgent_first + 1) % MAX_URGENT;
         source->urgent_count--;
     }
@@ -198,8 +206,11 @@ void source_request_urgent(struct source *source, uint32_t image_pid, uint64_t a
     source->urgent[at] = (struct urgent){image_pid, address};
 }
 
-/* So long after a fault the next one is expected, and is not to wait behind too much; without faults the
- * line is kept full. */
+/*
+ * For FAULT_WINDOW_MS after a page fault, another fault is likely. Less data is kept in flight during that
+ * time, so that the faulted page does not wait behind a long queue. Without faults, the larger limit keeps
+ * the connection saturated.
+ */
 static const long long FAULT_WINDOW_MS = 50;
 static const uint64_t MAX_IN_FLIGHT_BYTES = 1 << 22, MAX_IN_FLIGHT_FAULTING_BYTES = 1 << 20;
 
@@ -216,7 +227,7 @@ static bool has_urgent_work(struct source *source) {
            source_memory(source, source->urgent[source->urgent_first].image_pid)->mem_fd >= 0;
 }
 
-/* Whether more may be on the way that nobody waits for. */
+/* Returns true if flow control allows more background pages, for which no thread is waiting. */
 static bool has_send_window(const struct source *source) {
     return source->queued_bytes - source->acked_bytes <
            (had_recent_fault(source) ? MAX_IN_FLIGHT_FAULTING_BYTES : MAX_IN_FLIGHT_BYTES);
@@ -230,7 +241,7 @@ bool source_has_work(struct source *source) {
     return false;
 }
 
-/* Reads the present pages to their slots. */
+/* Reads the present pages into their window slots. */
 static bool read_present(struct memory *memory, struct window *window, uint32_t slot, uint64_t address,
                          const bool *present, int pages) {
     for (int from = 0, to; from < pages; from = to) {
@@ -245,7 +256,9 @@ static bool read_present(struct memory *memory, struct window *window, uint32_t 
     return true;
 }
 
-/* The form in which a page goes; for a copy, the slot it is like. */
+/*
+ * Chooses the encoding of one page. For RUN_COPY, sets `*duplicate_slot` to the slot of the identical page.
+ */
 static enum run_kind classify(struct source *source, uint32_t slot, bool present, uint32_t *duplicate_slot) {
     int match;
     if (!present || is_zero_page(window_page(&source->window, slot))) {
@@ -262,7 +275,7 @@ static enum run_kind classify(struct source *source, uint32_t slot, bool present
     return RUN_COPY;
 }
 
-/* Puts the pages into runs and the literal ones into the outbox. */
+/* Encodes the pages as runs, and puts the header, the runs and the literal pages into the outbox. */
 static void queue_chunk(struct source *source, struct link *link, uint32_t slot, const bool *present,
                         int pages) {
     uint32_t word_count = 0, run = 0, duplicate_slot = 0;
@@ -287,7 +300,10 @@ static void queue_chunk(struct source *source, struct link *link, uint32_t slot,
     outbox->pieces[1].iov_len = source->header.size;
 }
 
-/* Pages of `memory` from `address` on, at most `most` and not beyond `end`, or the hole that is there. */
+/*
+ * Queues a chunk of at most `max_pages` pages from `address`, not beyond `end`. If none of those pages is
+ * present, queues a MESSAGE_GAP for the whole hole instead. Returns 1, or -1 with the reason in failure().
+ */
 static int queue_pages(struct source *source, struct link *link, struct memory *memory, uint64_t address,
                        uint64_t end, int max_pages) {
     bool present[CHUNK_PAGES];
@@ -320,8 +336,11 @@ static int queue_pages(struct source *source, struct link *link, struct memory *
     return 1;
 }
 
-/* An urgent page that was sent already is on its way; before anything is asked for in bulk, one page is
- * all that may be sent. */
+/*
+ * Queues the next page for which a thread is waiting. A page that is no longer in `requested` has already
+ * been sent, and is skipped. Until the target has requested its missing ranges, only the faulted page itself
+ * may be sent.
+ */
 static int fill_urgent(struct source *source, struct link *link) {
     while (has_urgent_work(source)) {
         struct urgent urgent = source->urgent[source->urgent_first];

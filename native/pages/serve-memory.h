@@ -1,5 +1,8 @@
-/* The memory of a frozen process, through descriptors that keep meaning it even after the process has
- * become another program, as long as somebody holds it. */
+/*
+ * Memory transfer in `krg-pages serve`, on the source node of a migration. A frozen process is read through
+ * /proc descriptors that keep referring to its original address space even after the process calls execve, as
+ * long as another process keeps that address space alive.
+ */
 #pragma once
 #include "lib/page-flags.h"
 #include "lib/ranges.h"
@@ -11,28 +14,34 @@
 #include <sys/types.h>
 
 struct memory {
-    uint32_t image_pid;      /* PID in the images */
+    uint32_t image_pid;      /* PID in CRIU's images */
     int mem_fd, pagemap;     /* /proc/PID/mem and /proc/PID/pagemap; -1: not open yet */
-    struct ranges requested; /* asked for and not yet put on the way */
-    bool has_requests;       /* whether anything was asked for over this connection */
+    struct ranges requested; /* requested by the target and not yet queued */
+    bool has_requests;       /* a range was requested on this connection */
 };
 
-/* From now on the way of older kernels, without PAGEMAP_SCAN. */
+/* Forces the fallback for older kernels, which does not use PAGEMAP_SCAN. */
 void memory_disable_scan(void);
 
-/* Opens (or opens again) the memory of `pid`. False with failure(). */
+/* Opens or reopens the memory of `pid`. Returns false on error, with the reason in failure(). */
 bool memory_open(struct memory *memory, long pid);
 
-/* Marks which of `pages` pages from `address` on have contents. Returns how many, or -1 with failure(). */
+/*
+ * Sets `present[i]` for each of the `pages` pages from `address` that has contents. Returns the number of
+ * such pages, or -1 with the reason in failure().
+ */
 int memory_present(struct memory *memory, uint64_t address, int pages, bool *present);
 
-/* The first page in address..end that has contents, or `end`. UINT64_MAX with failure(). */
+/*
+ * Returns the address of the first page in [address, end) that has contents, or `end` if none has. Returns
+ * UINT64_MAX on error, with the reason in failure().
+ */
 uint64_t memory_next_present(struct memory *memory, uint64_t address, uint64_t end);
 
-/* Reads whole pages. False with failure(). */
+/* Reads whole pages. Returns false on error, with the reason in failure(). */
 bool memory_read(struct memory *memory, uint64_t address, void *into, size_t size);
 
-/* The source's pages on their way: which come next, and in what form. */
+/* ---- choosing and encoding the pages to send ---- */
 
 enum { MAX_URGENT = 256 };
 
@@ -45,35 +54,41 @@ struct source {
     struct memory *memories;
     int count;
     struct window window;
-    struct urgent urgent[MAX_URGENT]; /* a ring; the oldest goes first */
+    struct urgent urgent[MAX_URGENT]; /* ring of faulted pages, oldest first */
     unsigned urgent_first, urgent_count;
-    int current;           /* the memory that goes in the background, */
-    uint64_t cursor;       /* and from where on */
-    struct message header; /* of what is in the outbox */
+    int current;           /* index in `memories` of the background transfer */
+    uint64_t cursor;       /* next address of the background transfer */
+    struct message header; /* header of the message in the outbox */
     uint32_t runs[CHUNK_PAGES * 2];
-    uint64_t queued_bytes, acked_bytes; /* of chunks over this connection */
+    uint64_t queued_bytes, acked_bytes; /* chunk bytes on this connection */
     uint64_t served_bytes, absent_pages, duplicate_pages, literal_pages;
     long long first_ms, last_ms, last_fault_ms;
 };
 
 void source_prepare(struct source *source);
 
-/* A new connection: the other side knows nothing and asks anew. */
+/*
+ * Call for each new connection. Clears the page window and all requests, because the target requests its
+ * missing pages again.
+ */
 void source_reset(struct source *source);
 
-/* The memory of a member; it is made if there is none yet. */
+/* Returns the entry for the dumped process `image_pid`, creating the entry if necessary. */
 struct memory *source_memory(struct source *source, uint32_t image_pid);
 
-/* WANT and URGENT. */
+/* Handles MESSAGE_REQUEST: adds ranges to the background transfer. */
 void source_request(struct source *source, uint32_t image_pid, const struct wire_range *ranges, size_t count);
+/* Handles MESSAGE_URGENT: queues a faulted page ahead of the background transfer. */
 void source_request_urgent(struct source *source, uint32_t image_pid, uint64_t address);
 
-/* SETTLED. */
+/* Handles MESSAGE_ACK. `bytes` is the total that the target has installed on this connection. */
 void source_acknowledge(struct source *source, uint64_t bytes);
 
-/* Whether there is something that may be sent now. */
+/* Returns true if pages can be sent now. */
 bool source_has_work(struct source *source);
 
-/* Puts what comes next into the link's free outbox. 1: something, 0: nothing to send, -1: the memory
- * cannot be read (failure()). */
+/*
+ * Puts the next message into the link's outbox, which must be empty. Returns 1 if a message was queued, 0 if
+ * nothing can be sent, or -1 if the memory cannot be read (see failure()).
+ */
 int source_fill(struct source *source, struct link *link);

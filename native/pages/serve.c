@@ -1,5 +1,8 @@
-/* The source's side of a move: sends image files, and the memory of a frozen unit as the target asks for
- * it. */
+/*
+ * `krg-pages serve`, which the agent (krgd) starts on the source node of a migration. It connects to
+ * `krg-pages fetch` on the target node, sends CRIU's image files, and then sends the memory of the frozen
+ * process tree as the target requests it. See docs/design/memory-transfer.md.
+ */
 #include "pages/serve.h"
 
 #include "lib/clock.h"
@@ -19,9 +22,13 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-/* Whoever starts it connects and says where to at once, or is dead. */
+/*
+ * The agent connects and sends CONNECT immediately after starting this program, so after STARTUP_TIMEOUT_MS
+ * the agent is presumed dead. LINGER_TIMEOUT_MS limits the wait for SHUTDOWN after the transfer has
+ * completed.
+ */
 static const long long STARTUP_TIMEOUT_MS = 10000, LINGER_TIMEOUT_MS = 600000;
-/* How often growing images are looked at. */
+/* Interval for scanning the image files while CRIU is writing them. */
 static const long long IMAGE_POLL_INTERVAL_MS = 1;
 
 enum { POLL_LINK = AGENT_POLLS, POLL_DIAL, POLLS };
@@ -45,7 +52,7 @@ static _Noreturn void exit_with_error(struct serve *serve) {
 static void handle_connect(struct serve *serve, const struct frame *frame) {
     char *key, *value;
     struct endpoint endpoint = {0};
-    struct pairs pairs = make_pairs(frame->payload, frame->size); /* the meeting keeps its strings */
+    struct pairs pairs = make_pairs(frame->payload, frame->size); /* never freed: `endpoint` points into it */
     while (next_pair(&pairs, &key, &value))
         if (!parse_endpoint(&endpoint, key, value)) exit_with_error(serve);
     if (!dial_prepare(&serve->dial, &endpoint)) exit_with_error(serve);
@@ -144,7 +151,10 @@ static void handle_link_lost(struct serve *serve) {
 }
 
 static void fill_and_send(struct serve *serve) {
-    /* As long as the socket takes it, but the other side wants to be heard in between. */
+    /*
+     * Send while the socket accepts data, but only a few messages, so that the target's requests are read in
+     * between.
+     */
     for (int round = 0; round < 4 && serve->welcome; round++) {
         if (can_fill_outbox(&serve->link) && !serve->complete) {
             int filled = images_fill(&serve->images, &serve->link);
@@ -216,11 +226,13 @@ _Noreturn void serve_run(void) {
     }
 }
 
-/* The source's way to the target: connects, shakes hands, and tries again until it is told to stop. */
+/* ---- connecting to the target, with retries until shutdown ---- */
 
 static const long long RECONNECT_DELAY_MS = 500, CONNECT_TIMEOUT_MS = 5000;
-/* Two sides that share their processors with others lose little time to each other when much may wait. How
- * much does is bounded elsewhere. */
+/*
+ * With a large send buffer, the two sides stall each other less when they share their CPUs with other
+ * processes. The amount of page data in flight is limited separately, in serve-memory.c.
+ */
 static const int BUFFER_BYTES = 1 << 20;
 
 union address {
@@ -285,7 +297,10 @@ static bool start_connect(struct dial *dial, long long now) {
     return true;
 }
 
-/* Whether the connection stands; 0: not yet. */
+/*
+ * Returns 1 if the TCP connection is established, 0 if the connect is still in progress, or -1 if it has
+ * failed.
+ */
 static int check_connected(struct dial *dial, long long now) {
     int socket_error = 0;
     socklen_t size = sizeof socket_error;

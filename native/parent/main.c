@@ -1,5 +1,8 @@
-/* krg-parent COMMAND ARGS...: runs a command as its only child and ends as that does. So a program that looks
- * whose child it is, and ends when that changes, finds the same number on every node. */
+/*
+ * krg-parent COMMAND ARGS...: runs a command as its only child, forwards signals, and terminates with the
+ * child's exit code or signal. The command then sees the same parent PID on every node to which it migrates.
+ * krgsh needs this for programs that exit when their parent PID changes, such as GNU parallel's wrapper.
+ */
 #include "lib/child-proxy.h"
 #include "lib/errors.h"
 
@@ -20,7 +23,9 @@ int main(int argc, char **argv) {
         execvp(argv[1], argv + 1);
         die(errno == ENOENT ? 127 : 126, "cannot execute %s: %m", argv[1]);
     }
-    /* The streams are the command's: their other ends see when it closes them. */
+    /*
+     * Close this process's copies of the streams, so that the other ends notice when the command closes them.
+     */
     for (int fd = 0; fd <= 2; fd++)
         if (!isatty(fd)) close(fd);
     proxy_child(child);

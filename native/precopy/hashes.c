@@ -1,4 +1,8 @@
-/* A hash of each page of a save, by which the next one finds out what has not changed since. */
+/*
+ * Page hashes for incremental checkpoints, in krg-precopy. Each checkpoint stores a hash of every page, so
+ * that the next checkpoint can omit the unchanged pages. The file hashes-PID holds a random key, followed by
+ * one hash per page in the order of pagemap-PID.img.
+ */
 #include "precopy/hashes.h"
 
 #include "lib/byte-queue.h"

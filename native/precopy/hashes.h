@@ -1,5 +1,7 @@
-/* A hash of each page of a save, by which the next one finds out what has not changed since: that is not
- * written again. */
+/*
+ * Page hashes for incremental checkpoints, in krg-precopy. Each checkpoint stores a hash of every page, so
+ * that the next checkpoint can omit the unchanged pages.
+ */
 #pragma once
 #include "lib/page-flags.h"
 #include "precopy/pagemap.h"
@@ -8,26 +10,34 @@ struct hash {
     uint64_t low, high;
 };
 
-/* Of the process with one PID, in the order of its pagemap. */
+/* The page hashes of one process, in the order of its CRIU pagemap image. */
 struct hashes {
     uint64_t key[KRG_PAGE_BYTES / sizeof(uint64_t)];
     struct pagemap pages;
-    uint64_t *first_index; /* of each entry of the pagemap: where its hashes begin */
+    uint64_t *first_index; /* for each pagemap entry, its first index in `values` */
     struct hash *values;
 };
 
-/* Those in the directory NUMBER of `folder`; where that has none, or is 0, none, with a key of their own. */
+/*
+ * Loads the hashes of process `pid` from the numbered subdirectory `dir_number` of `dir_fd`. If `dir_number`
+ * is 0 or the hashes cannot be read, the result is an empty set with a new random key.
+ */
 void hashes_read(struct hashes *hashes, int dir_fd, int dir_number, uint32_t pid);
 
-/* As NH of UMAC (Black and others, 1999): for who does not know the key two pages have the same one once in
- * 2^64 times. */
+/*
+ * Hashes a page with NH from UMAC (Black et al., 1999). For anyone who does not know the key, two different
+ * pages collide with a probability of 2^-64.
+ */
 struct hash hash_page(const struct hashes *hashes, const void *page);
 
-/* That of the page at `address`; NULL: there was none. */
+/* Returns the stored hash of the page at `address`, or NULL if the checkpoint has no such page. */
 const struct hash *hash_at(const struct hashes *hashes, uint64_t address);
 
-/* Whether the page at `address` was the same. */
+/* Returns true if the stored hash of the page at `address` equals `hash`. */
 bool hash_matches(const struct hashes *hashes, uint64_t address, struct hash hash);
 
-/* Begins a file with the hashes of the images in `folder`, which are to follow; NULL after fail(). */
+/*
+ * Creates hashes-PID in `dir_fd` and writes the key. The caller appends the hashes and closes the file.
+ * Returns NULL on error, with the reason in failure().
+ */
 FILE *hashes_write(const struct hashes *hashes, int dir_fd, uint32_t pid);

@@ -1,4 +1,9 @@
-/* What rounds have, put together with the images of a frozen process that CRIU has written without it. */
+/*
+ * The last step of krg-precopy: combines the pre-copied pages with CRIU's dump of the frozen process. A
+ * "round" is one pass that copied memory while the process was running. CRIU's images omit the pages that are
+ * unchanged since their round. This module either marks those pages as stored in the parent images, or copies
+ * them into CRIU's page file.
+ */
 #include "precopy/images.h"
 
 #include "lib/errors.h"
@@ -13,7 +18,10 @@
 
 enum { CHUNK_BYTES = 1 << 20, MAX_NAME = 64 };
 
-/* CRIU's entries, and among them what it did not see, as in the parent. */
+/*
+ * Reads CRIU's pagemap, and inserts the pre-copied ranges that were hidden from CRIU as PAGES_IN_PARENT
+ * entries.
+ */
 static bool read_merged(const struct tracked_process *process, int dir_fd, const char *name,
                         struct pagemap *merged) {
     struct pagemap dumped = {0};
@@ -22,7 +30,7 @@ static bool read_merged(const struct tracked_process *process, int dir_fd, const
     bool ok = pagemap_read(&dumped, dir_fd, name);
     merged->pages_id = dumped.pages_id;
     ranges_copy(precopied, &process->precopied);
-    for (size_t i = 0; i < dumped.count; i++) /* one that had no krg-skip.so has written everything */
+    for (size_t i = 0; i < dumped.count; i++) /* without krg-skip.so, CRIU has dumped these pages itself */
         ranges_remove(precopied, dumped.entries[i].start, dumped.entries[i].end);
     for (size_t i = 0; ok && i <= dumped.count; i++) {
         uint64_t limit = i < dumped.count ? dumped.entries[i].start : UINT64_MAX;
@@ -46,7 +54,7 @@ bool images_link_parent(const struct tracked_process *process, int dir_fd) {
 
 struct output {
     const struct tracked_process *process;
-    int from, to; /* CRIU's file of pages, and the one that replaces it */
+    int from, to; /* CRIU's page file, and its replacement */
     FILE *hashes;
     uint64_t read_offset, parent_bytes;
     struct pagemap pagemap;
@@ -72,8 +80,11 @@ static void record_page(struct output *output, uint64_t address, struct hash has
     if (flags == PAGES_IN_PARENT) output->parent_bytes += KRG_PAGE_BYTES;
 }
 
-/* Pages of zeros are as good as absent, and what the save before has, or the first round, is not written
- * again. */
+/*
+ * Records and writes a run of pages. Zero pages are omitted, because they are equivalent to absent pages.
+ * Pages that the parent images already hold (the previous checkpoint, or a kept first round) are recorded but
+ * not written again.
+ */
 static bool write_changed_pages(struct output *output, char *pages, uint64_t start, size_t size,
                                 unsigned flags) {
     const struct hashes *previous = &output->process->previous;

@@ -1,10 +1,19 @@
-/* What rounds have, put together with the images of a frozen process that CRIU has written without it. */
+/*
+ * The last step of krg-precopy: combines the pages that were copied in rounds, while the process was running,
+ * with CRIU's dump of the frozen process, which omits those pages.
+ */
 #pragma once
 #include "precopy/rounds.h"
 
-/* Refers to the rounds: whoever restores finds the directory of the last one as `parent`. */
+/*
+ * Rewrites CRIU's pagemap so that it refers to the rounds for the pre-copied pages. For the restore, `parent`
+ * must link to the directory of the last round. Returns false on error, with the reason in failure().
+ */
 bool images_link_parent(const struct tracked_process *process, int dir_fd);
 
-/* Takes everything into the images, but what their parent has, the save before or a first round that stays:
- * so many bytes more. */
+/*
+ * Copies the pre-copied pages into CRIU's images, except the pages that the parent images hold (the previous
+ * checkpoint, or a kept first round). Adds the size of those pages to `*parent_bytes`. Returns false on
+ * error, with the reason in failure().
+ */
 bool images_merge(const struct tracked_process *process, int dir_fd, uint64_t *parent_bytes);

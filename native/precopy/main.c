@@ -1,10 +1,17 @@
 /*
- * krg-precopy: copies the memory of running processes, in rounds, into CRIU's images, so that little is left
- * for the time in which they stand still. It ends with its input; what it began does no harm then.
- *   krg-precopy DIRECTORY SKIPFILE [BEFORE] < ORDERS
- *   krg-precopy check      whether the kernel can do that
- * BEFORE: the number of the directory there that has the save before; 0: there is none. Rounds have the next
- * ones. Each order is answered by "ok NUMBER", or by "failed SENTENCE" and its end (docs/native-protocol.md).
+ * krg-precopy copies the memory of running processes into CRIU images, in rounds, so that little remains to
+ * be dumped while the processes are frozen. The agent (krgd) runs it on the source node of a migration, and
+ * for checkpoints. The program exits at the end of its input, and the processes are not harmed if it stops
+ * early. See docs/design/memory-transfer.md.
+ *
+ *   krg-precopy DIRECTORY SKIPFILE [BEFORE] < COMMANDS
+ *   krg-precopy check      exits with 0 if the kernel supports write tracking
+ *
+ * SKIPFILE receives the address ranges that the preloaded library krg-skip.so hides from CRIU's dump. BEFORE
+ * is the number of the subdirectory of DIRECTORY that holds the previous checkpoint, or 0 for none. The
+ * rounds go into the subdirectories with the following numbers.
+ *
+ * Each command line is answered with "ok NUMBER", or with "failed MESSAGE", after which the program exits.
  */
 #include "lib/byte-queue.h"
 #include "lib/errors.h"
@@ -22,13 +29,16 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { MIN_SEPARATE_BASE_BYTES = 16 << 20 }; /* less is soon written twice */
+enum { MIN_SEPARATE_BASE_BYTES = 16 << 20 }; /* a smaller round is cheap to write twice */
 static int dir_fd;
 static const char *skip_file;
 static struct tracked_process *processes;
 static int process_count, first_round, round_count;
 
-/* Children come and go while the others are copied: who has ended will not be dumped. */
+/*
+ * Removes the process from the list if it has exited, and returns true in that case. Child processes come and
+ * go during the rounds, and an exited process will not be dumped.
+ */
 static bool drop_if_exited(int index) {
     struct tracked_process *process = &processes[index];
     if (kill(process->outer_pid, 0) == 0 || errno != ESRCH) return false;
@@ -37,8 +47,12 @@ static bool drop_if_exited(int index) {
     return true;
 }
 
-/* member PID HOSTPID TID ASLEEP_MS: one that will be dumped. TID: the thread by which its memory is watched;
- * 0: that is not worth it. */
+/*
+ * Command "member PID OUTER_PID TID ASLEEP_MS": adds a process that will be dumped. PID is its PID in the
+ * images, and OUTER_PID is its PID in our namespace. TID is the thread that is borrowed to set up write
+ * tracking, or 0 if tracking is not worthwhile. ASLEEP_MS is how long that thread has been in its current
+ * system call.
+ */
 static bool add_process(const char *args) {
     unsigned pid;
     int outer_pid, tid;
@@ -54,7 +68,7 @@ static bool add_process(const char *args) {
     return tid == 0 || process->tracker >= 0 || drop_if_exited(process_count - 1);
 }
 
-/* round: copies what was written since the last one. The number of bytes. */
+/* Command "round": copies the pages written since the last round. The result is their size in bytes. */
 static bool copy_round(uint64_t *bytes) {
     char name[16];
     snprintf(name, sizeof name, "%d", ++round_count);
@@ -70,7 +84,7 @@ static bool copy_round(uint64_t *bytes) {
     return true;
 }
 
-/* look: they are about to be frozen. */
+/* Command "look": copies the smaps file of each process, just before the freeze. */
 static bool snapshot_all_smaps(void) {
     for (int i = 0; i < process_count;)
         if (skipped_snapshot_smaps(&processes[i], skip_file)) i++;
@@ -78,7 +92,10 @@ static bool snapshot_all_smaps(void) {
     return true;
 }
 
-/* frozen [wipe]: writes the file of krg-skip.so. The number of bytes that CRIU need not write. */
+/*
+ * Command "frozen [wipe]": writes SKIPFILE, once the processes are frozen. With "wipe", MADV_WIPEONFORK
+ * memory is hidden from CRIU too. The result is the number of pre-copied bytes that CRIU need not dump.
+ */
 static bool finish_rounds(const char *args, uint64_t *bytes) {
     FILE *to = fopen(skip_file, "we");
     bool ok = to != NULL || fail("cannot write %s: %m", skip_file);
@@ -113,16 +130,21 @@ static void stop_all_tracking(void) {
     for (int i = 0; i < process_count; i++) stop_tracking(&processes[i]);
 }
 
-/* refer: CRIU has written its images. They are frozen, and watched until they have gone or run on. */
+/*
+ * Command "refer": after CRIU's dump, makes the images refer to the rounds for the pre-copied pages. The
+ * processes are frozen at this point, and tracking continues until they have migrated or resumed.
+ */
 static bool link_parents(void) {
     for (int i = 0; i < process_count; i++)
         if (processes[i].precopied.count > 0 && !images_link_parent(&processes[i], dir_fd)) return false;
     return true;
 }
 
-/* complete [apart]: the same, but they need no rounds any more; with `apart` a large first one may stay as
- * what they build on, if nothing is there for that. The number of bytes that are not in the images
- * themselves. */
+/*
+ * Command "complete [apart]": after CRIU's dump, merges the rounds into the images and deletes the rounds.
+ * With "apart", and if no previous checkpoint exists, a large first round is kept as the parent of the
+ * images. The result is the number of bytes that the images leave to their parent.
+ */
 static bool merge_rounds(const char *args, uint64_t *parent_bytes) {
     stop_all_tracking();
     for (int i = 0; i < process_count; i++) {
@@ -168,7 +190,7 @@ int main(int argc, char **argv) {
         if (ok) printf("ok %llu\n", (unsigned long long)result);
         else printf("failed %s\n", failure());
         fflush(stdout);
-        if (!ok) return EXIT_REFUSED; /* whom it may still trace goes on by that */
+        if (!ok) return EXIT_REFUSED; /* exiting also releases any thread that is still traced */
     }
     stop_all_tracking();
     return 0;

@@ -1,6 +1,8 @@
-/* CRIU's images about the memory of a process: two magic numbers, then messages of protocol buffers with
- * their length in front, first one with the number of the pages' file, then one an entry
- * (images/pagemap.proto). */
+/*
+ * Reads and writes CRIU's pagemap images for krg-precopy. An image consists of two magic numbers and a series
+ * of length-prefixed protobuf messages. The first message holds the ID of the page file, and each further
+ * message is one entry (images/pagemap.proto in CRIU's source).
+ */
 #include "precopy/pagemap.h"
 
 #include "lib/byte-queue.h"
@@ -14,7 +16,10 @@
 
 static const uint32_t MAGIC[2] = {0x54564319, 0x56084025};
 enum { HEAD_PAGES_ID = 1 };
-/* From CRIU 4.2 on the number of pages is field 5; before, field 2, which must still be there. */
+/*
+ * Protobuf field numbers of an entry. Since CRIU 4.2 the page count is field 5. Earlier versions use field 2,
+ * which must still be present.
+ */
 enum { ENTRY_START = 1, ENTRY_PAGES_OLD = 2, ENTRY_IN_PARENT = 3, ENTRY_FLAGS = 4, ENTRY_PAGES = 5, FIELDS };
 enum { MAX_MESSAGE = 256 };
 
@@ -55,7 +60,10 @@ static bool read_varint(const unsigned char **at, const unsigned char *end, uint
     return false;
 }
 
-/* One message, whose fields are all numbers. 0: the file has ended, -1: it makes no sense. */
+/*
+ * Reads one message whose fields are all varints, indexed by field number. Returns 1 on success, 0 at the end
+ * of the file, or -1 for invalid data.
+ */
 static int read_message(FILE *file, uint64_t fields[FIELDS]) {
     unsigned char message[MAX_MESSAGE];
     uint32_t size;

@@ -1,12 +1,14 @@
-/* CRIU's images about the memory of a process: pagemap-PID.img says which pages are where, pages-N.img has
- * them, in the same order and without gaps. */
+/*
+ * Reads and writes CRIU's pagemap images for krg-precopy. pagemap-PID.img lists the address ranges of a
+ * process's dumped pages, and pages-N.img holds their contents in the same order, without gaps.
+ */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
 
-/* Flags of an entry. */
+/* CRIU's entry flags: the pages are in the parent images, or in this image's own page file. */
 enum { PAGES_IN_PARENT = 1, PAGES_HERE = 4 };
 
 struct pagemap_entry {
@@ -15,19 +17,29 @@ struct pagemap_entry {
 };
 
 struct pagemap {
-    uint32_t pages_id; /* the N of its file */
+    uint32_t pages_id; /* the N in pages-N.img */
     struct pagemap_entry *entries;
     size_t count, capacity;
 };
 
-/* Behind all others; joined with the last one if it goes on there. */
+/*
+ * Appends a range, which must follow all existing ranges. Extends the last entry if the range is adjacent and
+ * has the same flags.
+ */
 void pagemap_add(struct pagemap *pagemap, uint64_t start, uint64_t end, unsigned flags);
 
-/* Both in the directory that `folder` is open on. False after fail(). */
+/*
+ * Appends the entries of the image `name` in `dir_fd` to `pagemap`. Returns false on error, with the reason
+ * in failure().
+ */
 bool pagemap_read(struct pagemap *pagemap, int dir_fd, const char *name);
+/* Writes the image `name` in `dir_fd`. Returns false on error, with the reason in failure(). */
 bool pagemap_write(const struct pagemap *pagemap, int dir_fd, const char *name);
 
 void pagemap_free(struct pagemap *pagemap);
 
-/* Opens a file there with stdio; NULL after fail(). `mode`: "r" or "w". */
+/*
+ * Opens `name` in `dir_fd` as a stdio stream. `mode` is "r" or "w". Returns NULL on error, with the reason in
+ * failure().
+ */
 FILE *open_file(int dir_fd, const char *name, const char *mode);

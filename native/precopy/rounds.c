@@ -1,4 +1,8 @@
-/* The memory of running processes, copied in rounds: each has what was written since the one before it. */
+/*
+ * The copy rounds of krg-precopy. Each round copies the pages that a running process has written since the
+ * previous round, into a numbered directory in CRIU's image format. Written pages are found with a
+ * write-protect userfaultfd (tracker.c) and PAGEMAP_SCAN.
+ */
 #include "precopy/rounds.h"
 
 #include "lib/byte-queue.h"
@@ -19,8 +23,10 @@
 #include <unistd.h>
 
 enum { CHUNK_BYTES = 1 << 20, MIN_MAPPING_BYTES = 1 << 20, REGIONS = 1024, PIECES = 1024 };
-/* The kernel has the memory locked while it looks at pages, or takes their protection off: 0.4 ms for so
- * many, and then the program may want it. */
+/*
+ * Pages per call when scanning or removing write protection. The kernel holds the process's memory lock
+ * during the call, about 0.4 ms for this many pages, and the process may be waiting for the lock.
+ */
 enum { LOCKED_PAGES = 1024 };
 
 char *read_proc_file(pid_t pid, const char *file) {
@@ -51,7 +57,9 @@ static int open_proc(pid_t pid, const char *file) {
     return fd;
 }
 
-/* Private memory that no file backs, in pieces that are worth it. The stack stays CRIU's. */
+/*
+ * Selects private anonymous mappings that are large enough to be worth tracking. The stack is left to CRIU.
+ */
 static bool is_precopy_candidate(const struct mapping *mapping) {
     bool is_anonymous = mapping->name[0] == '\0' || strcmp(mapping->name, "[heap]") == 0 ||
                         strncmp(mapping->name, "[anon:", 6) == 0;
@@ -59,12 +67,17 @@ static bool is_precopy_candidate(const struct mapping *mapping) {
            mapping->permissions[3] == 'p' && mapping->end - mapping->start >= MIN_MAPPING_BYTES;
 }
 
-/* What of a mapping is in memory or swapped out and has none of these categories. Pages of zeros are as good
- * as absent, guard pages nobody can read. 0: nobody watches this mapping, -1: after fail(). */
+/*
+ * Adds to `found` the pages of the mapping that are in RAM or swap and match the PAGEMAP_SCAN categories in
+ * `mask` (negated for the bits in `inverted`). Excludes the shared zero page, which is equivalent to an
+ * absent page, and guard pages, which are unreadable.
+ *
+ * @returns 1 on success, 0 if the mapping is not tracked, or -1 with the reason in failure()
+ */
 static int scan(int pagemap, const struct mapping *mapping, uint64_t flags, uint64_t inverted, uint64_t mask,
                 struct ranges *found) {
     static struct krg_page_region regions[REGIONS];
-    static uint64_t guard = KRG_PAGE_GUARD; /* since Linux 6.15 */
+    static uint64_t guard = KRG_PAGE_GUARD; /* supported since Linux 6.15 */
     for (uint64_t at = mapping->start; at < mapping->end;) {
         uint64_t excluded = KRG_PAGE_ZERO | guard;
         struct krg_page_scan arguments = {
@@ -93,13 +106,16 @@ static int scan(int pagemap, const struct mapping *mapping, uint64_t flags, uint
     return 1;
 }
 
-/* What was written since the last such call; the next one begins now. All of a mapping that is new. */
+/*
+ * Finds the pages written since the previous call, and write-protects them again. A new mapping is registered
+ * for tracking, and all of its pages count as written.
+ */
 static bool scan_written(const struct tracked_process *process, int pagemap, const struct mapping *mapping,
                          struct ranges *found) {
     int scanned = scan(pagemap, mapping, KRG_SCAN_PROTECT, 0, KRG_PAGE_WRITTEN, found);
     if (scanned != 0) return scanned > 0;
     if (!tracker_watch(process->tracker, mapping->start, mapping->end))
-        return true; /* it has gone: CRIU will see */
+        return true; /* the mapping is gone; CRIU will dump whatever replaces it */
     return scan(pagemap, mapping, KRG_SCAN_PROTECT, 0, 0, found) >= 0;
 }
 
@@ -108,7 +124,7 @@ static bool is_zero(const void *page) {
     return words[0] == 0 && memcmp(words, words + 1, KRG_PAGE_BYTES - sizeof *words) == 0;
 }
 
-/* Pages of zeros become holes of the file. */
+/* Appends pages to the round's file, leaving holes for zero pages. */
 static bool write_sparse(const struct round *round, const char *pages, size_t size) {
     for (size_t from = 0, to; from < size; from = to) {
         bool zero = is_zero(pages + from);
@@ -122,13 +138,20 @@ static bool write_sparse(const struct round *round, const char *pages, size_t si
     return true;
 }
 
-/* Ranges that are read by one call: a page alone costs as much as a hundred of them. */
+/*
+ * Ranges that one process_vm_readv(2) call reads. Reading a single page costs as much as reading a hundred
+ * together.
+ */
 struct batch {
     struct iovec pieces[PIECES];
     size_t count, size;
 };
 
-/* Notes where these pages are, and puts those that are to be written to `to`. Their bytes. */
+/*
+ * Records the file offsets of the pages in `round->written`, and packs the pages that must be written at
+ * `to`. Pages that are unchanged since the previous checkpoint are not packed. Returns the number of bytes
+ * packed.
+ */
 static size_t record_pages(const struct tracked_process *process, struct round *round, uint64_t file_offset,
                            uint64_t start, const char *pages, size_t size, char *to) {
     const struct hashes *previous = &process->previous;
@@ -149,7 +172,10 @@ static size_t record_pages(const struct tracked_process *process, struct round *
     return kept_bytes;
 }
 
-/* What cannot be read is not there any more: it is not there when the process is frozen, or new then. */
+/*
+ * Copies a batch into the round's file. An unreadable page has been unmapped and is skipped: at the freeze,
+ * the page will be either absent or part of a new mapping.
+ */
 static bool copy_batch(const struct tracked_process *process, struct round *round, struct batch *batch) {
     static _Alignas(KRG_PAGE_BYTES) char buffer[CHUNK_BYTES];
     for (size_t first = 0; first < batch->count;) {
@@ -166,7 +192,7 @@ static bool copy_batch(const struct tracked_process *process, struct round *roun
             pages += size;
             left -= size;
             if (size == piece->iov_len) continue;
-            size += KRG_PAGE_BYTES; /* which is the one that is gone */
+            size += KRG_PAGE_BYTES; /* skip the unreadable page */
             *piece = (struct iovec){(char *)piece->iov_base + size, piece->iov_len - size};
             if (piece->iov_len == 0) first++;
             break;
@@ -250,7 +276,7 @@ static struct round *add_round(struct tracked_process *process, int dir_fd, int 
     return round;
 }
 
-/* A process may have become another program since: nothing is kept open. */
+/* The /proc files are reopened for each round, because the process may have called execve in the meantime. */
 static bool copy_written(struct tracked_process *process, struct round *round) {
     struct mapping mapping;
     struct ranges written = {0};
@@ -275,7 +301,10 @@ bool round_copy(struct tracked_process *process, int dir_fd, int number) {
     return write_listing(process, dir_fd, number);
 }
 
-/* Where as many pages end that may be protected. */
+/*
+ * Returns the address at which the next LOCKED_PAGES copied pages after `start` end, or UINT64_MAX if fewer
+ * remain. Only copied pages can be write-protected.
+ */
 static uint64_t batch_end(const struct ranges *copied, uint64_t start) {
     uint64_t left = LOCKED_PAGES * KRG_PAGE_BYTES;
     for (size_t i = ranges_first_after(copied, start); i < copied->count; i++) {

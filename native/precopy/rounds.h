@@ -1,4 +1,7 @@
-/* The memory of running processes, copied in rounds: each has what was written since the one before it. */
+/*
+ * The copy rounds of krg-precopy. Each round copies the pages that a running process has written since the
+ * previous round, so that CRIU has little to dump once the process is frozen.
+ */
 #pragma once
 #include "lib/ranges.h"
 #include "precopy/hashes.h"
@@ -7,44 +10,61 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/* In place of a place in a file: the page is as it was in the save before, and not copied. */
+/*
+ * Replaces a file offset for a page that was not copied, because the page is unchanged since the previous
+ * checkpoint.
+ */
 #define UNCHANGED_PAGE (1ULL << 63)
 
 struct round {
-    int pages;             /* its pages-PID.img */
-    uint64_t bytes;        /* of that */
-    struct ranges written; /* by address; the source is the place in the file, or AS_BEFORE and the address */
+    int pages;             /* descriptor of the round's pages-PID.img */
+    uint64_t bytes;        /* size of that file */
+    struct ranges written; /* each range's `source` is its file offset, or UNCHANGED_PAGE | address */
 };
 
 struct tracked_process {
-    uint32_t pid; /* in the images */
+    uint32_t pid; /* PID in CRIU's images */
     pid_t outer_pid;
-    int tracker; /* -1: its memory is CRIU's */
+    int tracker; /* userfaultfd; -1: not tracked, CRIU dumps all memory */
     struct hashes previous;
-    bool keeps_first_round; /* its first round, as the parent of its images */
+    bool keeps_first_round; /* the first round stays as the parent of the images */
     struct round *rounds;
     int count;
-    char *smaps;          /* as it was last looked at; NULL: not yet */
-    struct ranges copied; /* is in some round */
+    char *smaps;          /* last snapshot of /proc/PID/smaps; NULL: none */
+    struct ranges copied; /* pages that are in at least one round */
     struct ranges
-        precopied; /* once it is frozen: is as it was when it was copied, so that CRIU need not write it */
+        precopied; /* after the freeze: pages unchanged since they were copied, which CRIU can skip */
 };
 
-/* Copies what was written since the last round into the directory NUMBER of `folder`, with a pagemap that
- * builds on the round before. False after fail(). */
+/*
+ * Copies the pages written since the last round into the subdirectory `number` of `dir_fd`, with a pagemap
+ * image whose parent is the previous round. Returns false on error, with the reason in failure().
+ */
 bool round_copy(struct tracked_process *process, int dir_fd, int number);
 
-/* Of a frozen member: fills `ahead`. */
+/*
+ * Computes `process->precopied`. The process must be frozen. Returns false on error, with the reason in
+ * failure().
+ */
 bool round_finish(struct tracked_process *process);
 
-/* Of a running member: nobody is told of what it writes any more. */
+/* Removes the write protection from a running process and closes its userfaultfd. */
 void stop_tracking(struct tracked_process *process);
 
-/* Calls for each part of start..end, in order, with the round that has it and the place in its file, searched
- * from `round` backwards; round -1: none has it. False as soon as the handler says so. */
+/*
+ * Receives one part of a range from for_each_part(), with the index of the round that holds the part (-1:
+ * none) and the offset in that round's file. Returns false to stop the iteration.
+ */
 typedef bool part_handler(void *context, uint64_t start, uint64_t end, int round, uint64_t file_offset);
+/*
+ * Splits [start, end) by the latest round that holds each page, searching backwards from `round`, and calls
+ * `handler` for each part in address order. Returns false as soon as the handler does.
+ */
 bool for_each_part(const struct tracked_process *process, int round, uint64_t start, uint64_t end,
                    part_handler *handler, void *context);
 
-/* What stands in a file of /proc/PID; to be freed. NULL after fail(). */
+/*
+ * Returns the contents of /proc/PID/`file` as a string that the caller frees. Returns NULL on error, with the
+ * reason in failure().
+ */
 char *read_proc_file(pid_t pid, const char *file);

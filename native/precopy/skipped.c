@@ -1,4 +1,8 @@
-/* What CRIU is spared while a process stands still: the file of krg-skip.so, and the copy of its smaps. */
+/*
+ * The part of krg-precopy that writes the input files of krg-skip.so, a library that is preloaded into CRIU
+ * to shorten the dump of a frozen process. The skip file lists the address ranges to hide from CRIU, and a
+ * copy of smaps saves CRIU from reading the slow original.
+ */
 #include "precopy/skipped.h"
 
 #include "lib/errors.h"
@@ -10,7 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Of a process, that krg-skip.so takes; what is more CRIU writes. */
+/* Ranges per process, kept within the limit of krg-skip.so. CRIU dumps any further ranges itself. */
 enum { MAX_RANGES = 60000 };
 
 static void smaps_copy_path(char *path, const struct tracked_process *process, const char *file) {
@@ -32,11 +36,11 @@ bool skipped_snapshot_smaps(struct tracked_process *process, const char *file) {
     return ok;
 }
 
-/* Whether smaps has the very lines of maps, among others. */
+/* Returns true if the mapping lines in `smaps` are exactly the lines of `maps`. */
 static bool has_mappings(const char *smaps, const char *maps) {
     struct mapping mapping;
     for (const char *end; (end = strchr(smaps, '\n')) != NULL; smaps = end + 1) {
-        if (*smaps >= 'A' && *smaps <= 'Z') continue; /* a figure */
+        if (*smaps >= 'A' && *smaps <= 'Z') continue; /* a "Name: value" line */
         size_t length = (size_t)(end + 1 - smaps);
         if (!parse_mapping(smaps, &mapping) || strncmp(smaps, maps, length) != 0) return false;
         maps += length;
@@ -51,7 +55,7 @@ static bool is_smaps_current(const struct tracked_process *process) {
     return current;
 }
 
-/* Mappings with the flag "wf". */
+/* Collects the MADV_WIPEONFORK mappings, which have "wf" in their VmFlags. */
 static void find_wiped(const char *smaps, struct ranges *wiped) {
     struct mapping mapping = {0}, next;
     for (const char *end; (end = strchr(smaps, '\n')) != NULL; smaps = end + 1) {

@@ -1,13 +1,24 @@
-/* What CRIU is spared while a process stands still: the file of krg-skip.so, and the copy of its smaps. */
+/*
+ * The part of krg-precopy that writes the input files of krg-skip.so, a library that is preloaded into CRIU
+ * to shorten the dump of a frozen process: the list of address ranges to hide from CRIU, and a copy of smaps.
+ */
 #pragma once
 #include "precopy/rounds.h"
 
 #include <stdio.h>
 
-/* Shortly before the freeze: the kernel looks at every page to write smaps, which CRIU wants for the flags of
- * mappings alone. krg-skip.so gives it this copy, FILE.PID. */
+/*
+ * Copies the process's smaps to `file`.PID, which krg-skip.so gives to CRIU instead of the original. Call
+ * shortly before the freeze. The kernel visits every page to generate smaps, although CRIU needs only the
+ * flags of the mappings. Returns false on error, with the reason in failure().
+ */
 bool skipped_snapshot_smaps(struct tracked_process *process, const char *file);
 
-/* Of a frozen process: takes the copy away if it has other mappings now, and writes down what CRIU shall not
- * see. `wipes`: also what only one copy of a process may have (MADV_WIPEONFORK), which will be empty. */
+/*
+ * Writes the ranges to hide from CRIU to `to`, and deletes the smaps copy if the mappings have changed since.
+ * The process must be frozen.
+ *
+ * With `wipe_on_fork`, also hides MADV_WIPEONFORK memory, which only one copy of a process may have. That
+ * memory is empty after a restore. Returns false on error, with the reason in failure().
+ */
 bool skipped_write(struct tracked_process *process, const char *file, FILE *to, bool wipe_on_fork);

@@ -1,6 +1,9 @@
-/* Tells which pages a running process writes to. Only the process itself can make a userfaultfd of its
- * memory, so a thread of it runs a few instructions of ours. They end by going on where the thread was: if
- * nobody is left to put it back, it puts itself back. */
+/*
+ * Sets up write tracking for krg-precopy, to find the pages that a running process modifies. Only the process
+ * itself can create a userfaultfd for its memory, so one of its threads is stopped with ptrace and runs a
+ * small stub. The stub ends by restoring the thread's registers and jumping back, so the thread recovers even
+ * if krg-precopy is killed midway.
+ */
 #include "precopy/tracker.h"
 
 #include "lib/errors.h"
@@ -19,7 +22,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* linux/userfaultfd.h, which older headers have without the last two features. */
+/* Definitions from linux/userfaultfd.h. Older headers lack the features WP_UNPOPULATED and WP_ASYNC. */
 struct uffd_api {
     uint64_t api, features, ioctls;
 };
@@ -34,8 +37,11 @@ struct uffd_range {
 #define UFFDIO_UNREGISTER _IOR(0xAA, 0x01, struct uffd_range)
 enum { REGISTER_MODE_WP = 2, WP_UNPOPULATED = 1 << 13, WP_ASYNC = 1 << 15 };
 
-/* Makes a userfaultfd (closed at exec, never blocking, of the program's own faults: that anybody may), closes
- * it, blocks the signals of before, and goes on with the registers of before. Touches no stack. */
+/*
+ * The stub. It creates a userfaultfd with O_CLOEXEC, O_NONBLOCK and UFFD_USER_MODE_ONLY (which needs no
+ * privilege), and closes it again. It then restores the signal mask and registers from the struct
+ * saved_context at track_before, and jumps back. The stub does not touch the stack.
+ */
 __asm__(".pushsection .rodata\n"
         "track_start:\n"
         "    mov $0x80801, %edi\n"
@@ -57,7 +63,7 @@ __asm__(".pushsection .rodata\n"
         "    mov track_before+40(%rip), %rcx\n"
         "    mov track_before+48(%rip), %r11\n"
         "    mov track_before+72(%rip), %eax\n"
-        "    add $127, %al\n" /* overflows if it had */
+        "    add $127, %al\n" /* restores the overflow flag */
         "    sahf\n"
         "    mov track_before+56(%rip), %rax\n"
         "    jmp *track_before+64(%rip)\n"
@@ -70,10 +76,12 @@ enum { STUB_SYSCALLS = 3, MAX_STUB_BYTES = 256 };
 
 struct saved_context {
     uint64_t mask, rdi, rsi, rdx, r10, rcx, r11, rax, rip;
-    uint8_t overflow, flags; /* al and ah */
+    uint8_t overflow, flags; /* loaded into al and ah */
 };
 
-/* The kernel's own, in what an interrupted thread is about to return: how the call goes on (linux/errno.h).
+/*
+ * Kernel-internal error codes, from ERESTARTSYS to ERESTART_RESTARTBLOCK (linux/errno.h). They appear as the
+ * result of an interrupted system call and determine how the call is restarted.
  */
 enum { RESTART_FIRST = 512, RESTART_NOHAND = 514, RESTART_BLOCK = 516 };
 enum { CALL_SEMOP = 65, CALL_RESTART = 219, CALL_EPOLL_WAIT = 232, CALL_EPOLL_PWAIT = 281 };
@@ -82,7 +90,7 @@ static const unsigned INJECT_TIMEOUT_S = 3;
 
 struct seized_thread {
     pid_t pid, tid;
-    struct user_regs_struct registers; /* with which it goes on */
+    struct user_regs_struct registers; /* the registers to resume with */
     uint64_t mask;
     int memory;
     unsigned long code;
@@ -90,7 +98,7 @@ struct seized_thread {
 };
 
 static void on_alarm(int number) {
-    (void)number; /* waitpid(2) is to return */
+    (void)number; /* the signal only interrupts waitpid(2) */
 }
 
 static bool wait_for_stop(const struct seized_thread *seized, int *status) {
@@ -100,7 +108,10 @@ static bool wait_for_stop(const struct seized_thread *seized, int *status) {
     return WIFSTOPPED(*status) || fail("thread %d exited", seized->tid);
 }
 
-/* Until the stop that PTRACE_INTERRUPT asks for; signals go their way meanwhile. */
+/*
+ * Stops the thread with PTRACE_INTERRUPT and waits for that stop. Signals that arrive in the meantime are
+ * delivered normally.
+ */
 static bool interrupt(const struct seized_thread *seized, bool is_stopped) {
     int status;
     if (ptrace(PTRACE_INTERRUPT, seized->tid, NULL, NULL) != 0 ||
@@ -115,7 +126,10 @@ static bool interrupt(const struct seized_thread *seized, bool is_stopped) {
     return false;
 }
 
-/* A few waits the kernel ends with EINTR although no signal has come: this one shall last for what is left.
+/*
+ * A ptrace stop makes epoll_wait, epoll_pwait and semop fail with EINTR, although no signal has arrived.
+ * Restart such a call instead, with its timeout reduced by the `asleep_ms` that the thread has already
+ * waited.
  */
 static void restart_interrupted_wait(struct user_regs_struct *registers, long asleep_ms) {
     bool polls = registers->orig_rax == CALL_EPOLL_WAIT || registers->orig_rax == CALL_EPOLL_PWAIT;
@@ -138,7 +152,10 @@ static bool seize_thread(struct seized_thread *seized, long asleep_ms) {
     return true;
 }
 
-/* As the kernel would have it return to its program: in front of the call that it goes on with. */
+/*
+ * Computes the state in which the kernel would return the thread to user space. For an interrupted system
+ * call that must restart, the thread resumes at the syscall instruction.
+ */
 static struct saved_context save_context(const struct seized_thread *seized) {
     const struct user_regs_struct *registers = &seized->registers;
     struct saved_context saved_context = {.mask = seized->mask,
@@ -160,8 +177,11 @@ static struct saved_context save_context(const struct seized_thread *seized) {
     return saved_context;
 }
 
-/* Behind the end of a program's or library's code its last page is empty: nobody runs or reads that. What
- * somebody left there who was killed stays, as a thread may be in it still. */
+/*
+ * Finds `size` zero bytes at the end of a code mapping, in the padding that follows the code and is never
+ * executed or read. Stubs left by a killed krg-precopy are skipped, because a thread may still be running
+ * them. Returns the address, or 0.
+ */
 static unsigned long find_padding(int memory, const struct mapping *mapping, size_t size) {
     static const char ZEROS[MAX_STUB_BYTES];
     char existing[MAX_STUB_BYTES];
@@ -186,7 +206,7 @@ static bool find_stub_address(struct seized_thread *seized, size_t size) {
     return seized->code != 0 || fail("process %d has no space for code injection", seized->pid);
 }
 
-/* Stops behind the next call of the thread. */
+/* Runs the thread until its next system call returns, and stores the call's result. */
 static bool run_syscall(struct seized_thread *seized, long *result) {
     struct user_regs_struct registers;
     for (int stops = 0, status; stops < 2;) {
@@ -211,16 +231,22 @@ static bool enter_stub(struct seized_thread *seized, size_t size) {
     memcpy(code + size - sizeof saved_context, &saved_context, sizeof saved_context);
     if (pwrite(seized->memory, code, size, (off_t)seized->code) != (ssize_t)size)
         return fail("cannot write into the program's memory: %m");
-    registers.orig_rax = ~0ULL; /* it is in no call that would be restarted */
+    registers.orig_rax = ~0ULL; /* prevents a system call restart */
     registers.rip = seized->code;
     if (ptrace(PTRACE_SETREGS, seized->tid, NULL, &registers) != 0)
         return fail("cannot set the registers of thread %d: %m", seized->tid);
-    /* after that: the code puts the mask back */
+    /*
+     * Block signals only after the registers point at the stub, which restores the mask even if this process
+     * dies.
+     */
     return ptrace(PTRACE_SETSIGMASK, seized->tid, (void *)sizeof ALL_SIGNALS, &ALL_SIGNALS) == 0 ||
            fail("cannot block signals in thread %d: %m", seized->tid);
 }
 
-/* Runs the code and takes the descriptor before it is closed. */
+/*
+ * Runs the stub, and duplicates the userfaultfd with pidfd_getfd(2) before the stub closes it. Returns the
+ * duplicate, or -1.
+ */
 static int run_stub(struct seized_thread *seized, size_t size) {
     long target_fd = -1, ignored;
     if (!enter_stub(seized, size) || !run_syscall(seized, &target_fd)) return -1;
@@ -232,7 +258,10 @@ static int run_stub(struct seized_thread *seized, size_t size) {
     close(pidfd);
     bool ok = true;
     for (int call = 1; call < STUB_SYSCALLS && ok; call++) ok = run_syscall(seized, &ignored);
-    /* Stopped like this the kernel sees to what a call goes on with, and to signals that came. */
+    /*
+     * Restore the registers in a PTRACE_INTERRUPT stop. From that kind of stop, the kernel itself restarts
+     * the interrupted system call and delivers pending signals.
+     */
     if (ok && interrupt(seized, true) && ptrace(PTRACE_SETREGS, seized->tid, NULL, &seized->registers) == 0) {
         static const char ZEROS[MAX_STUB_BYTES];
         if (pwrite(seized->memory, ZEROS, size, (off_t)seized->code) != (ssize_t)size) ok = false;

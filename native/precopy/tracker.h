@@ -1,20 +1,30 @@
-/* Tells which pages a running process writes to: a userfaultfd of its memory, whose write protection the
- * kernel takes off by itself (WP_ASYNC) and PAGEMAP_SCAN asks for (Linux 6.7). It ends with its descriptor.
+/*
+ * Write tracking for krg-precopy, to find the pages that a running process modifies. The tracker is a
+ * userfaultfd of the process in WP_ASYNC mode: the kernel removes a page's write protection on the first
+ * write, and PAGEMAP_SCAN reports such pages (Linux 6.7). Tracking ends when the descriptor is closed.
  */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 
-/* Has thread `tid`, which has been in its call for `asleep_ms`, make one; it has no descriptor more
- * afterwards. The tracker, or -1 after fail(). Whoever is killed in here harms nobody. */
+/*
+ * Makes thread `tid` of process `pid` create a tracker. `asleep_ms` is how long the thread has been in its
+ * current system call. The process keeps no extra descriptor, and is not harmed if the caller is killed
+ * during this function.
+ *
+ * @returns the userfaultfd, or -1 with the reason in failure()
+ */
 int tracker_open(pid_t pid, pid_t tid, long asleep_ms);
 
-/* Whether the kernel can do that; false after fail(). */
+/* Returns true if the kernel supports write tracking. Otherwise the reason is in failure(). */
 bool tracker_check(void);
 
-/* Watches a mapping that is not watched yet. */
+/* Starts tracking a mapping that is not tracked yet. Returns false on failure. */
 bool tracker_watch(int tracker, uint64_t start, uint64_t end);
 
-/* Watches that part no more. What has changed there meanwhile is left to the end of the descriptor. */
+/*
+ * Stops tracking a range. Errors are ignored: if the mappings have changed in the meantime, their tracking
+ * ends when the descriptor is closed.
+ */
 void tracker_unwatch(int tracker, uint64_t start, uint64_t end);

@@ -1,8 +1,15 @@
-/* krg-ctty.so: preloaded into the CRIU of a restore. A controlling terminal is inherited at fork only, and
- * CRIU gives it to a leader of a session when all children of that are there: so the leader takes it here
- * as soon as it is one, from the shim that holds the terminals open until CRIU has them (shim/restore.h).
- * Uses no C library of its own, since it is loaded into the shell and the ld.so that start CRIU too.
- * The shim says what is whose in KRG_LEADERS, KRG_MASTERS and KRG_DETACHED. */
+/*
+ * krg-ctty.so is preloaded into `criu restore` by the shim (the parent of a migrated process on the remote
+ * node). This file restores controlling terminals.
+ *
+ * A process inherits its controlling terminal only at fork, but CRIU gives the terminal to a session leader
+ * after all of the leader's children exist. This library therefore makes the leader acquire the terminal
+ * directly in setsid(). The shim creates the terminals and holds them open until CRIU has taken them
+ * (shim/restore.h). The shim describes which process gets which terminal in KRG_LEADERS, KRG_MASTERS and
+ * KRG_DETACHED.
+ *
+ * The library links no C library, because it is also loaded into the shell and the ld.so that start CRIU.
+ */
 #include "preload/no-libc.h"
 #include "preload/unprivileged.h"
 
@@ -28,9 +35,9 @@ EXPORTED int openat64(int directory, const char *path, int flags, ...);
 
 enum { STEAL_TERMINAL = 1 };
 
-static unsigned masters_taken; /* in the present search for the one with the right index */
+static unsigned masters_taken; /* masters handed out in CRIU's current search for a pty index */
 
-/* The number at `*at`, behind which that is then; -1: there is none. */
+/* Parses a decimal number and advances `*at` past it. Returns -1 if no number is present. */
 static long parse_decimal(const char **at) {
     long value = 0;
     if (*at == NULL || **at < '0' || **at > '9') return -1;
@@ -44,13 +51,16 @@ static bool skip_separator(const char **at, char separator) {
     return true;
 }
 
-/* The number of the terminal of this leader, in "PID:INDEX,..."; -1: it has none, or CRIU's way will do. */
+/*
+ * Looks up the /dev/pts index of the leader's terminal in KRG_LEADERS ("PID:INDEX,..."). Returns -1 if the
+ * leader has no terminal, or if CRIU's own handling is sufficient.
+ */
 static long leader_terminal_index(long leader) {
     const char *at = preload_getenv("KRG_LEADERS=");
     do {
         long pid = parse_decimal(&at);
         long index = skip_separator(&at, ':') ? parse_decimal(&at) : -1;
-        if (pid == leader) return index; /* both -1: there is no list */
+        if (pid == leader) return index; /* both are -1 if the variable is unset */
     } while (skip_separator(&at, ','));
     return -1;
 }
@@ -64,8 +74,10 @@ static long open_terminal(long index) {
     return preload_syscall(SYS_open, (long)path, O_RDWR | O_NOCTTY | O_CLOEXEC | O_NONBLOCK, 0, 0);
 }
 
-/* A leader without its terminal is none that could go on: CRIU then gives up, which is what it does with a
- * setsid that fails. */
+/*
+ * Creates the session and acquires its controlling terminal. A leader cannot continue without its terminal,
+ * so a failure is reported as a failure of setsid, which makes CRIU abort the restore.
+ */
 pid_t setsid(void) {
     long session = preload_syscall(SYS_setsid, 0, 0, 0, 0);
     long index = session > 0 ? leader_terminal_index(session) : -1;
@@ -85,8 +97,10 @@ static bool is_detached(long self) {
     return false;
 }
 
-/* Each restored process asks for it once, and then its children are there: who had let go of the terminal
- * of its session does so again. */
+/*
+ * CRIU calls getpgrp once in each restored process, after the process's children exist. A process that had
+ * given up its session's terminal (listed in KRG_DETACHED) gives it up again at this point.
+ */
 pid_t getpgrp(void) {
     if (is_detached(preload_syscall(SYS_getpid, 0, 0, 0, 0))) {
         long fd = preload_syscall(SYS_open, (long)"/dev/tty", O_RDWR | O_NOCTTY | O_CLOEXEC, 0, 0);
@@ -103,8 +117,11 @@ static bool is_ptmx(const char *path) {
     return name[0] == 'p' && name[1] == 't' && name[2] == 'm' && name[3] == 'x' && name[4] == '\0';
 }
 
-/* The next of the masters that this process has in "HOLDER;PID:FD,PID:FD...", where they stand in order of
- * their indices; -1: there are no more. */
+/*
+ * Returns the holder's descriptor for this process's next pty master, or -1 if none remains. KRG_MASTERS has
+ * the form "HOLDER;PID:FD,PID:FD...", ordered by pty index. Sets `*holder` to the PID of the shim, which
+ * holds the masters.
+ */
 static long next_master(long *holder) {
     const char *at = preload_getenv("KRG_MASTERS=");
     long self = preload_syscall(SYS_getpid, 0, 0, 0, 0);
@@ -121,7 +138,10 @@ static long next_master(long *holder) {
     return -1;
 }
 
-/* The very open file that the holder has, as CRIU would have opened it. */
+/*
+ * Duplicates the holder's open pty master, and applies the flags with which CRIU tried to open ptmx. Returns
+ * a descriptor or -errno.
+ */
 static long copy_master(long holder, long holder_fd, int flags) {
     long pidfd = preload_syscall(SYS_pidfd_open, holder, 0, 0, 0);
     if (pidfd < 0) return pidfd;
@@ -168,10 +188,12 @@ int openat64(int directory, const char *path, int flags, ...) {
     return (int)preload_set_errno(open_at(directory, path, flags, mode));
 }
 
-/* A group whose last process has ended can still be in the foreground, so that nobody is: somebody is in
- * it for a moment. */
+/*
+ * Sets a foreground process group whose last process has exited. A terminal can be in that state, but
+ * TIOCSPGRP rejects such a group, so a temporary process with the group's ID is created for the call.
+ */
 static long set_dead_group(int fd, const int *group) {
-    /* Without an exit signal: CRIU takes the end of a child for a failure. */
+    /* No exit signal, because CRIU treats the exit of a child as a failure. */
     struct clone_args args = {.set_tid = (unsigned long)group, .set_tid_size = 1};
     long child = preload_syscall(SYS_clone3, (long)&args, sizeof args, 0, 0);
     while (child == 0) preload_syscall(SYS_pause, 0, 0, 0, 0);
@@ -183,8 +205,10 @@ static long set_dead_group(int fd, const int *group) {
     return result;
 }
 
-/* CRIU opens masters until one has the index it looks for, and then unlocks that one: the next search
- * begins anew. */
+/*
+ * CRIU opens pty masters until one has the wanted index, and then unlocks that master with TIOCSPTLCK. That
+ * request therefore ends one search, and the next search starts from the first master.
+ */
 int ioctl(int fd, unsigned long request, ...) {
     va_list arguments;
     va_start(arguments, request);

@@ -1,5 +1,8 @@
-/* The part of krg-ctty.so about processes that end while CRIU lets a restored program go, one after the
- * other: those that run already may kill the next, as may a thread that ends its process. */
+/*
+ * Part of krg-ctty.so, which is preloaded into `criu restore`. At the end of a restore, CRIU detaches from
+ * the restored threads one at a time. A thread that is already running may kill a process, or exit its own
+ * process, before CRIU has detached from the rest. This file makes CRIU tolerate that.
+ */
 #include "preload/no-libc.h"
 
 #include <errno.h>
@@ -11,7 +14,10 @@
 
 __attribute__((visibility("default"))) long ptrace(enum __ptrace_request request, ...);
 
-/* CRIU takes it for a failure that one has ended, and kills all others. */
+/*
+ * Wraps ptrace(2) and ignores ESRCH from PTRACE_DETACH. CRIU would treat the error as a failed restore and
+ * kill all remaining processes.
+ */
 long ptrace(enum __ptrace_request request, ...) {
     va_list arguments;
     va_start(arguments, request);
@@ -22,6 +28,6 @@ long ptrace(enum __ptrace_request request, ...) {
     long result = preload_syscall(SYS_ptrace, (long)request, pid, address, is_peek ? (long)&peeked : data);
     if (request == PTRACE_DETACH && result == -ESRCH) result = 0;
     if (!is_peek || result < 0) return preload_set_errno(result);
-    *__errno_location() = 0; /* for a word can be -1 */
+    *__errno_location() = 0; /* -1 is a valid word, so callers check errno */
     return peeked;
 }

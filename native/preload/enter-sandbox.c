@@ -1,6 +1,11 @@
-/* The part of krg-skip.so and krg-ctty.so about a CRIU whose program lives in a room. What CRIU loads is this
- * node's, for it has rights that the room's owner must not come to: so it enters only when it has loaded all
- * and waits for its request. Then it gives up what it took to enter. */
+/*
+ * Part of krg-skip.so and krg-ctty.so, which are preloaded into CRIU. Moves CRIU into a sandbox: the
+ * namespaces in which a migrated process sees the files and network of its home node.
+ *
+ * CRIU must load its libraries from this node, because it has capabilities that the sandbox's owner must not
+ * obtain. CRIU therefore enters the sandbox only in its first recv(), when it is fully loaded and waiting for
+ * its RPC request. It then drops the capabilities that were needed to enter.
+ */
 #include "preload/no-libc.h"
 
 #include <linux/capability.h>
@@ -13,8 +18,10 @@ __attribute__((visibility("default"))) ssize_t recv(int fd, void *buffer, size_t
 
 enum { EXIT_REFUSED = 1 };
 
-/* KRG_ROOM has descriptors: the room's namespaces in the order in which they are entered, and the directory
- * of the images. */
+/*
+ * KRG_SANDBOX lists descriptors: the sandbox's namespaces in the order in which they are entered, followed by
+ * the image directory.
+ */
 enum { NAMESPACE_COUNT = 3, IMAGES_INDEX = NAMESPACE_COUNT, FD_COUNT };
 
 static void read_numbers(const char *at, long *numbers, int count) {
@@ -22,7 +29,10 @@ static void read_numbers(const char *at, long *numbers, int count) {
         for (numbers[i] = 0; *at >= '0' && *at <= '9'; at++) numbers[i] = numbers[i] * 10 + (*at - '0');
 }
 
-/* Root's keeps them, as everywhere: it needs them for programs under krgrun's filter. */
+/*
+ * A CRIU that runs as root keeps the capabilities, as it does outside a sandbox. It needs them for programs
+ * that run under krgrun's seccomp filter.
+ */
 static bool drop_setns_capabilities(void) {
     static const int DROPPED[] = {CAP_SYS_ADMIN, CAP_SYS_CHROOT};
     struct __user_cap_header_struct head = {.version = _LINUX_CAPABILITY_VERSION_3};

@@ -1,13 +1,16 @@
-/* What a library preloaded into CRIU has in place of a C library: system calls, variables of the
- * environment, numbers. */
+/*
+ * Minimal replacements for the C library, for the libraries that krg preloads into CRIU: raw system calls,
+ * errno, environment variables and /proc/self/fd paths. Those libraries link no C library, because they are
+ * also loaded into the shell and the ld.so that start CRIU.
+ */
 #pragma once
 #include <stddef.h>
 
-/* Whatever C library the program has: it has these. */
+/* These symbols come from the C library of the host program; every C library provides them. */
 __attribute__((visibility("default"))) extern int *__errno_location(void);
 __attribute__((visibility("default"))) extern char **environ;
 
-/* A system call; -errno when it fails. */
+/* Makes a system call with up to four arguments. Returns -errno on failure. */
 static inline long preload_syscall(long number, long a, long b, long c, long d) {
     long result;
     register long fourth __asm__("r10") = d;
@@ -18,7 +21,7 @@ static inline long preload_syscall(long number, long a, long b, long c, long d) 
     return result;
 }
 
-/* Its result as the C library gives it: -1 with errno. */
+/* Converts a raw system call result to the C library's convention: -errno becomes -1 with errno set. */
 static inline long preload_set_errno(long result) {
     if (result >= 0 || result < -4095) return result;
     *__errno_location() = (int)-result;
@@ -27,7 +30,7 @@ static inline long preload_set_errno(long result) {
 
 enum { PRELOAD_PATH_BYTES = 32 };
 
-/* Writes "/proc/self/fd/FD". */
+/* Writes "/proc/self/fd/FD" into `path` and returns `path`. */
 static inline const char *preload_fd_path(char path[PRELOAD_PATH_BYTES], int fd) {
     static const char FD_DIR[] = "/proc/self/fd/";
     size_t end = 0;
@@ -39,7 +42,9 @@ static inline const char *preload_fd_path(char path[PRELOAD_PATH_BYTES], int fd)
     return path;
 }
 
-/* The value of a variable, whose name is given with its "="; NULL: not set. */
+/*
+ * Returns the value of an environment variable, or NULL if it is unset. `name` must include the trailing "=".
+ */
 static inline const char *preload_getenv(const char *name) {
     for (char **entry = environ; entry != NULL && *entry != NULL; entry++) {
         size_t i = 0;

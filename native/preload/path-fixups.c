@@ -1,4 +1,7 @@
-/* The part of krg-skip.so about names that CRIU would not find. */
+/*
+ * Part of krg-skip.so, which is preloaded into `criu dump`. Handles files that CRIU could not otherwise
+ * locate: POSIX semaphores, files mapped from nested overlay mounts, and the files of Unix sockets.
+ */
 #include "preload/no-libc.h"
 #include "preload/skip.h"
 
@@ -22,7 +25,7 @@ enum {
     MAX_PATH = 4096
 };
 
-/* getdents64(2). */
+/* A directory entry as returned by getdents64(2). */
 struct entry {
     uint64_t inode;
     int64_t offset;
@@ -37,7 +40,10 @@ static bool bytes_equal(const char *a, const char *b, size_t size) {
     return true;
 }
 
-/* Writes the name of this file below PLACE to `name`; returns its length, 0 if it has none. */
+/*
+ * Searches /dev/shm for the inode and writes the file's name, without a NUL, to `name`. Returns the length,
+ * or 0 if the inode is not found.
+ */
 static size_t find_shm_name(uint64_t inode, char *name, size_t size) {
     static _Alignas(struct entry) char list[LIST_BYTES];
     long directory = preload_syscall(SYS_open, (long)SHM_DIR, O_RDONLY | O_DIRECTORY | O_CLOEXEC, 0, 0),
@@ -55,8 +61,10 @@ static size_t find_shm_name(uint64_t inode, char *name, size_t size) {
     return length;
 }
 
-/* The C library makes a semaphore under another name first, which the kernel goes on telling of it as
- * deleted: CRIU is told the one that it has. */
+/*
+ * sem_open(3) creates a semaphore under a temporary name, and the kernel keeps reporting that name as
+ * deleted. This wrapper returns the semaphore's current name to CRIU instead.
+ */
 ssize_t readlink(const char *path, char *link, size_t size) {
     struct stat file;
     ssize_t length = preload_set_errno(preload_syscall(SYS_readlink, (long)path, (long)link, (long)size, 0));
@@ -74,7 +82,7 @@ static bool is_same_content(const struct stat *a, const struct stat *b) {
 }
 
 int reopen_on_visible_mount(int fd) {
-    static dev_t verified_device; /* where the last one was in place */
+    static dev_t verified_device; /* last device that needed no fixup */
     char path[PRELOAD_PATH_BYTES], name[MAX_PATH];
     struct stat file, named;
     if (preload_syscall(SYS_fstat, fd, (long)&file, 0, 0) != 0 || file.st_dev == verified_device) return fd;

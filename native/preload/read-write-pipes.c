@@ -1,6 +1,9 @@
-/* The part of krg-ctty.so about pipes without a name that are open for reading and writing at once. CRIU
- * takes the first reader of a pipe, or the first writer, for the one end of pipe(2). The images mark those
- * that are both by O_NOATIME, which means nothing for a pipe (agent/platform/criu/image-pipes.ts). */
+/*
+ * Part of krg-ctty.so, which is preloaded into `criu restore`. Restores descriptors of unnamed pipes that are
+ * open for both reading and writing. CRIU would give such a descriptor one end of pipe(2), which works in
+ * only one direction. The agent marks these descriptors in the images with O_NOATIME, which has no effect on
+ * a pipe (agent/platform/criu/image-pipes.ts), and this file reopens the pipe when CRIU sets that flag.
+ */
 #include "preload/no-libc.h"
 
 #include <fcntl.h>
@@ -20,7 +23,7 @@ static bool is_unnamed_pipe(int fd) {
     return preload_syscall(SYS_fstatfs, fd, (long)&fs_stat, 0, 0) == 0 && fs_stat.f_type == PIPE_FS_MAGIC;
 }
 
-/* Returns 0 or -errno. */
+/* Replaces `fd` with a read-write descriptor of the same pipe. Returns 0 or -errno. */
 static long reopen_read_write(int fd) {
     char path[PRELOAD_PATH_BYTES];
     long read_write_fd = preload_syscall(SYS_open, (long)preload_fd_path(path, fd), O_RDWR | O_CLOEXEC, 0, 0);
@@ -30,7 +33,10 @@ static long reopen_read_write(int fd) {
     return result < 0 ? result : 0;
 }
 
-/* CRIU looks whether the flags are now what it has set: it is told so, once. */
+/*
+ * CRIU reads the flags back after setting them. The next F_GETFL on a reopened pipe therefore returns exactly
+ * the flags that CRIU requested.
+ */
 static int intercept_fcntl(int fd, int command, long argument) {
     static int marked_fd = -1;
     static long requested_flags;

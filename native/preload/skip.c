@@ -1,7 +1,13 @@
-/* krg-skip.so: preloaded into `criu dump`; lets CRIU find no page in the ranges that krg-pages carries, so
- * that they stay out of the images, has it find what limits a process has, and keeps it from stopping again
- * what was continued meanwhile (preload/skip.c). Uses no C library of its own, since it is loaded into the
- * shell and the ld.so that start CRIU too. */
+/*
+ * krg-skip.so is preloaded into `criu dump`. Its main job is to hide address ranges from CRIU's page scans,
+ * so that memory that krg-pages or krg-precopy transfers stays out of the images. The file named by KRG_SKIP
+ * lists those ranges.
+ *
+ * This file also lets an unprivileged CRIU read resource limits and seccomp filters, and keeps CRIU from
+ * stopping a process that has received SIGCONT during the dump. See docs/design/criu-workarounds.md.
+ *
+ * The library links no C library, because it is also loaded into the shell and the ld.so that start CRIU.
+ */
 #include "preload/skip.h"
 
 #include "lib/page-flags.h"
@@ -27,13 +33,18 @@ EXPORTED int ioctl(int fd, unsigned long request, ...);
 EXPORTED ssize_t pread(int fd, void *buffer, size_t size, off_t offset);
 EXPORTED ssize_t pread64(int fd, void *buffer, size_t size, off_t offset);
 
-/* A scan for guard pages alone is none of our business. */
+/*
+ * Returns true for a scan for present or swapped pages. A scan for guard pages alone is passed through
+ * unchanged.
+ */
 static bool scans_for_contents(const struct krg_page_scan *scan) {
     return ((scan->category_anyof_mask | scan->category_mask) & (KRG_PAGE_PRESENT | KRG_PAGE_SWAPPED)) != 0;
 }
 
-/* The kernel may end a scan early, and CRIU goes on where it ended: so no scan need cross the border of a
- * range. */
+/*
+ * Runs PAGEMAP_SCAN without reporting hidden pages. The kernel may end a scan early, and CRIU then continues
+ * at `walk_end`. Each call can therefore stop at the next boundary of a hidden range.
+ */
 static long scan_outside(int fd, struct krg_page_scan *scan) {
     uint64_t requested_end = scan->end;
     uint64_t hidden_until = skip_end_of_range_at(scan->start);
@@ -59,7 +70,10 @@ int ioctl(int fd, unsigned long request, ...) {
     return (int)preload_set_errno(result);
 }
 
-/* Before Linux 6.7: the entries of /proc/PID/pagemap, eight bytes a page. */
+/*
+ * Before Linux 6.7, CRIU reads /proc/PID/pagemap, which has eight bytes per page. Marks the hidden pages as
+ * absent in those entries.
+ */
 static void hide_entries(uint64_t *entries, size_t count, uint64_t first_page) {
     for (size_t i = 0; i < count; i++)
         if (skip_end_of_range_at((first_page + i) * KRG_PAGE_BYTES) != 0)
@@ -77,14 +91,18 @@ ssize_t pread64(int fd, void *buffer, size_t size, off_t offset) {
     return pread(fd, buffer, size, offset);
 }
 
-/* A part of krg-skip.so. CRIU asks the limits of a process with prlimit(2), which of another user's takes
- * CAP_SYS_RESOURCE; root of a container often has not got that. What it may not be told that way stands in
- * /proc/PID/limits, for it to read. */
+/*
+ * Resource limits. CRIU reads a process's limits with prlimit(2), which needs CAP_SYS_RESOURCE for another
+ * user's process, and root in a container often lacks that capability. On EPERM, this wrapper reads the
+ * values from /proc/PID/limits instead.
+ */
 
 __attribute__((visibility("default"))) long syscall(long number, ...);
 
-/* The kernel's "%-25s %-20s %-20s %-10s\n", below one line of titles, in the order of the numbers
- * (fs/proc/base.c, proc_pid_limits). */
+/*
+ * Layout of /proc/PID/limits: a header line, then one line per resource in numeric order, in the format
+ * "%-25s %-20s %-20s %-10s\n" (proc_pid_limits in the kernel's fs/proc/base.c).
+ */
 enum { SOFT_COLUMN = 26, HARD_COLUMN = 47, TEXT_BYTES = 4096, RESOURCES = 16 };
 
 struct limits {
@@ -108,7 +126,10 @@ static long syscall6(long number, const long *a) {
     return result;
 }
 
-/* `name`: "/limits" or "/status". */
+/*
+ * Opens a file in /proc/PID. `name` includes the leading slash, as in "/limits". Returns a descriptor or
+ * -errno.
+ */
 static long open_proc(long pid, const char *name) {
     char path[48] = "/proc/", digits[20];
     size_t length = sizeof "/proc/" - 1, count = 0;
@@ -130,7 +151,7 @@ static size_t read_proc(long pid, const char *name, char *text) {
     return count < 0 ? 0 : size;
 }
 
-/* A number or "unlimited". */
+/* Parses a number or "unlimited". */
 static bool read_limit(const char *at, uint64_t *limit) {
     *limit = UINT64_MAX;
     if (*at == 'u') return true;
@@ -164,15 +185,18 @@ long syscall(long number, ...) {
     return preload_set_errno(result);
 }
 
-/* Only root may see a process's filter of system calls, or suspend it. The one that a unit can have is
- * krgrun's: CRIU works under it as well, and root gives it to what is restored (lib/user-rights.c). So a
- * user's CRIU finds one that allows everything. */
+/*
+ * Seccomp filters. Only root may read or suspend a process's filter, so this wrapper shows an unprivileged
+ * CRIU a filter that allows everything. That is safe because the only filter that a migratable process can
+ * have is krgrun's: CRIU also works under that filter, and root installs the filter again for the restored
+ * process (lib/user-credentials.c).
+ */
 
 EXPORTED long ptrace(long request, ...);
 
-/* linux/ptrace.h, which does not go with sys/types.h here. */
+/* Constants from linux/ptrace.h, which conflicts with sys/types.h here. */
 enum {
-    LAST_PEEK = 3, /* the first three return what they find */
+    LAST_PEEK = 3, /* requests 1 to 3 (PTRACE_PEEK*) return the word that they read */
     SET_OPTIONS = 0x4200,
     GET_FILTER = 0x420c,
     GET_FILTER_FLAGS = 0x420d,
@@ -201,16 +225,23 @@ long ptrace(long request, ...) {
         result = preload_syscall(SYS_ptrace, request, a[0], a[1], a[2] & ~SUSPEND_SECCOMP);
     if (result == -EACCES && request == GET_FILTER)
         result = fake_allow_filter(a[1], (struct sock_filter *)a[2]);
-    if (result == -EACCES && request == GET_FILTER_FLAGS) result = -EIO; /* as on a kernel without them */
+    /* as on a kernel that lacks this request */
+    if (result == -EACCES && request == GET_FILTER_FLAGS) result = -EIO;
     return preload_set_errno(result);
 }
 
-/* CRIU stops again what was stopped when it began, and the kernel forgets a SIGCONT when a stop comes. One
- * that came meanwhile waits, since CRIU traces the process. */
+/*
+ * After the dump, CRIU stops a process again if the process was stopped when the dump began. A SIGCONT that
+ * arrived in between is still pending, because CRIU traces the process, and the kernel would discard that
+ * SIGCONT on the new stop signal. This wrapper skips the stop in that case.
+ */
 
 EXPORTED int kill(pid_t pid, int signal_number);
 
-/* Of the mask in the line "ShdPnd:\t0000000000020000", whose last digit is that of signals 1 to 4. */
+/*
+ * Checks the SIGCONT bit in the line "ShdPnd:\t0000000000020000" of /proc/PID/status. The last hex digit
+ * holds signals 1 to 4.
+ */
 static bool has_pending_sigcont(pid_t pid) {
     static const char TITLE[] = "\nShdPnd:\t";
     enum { TITLE_BYTES = sizeof TITLE - 1, DIGITS = 16 };
@@ -232,8 +263,10 @@ int kill(pid_t pid, int signal_number) {
     return (int)preload_set_errno(preload_syscall(SYS_kill, pid, signal_number, 0, 0));
 }
 
-/* Which ranges of the process that CRIU is looking at shall be hidden. What the file does not name is
- * shown. */
+/*
+ * The variable that names the skip file, which lists the ranges to hide for each process. All other memory
+ * stays visible to CRIU.
+ */
 
 static const char SKIP_VARIABLE[] = "KRG_SKIP=";
 enum { MAX_RANGES = 1 << 16 };
@@ -242,11 +275,11 @@ struct range {
     uint64_t start, end;
 };
 
-static long current_pid; /* whose ranges these are; 0: nobody's */
+static long current_pid; /* process to which `ranges` belongs; 0: none */
 static struct range ranges[MAX_RANGES];
 static size_t range_count;
 
-/* The PID in "/proc/PID/pagemap" (or "/PID/pagemap"), or 0 for any other file. */
+/* Returns the PID if `fd` refers to "/proc/PID/pagemap" (or "/PID/pagemap"), or 0 for any other file. */
 static long pagemap_pid(int fd) {
     char path[PRELOAD_PATH_BYTES], link[64];
     static const char SUFFIX[] = "/pagemap";
@@ -268,7 +301,7 @@ static uint64_t parse_number(const char **at, const char *end, unsigned base) {
     return value;
 }
 
-/* Lines "PID START-END". */
+/* Loads the ranges of `pid` from lines of the form "PID START-END", with hexadecimal addresses. */
 static void parse_ranges(const char *at, const char *end, long pid) {
     while (at < end && range_count < MAX_RANGES) {
         long owner = (long)parse_number(&at, end, 10);
@@ -317,7 +350,7 @@ bool skip_load_for(int fd) {
     return range_count > 0;
 }
 
-/* Index of the first range that ends behind `address`. */
+/* Returns the index of the first range that ends after `address`. */
 static size_t first_range_after(uint64_t address) {
     size_t low = 0, high = range_count;
     while (low < high) {

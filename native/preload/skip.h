@@ -1,23 +1,33 @@
-/* Which ranges of the process that CRIU is looking at shall be hidden. What the file does not name is
- * shown. */
+/*
+ * Internal interfaces of krg-skip.so, which is preloaded into `criu dump` to hide address ranges that krg
+ * transfers itself. The file named by KRG_SKIP lists those ranges, and all other memory stays visible to
+ * CRIU.
+ */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Whether `fd` is a pagemap of a process of which something is to be hidden; its ranges are the current
- * ones then. */
+/*
+ * If `fd` is the /proc/PID/pagemap of a process, makes that process's hidden ranges the current ones. Returns
+ * true if the process has any hidden range.
+ */
 bool skip_load_for(int fd);
 
-/* End of the current range that holds `address`, or 0. */
+/* Returns the end of the hidden range that contains `address`, or 0 if the address is not hidden. */
 uint64_t skip_end_of_range_at(uint64_t address);
 
-/* Where the first current range behind `address` begins, at most `limit`. */
+/* Returns the start of the first hidden range after `address`, or `limit` if that is lower. */
 uint64_t skip_next_range(uint64_t address, uint64_t limit);
 
-/* An overlay that lies on another one shows a mapped file as the other's, which no namespace has mounted.
- * Returns the file of that name here in place of `fd`, if it is the same; else `fd`. */
+/*
+ * When one overlay file system is stacked on another, /proc/PID/map_files shows a mapped file on the lower
+ * overlay, which is not mounted in any namespace. If the file's path leads to an identical file in this
+ * namespace, closes `fd` and returns a descriptor of that file. Otherwise returns `fd`.
+ */
 int reopen_on_visible_mount(int fd);
 
-/* What the ioctl SIOCUNIXFILE gives to those alone who have CAP_NET_ADMIN: the file of a Unix socket, opened
- * with O_PATH, found by its name. Returns -errno. */
+/*
+ * Emulates the ioctl SIOCUNIXFILE, which needs CAP_NET_ADMIN: opens the file of a Unix socket with O_PATH, by
+ * the socket's bound path. Returns a descriptor or -errno.
+ */
 long open_socket_file(int fd);

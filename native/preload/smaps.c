@@ -1,6 +1,8 @@
-/* A part of krg-skip.so. CRIU reads /proc/PID/smaps for the flags of mappings, and the kernel looks at every
- * page to write it, 20 ms a GiB. Where there is a copy from just before the freeze (KRG_SKIP.PID), CRIU gets
- * that. */
+/*
+ * Part of krg-skip.so, which is preloaded into `criu dump`. CRIU reads /proc/PID/smaps only for the flags of
+ * the mappings, but the kernel visits every page to generate that file, which takes 20 ms per GiB. If krg
+ * saved a copy just before the freeze (the path in KRG_SKIP plus ".PID"), CRIU gets the copy instead.
+ */
 #include "preload/no-libc.h"
 #include "preload/skip.h"
 
@@ -21,13 +23,16 @@ static bool is_smaps(const char *path) {
     return at == sizeof NAME;
 }
 
-/* A name in /proc/PID/map_files: "START-END". */
+/* Returns true for a name of the form "START-END", as in /proc/PID/map_files. */
 static bool is_map_files_name(const char *path) {
     while ((*path >= '0' && *path <= '9') || (*path >= 'a' && *path <= 'f')) path++;
     return *path == '-';
 }
 
-/* "FILE.PID" of the folder /proc/PID. */
+/*
+ * Writes the path of the smaps copy for the directory `dir_fd` (/proc/PID) to `copy`. Returns false if no
+ * copy may be used.
+ */
 static bool smaps_copy_path(int dir_fd, char *copy) {
     char path[PRELOAD_PATH_BYTES], link[64];
     const char *file = preload_getenv("KRG_SKIP=");
@@ -37,7 +42,7 @@ static bool smaps_copy_path(int dir_fd, char *copy) {
                                              sizeof link, 0),
          name = size;
     if (file == NULL || size <= 0 || preload_getenv("KRG_SANDBOX=") != NULL)
-        return false; /* names are a user's there */
+        return false; /* in a sandbox (the home node's files), the user controls the paths */
     while (name > 0 && link[name - 1] >= '0' && link[name - 1] <= '9') name--;
     for (; file[length] != '\0' && length < MAX_PATH - sizeof link; length++) copy[length] = file[length];
     for (copy[length++] = '.'; name < size; name++) copy[length++] = link[name];

@@ -1,6 +1,11 @@
-/* krg-steer.so: preloaded into top and htop by krgtop. Their kill(2), setpriority(2) and getpriority(2)
- * mean processes of the cluster instead of this node's. A tool of krg's asks the agent
- * (cli/standalone/processes/steer.ts), started when it is first needed, with the rights of whoever looks. */
+/*
+ * krgtop preloads krg-steer.so into top and htop, which then show the processes of the whole cluster. The
+ * library makes their kill(2), setpriority(2) and getpriority(2) calls apply to cluster-wide PIDs instead of
+ * this node's PIDs.
+ *
+ * Requests go to a helper process (cli/standalone/processes/steer.ts), which calls the agent (krgd). The
+ * helper starts on first use and runs with the credentials of the user.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -20,17 +25,24 @@ EXPORTED int kill(pid_t pid, int signal_number);
 EXPORTED int setpriority(__priority_which_t which, id_t target, int priority);
 EXPORTED int getpriority(__priority_which_t which, id_t target);
 
-static const int RESPONSE_TIMEOUT_MS = 15000; /* the tool itself gives up after 12 s, and then says why */
-/* The kernel gives 20 less the nice value, so that it is never negative. */
+static const int RESPONSE_TIMEOUT_MS = 15000; /* the helper times out after 12 s and reports the reason */
+/* The getpriority system call returns 20 minus the nice value, so that the result is never negative. */
 static const int NICE_OFFSET = 20;
 
-static int helper_fd = -1; /* the socket of the tool; -1: none */
-static char script[4096];  /* the tool */
+static int helper_fd = -1; /* socket to the helper; -1: not started */
+static char script[4096];  /* path of the helper's script */
 static id_t
-    reniced_pid; /* the process that was given a priority last, and which: the view is late by 200 ms, */
-static int reniced_priority; /* and htop believes in a change only if it sees one at once */
+    /*
+     * The process that was reniced last. The cluster's /proc lags by 200 ms, and htop accepts a change only
+     * if it can read the new value immediately.
+     */
+    reniced_pid;
+static int reniced_priority; /* new nice value of reniced_pid */
 
-/* What top and htop start themselves is none of our business. */
+/*
+ * Reads the settings and restores the original environment, so that programs started by top or htop do not
+ * load this library.
+ */
 __attribute__((constructor)) static void read_environment(void) {
     const char *path = getenv("KRG_STEER");
     const char *previous_preload = getenv("KRG_STEER_PRELOAD");
@@ -41,7 +53,10 @@ __attribute__((constructor)) static void read_environment(void) {
     unsetenv("KRG_STEER");
 }
 
-/* In a session of its own, so that no key of the terminal ends it; its end is that of its input. */
+/*
+ * The helper runs in its own session, so that terminal keys such as Ctrl-C do not kill it. It exits at the
+ * end of its input.
+ */
 _Noreturn static void exec_helper(int socket) {
     char *const command[] = {"node", script, NULL};
     int null_fd = open("/dev/null", O_RDWR);
@@ -51,7 +66,7 @@ _Noreturn static void exec_helper(int socket) {
     _exit(127);
 }
 
-/* A grandchild, because neither top nor htop would wait for it. */
+/* Starts the helper as a grandchild, because neither top nor htop would reap a child. */
 static bool start_helper(void) {
     int pair[2], status;
     if (helper_fd >= 0) return true;
@@ -67,7 +82,7 @@ static bool start_helper(void) {
     return child > 0;
 }
 
-/* One line; whether it came in time. */
+/* Reads one line from the helper. Returns false on a timeout or an error. */
 static bool receive_line(char *line, size_t size) {
     for (size_t length = 0; length + 1 < size; length++) {
         struct pollfd poll_entry = {.fd = helper_fd, .events = POLLIN};
@@ -81,13 +96,16 @@ static bool receive_line(char *line, size_t size) {
     return false;
 }
 
-/* Has it done. 0, or -1 with errno, as the system call would. */
+/*
+ * Sends one request to the helper and waits for the result. Returns 0, or -1 with errno, like the system
+ * call.
+ */
 static int call_helper(const char *verb, int pid, int value) {
     char line[64], response[16];
     int length = snprintf(line, sizeof line, "%s %d %d\n", verb, pid, value);
     if (!start_helper() || send(helper_fd, line, (size_t)length, MSG_NOSIGNAL) != length ||
         !receive_line(response, sizeof response)) {
-        if (helper_fd >= 0) close(helper_fd); /* what it may still answer belongs to nobody */
+        if (helper_fd >= 0) close(helper_fd); /* a late response must not be taken for the next one */
         helper_fd = -1;
         errno = EHOSTUNREACH;
         return -1;
@@ -114,7 +132,7 @@ int setpriority(__priority_which_t which, id_t target, int priority) {
     return 0;
 }
 
-/* Field 19 of the line, as the cluster's /proc has it. */
+/* Returns the nice value, field 19 of /proc/PID/stat. Under krgtop, /proc is the cluster-wide view. */
 static int read_stat_priority(id_t pid) {
     char path[64], line[1024];
     snprintf(path, sizeof path, "/proc/%u/stat", pid);

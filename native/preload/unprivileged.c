@@ -1,9 +1,13 @@
-/* The part of krg-ctty.so about a CRIU with the rights of a user.
+/*
+ * Part of krg-ctty.so, which is preloaded into `criu restore`. Works around operations that the kernel denies
+ * when CRIU runs with an ordinary user's credentials.
  *
- * Memory that follows needs a userfaultfd, which the system call gives to those alone who have
- * CAP_SYS_PTRACE: here it comes from /dev/userfaultfd, which the shim has opened (KRG_UFFD). To hear of forks
- * takes that capability too: krg-pages, which has it, says what is wanted as soon as it is given the
- * userfaultfd, and the process waits for that. */
+ * Post-copy (memory that arrives after the restore) needs a userfaultfd, which the system call grants only
+ * with CAP_SYS_PTRACE. This library gets one from /dev/userfaultfd instead, which the shim (the root-owned
+ * parent of the restored process) has opened as descriptor KRG_UFFD. Fork events need the same capability.
+ * krg-pages has that capability and enables the events as soon as it receives the userfaultfd, and the
+ * restored process waits until then.
+ */
 #include "preload/unprivileged.h"
 
 #include "preload/no-libc.h"
@@ -33,9 +37,12 @@ EXPORTED int connect(int fd, const struct sockaddr *address, socklen_t size);
 enum { PAGE = 4096, RETRY_NS = 20000, MAX_RETRIES = 100000 };
 
 static bool uses_postcopy;
-static int pending_uffd = -1; /* a userfaultfd that krg-pages is to begin with */
+static int pending_uffd = -1; /* userfaultfd on which krg-pages has yet to call UFFDIO_API */
 
-/* The number that the shim has said; -1: none, for CRIU is root's. */
+/*
+ * Returns the number in an environment variable that the shim has set, or -1 if the variable is unset, as
+ * when CRIU runs as root.
+ */
 static long read_env_number(const char *variable) {
     const char *digit = preload_getenv(variable);
     long value = 0;
@@ -44,7 +51,7 @@ static long read_env_number(const char *variable) {
     return value;
 }
 
-/* The descriptor in the path that begins so; -1: it is another path. */
+/* Returns the descriptor number that follows `prefix` in `path`, or -1 if the path has another form. */
 static long parse_fd_suffix(const char *prefix, const char *path) {
     long fd = 0;
     while (*prefix != '\0')
@@ -53,8 +60,11 @@ static long parse_fd_suffix(const char *prefix, const char *path) {
     return *path == '\0' ? fd : -1;
 }
 
-/* A file of the user's own may have a mode that does not let him open it, as one that was made read-only
- * while a program wrote it. Through /proc, since chmod(2) takes no descriptor of O_PATH. */
+/*
+ * Opens a regular file that the user owns but whose mode denies the access, such as a file that was made
+ * read-only while a program was writing it. The mode is widened temporarily, through /proc/self/fd, because
+ * fchmod(2) rejects O_PATH descriptors.
+ */
 static long open_own_file(int directory, const char *path, int flags) {
     struct stat status;
     char name[PRELOAD_PATH_BYTES];
@@ -76,14 +86,20 @@ static long copy_descriptor(long fd, int flags) {
     return preload_syscall(SYS_fcntl, fd, (flags & O_CLOEXEC) != 0 ? F_DUPFD_CLOEXEC : F_DUPFD, 0, 0);
 }
 
-/* Pipes, terminals and files that root has given to a program it started are opened again by way of their
- * descriptors, which their owner alone may. */
+/*
+ * CRIU reopens inherited descriptors through /proc/self/fd, which checks the file's permissions. That fails
+ * for pipes, terminals and files that root gave to a program at its start, so such a descriptor is duplicated
+ * instead.
+ */
 long open_after_eacces(int directory, const char *path, int flags) {
     long inherited_fd = parse_fd_suffix("/proc/self/fd/", path);
     return inherited_fd < 0 ? open_own_file(directory, path, flags) : copy_descriptor(inherited_fd, flags);
 }
 
-/* Sockets nobody may open again. CRIU does, below the process's directory in /proc. */
+/*
+ * CRIU tries to reopen the descriptor through "fd/N" in the process's /proc directory. Sockets cannot be
+ * reopened, so the descriptor is duplicated instead.
+ */
 long open_after_enxio(const char *path, int flags) {
     struct stat status;
     long inherited_fd = parse_fd_suffix("fd/", path);
@@ -94,7 +110,11 @@ long open_after_enxio(const char *path, int flags) {
     return copy_descriptor(inherited_fd, flags);
 }
 
-/* Where its user may not go, each process begins, for CRIU was brought there. */
+/*
+ * Ignores EACCES if the target is already the working directory. When the user may not enter a process's
+ * working directory, CRIU's root-owned parent moves CRIU there before the first process is created, and every
+ * restored process inherits that directory.
+ */
 int fchdir(int fd) {
     struct stat target, cwd;
     long result = preload_syscall(SYS_fchdir, fd, 0, 0, 0);
@@ -117,8 +137,11 @@ static long syscall6(long number, const long *a) {
     return result;
 }
 
-/* CRIU traces the first process as soon as it has made it, and in the end all. Yama allows that to root, to
- * ancestors, which it is none of, and to whom a process names: which it does before CRIU hears of it. */
+/*
+ * CRIU traces the first restored process right after creating it, and all other processes at the end. Yama
+ * permits tracing only to root, to an ancestor (CRIU is not one), or to a tracer that the process has named.
+ * The child therefore names CRIU with PR_SET_PTRACER, and the parent waits for that before clone3 returns.
+ */
 static long clone_traceable(const long *a, long criu) {
     int ends[2] = {-1, -1};
     char byte;
@@ -131,7 +154,10 @@ static long clone_traceable(const long *a, long criu) {
     return child;
 }
 
-/* Each process asks once for a userfaultfd, and needs the device no more then. */
+/*
+ * Intercepts clone3 and userfaultfd. Each process requests a userfaultfd only once, so /dev/userfaultfd is
+ * closed after the request.
+ */
 long syscall(long number, ...) {
     long a[6];
     va_list arguments;
@@ -157,7 +183,10 @@ long init_userfaultfd(int fd, void *api) {
     return 0;
 }
 
-/* Until krg-pages has begun, every other request is refused with EINVAL. */
+/*
+ * Waits until krg-pages has called UFFDIO_API on the pending userfaultfd. Until then, every other ioctl fails
+ * with EINVAL.
+ */
 static void await_uffd_enabled(void) {
     static char page[2 * PAGE];
     struct uffdio_range range = {((unsigned long)page + PAGE - 1) & ~(PAGE - 1UL), PAGE};
@@ -169,7 +198,10 @@ static void await_uffd_enabled(void) {
     pending_uffd = -1;
 }
 
-/* To lazy-pages.socket: CRIU does so before it makes the first process, and only if memory follows. */
+/*
+ * Detects post-copy. CRIU connects to lazy-pages.socket before it creates the first process, and only in a
+ * post-copy restore.
+ */
 int connect(int fd, const struct sockaddr *address, socklen_t size) {
     const char *path = address->sa_data;
     if (address->sa_family == AF_UNIX && path[0] == 'l' && path[1] == 'a' && path[2] == 'z' && path[3] == 'y')
@@ -177,7 +209,11 @@ int connect(int fd, const struct sockaddr *address, socklen_t size) {
     return (int)preload_set_errno(preload_syscall(SYS_connect, fd, (long)address, (long)size, 0));
 }
 
-/* Each new process closes what it has inherited; and, when krg-pages has its userfaultfd, the way there. */
+/*
+ * Each new process closes its inherited descriptors, but /dev/userfaultfd must stay open. Later, after
+ * sending its userfaultfd to krg-pages, the process closes the socket to krg-pages; that close is used to
+ * wait until the userfaultfd is enabled.
+ */
 int close(int fd) {
     if (uses_postcopy && fd >= 0 && fd == read_env_number("KRG_UFFD=")) return 0;
     if (pending_uffd >= 0 && fd != pending_uffd) await_uffd_enabled();

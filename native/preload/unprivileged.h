@@ -1,13 +1,24 @@
-/* The part of krg-ctty.so about a CRIU with the rights of a user, which the kernel refuses what root's is
- * allowed: here it does it in another way, or is given it. */
+/*
+ * Part of krg-ctty.so, which is preloaded into `criu restore`. When CRIU runs with an ordinary user's
+ * credentials, the kernel denies some operations that root could perform. These functions achieve the same
+ * result in another way, or with root's help.
+ */
 #pragma once
 
-/* Opens what the kernel has refused to open with EACCES, if it was open to the program. Returns a descriptor
- * or -errno. */
+/*
+ * Fallback for an open that failed with EACCES, for a file that the dumped program had open. Returns a
+ * descriptor or -errno.
+ */
 long open_after_eacces(int directory, const char *path, int flags);
 
-/* The same for ENXIO: a socket that stands for a named pipe. */
+/*
+ * Fallback for an open that failed with ENXIO, because krg passed a socket in place of a named pipe. Returns
+ * a descriptor or -errno.
+ */
 long open_after_enxio(const char *path, int flags);
 
-/* What CRIU asks first of a userfaultfd (UFFDIO_API). Returns 0 or -errno. */
+/*
+ * Performs CRIU's UFFDIO_API call. If the call is denied in a post-copy restore, reports success and leaves
+ * the call to krg-pages. Returns 0 or -errno.
+ */
 long init_userfaultfd(int fd, void *api);

@@ -1,6 +1,12 @@
-/* krgps, krgtop, krgpstree, krgpgrep: the distribution's ps, top, pstree and pgrep with the cluster's
- * /proc in place of the node's. In C, because starting Node.js takes as long as two whole ps of 300
- * processes (bench/measures/proc.ts). */
+/*
+ * krg-proc-view, installed as krgps, krgtop, krgpstree and krgpgrep: runs the distribution's ps, top, pstree
+ * or pgrep with the cluster-wide /proc mounted over the node's /proc. The data is a "view" from the local
+ * agent (krgd). top gets a live FUSE mount, and the other tools get a tmpfs snapshot. See
+ * docs/design/pids-and-proc.md.
+ *
+ * Written in C, because starting Node.js takes as long as two complete runs of ps with 300 processes
+ * (bench/measures/proc.ts).
+ */
 #include "cluster-proc/agent.h"
 #include "cluster-proc/tree.h"
 #include "lib/agent-command.h"
@@ -16,9 +22,9 @@
 #include <string.h>
 #include <unistd.h>
 
-static const int SEE_LOCAL_PROC_STAT = 9; /* proto/capabilities.ts */
+static const int SEE_LOCAL_PROC_STAT = 9; /* bit number in proto/capabilities.ts */
 
-/* A command of krg's and the program it stands for. */
+/* A krg command and the standard tool that the command wraps. */
 struct tool {
     const char *name, *program;
 };
@@ -31,12 +37,15 @@ static const struct tool *find_tool(const char *name) {
     die(EXIT_USAGE, "this program must be invoked as krgps, krgtop, krgpstree or krgpgrep, not as %s", name);
 }
 
-/* Whether this process has the capability, as the name of its cgroup says (proto/capability-cgroup.ts). */
+/*
+ * Returns whether this process has krg's SEE_LOCAL_PROC_STAT capability. Capabilities are encoded in the name
+ * of the process's cgroup (proto/capability-cgroup.ts).
+ */
 static bool sees_local_metrics(void) {
     char text[4096];
     unsigned effective, permitted, inherited, owner = 0;
     if (read_text("/proc/self/cgroup", text, sizeof text) <= 0) return false;
-    const char *found = strrchr(text, '/'); /* this hierarchy is the last */
+    const char *found = strrchr(text, '/'); /* the cgroup v2 line is the last line */
     if (found == NULL || sscanf(found, "/e%o.p%o.d%o", &effective, &permitted, &inherited) != 3) return false;
     const char *at = strchr(found, '@');
     if (at != NULL) sscanf(at, "@%u", &owner);
@@ -56,8 +65,10 @@ static void fetch_view(struct view *view, const char *request) {
         die(EXIT_REFUSED, "the agent on this node runs a different version of krg; restart krgd");
 }
 
-/* An agent without root has no view, but a list of tasks. Where it is cli/standalone/connection.ts looks as
- * well. */
+/*
+ * Returns whether the user has only a rootless agent, which serves a list of tasks but no /proc view. The
+ * socket paths must match cli/standalone/connection.ts.
+ */
 static bool uses_rootless_agent(void) {
     char path[4096];
     const char *socket_override = getenv("KRG_SOCKET"), *runtime = getenv("XDG_RUNTIME_DIR"),
@@ -76,7 +87,7 @@ static void warn_unresponsive(const struct view *view) {
                  view->nodes[i].name);
 }
 
-/* What the agent is asked for. */
+/* Formats the request to the agent, which lists the optional data that the tool needs. */
 static void format_request(char *request, size_t size, const struct needs *needs) {
     size_t length = (size_t)snprintf(request, size, "view kinds=%s%s%s", needs->threads ? "threads," : "",
                                      needs->machine ? "machine," : "", needs->wchan ? "wchan," : "");
@@ -102,7 +113,10 @@ _Noreturn static void run_with_snapshot(char **command, struct needs needs) {
     exec_or_die(command);
 }
 
-/* What the tool does to a process shall be done to the cluster's (steer.c). */
+/*
+ * Preloads krg-steer.so (preload/steer.c), which routes the tool's kill and renice calls through the agent,
+ * so that they reach processes on any node.
+ */
 static void preload_steering(void) {
     char script[4200], library[8400];
     const char *previous_preload = getenv("LD_PRELOAD");
@@ -123,21 +137,23 @@ _Noreturn static void run_with_live_view(char **command) {
     fetch_view(&view, "view kinds=");
     warn_unresponsive(&view);
     view_free(&view);
-    preload_steering(); /* while /proc/self is this process's own */
+    preload_steering(); /* needs /proc/self/exe, so run before /proc is replaced */
     enter_live_view(local);
     if (!local && strcmp(command[0], "htop") == 0) mount_cpu_directories();
     exec_or_die(command);
 }
 
-/* krgtop --htop OPTION...: htop instead. */
+/* `krgtop --htop OPTION...` runs htop instead of top. */
 static char **choose_top(char **command) {
     if (command[1] == NULL || strcmp(command[1], "--htop") != 0) return command;
     command[1] = "htop";
     return command + 1;
 }
 
-/* The parents of nodes' first processes are in no /proc: without this pstree would look for the one init
- * of one machine. */
+/*
+ * Appends the root PID 0, unless the user named a process or user. The parent of each node's first process is
+ * not in /proc, and without this argument pstree would look for the single init of one machine.
+ */
 static char **add_root_argument(char **command) {
     static char *extended[1024];
     size_t count = 0;
@@ -159,6 +175,6 @@ int main(int argc, char **argv) {
     if (strcmp(tool->name, "krgpgrep") == 0) run_with_snapshot(command, pgrep_needs(argv + 1));
     if (strcmp(tool->name, "krgpstree") == 0)
         run_with_snapshot(add_root_argument(command), (struct needs){.threads = true});
-    /* top compares two looks, also where it prints but one. */
+    /* top needs the live view because it compares two samples, even when printing only one screen. */
     run_with_live_view(choose_top(command));
 }

@@ -1,6 +1,8 @@
-/* /proc of this process alone becomes the cluster's; the node's own stays at /proc/.krg/real.
- * Who is not root does it in a user namespace of his own, where the agent gives all users their numbers
- * (agent/api/procfs/user-namespace.ts). */
+/*
+ * Part of krg-proc-view: mounts the cluster-wide /proc over /proc in a private mount namespace. The node's
+ * real /proc stays available at /proc/.krg/real. A non-root user also needs a user namespace, in which the
+ * agent maps all user IDs so that ps can show every owner (agent/api/procfs/user-namespace.ts).
+ */
 #include "proc-view/view.h"
 
 #include "cluster-proc/agent.h"
@@ -43,7 +45,10 @@ static bool is_root(void) {
     return geteuid() == 0;
 }
 
-/* All numbers of users mean somebody here from then on; only this process's own is who it was. */
+/*
+ * Asks the agent to write the ID maps of the new user namespace. Every ID becomes valid in the namespace.
+ * Only the caller's own ID maps to itself; the others map to unused IDs.
+ */
 static void request_id_mapping(void) {
     size_t size;
     uint32_t error;
@@ -69,7 +74,10 @@ static void unshare_mounts(void) {
         die(EXIT_REFUSED, "cannot disable mount propagation to the parent namespace: %m");
 }
 
-/* What is mounted below it a user must not take away. */
+/*
+ * A non-root user must clone recursively, because the kernel does not let a user uncover paths that are
+ * hidden by mounts below /proc.
+ */
 static int clone_real_proc(void) {
     return clone_mount("/proc", is_root() ? 0 : AT_RECURSIVE);
 }

@@ -1,18 +1,23 @@
-/* What a tool's arguments need: krg's own form, a picture of one moment and how much in it, or a view that
- * lives. */
+/*
+ * Part of krg-proc-view: analyzes the arguments of krgps, krgpgrep and krgpstree. Decides whether krg's
+ * built-in process listing can replace ps, and otherwise which files the snapshot of the cluster's /proc must
+ * contain.
+ */
 #include "proc-view/view.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-/* Columns of krg's own form that ps has as well; test/unit/cli/processes/own-form.test.ts compares with
- * cli/format/process-columns.ts. */
+/*
+ * Columns that both the built-in listing and ps support. test/unit/cli/in-agent/krgps-native-parity.test.ts
+ * checks the column lists against cli/format/process-columns.ts.
+ */
 static const char COMMON_COLUMNS[] =
     " pid ppid stat time cputime comm ucmd ucomm args command cmd uid euid user uname euser rss rsz rssize etime tty tt tname ";
-/* And those that no ps knows. */
+/* Columns that only the built-in listing supports. */
 static const char KRG_ONLY_COLUMNS[] =
     " node where home nmigs cantmove lock ckpt load tree allow deny progress ";
-/* What ps has from stat, status and cmdline. */
+/* Columns that ps derives from stat, status and cmdline alone. */
 static const char PLAIN_COLUMNS[] =
     " pid ppid pgid pgrp sid sess session tid lwp spid tty tt tname user uname euser ruser suser uid euid ruid suid gid egid rgid sgid group egroup rgroup comm ucmd ucomm cmd args "
     "command time cputime times cputimes etime etimes start start_time stime lstart bsdstart bsdtime %cpu pcpu c cp %mem pmem rss rsz rssize vsz vsize sz stat state s ni nice pri "
@@ -29,7 +34,10 @@ static bool is_listed(const char *list, const char *token, size_t length) {
     return strstr(list, padded) != NULL;
 }
 
-/* Whether all (or any) of the columns of a list such as pid,-time or node=WHERE are in one of two lists. */
+/*
+ * Returns whether all columns in `columns` (such as "pid,-time" or "node=WHERE") appear in `list` or
+ * `second_list`. With `any`, one such column is enough.
+ */
 static bool columns_in(const char *columns, const char *list, const char *second_list, bool any) {
     for (const char *at = columns; *at != '\0';) {
         at += strspn(at, ", \t");
@@ -44,11 +52,14 @@ static bool columns_in(const char *columns, const char *list, const char *second
 }
 
 struct option {
-    const char *value;  /* of the option; NULL: it has none */
-    int argument_count; /* it takes of the arguments */
+    const char *value;  /* the option's value, or NULL */
+    int argument_count; /* number of argv entries that the option occupies */
 };
 
-/* An option with a value, in any of the forms -oX, -o X, --format=X, --format X. */
+/*
+ * Matches an option with a value in any of the forms -oX, -o X, --format=X and --format X. A `letter` of '\0'
+ * means that the option has no short form.
+ */
 static bool parse_option_value(char **at, char letter, const char *name, struct option *option) {
     size_t length = strlen(name);
     const char *token = *at;
@@ -95,8 +106,10 @@ bool uses_builtin_format(char **arguments) {
     return all_supported && (has_columns || !wants_all);
 }
 
-/* The letters of options that go together, such as -ef or aux; every one that is not known needs
- * everything. */
+/*
+ * Updates `needs` for a group of option letters, such as -ef or aux. An unknown letter is assumed to need
+ * every file.
+ */
 static void parse_option_letters(const char *letters, const char *known_letters, struct needs *needs) {
     for (; *letters != '\0'; letters++) {
         if (strchr("LTmH", *letters) != NULL) needs->threads = true;
@@ -105,7 +118,10 @@ static void parse_option_letters(const char *letters, const char *known_letters,
     }
 }
 
-/* An option of ps's that chooses processes; whether its value is a word of its own. */
+/*
+ * Returns whether `token` is a ps option that selects processes. Such an option takes a value, which may be a
+ * separate argument.
+ */
 static bool is_selection_option(const char *token) {
     return token[0] == '-' && token[1] != '\0' && strchr("pCuUgGst", token[1]) != NULL;
 }

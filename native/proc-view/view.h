@@ -1,42 +1,65 @@
-/* What the files of krg-proc-view know of each other. */
+/*
+ * Internal interface of krg-proc-view, which runs ps, top, pstree or pgrep with the cluster-wide /proc
+ * mounted over the node's /proc. See docs/design/pids-and-proc.md.
+ */
 #pragma once
 
 #include <stdbool.h>
 
-/* mounts.c: /proc of this process alone becomes the cluster's; the node's own stays at /proc/.krg/real. */
+/*
+ * mounts.c: replaces /proc in a private mount namespace. The node's real /proc stays available at
+ * /proc/.krg/real.
+ */
 
-/* Where the agent's view that lives is mounted (native/procfs/main.c). */
+/*
+ * The mount point of the node's shared live view, which krg-procfs (native/procfs/main.c) serves over FUSE.
+ */
 extern const char LIVE_VIEW[];
 
-/* Puts an empty file system in place of /proc; returns a descriptor of its directory. Ends the process
- * with a sentence if that fails. */
+/*
+ * Mounts an empty tmpfs over /proc and returns a descriptor of its root, for writing a snapshot. On failure,
+ * prints an error and exits.
+ */
 int enter_empty_view(void);
 
-/* Puts the view that lives in place of /proc. `local`: figures of this node instead of sums. */
+/*
+ * Mounts the live FUSE view over /proc. If `local` is set, files such as stat and meminfo show this node's
+ * metrics instead of cluster totals.
+ */
 void enter_live_view(int local);
 
-/* Has /sys name as many processors as the /proc that was put in place: htop counts them there. Without
- * them it shows those of the node, so nothing is said. */
+/*
+ * Makes /sys/devices/system/cpu list as many CPUs as the mounted /proc, because htop counts the CPUs there.
+ * Errors are ignored; htop then shows only this node's CPUs.
+ */
 void mount_cpu_directories(void);
 
-/* needs.c: what a tool's arguments need: krg's own form, a picture of one moment and how much in it, or a
- * view that lives. */
+/*
+ * needs.c: decides from a tool's arguments whether krg's built-in process listing is enough, and otherwise
+ * which files the snapshot must contain.
+ */
 
-/* Beyond stat, status and cmdline of every process. */
+/* The data that a tool needs in addition to each process's stat, status and cmdline. */
 struct needs {
-    bool threads, memory, machine; /* memory: statm and comm */
-    bool everything;               /* all files that a process has */
+    bool threads, memory, machine; /* memory: statm and comm; machine: cpuinfo and vmstat */
+    bool everything;               /* all per-process files */
     bool wchan;
 };
 
-/* krgps: only options and columns that krg's own form has, or a column that only krg knows. */
+/*
+ * Returns whether krgps should use its built-in listing instead of ps: either the listing supports all given
+ * options and columns, or some column exists only in krg.
+ */
 bool uses_builtin_format(char **arguments);
 
-/* ps: what it will read. In doubt everything. */
+/* Returns the data that ps will read with these arguments. Unknown options request everything. */
 struct needs ps_needs(char **arguments);
 
-/* pgrep: whether it chooses by what only few ask for. */
+/*
+ * Returns the data that pgrep will read. Only selection by namespace, environment or cgroup needs additional
+ * files.
+ */
 struct needs pgrep_needs(char **arguments);
 
-/* pstree: whether a process or a user is named to begin with. */
+/* Returns whether the pstree arguments name a process or user to start from. */
 bool names_process(char **arguments);

@@ -1,5 +1,8 @@
-/* krg-procctl: what kill(1), renice(1) and wait(1) do, for the agent and in the name of a user: the kernel
- * judges what that user may. Processes are named by their numbers here. */
+/*
+ * krg-procctl: sends signals, changes priorities and waits for processes on behalf of a user. The agent
+ * (krgd) runs this helper as root, and the helper assumes the user's credentials, so that the kernel checks
+ * the permissions. All PIDs are in this process's own PID namespace.
+ */
 #include "lib/errors.h"
 #include "lib/linux-calls.h"
 #include "lib/proc.h"
@@ -21,9 +24,12 @@
 #include <sys/types.h>
 #include <unistd.h>
 
-/* Waiting for the end of a process that is nobody's child here. Ends when nobody listens any more. */
+/*
+ * Waiting for the exit of a process that is not a child of this process. The wait is abandoned when the agent
+ * closes this process's standard output.
+ */
 
-/* linux/pidfd.h, Linux 6.15. */
+/* The result of the PIDFD_GET_INFO ioctl, from linux/pidfd.h of Linux 6.15. */
 struct exit_info {
     uint64_t mask, cgroup;
     uint32_t ids[11];
@@ -32,7 +38,7 @@ struct exit_info {
 enum { PIDFD_WANT_EXIT = 1 << 3 };
 #define GET_EXIT_INFO ((int)_IOWR(0xFF, 11, struct exit_info))
 
-/* Known once its parent has taken note of the end. */
+/* The pidfd provides the exit status only after the parent has reaped the process. */
 static bool exit_status_from_pidfd(int pidfd, int *status) {
     struct exit_info info = {.mask = PIDFD_WANT_EXIT};
     if (ioctl(pidfd, GET_EXIT_INFO, &info) != 0 || (info.mask & PIDFD_WANT_EXIT) == 0) return false;
@@ -40,7 +46,7 @@ static bool exit_status_from_pidfd(int pidfd, int *status) {
     return true;
 }
 
-/* Until then it is a zombie: the last field of its stat says it. */
+/* Until the process is reaped, the last field of /proc/PID/stat holds the exit status. */
 static bool exit_status_from_zombie(pid_t pid, int *status) {
     char text[1024];
     const char *fields = read_stat(pid, text, sizeof text);
@@ -49,8 +55,10 @@ static bool exit_status_from_zombie(pid_t pid, int *status) {
     return true;
 }
 
-/* Whether this user may signal it; root again afterwards, for the status is told to nobody else. -1: it
- * has ended. */
+/*
+ * Returns 1 if `user` may signal the process, 0 if not, and -1 if the process has exited. Switches back to
+ * root afterwards, because the kernel reveals the exit status only to privileged readers.
+ */
 static int may_signal(uid_t user, int pidfd) {
     if (user == 0) return 1;
     if (setresuid(user, user, 0) != 0) return 0;
@@ -60,10 +68,14 @@ static int may_signal(uid_t user, int pidfd) {
     return allowed ? 1 : saved_errno == ESRCH ? -1 : 0;
 }
 
-/* Prints "waiting" as soon as the process cannot be mistaken for a later one of its number any more, then
- * "ended STATUS" with what wait(2) would have said, or "ended" where that is not known; "forbidden" at
- * once if this user may not signal the process. Returns the exit status: 1 if there is no such process, or
- * it is forbidden. */
+/*
+ * Waits for the process to exit, and reports on standard output:
+ * - "forbidden", immediately, if `user` may not signal the process.
+ * - "waiting", once a pidfd is open and PID reuse can no longer cause confusion.
+ * - "ended STATUS" with the wait(2) status, or "ended" if the status is unknown.
+ *
+ * Returns this program's exit status: 1 if the process does not exist or is forbidden, and otherwise 0.
+ */
 static int wait_for_exit(uid_t user, pid_t pid) {
     struct pollfd pollfds[] = {{.fd = pidfd_open(pid), .events = POLLIN}, {.fd = STDOUT_FILENO}};
     int status = 0;
@@ -91,7 +103,10 @@ static long parse_argument(const char *text, long low, long high) {
     return value;
 }
 
-/* For good: what comes after is done with this user's rights. The real user too: kill(2) looks at both. */
+/*
+ * Drops privileges permanently. The real UID is changed too, because kill(2) checks both the real and the
+ * effective UID.
+ */
 static void become_user(const char *user, const char *group) {
     uid_t uid = (uid_t)parse_argument(user, 0, UINT_MAX - 1);
     gid_t gid = (gid_t)parse_argument(group, 0, UINT_MAX - 1);
@@ -100,8 +115,10 @@ static void become_user(const char *user, const char *group) {
         die(EXIT_REFUSED, "cannot switch to user %s: %m", user);
 }
 
-/* To one process, which is told who sent it: the kernel lets that be said as sigqueue(3) says it, and of a
- * group not at all. */
+/*
+ * Signals one process with `sender` as si_pid. The kernel allows setting the sender only for signals in the
+ * style of sigqueue(3), and never for a process group.
+ */
 static int signal_process(pid_t pid, int signal_number, pid_t sender) {
     siginfo_t info;
     memset(&info, 0, sizeof info);
@@ -113,7 +130,7 @@ static int signal_process(pid_t pid, int signal_number, pid_t sender) {
     return syscall(SYS_rt_sigqueueinfo, pid, signal_number, &info) == 0 ? 0 : -1;
 }
 
-/* The group of the first process cannot be signalled: kill(2) takes -1 for everybody. */
+/* Process group 1 cannot be signaled, because kill(2) interprets -1 as all processes. */
 static int signal_group(pid_t group, int signal_number) {
     if (group > 1) return kill(-group, signal_number);
     errno = EPERM;
@@ -155,7 +172,10 @@ static void run_renice(char **args) {
 
 int main(int argc, char **argv) {
     program_name = "krg-procctl";
-    /* What a user says of his krgrun, and what he is asked to believe of it, only the kernel knows. */
+    /*
+     * "filtered PID" exits with 0 if the process has exactly krgrun's seccomp filter. The agent cannot trust
+     * a non-root user's claim about the filter, so only the kernel can confirm the claim.
+     */
     if (argc == 3 && strcmp(argv[1], "filtered") == 0)
         return process_has_seccomp_filter((pid_t)parse_argument(argv[2], 1, INT_MAX)) ? 0 : 1;
     if (argc == 5 && strcmp(argv[1], "wait") == 0)

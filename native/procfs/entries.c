@@ -1,4 +1,8 @@
-/* What is in the cluster's /proc: names to nodes, nodes to attributes, texts and lists. */
+/*
+ * Part of krg-procfs: implements lookup, attributes, file contents and directory listings for the
+ * cluster-wide /proc. The data comes from a "view", the agent's snapshot with one row per process or thread.
+ * A `struct node` is a file system node (an inode), not a machine.
+ */
 #include "procfs/procfs.h"
 
 #include "cluster-proc/rows.h"
@@ -11,13 +15,16 @@
 #include <string.h>
 #include <sys/stat.h>
 
-/* Who lists the processes, or asks for one nobody knows, wants those of now. */
+/* A listing of processes, or a lookup of an unknown PID, needs a fresh view. */
 static const long LIST_MAX_AGE_MS = 0;
 static const long METRICS_MAX_AGE_MS = 200;
-static const long ROW_MAX_AGE_MS = 2000; /* whoever has listed them reads them next */
+static const long ROW_MAX_AGE_MS = 2000; /* a tool reads the processes right after listing them */
 static const long MAX_NUMBER = 1L << 28;
 
-/* Files of a process or thread; those of view_files come behind. */
+/*
+ * The fixed entries of a process directory, which precede the entries of view_files. A thread directory has
+ * only the first THREAD_FILE_COUNT entries.
+ */
 static const struct {
     const char *name;
     unsigned kind, mode;
@@ -40,7 +47,10 @@ static const struct view *fresh_view(long max_age_ms) {
     return view;
 }
 
-/* All nodes are asked about a number that is nobody's: for a tenth of the time at most, whoever asks. */
+/*
+ * Refreshes the view for a PID that the current view lacks. A refresh queries every machine in the cluster,
+ * so such refreshes are limited to a tenth of the time, across all callers.
+ */
 static const struct view *fresh_view_for_unknown_pid(void) {
     static long long next_ms;
     long long now = now_ms();
@@ -55,8 +65,11 @@ static const struct view_row *row_of(struct node node) {
     return view_find(fresh_view(ROW_MAX_AGE_MS), node.pid, tid);
 }
 
-/* The part of its row a file shows, once the view has it. Owner and mode depend on whether it is there at
- * all. */
+/*
+ * Returns the part of the row that holds an optional file's contents, and first fetches a view with that part
+ * if necessary. Returns NULL if the process lacks the file. The file's owner and mode also depend on whether
+ * the part is present.
+ */
 static const struct slice *part_of(struct node node) {
     unsigned part = PART_FILES + node.kind - NODE_FILE;
     const struct view *view = live_view_with(part);
@@ -137,7 +150,10 @@ int describe_node(struct node node, struct fuse_attr *attributes) {
     return 0;
 }
 
-/* Goes on between two views: pstree reads it once for every process. */
+/*
+ * Formats /proc/uptime, advanced by the age of the view. Extrapolating avoids refreshes for pstree, which
+ * reads the file once per process.
+ */
 static size_t write_uptime(const struct slice *found, char *buffer, size_t size) {
     char *rest;
     double up = strtod(found->text, &rest);
@@ -192,7 +208,10 @@ int read_node(struct node node, char *buffer, size_t size, const char **text, si
     }
 }
 
-/* The line of a descriptor in a list of them: number, tab, target. */
+/*
+ * Resolves /proc/PID/fd/NUMBER from the process's descriptor list, in which each line is a number, a tab and
+ * the link target.
+ */
 static int follow_descriptor(const struct view_row *row, uint32_t number, uint32_t uid, char *target,
                              size_t size) {
     uint32_t owner, group;
@@ -226,12 +245,16 @@ int read_node_link(struct node node, uint32_t uid, char *target, size_t size) {
     return 0;
 }
 
-/* The entries of a directory of the cluster's /proc, one after the other. A cookie is where the next one
- * begins, whatever has changed meanwhile. */
+/*
+ * Directory listings. A cookie marks the position of the next entry, even if the view changes between calls.
+ */
 
-static const long CONTINUED_LIST_MAX_AGE_MS = 5000; /* of a listing that is under way */
+static const long CONTINUED_LIST_MAX_AGE_MS = 5000; /* for a listing that is in progress */
 
-/* Paths first, then processes: their cookies are their PIDs behind all numbers of paths. */
+/*
+ * Returns the next entry of a directory that belongs to no process. Registered paths come first, with their
+ * index as the cookie. In the root directory, processes follow, with MAX_PATHS + PID as the cookie.
+ */
 static bool next_shared(unsigned directory, uint64_t *cookie, char *name, size_t size, struct node *found) {
     const struct view *view = live_view(*cookie == 0 ? LIST_MAX_AGE_MS : CONTINUED_LIST_MAX_AGE_MS);
     register_paths(view);
@@ -281,7 +304,10 @@ static bool next_descriptor(struct node directory, uint64_t *cookie, char *name,
     return true;
 }
 
-/* Names only: whether the kernel has the file for this very process is seen when it is opened. */
+/*
+ * Lists every possible file name. Whether a file exists for this particular process is checked when the file
+ * is opened.
+ */
 static bool next_file(struct node directory, uint64_t *cookie, char *name, size_t size, struct node *found) {
     static const struct {
         const char *name;

@@ -1,4 +1,8 @@
-/* The newest view this node's agent has given, renewed when somebody looks and it is too old. */
+/*
+ * Part of krg-procfs: caches the latest "view", the local agent's snapshot of all processes in the cluster.
+ * The view is refreshed on access when it is too old. Optional data (threads, extra files) comes in "kinds",
+ * and only recently used kinds are requested.
+ */
 #include "procfs/procfs.h"
 
 #include "cluster-proc/agent.h"
@@ -11,15 +15,15 @@
 #include <time.h>
 #include <unistd.h>
 
-static const long KIND_RETENTION_MS = 30000; /* a kind nobody has asked for in this time is left out again */
-static const long FAILURE_BACKOFF_MS = 2000; /* an agent that does not answer is not asked more often */
+static const long KIND_RETENTION_MS = 30000; /* a kind unused for this long is no longer requested */
+static const long FAILURE_BACKOFF_MS = 2000; /* minimum delay after a failed request to the agent */
 static const long DESCRIPTOR_CACHE_MS = 1000;
 
 static struct view current;
 static long fetched_ms = -1000000, failed_ms = -1000000;
 static struct timespec fetched_at;
-static long requested_ms[KIND_COUNT]; /* when it was asked for last; 0: never */
-static bool present[KIND_COUNT];      /* in the current view */
+static long requested_ms[KIND_COUNT]; /* time of each kind's last use; 0 if never */
+static bool present[KIND_COUNT];      /* whether the current view includes the kind */
 
 static const char *kind_name(unsigned kind) {
     if (kind == KIND_THREADS) return "threads";
@@ -45,13 +49,13 @@ static char *call_agent(const char *request, size_t *size) {
     return response;
 }
 
-/* Without the agent nothing is known of anybody any more than was. */
+/* Without the agent, only old data is available, so all nodes are marked as unresponsive. */
 static void mark_stale(long now) {
     failed_ms = now;
     for (size_t i = 0; i < current.node_count; i++) current.nodes[i].unresponsive = true;
 }
 
-/* Rows point into their own view, so that it may not be copied about. */
+/* Parses directly into `current`. Rows hold pointers into their view, so a view cannot be copied. */
 static bool replace_view(char *response, size_t size) {
     view_free(&current);
     return view_parse(&current, response, size);

@@ -1,7 +1,12 @@
-/* krg-procfs DIRECTORY | --serve DESCRIPTOR: the /proc of the whole cluster as a file system that lives,
- * over /dev/fuse. Sleeps while nobody reads; a node that does not answer keeps nobody waiting for more
- * than a second. In C and without a library: a request costs two system calls, and top makes thousands of
- * them (docs/performance.md). */
+/*
+ * krg-procfs DIRECTORY | --serve DESCRIPTOR: a FUSE server for the live, cluster-wide /proc. The first form
+ * mounts the file system, and the second form serves an already mounted /dev/fuse descriptor. The data comes
+ * from "views", the local agent's snapshots of all processes. The server is idle without readers, and an
+ * unresponsive machine delays a reader by at most one second.
+ *
+ * Written in C without libfuse, so that a request costs only two system calls; top makes thousands of
+ * requests. See docs/design/pids-and-proc.md.
+ */
 #include "cluster-proc/fuse-mount.h"
 #include "lib/errors.h"
 #include "lib/linux-calls.h"
@@ -21,16 +26,21 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { FUSE_MINOR = 31 };       /* more of the protocol is not used, and older kernels know it */
-enum { REQUEST_BYTES = 65536 }; /* the kernel wants room for at least two pages */
+enum { FUSE_MINOR = 31 };       /* no newer feature is used, and older kernels support this version */
+enum { REQUEST_BYTES = 65536 }; /* the kernel requires at least two pages */
 
-/* How long the kernel believes that a process is there; it can end in this time, and reading it then fails
- * as it does in the real one. */
+/*
+ * How long the kernel caches the existence of a process. If the process exits within this time, reads fail as
+ * they do in the real /proc.
+ */
 static const uint64_t ENTRY_TTL_S = 1;
-/* How long it believes the size of a file, which it asks for whenever one is opened: until it is read. */
+/*
+ * How long the kernel caches a file's size. The kernel fetches the size on every open, and the value needs to
+ * last only until the read.
+ */
 static const uint32_t SIZE_TTL_NS = 200000000;
 
-static char buffer[262144]; /* for the text of one file */
+static char buffer[262144]; /* holds the contents of one file */
 
 static bool needs_open_replies = true;
 
@@ -44,7 +54,7 @@ static void reply(int device, const struct fuse_in_header *request, int error, c
                                      .error = -error,
                                      .unique = request->unique};
     struct iovec parts[2] = {{&header, sizeof header}, {(void *)(uintptr_t)bytes, size}};
-    /* ENOENT: whoever asked was killed meanwhile. */
+    /* Errors are ignored. ENOENT means that the requesting process was killed meanwhile. */
     ssize_t written = writev(device, parts, error == 0 && size > 0 ? 2 : 1);
     (void)written;
 }
@@ -62,7 +72,10 @@ static void handle_init(int device, const struct fuse_in_header *request, const 
     reply(device, request, 0, &response, sizeof response);
 }
 
-/* Its size, and as its time that of the view: with another one the kernel forgets what it has read. */
+/*
+ * Sets the file's size, and uses the time of the view as the mtime. A changed mtime makes the kernel drop its
+ * cached contents (FUSE_AUTO_INVAL_DATA).
+ */
 static int fill_size_and_times(struct node node, struct fuse_attr *attributes) {
     struct timespec time = live_time();
     const char *text;
@@ -92,8 +105,10 @@ static void handle_lookup(int device, const struct fuse_in_header *request, cons
     int error = find_entry(decode_node(request->nodeid), name, &found);
     if (error == 0) error = fill_entry(found, &entry);
     if (error == ENOENT && decode_node(request->nodeid).pid != 0) {
-        /* A process has the same names all its life: ask no more for `ns`, which pstree wants eight files
-         * of. */
+        /*
+         * A process has the same entries throughout its life, so let the kernel cache the negative lookup.
+         * pstree, for example, looks for eight files under the missing `ns` directory.
+         */
         memset(&entry, 0, sizeof entry);
         entry.entry_valid = ENTRY_TTL_S;
         error = 0;
@@ -110,8 +125,11 @@ static void handle_getattr(int device, const struct fuse_in_header *request) {
     reply(device, request, error, &response, sizeof response);
 }
 
-/* A kernel that is told so once opens and closes files by itself: half of all questions. Directories it
- * would then list from memory. */
+/*
+ * After one ENOSYS reply to OPEN, a kernel with FUSE_NO_OPEN_SUPPORT opens and closes files without
+ * contacting the server, which halves the number of requests. OPENDIR still gets a reply, because the kernel
+ * would otherwise list directories from its cache.
+ */
 static void handle_open(int device, const struct fuse_in_header *request) {
     struct fuse_open_out response = {.fh = 0};
     reply(device, request, request->opcode == FUSE_OPEN && !needs_open_replies ? ENOSYS : 0, &response,
@@ -134,7 +152,7 @@ static void handle_readlink(int device, const struct fuse_in_header *request) {
     reply(device, request, error, target, error == 0 ? strlen(target) : 0);
 }
 
-/* Puts an entry into the listing; false when it does not fit any more. */
+/* Appends an entry to a READDIR or READDIRPLUS reply. Returns false if the entry does not fit. */
 static bool append_dirent(char *list, size_t capacity, size_t *used, const char *name, struct node node,
                           uint64_t cookie, bool plus) {
     struct fuse_entry_out entry;
@@ -142,8 +160,10 @@ static bool append_dirent(char *list, size_t capacity, size_t *used, const char 
     size_t size = (head + sizeof(struct fuse_dirent) + name_length + 7) & ~(size_t)7;
     if (*used + size > capacity) return false;
     memset(&entry, 0, sizeof entry);
-    /* Of what has ended meanwhile, and of files, whose size not everybody wants to know, only the name is
-     * told. */
+    /*
+     * Node ID 0 returns only the name, without attributes. This applies to processes that have exited, and to
+     * regular files, whose size would have to be computed although few readers need it.
+     */
     if (describe_node(node, &entry.attr) != 0 || S_ISREG(entry.attr.mode) ||
         (plus && fill_entry(node, &entry) != 0))
         entry.nodeid = 0;
@@ -195,12 +215,13 @@ static void dispatch_request(int device, const struct fuse_in_header *request, c
     case FUSE_RELEASEDIR: reply(device, request, 0, NULL, 0); return;
     case FUSE_FORGET:
     case FUSE_BATCH_FORGET:
-    case FUSE_INTERRUPT: return; /* nothing is remembered, and no answer takes long */
-    default: reply(device, request, ENOSYS, NULL, 0); return; /* the kernel does not ask again */
+    case FUSE_INTERRUPT: return; /* the server keeps no per-inode state, and no request takes long */
+    /* the kernel does not repeat the request type */
+    default: reply(device, request, ENOSYS, NULL, 0); return;
     }
 }
 
-/* What an earlier one has left there goes; who has its view in use keeps it. */
+/* Detaches mounts left by an earlier krg-procfs. Processes that still use such a mount keep it. */
 static void detach_old_mounts(const char *directory) {
     while (umount2(directory, MNT_DETACH) == 0) continue;
     if (mkdir(directory, 0555) != 0 && errno != EEXIST) die(EXIT_REFUSED, "cannot create %s: %m", directory);
@@ -217,7 +238,7 @@ static void serve(int device) {
     static _Alignas(8) char bytes[REQUEST_BYTES];
     for (;;) {
         ssize_t count = read(device, bytes, sizeof bytes - 1);
-        if (count < 0 && errno == ENODEV) return; /* unmounted everywhere */
+        if (count < 0 && errno == ENODEV) return; /* unmounted in all namespaces */
         if (count < 0 && (errno == EINTR || errno == ENOENT || errno == EAGAIN)) continue;
         if (count < (ssize_t)sizeof(struct fuse_in_header))
             die(EXIT_REFUSED, "cannot read from /dev/fuse: %m");

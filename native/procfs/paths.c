@@ -1,5 +1,7 @@
-/* The files of the cluster's /proc that belong to no process: figures, links, and the directories they are
- * in. */
+/*
+ * Part of krg-procfs: the table of paths in the cluster-wide /proc that belong to no process. These paths are
+ * system-wide files such as meminfo, symbolic links, and their parent directories.
+ */
 #include "procfs/procfs.h"
 
 #include "cluster-proc/tree.h"
@@ -40,7 +42,7 @@ static void register_fixed_paths(void) {
     for (const struct view_link *link = view_links; link->path != NULL; link++)
         add_path(link->path, PATH_LINK, link->target);
     add_path("sys/kernel/pid_max", PATH_FIXED, VIEW_PID_MAX);
-    /* They come only when somebody asks. */
+    /* The agent includes these files in a view only on request, so they must be registered in advance. */
     static const char *const on_demand[] = {"cpuinfo", "vmstat", ".krg/local/cpuinfo", ".krg/local/vmstat"};
     for (size_t i = 0; i < sizeof on_demand / sizeof *on_demand; i++) add_path(on_demand[i], PATH_TEXT, NULL);
 }
@@ -61,7 +63,7 @@ unsigned path_count(void) {
 }
 
 const struct path *path_at(unsigned number) {
-    if (count == 0) register_fixed_paths(); /* the root is asked for before any view */
+    if (count == 0) register_fixed_paths(); /* the kernel accesses the root before any view is fetched */
     return number < count ? &paths[number] : NULL;
 }
 

@@ -1,4 +1,8 @@
-/* What the files of krg-procfs know of each other. */
+/*
+ * Internal interface of krg-procfs, the FUSE server for the live, cluster-wide /proc. The data comes from a
+ * "view", the local agent's snapshot of all processes (cluster-proc/rows.h). See
+ * docs/design/pids-and-proc.md.
+ */
 #pragma once
 #include "cluster-proc/rows.h"
 
@@ -8,10 +12,14 @@
 #include <stdint.h>
 #include <time.h>
 
-/* What the numbers mean by which the kernel calls the files of the cluster's /proc. Pure. */
+/*
+ * File types. A `struct node` identifies a file or directory, not a machine. A FUSE node ID encodes the kind,
+ * PID and TID, so the server needs no inode table.
+ */
 
 enum node_kind {
-    NODE_DIRECTORY = 1, /* of a process or, with a tid, of a thread; without a pid one that all share */
+    /* A process directory, a thread directory if `tid` is set, or a shared path if `pid` is 0. */
+    NODE_DIRECTORY = 1,
     NODE_TASKS,
     NODE_DESCRIPTORS,
     NODE_STAT,
@@ -19,12 +27,12 @@ enum node_kind {
     NODE_STATM,
     NODE_COMM,
     NODE_CMDLINE,
-    NODE_DESCRIPTOR, /* its number in place of the tid */
-    NODE_FILE = 16,  /* and those after it: view_files */
+    NODE_DESCRIPTOR, /* /proc/PID/fd/N, with N in `tid` */
+    NODE_FILE = 16,  /* NODE_FILE + i is view_files[i] */
 };
 
 struct node {
-    uint32_t pid; /* 0: no process's; `tid` is its place in procfs-paths */
+    uint32_t pid; /* 0 for a shared path; `tid` is then the index for path_at() */
     uint32_t tid;
     unsigned kind;
 };
@@ -38,67 +46,87 @@ static inline struct node node_of(uint64_t number) {
         .pid = (uint32_t)(number >> 8) & 0xfffffff, .tid = (uint32_t)(number >> 36), .kind = number & 0xff};
 }
 
-/* entries.c: what is in the cluster's /proc: names to nodes, nodes to attributes, texts and lists. */
+/* entries.c: lookup, attributes, file contents and directory listings. */
 
-/* The entry of a directory. Returns 0 or an errno. */
+/* Looks up `name` in `directory`. Returns 0 or an errno. */
 int find_entry(struct node directory, const char *name, struct node *found);
 
-/* Returns 0 or an errno. */
+/* Fills in the attributes, except for the size and times. Returns 0 or an errno. */
 int describe_node(struct node node, struct fuse_attr *attributes);
 
-/* The text of a file; *text may point into `buffer`. Returns 0 or an errno. */
+/* Gets a file's contents. `*text` points into `buffer` or into the view. Returns 0 or an errno. */
 int read_node(struct node node, char *buffer, size_t size, const char **text, size_t *length);
 
-/* Where a link leads, for a reader with this user id. Returns 0 or an errno. */
+/* Gets a link's target, checking access for the reader `uid`. Returns 0 or an errno. */
 int read_node_link(struct node node, uint32_t uid, char *target, size_t size);
 
-/* One entry of a directory listing: the first behind `cookie`, which it moves on. Returns false at the
- * end. */
+/*
+ * Gets the first directory entry after `cookie` (0 for the start) and advances the cookie. Returns false at
+ * the end of the directory.
+ */
 bool next_entry(struct node directory, uint64_t *cookie, char *name, size_t size, struct node *found);
 
-/* live-view.c: the newest view this node's agent has given, renewed when somebody looks and it is too old. */
+/* live-view.c: caches the latest view, and refreshes the view on access when it is too old. */
 
-/* Beyond the files of processes: what else a view can hold (agent/api/procfs/node-view.ts). */
+/*
+ * Kinds of optional data in a view, in addition to the per-process files of enum view_part: threads, and
+ * extra system-wide files (agent/api/procfs/node-view.ts).
+ */
 enum { KIND_THREADS = PART_COUNT, KIND_MACHINE, KIND_COUNT };
 
-/* The view, not older than this unless the agent is silent, and never NULL. Invalid after the next call. */
+/*
+ * Returns a view that is at most `max_age_ms` old, or an older view if the agent does not respond. Never
+ * returns NULL. The result is invalid after the next call.
+ */
 const struct view *live_view(long max_age_ms);
 
-/* The view with what somebody wants to read now and, for a while, in those after it. */
+/*
+ * Returns a view that includes the optional data `kind`. Later refreshes keep including that kind for a
+ * while.
+ */
 const struct view *live_view_with(unsigned kind);
 
-/* The descriptors of a process, a line each, and their owner; NULL with errno. Valid until the next call. */
+/*
+ * Returns the process's descriptor list, one line per descriptor, and stores the owner of the list. Returns
+ * NULL with errno on failure. The result is valid until the next call.
+ */
 const char *live_descriptors(const struct view_row *row, uint32_t *uid, uint32_t *gid);
 
-/* How long ago it was made, in milliseconds. */
+/* Returns the age of the current view in milliseconds. */
 long live_age_ms(void);
 
-/* When it was made. */
+/* Returns the wall-clock time at which the current view was fetched. */
 struct timespec live_time(void);
 
-/* paths.c: the files of the cluster's /proc that belong to no process: figures, links, and the directories
- * they are in. */
+/*
+ * paths.c: the paths that belong to no process: system-wide files, symbolic links, and their parent
+ * directories.
+ */
 
 enum path_kind { PATH_DIRECTORY, PATH_TEXT, PATH_LINK, PATH_FIXED };
 
-/* Numbers are kept for good: the kernel remembers them. Number 0 is the root. */
+/*
+ * An entry of the path table. An index is never reused, because the kernel caches node IDs. Index 0 is the
+ * root.
+ */
 struct path {
-    char name[300]; /* from the root, without a slash before it; of the root empty */
+    char name[300]; /* relative to the root, without a leading slash; "" for the root */
     unsigned parent;
     enum path_kind kind;
-    const char *target; /* of a link; of a fixed text the text */
+    const char *target; /* the target of a PATH_LINK, or the contents of a PATH_FIXED */
 };
 
 enum { MAX_PATHS = 2048 };
 
-/* Knows from now on the root, the links and what the view has. */
+/* Adds the fixed paths and the view's system-wide files to the table, if they are not present yet. */
 void register_paths(const struct view *view);
 
 unsigned path_count(void);
+/* Returns the path with this index, or NULL. */
 const struct path *path_at(unsigned number);
 
-/* The last part of its name. */
+/* Returns the last component of the path. */
 const char *path_base(const struct path *path);
 
-/* The number of an entry of a directory; 0: there is none. */
+/* Returns the index of the entry `name` in `directory`, or 0 if no such entry exists. */
 unsigned find_child_path(unsigned directory, const char *name);

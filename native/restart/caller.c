@@ -1,5 +1,12 @@
-/* A user's `restart` and the one that the agent starts for him, which alone can give a program its PIDs back:
- * the streams of his go there, then signals, and back comes what wait(2) says of the program. */
+/*
+ * Restart of a checkpoint by an ordinary user. Only root can restore a program under its original PIDs, so
+ * two krg-restart processes cooperate:
+ * - The client runs as the user and sends a request to the agent.
+ * - The agent starts a second krg-restart as root and hands over the client's connection.
+ *
+ * The client passes its standard streams over the connection, and then sends one byte for each signal that it
+ * receives. The root process replies with the program's wait statuses.
+ */
 #include "restart/restart.h"
 
 #include "lib/errors.h"
@@ -23,7 +30,7 @@
 #include <unistd.h>
 
 static const char SOCKET_PATH[] = "/run/krg/run.sock";
-static const char READY_LINE[] = "come\n"; /* the other one is there */
+static const char READY_LINE[] = "come\n"; /* sent by the root process when it has the connection */
 enum { STREAMS = 3, LINE_BYTES = 8192, STREAMS_TIMEOUT_S = 10, FROM_TERMINAL = 0x80 };
 
 union streams_message {
@@ -37,7 +44,7 @@ static int open_signalfd(const sigset_t *set) {
     return fd;
 }
 
-/* Returns the set it waits for. */
+/* Blocks all signals and returns the full signal set. */
 static sigset_t block_all(void) {
     sigset_t all;
     sigfillset(&all);
@@ -57,7 +64,7 @@ static bool send_streams(int agent, const int streams[STREAMS]) {
     return sendmsg(agent, &message, MSG_NOSIGNAL) == 1;
 }
 
-/* Nothing may be read that is behind the line. */
+/* Reads one line, a byte at a time, so that no data after the line is consumed. */
 static void read_line(int agent, char line[LINE_BYTES]) {
     size_t length = 0;
     while (length < LINE_BYTES - 1) {
@@ -94,16 +101,19 @@ static void send_signal(struct terminal_relay *relay, const struct signalfd_sigi
 static bool has_program_exited(struct terminal_relay *relay, int *status) {
     ssize_t size = recv(relay->wakeup_fd, status, sizeof *status, MSG_DONTWAIT);
     if (size < 0 && (errno == EAGAIN || errno == EINTR)) return false;
-    /* Whoever has ended without a word has said why on standard error. */
-    if (size != sizeof *status) *status = EXIT_REFUSED << 8; /* as wait(2) has it */
+    /* If the root process exits without sending a status, it has printed the reason on standard error. */
+    if (size != sizeof *status) *status = EXIT_REFUSED << 8; /* encoded as a wait status */
     if (!WIFSTOPPED(*status)) return true;
     restore_terminal();
-    raise(SIGSTOP); /* the shell above sees its job stopped */
+    raise(SIGSTOP); /* so that the user's shell sees a stopped job */
     return false;
 }
 
-/* A terminal controls one session, which is that of his shell: the program's gets another, joined to it. Not
- * where others read and write the terminal meanwhile, as in the background or in a pipeline. */
+/*
+ * Creates a pty for the program and relays between the pty and the user's terminal. A terminal can control
+ * only one session, and the user's terminal already controls the session of the shell. No pty is created if
+ * other processes use the terminal concurrently, as in a background job or a pipeline.
+ */
 static void interpose_pty(struct terminal_relay *relay, int streams[STREAMS]) {
     struct fdio inner, outer;
     int slave;
@@ -154,17 +164,23 @@ static bool receive_streams(int caller) {
     return true;
 }
 
-/* Job control stops no group whose parents are all in other sessions: so there is one in this session, which
- * has the terminal that the caller has made for it. */
+/*
+ * Forks and returns in the child, which gets its own process group. Job control does not stop an orphaned
+ * group, so the group needs a parent in the same session. The parent stays behind as the session leader and
+ * acquires the pty that the client created.
+ */
 static void fork_under_session_leader(void) {
     int terminal = find_terminal_fd();
-    block_all(); /* he could stop this process from there, and not have it go on */
+    block_all(); /* The user could stop this root process from the terminal, but could not continue it. */
     bool owns_terminal = terminal >= 0 && ioctl(terminal, TIOCSCTTY, 0) == 0;
     pid_t child = fork();
     if (child > 0) {
         close_from(0);
         while (waitpid(child, NULL, 0) < 0 && errno == EINTR) continue;
-        /* With a leader all end that are in the foreground then, such as what the program has left behind. */
+        /*
+         * When a session leader exits, the foreground group gets SIGHUP. Take the foreground first, to
+         * protect any processes that the program has left behind.
+         */
         if (owns_terminal) tcsetpgrp(open("/dev/tty", O_RDWR | O_CLOEXEC), getpgrp());
         _exit(0);
     }
@@ -174,7 +190,7 @@ static void fork_under_session_leader(void) {
 
 bool adopt_caller_streams(int caller) {
     const struct timeval timeout = {.tv_sec = STREAMS_TIMEOUT_S};
-    fcntl(caller, F_SETFL, 0); /* the agent had it */
+    fcntl(caller, F_SETFL, 0); /* clear O_NONBLOCK, which the agent had set */
     fcntl(caller, F_SETFD, FD_CLOEXEC);
     setsockopt(caller, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
     if (send(caller, READY_LINE, strlen(READY_LINE), MSG_NOSIGNAL) < 0 || !receive_streams(caller))
@@ -183,14 +199,14 @@ bool adopt_caller_streams(int caller) {
     return true;
 }
 
-/* What a terminal sends goes to the whole group. */
+/* Delivers a signal from the client. SIGCONT and signals from the terminal go to the whole process group. */
 static void deliver_signal(pid_t pid, uint8_t signal_byte) {
     int number = signal_byte & ~FROM_TERMINAL;
     pid_t group = getpgid(pid);
     kill((number == SIGCONT || number != signal_byte) && group > 0 ? -group : pid, number);
 }
 
-/* Whether the program has ended. */
+/* Sends the program's stops and exit to the client. Returns true if the program has exited. */
 static bool report_status(pid_t pid, int caller) {
     int status;
     while (waitpid(pid, &status, WNOHANG | WUNTRACED) == pid) {
@@ -206,7 +222,7 @@ _Noreturn void proxy_for_caller(pid_t pid, int caller) {
     sigaddset(&child, SIGCHLD);
     struct pollfd pollfds[] = {{.fd = caller, .events = POLLIN},
                                {.fd = open_signalfd(&child), .events = POLLIN}};
-    close_range(0, STREAMS - 1); /* they are the program's */
+    close_range(0, STREAMS - 1); /* only the program should hold the streams */
     while (!report_status(pid, caller)) {
         struct signalfd_siginfo info;
         uint8_t signal_byte;
@@ -214,7 +230,7 @@ _Noreturn void proxy_for_caller(pid_t pid, int caller) {
         if (pollfds[1].revents != 0 && read(pollfds[1].fd, &info, sizeof info) < 0) continue;
         if (pollfds[0].revents == 0) continue;
         if (recv(caller, &signal_byte, 1, 0) == 1) deliver_signal(pid, signal_byte);
-        else pollfds[0].fd = -1; /* the program goes on alone */
+        else pollfds[0].fd = -1; /* the client is gone; the program keeps running */
     }
     exit(0);
 }

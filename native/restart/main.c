@@ -1,14 +1,19 @@
 /*
- * krg-restart: has CRIU start a saved program as a child of its own, joined to its streams and its
- * terminal, and stands for it from then on (restart/stand-in.c). The agent has said that it may be, and how
- * (docs/native-protocol.md).
- *   krg-restart ask PID VERSION     of a user: has the agent do it (restart/caller.c)
- *   krg-restart [caller=FD from=PATH] pid=N images=DIR [cgroup=PATH] preload=LIBRARY
- * [user=UID:GID:BOUNDING:GROUPS clocks=US:US [filter=1]] [leader=1] [rank=TID:NICE:POLICY:PRIORITY:OOM]...
- * [stream=FD:KIND:DIRECTION:WAS]... [lost=PID:FD]... [report=FD] [cut=INODE:SIZE:SINCE:FILE]...
- * [copies=DIR booted=MS back=COPY:MODE:FILE...] [pids=HIGHEST:USUAL] request=HEX -- CRIU [ARGS...]
+ * krg-restart: restores a checkpointed program with CRIU, as a child of this process and connected to this
+ * process's streams and terminal. Afterwards krg-restart acts as a proxy that forwards signals and exits with
+ * the program's status (lib/child-proxy.h). The agent authorizes the restart and supplies the arguments;
+ * struct plan describes them.
  *
- * The images are a copy for this one time, and are removed.
+ *   krg-restart ask PID VERSION
+ *   krg-restart [caller=FD from=PATH] pid=N images=DIR [cgroup=PATH] preload=LIBRARY
+ *       [user=UID:GID:BOUNDING:GROUPS clocks=US:US [filter=1]] [leader=1]
+ *       [sched=TID:NICE:POLICY:PRIORITY:OOM]... [stream=FD:KIND:DIRECTION:ORIGINAL_FD]...
+ *       [root-opened=FILE]... [directory=FD] [lost=PID:FD]... [report=FD]
+ *       [truncate=INODE:SIZE:SINCE:FILE]... [copies=DIR booted=MS rollback=COPY:MODE:FILE...]
+ *       [pids=HIGHEST:USUAL] request=HEX -- CRIU [ARGS...]
+ *
+ * An ordinary user runs the first form, which requests that the agent run the second form as root (caller.c).
+ * The images directory is a copy made for this restart, and is removed afterwards.
  */
 #include "lib/cgroup-files.h"
 #include "lib/criu-worker.h"
@@ -48,18 +53,20 @@ enum {
     STANDARD_STREAMS = 3,
     KIND_BYTES = 8,
     ERROR_BYTES = 300,
-    MAX_OPEN_DIRECTORIES = 16 /* directories */
+    MAX_OPEN_DIRECTORIES = 16 /* for nftw(3) */
 };
 
-/* A descriptor of the program that led outside. */
+/* A descriptor of the checkpointed program that was connected to something outside the process tree. */
 struct stream {
-    int target_fd;         /* the number CRIU is given it under */
-    int original_fd;       /* the program's own */
+    int target_fd;         /* the number under which CRIU inherits the replacement */
+    int original_fd;       /* the number in the program */
     char kind[KIND_BYTES]; /* pipe, sock or tty */
     char direction[KIND_BYTES];
 };
 
-/* A file that the program's user may not open (lib/entrusted-file.h). */
+/*
+ * An open file that the program's user may not open, so root opens the file instead (lib/root-opened-file.h).
+ */
 struct root_opened {
     const char *text;
     int target_fd, fd;
@@ -68,27 +75,28 @@ struct root_opened {
 struct plan {
     long pid;
     const char *images, *cgroup;
-    struct criu_context user; /* whose rights CRIU has */
-    const char *preload;      /* krg-ctty.so */
-    bool leader;              /* the program leads a session with the terminal */
+    struct criu_context user; /* the credentials with which CRIU runs */
+    const char *preload;      /* path of krg-ctty.so */
+    bool leader;              /* the program leads the terminal's session */
     struct stream streams[MAX_STREAMS];
     int stream_count;
     struct root_opened root_opened[MAX_ROOT_OPENED];
     int root_opened_count;
-    long caller;               /* the connection to the user who has asked; 0: it was typed by root */
-    const char *caller_cgroup; /* his cgroup, whose limits hold for all of this */
-    long directory; /* number of the one that is the working directory; 0: its user may go there himself */
-    const char *sched_attributes[MAX_SCHED_ATTRIBUTES]; /* give_rank */
+    long caller;               /* connection to the requesting user; 0 if root runs krg-restart directly */
+    const char *caller_cgroup; /* the requesting user's cgroup, whose limits apply to the restart */
+    /* The `target_fd` of the root-opened working directory; 0 if the user may enter the directory. */
+    long directory;
+    const char *sched_attributes[MAX_SCHED_ATTRIBUTES]; /* for apply_sched_attributes() */
     int sched_attribute_count;
-    const char *lost_sockets[MAX_LOST_SOCKETS]; /* connections whose other end was left behind */
+    const char *lost_sockets[MAX_LOST_SOCKETS]; /* connections whose peer was not checkpointed */
     int lost_socket_count;
-    long report;                              /* where it is said how it went; 0: on standard error */
-    const char *truncations[MAX_TRUNCATIONS]; /* cut_file */
+    long report;                              /* descriptor for the outcome; 0: standard error */
+    const char *truncations[MAX_TRUNCATIONS]; /* for truncate_appended_file() */
     int truncation_count;
-    const char *copies_dir, *rollbacks[MAX_ROLLBACK_FILES]; /* open_saved_files */
+    const char *copies_dir, *rollbacks[MAX_ROLLBACK_FILES]; /* for open_checkpoint_copies() */
     int rollback_count;
     long booted_ms;
-    long pid_limit, normal_pid_limit; /* while it is restored, and then; 0: the same */
+    long pid_limit, normal_pid_limit; /* pid_max during and after the restore; 0: unchanged */
     unsigned char request[CRIU_MAX_BYTES];
     size_t request_size;
     char **criu;
@@ -181,7 +189,7 @@ static void read_plan(struct plan *plan, char **next) {
     plan->criu = next + 1;
 }
 
-/* Whoever was at the other end is gone: so it finds. */
+/* Returns a socket whose peer is closed, which tells the program that its original peer is gone. */
 static int hung_up_socket(void) {
     int pair[2];
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) != 0) return -1;
@@ -189,7 +197,7 @@ static int hung_up_socket(void) {
     return pair[0];
 }
 
-/* The descriptor of this process that takes the place of what the program had. */
+/* Returns the descriptor of this process that replaces the program's original stream. */
 static int substitute_fd(const struct stream *stream) {
     if (strcmp(stream->kind, "tty") == 0) return find_terminal_fd();
     if (stream->original_fd >= 0 && stream->original_fd < STANDARD_STREAMS) return stream->original_fd;
@@ -203,7 +211,10 @@ static void open_missing_streams(void) {
             die(EXIT_REFUSED, "cannot open /dev/null: %m");
 }
 
-/* Memory is linked there and is in the checkpoint too, which is root's. */
+/*
+ * nftw callback that removes one entry of the images directory. Memory images are hard links to the
+ * checkpoint's files, which must belong to root, so each file is first given back to root.
+ */
 static int remove_entry(const char *path, const struct stat *status, int type, struct FTW *position) {
     (void)status, (void)position;
     if (type != FTW_DP && lchown(path, 0, 0) != 0) return 0;
@@ -212,7 +223,7 @@ static int remove_entry(const char *path, const struct stat *status, int type, s
 }
 
 static void remove_images(const char *images) {
-    char parent_dir[PATH_MAX]; /* the one above, which is there for them alone */
+    char parent_dir[PATH_MAX]; /* exists only to contain the images */
     nftw(images, remove_entry, MAX_OPEN_DIRECTORIES, FTW_DEPTH | FTW_PHYS);
     snprintf(parent_dir, sizeof parent_dir, "%s", images);
     rmdir(dirname(parent_dir));
@@ -220,7 +231,7 @@ static void remove_images(const char *images) {
 
 static void check_terminal(const struct plan *plan) {
     int terminal = find_terminal_fd();
-    /* From a user's shell none is taken. */
+    /* Never take a terminal away from the session of a user's shell. */
     if (plan->leader && plan->caller > 0 && terminal >= 0 && tcgetsid(terminal) != getsid(0)) {
         remove_images(plan->images);
         die(EXIT_REFUSED,
@@ -250,14 +261,18 @@ static bool place_streams(const struct plan *plan) {
         if (dup2(plan->root_opened[i].fd, plan->root_opened[i].target_fd) < 0) return false;
     for (int i = 0; i < plan->stream_count; i++)
         if (dup2(substitute_fd(&plan->streams[i]), plan->streams[i].target_fd) < 0) return false;
-    /* CRIU takes the terminal of a program that is no session of its own from its standard input. What it
-     * says goes to its log. */
+    /*
+     * If the program is not a session leader, CRIU takes the terminal from its standard input. CRIU's
+     * messages go to its log file.
+     */
     int terminal = find_terminal_fd(), null_fd = open("/dev/null", O_RDWR | O_CLOEXEC);
     return dup2(terminal < 0 ? null_fd : terminal, 0) == 0 && dup2(null_fd, 1) == 1 && dup2(null_fd, 2) == 2;
 }
 
-/* Root's CRIU takes the terminal from this session for the program's; a user's can only take what is
- * nobody's. */
+/*
+ * Detaches the terminal from its current session. CRIU running as root can steal a terminal for the program's
+ * session, but CRIU running as a user can acquire only a terminal that has no session.
+ */
 static void release_terminal(void) {
     pid_t child = fork();
     if (child == 0) {
@@ -283,7 +298,7 @@ static pid_t start_criu(const struct plan *plan, int *parent_end) {
     pid_t criu = plan->directory > 0 ? fork_sharing_cwd() : fork();
     if (criu < 0) die(EXIT_REFUSED, "cannot fork: %m");
     if (criu == 0) {
-        /* What the program may do, and where, its cgroup says. */
+        /* The cgroup determines the program's krg capabilities and the nodes on which the program may run. */
         if (plan->cgroup != NULL && join_cgroup(plan->cgroup) != 0)
             warn("the process's capabilities were not restored: cannot join %s: %m", plan->cgroup);
         umask(022);
@@ -300,21 +315,26 @@ static pid_t start_criu(const struct plan *plan, int *parent_end) {
     return criu;
 }
 
-/* CRIU, which makes the program next, is there then too. */
+/*
+ * Changes to the program's working directory. CRIU shares its working directory with this process
+ * (fork_sharing_cwd), so the process that CRIU creates next starts there too.
+ */
 static void enter_directory(const struct plan *plan) {
     for (int i = 0; i < plan->root_opened_count; i++)
         if (plan->root_opened[i].target_fd == plan->directory && fchdir(plan->root_opened[i].fd) != 0)
             warn("cannot enter the process's working directory: %m");
 }
 
-/* From here on the kernel says what the program's user may do to it. */
+/*
+ * Drops root. From here on, the kernel checks every operation against the credentials of the program's user.
+ */
 static void switch_to_program_user(const struct plan *plan) {
     static struct user_credentials credentials;
     if (!parse_user_credentials(plan->user.user, &credentials) || !switch_to_user(&credentials))
         die(EXIT_REFUSED, "cannot switch to the user's credentials: %m");
 }
 
-/* In a process of his own. */
+/* Rolls back the program's files to the checkpoint, in a child process that runs as the program's user. */
 static void roll_back_files(const struct plan *plan) {
     if (plan->truncation_count + plan->rollback_count == 0 || plan->user.user == NULL) return;
     pid_t child = fork();
@@ -330,7 +350,7 @@ static void roll_back_files(const struct plan *plan) {
     if (status != 0) warn("the file rollback did not finish: the program's files may be corrupt");
 }
 
-/* Whether CRIU says that the program runs. */
+/* Answers CRIU's notifications until the restore ends. Returns true if CRIU reports success. */
 static bool drive_criu(int socket, const struct plan *plan) {
     static unsigned char message[CRIU_MAX_BYTES];
     struct pollfd poll_entry = {.fd = socket, .events = POLLIN};
@@ -342,15 +362,18 @@ static bool drive_criu(int socket, const struct plan *plan) {
         if (!parse_criu_response(message, (size_t)size, &response)) continue;
         if (response.type != CRIU_NOTIFY) return response.success;
         if (strcmp(response.stage, "pre-restore") == 0) enter_directory(plan);
-        /* It is there and has not run: it gets the terminal before it wants it. What it had written is
-         * undone only now, for one that does not come back writes nothing again. */
+        /*
+         * The program is restored but has not run, so it gets the terminal before it can access the terminal.
+         * Its files are rolled back only now, because a program that failed to restore would never write the
+         * discarded data again.
+         */
         if (strcmp(response.stage, "post-restore") == 0) {
             roll_back_files(plan);
             for (int i = 0; i < plan->sched_attribute_count; i++)
                 apply_sched_attributes(plan->sched_attributes[i]);
             for (int i = 0; i < plan->lost_socket_count; i++) reset_process_socket(plan->lost_sockets[i]);
             give_terminal_to((pid_t)plan->pid);
-            /* CRIU too: it would leave a file with its statistics there. */
+            /* Move CRIU out of the directory too, or CRIU would write its statistics file there. */
             if (plan->directory > 0 && chdir("/") != 0)
                 warn("cannot leave the process's working directory: %m");
         }
@@ -358,7 +381,7 @@ static bool drive_criu(int socket, const struct plan *plan) {
     }
 }
 
-/* The first line of CRIU's log that says what went wrong, without what is for its makers. */
+/* Extracts the first error message from CRIU's log, without the source location that precedes the message. */
 static void read_error(const char *images, char text[ERROR_BYTES]) {
     char line[1024];
     snprintf(line, sizeof line, "%s/restore.log", images);
@@ -374,7 +397,10 @@ static void read_error(const char *images, char text[ERROR_BYTES]) {
     if (log != NULL) fclose(log);
 }
 
-/* What was born on another node has a PID of that, and a user's CRIU may not raise the limit for it. */
+/*
+ * Sets pid_max unless `limit` is 0. A process that was forked on another node has a PID from that node's
+ * range, and CRIU running as a user may not raise the limit.
+ */
 static void set_pid_max(long limit) {
     char text[24];
     snprintf(text, sizeof text, "%ld", limit);
@@ -393,7 +419,8 @@ static void restore(const struct plan *plan) {
     close(socket);
     while (waitpid(criu, NULL, 0) < 0 && errno == EINTR) continue;
     set_pid_max(plan->normal_pid_limit);
-    if (has_size) ioctl(terminal, TIOCSWINSZ, &size); /* CRIU makes it as large as the one the program had */
+    /* CRIU sets the window size that the program had at the checkpoint. */
+    if (has_size) ioctl(terminal, TIOCSWINSZ, &size);
     if (!is_running) read_error(plan->images, error);
     remove_images(plan->images);
     if (!is_running) die(EXIT_REFUSED, "cannot restart process %ld: %s", plan->pid, error);
@@ -405,7 +432,10 @@ static void begin_report(const struct plan *plan) {
     fcntl(error_fd, F_SETFD, FD_CLOEXEC);
 }
 
-/* Whoever listened may be gone: the signal that tells of it must not be passed on to the program. */
+/*
+ * Reports success. The reader may be gone, so the resulting SIGPIPE is discarded instead of being forwarded
+ * to the program.
+ */
 static void end_report(const struct plan *plan) {
     const struct timespec no_wait = {0};
     sigset_t sigpipe_set;
@@ -427,7 +457,10 @@ int main(int argc, char **argv) {
     }
     read_plan(&plan, argv + 1);
     begin_report(&plan);
-    /* The agent waits for its end: until the images are gone. */
+    /*
+     * The agent waits for EOF on the original standard output. Keep a copy open until the images have been
+     * removed.
+     */
     int agent = plan.caller > 0 ? fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, STANDARD_STREAMS) : -1;
     if (plan.caller > 0 &&
         (plan.user.user == NULL || plan.caller_cgroup == NULL || join_cgroup(plan.caller_cgroup) != 0 ||

@@ -1,4 +1,4 @@
-/* What the files of krg-restart know of each other. */
+/* Internal interfaces of krg-restart, which restores a program from a checkpoint. See main.c. */
 #pragma once
 #include "lib/child-proxy.h"
 
@@ -6,28 +6,48 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/* cut.c: gives a file the length that it had: "INODE:SIZE:SINCE:FILE" (lib/cut-file.h), or says why not. */
+/*
+ * truncate.c: truncates a file to its length at the checkpoint, or prints a warning with the reason for not
+ * doing so. `text` is "INODE:SIZE:SINCE:FILE"; see lib/truncate-file.h.
+ */
 void truncate_appended_file(const char *text);
 
-/* put-back.c: files that the program has written over since it was saved. */
-enum { MAX_ROLLBACK_FILES = 192 }; /* 64, each with two journals */
+/* roll-back-files.c: rollback of the files that the program has overwritten since the checkpoint. */
+enum { MAX_ROLLBACK_FILES = 192 }; /* 64 files, each with two journals */
 
-/* Opens their copies in a directory of root's: "COPY:MODE:FILE" each, where COPY is a number, or -1 of a file
- * that was not there. Ends this process when it cannot. */
+/*
+ * Opens the checkpoint's copies of the files, which are in a directory that belongs to root. Each text is
+ * "COPY:MODE:FILE", where COPY is the number of the copy, or -1 if the file did not exist at the checkpoint.
+ * Exits on failure.
+ */
 void open_checkpoint_copies(const char *directory, const char *const *texts, int text_count);
 
-/* Makes them as they were, with the rights of this process, and says what it has done; none, if one was
- * changed after `since_ms` (ms since 1970), is locked, or is not for its user alone to write to. */
+/*
+ * Restores the files from their copies, with the credentials of this process, and reports each change. No
+ * file is restored if any file is locked, or if a file that differs from its copy is writable by other users
+ * or was changed after `since_ms` (milliseconds since the Unix epoch).
+ */
 void roll_back_overwritten_files(int64_t since_ms);
 
-/* caller.c: a user's `restart`, and the one that the agent starts for him. */
+/*
+ * caller.c: the client that an ordinary user runs, and the root process that the agent starts for that
+ * client.
+ */
 
-/* Has the agent start this saved program with the standard streams of this process, and stands for it. */
+/*
+ * Client: requests that the agent restart the checkpoint with this process's standard streams. Then forwards
+ * signals to the program and exits with the program's status.
+ */
 _Noreturn void restart_via_agent(const char *pid, const char *version);
 
-/* In the one that the agent has started, with the connection to a user's: takes on his standard streams.
- * False if he is gone. */
+/*
+ * Root process: receives the client's standard streams over the connection `caller` and installs them as
+ * descriptors 0 to 2. Returns false if the client is gone.
+ */
 bool adopt_caller_streams(int caller);
 
-/* Has the program get his signals, and tells him how it stops and ends. */
+/*
+ * Root process: delivers the client's signals to the program, and reports the program's stops and exit to the
+ * client.
+ */
 _Noreturn void proxy_for_caller(pid_t pid, int caller);

@@ -1,5 +1,9 @@
-/* What a program has written over after it was saved it reads and writes again: its files get the contents
- * that they had, all or none. Others may have written there as well, so what is found is kept beside. */
+/*
+ * File rollback for krg-restart. A program that restarts from a checkpoint repeats the reads and writes that
+ * followed the checkpoint, so the files that it overwrote must get their old contents back. Either all files
+ * are rolled back or none. Other programs may also have written to the files, so the current contents are
+ * first saved in a backup next to each file.
+ */
 #include "restart/restart.h"
 
 #include "lib/errors.h"
@@ -17,10 +21,10 @@ enum { MAX_BACKUP_BYTES = 1 << 30, BLOCK_BYTES = 1 << 16 };
 
 struct file {
     const char *path;
-    char *backup_path; /* where what was found is kept; NULL: nowhere */
+    char *backup_path; /* backup of the current contents; NULL: no backup */
     mode_t mode;
-    int checkpoint_fd, current_fd; /* its copy, and itself; -1: it was not there, or is not */
-    struct stat current_stat;      /* of itself */
+    int checkpoint_fd, current_fd; /* the checkpoint's copy and the file itself; -1 if absent */
+    struct stat current_stat;      /* of `current_fd` */
     bool differs;
 };
 
@@ -52,12 +56,15 @@ static bool have_same_content(int a, int b) {
     }
 }
 
-/* By ctime: one that was put in its place by mv or cp -p has an old mtime. */
+/* Compares ctime, because a file that was replaced with mv or cp -p has an old mtime. */
 static bool is_changed_after(const struct stat *current_stat, int64_t since_ms) {
     return current_stat->st_ctim.tv_sec * 1000LL + current_stat->st_ctim.tv_nsec / 1000000 > since_ms;
 }
 
-/* It stays locked until this process ends: what is committed to it meanwhile would be in neither file. */
+/*
+ * Opens and locks the file, and checks that a rollback is safe. The lock is held until this process exits,
+ * because a transaction committed in the meantime would be in neither the file nor the backup.
+ */
 static bool inspect_file(struct file *file, int64_t since_ms) {
     const struct stat *current_stat = &file->current_stat;
     file->current_fd = open_expected_file(file->path, O_RDWR, 0, &file->current_stat);
@@ -66,7 +73,10 @@ static bool inspect_file(struct file *file, int64_t since_ms) {
         return fail("%s is locked by another process", file->path);
     file->differs = !have_same_content(file->checkpoint_fd, file->current_fd);
     if (!file->differs || file->current_fd < 0) return true;
-    /* What other users have written they would lose, and one who has taken its name would read the copy. */
+    /*
+     * Other users would lose their writes. A user who had replaced the file with their own could also read
+     * the checkpoint's copy.
+     */
     if (current_stat->st_uid != geteuid() || (current_stat->st_mode & (S_IWGRP | S_IWOTH)) != 0)
         return fail("%s is writable by other users", file->path);
     if (is_changed_after(current_stat, since_ms))
@@ -78,7 +88,10 @@ static bool begins_with(const char *text, const char *beginning) {
     return strncmp(text, beginning, strlen(beginning)) == 0;
 }
 
-/* A database and its journal, whose name begins with the database's, are of use together only. */
+/*
+ * Returns whether the file or a related file differs from the checkpoint. A database and its journal, whose
+ * name starts with the database's name, are usable only together, so both are backed up.
+ */
 static bool needs_backup(const struct file *file) {
     for (const struct file *other = files; file->current_fd >= 0 && other < files + count; other++)
         if (other->differs && (begins_with(file->path, other->path) || begins_with(other->path, file->path)))
@@ -95,13 +108,13 @@ static bool sync_directory_of(const char *path) {
     char parent_dir[PATH_MAX];
     snprintf(parent_dir, sizeof parent_dir, "%.*s", (int)(base_name(path) - path), path);
     int directory = open(parent_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (directory < 0) return errno == EACCES; /* one may write where one may not list */
+    if (directory < 0) return errno == EACCES; /* a directory can be writable but not readable */
     bool is_synced = fsync(directory) == 0 || errno == EINVAL;
     close(directory);
     return is_synced;
 }
 
-/* In place, for the program has it open already. */
+/* Copies `from` over `to` in place, because the restored program already has the file open. */
 static bool overwrite_file(int to, int from) {
     off_t size = 0;
     ssize_t sent;
@@ -110,7 +123,10 @@ static bool overwrite_file(int to, int from) {
     return sent == 0 && ftruncate(to, size) == 0 && fsync(to) == 0;
 }
 
-/* What is added stands in front of the name, so that SQLite finds the journal of the copy. */
+/*
+ * Copies the file to .krg-SECONDS-PID-NAME in the same directory. The addition is a prefix so that SQLite
+ * finds the journal's backup by appending to the name of the database's backup.
+ */
 static bool back_up_file(struct file *file, int64_t since_ms) {
     struct stat created;
     char *path;
@@ -129,7 +145,10 @@ static bool back_up_file(struct file *file, int64_t since_ms) {
 
 static bool roll_back_file(struct file *file) {
     struct stat created;
-    /* A later journal would be played into the earlier database. */
+    /*
+     * Remove a file that did not exist at the checkpoint. A newer journal would otherwise be replayed into
+     * the older database.
+     */
     if (file->checkpoint_fd < 0) return unlink(file->path) == 0 && sync_directory_of(file->path);
     if (file->current_fd < 0)
         file->current_fd =
@@ -137,7 +156,7 @@ static bool roll_back_file(struct file *file) {
     return file->current_fd >= 0 && overwrite_file(file->current_fd, file->checkpoint_fd);
 }
 
-/* A disk that gets full in the middle would leave half of it. */
+/* Allocates the disk space in advance, because a full disk would leave the file half restored. */
 static bool reserve_space(const struct file *file) {
     struct stat checkpoint_stat;
     if (!file->differs || file->checkpoint_fd < 0 || file->current_fd < 0) return true;

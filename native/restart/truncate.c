@@ -1,4 +1,7 @@
-/* What a program appended after it was saved it writes again: its files get the lengths that they had. */
+/*
+ * Truncation of appended files for krg-restart. A program that restarts from a checkpoint writes again
+ * whatever it appended after the checkpoint, so each such file is truncated to its length at the checkpoint.
+ */
 #include "restart/restart.h"
 
 #include "lib/errors.h"

@@ -1,7 +1,13 @@
 /*
- * krg-resume-wait: has threads of a frozen process go on with the call they wait in: CRIU, which was in the
- * process, has left them with EINTR. It leaves other calls alone and thaws nothing.
- *   krg-resume-wait PID < LINES     each line "TID CALL NEWCALL ARG1 ARG2 ARG3 ARG4", decimal
+ * krg-resume-wait: makes the threads of a frozen process restart their interrupted waits. The agent runs this
+ * program on the source node when it rolls back a migration, because CRIU's dump leaves some blocking system
+ * calls about to return EINTR.
+ *
+ *   krg-resume-wait PID < LINES
+ *
+ * Each line is "TID CALL NEWCALL ARG1 ARG2 ARG3 ARG4", in decimal. If thread TID is about to return EINTR
+ * from system call CALL, the thread will instead execute NEWCALL with the given arguments. Other threads are
+ * not changed, and the process stays frozen.
  */
 #include "lib/errors.h"
 #include "lib/text-files.h"
@@ -13,8 +19,10 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-/* The kernel's own, in what a thread that was interrupted is about to return: again, unless a handler is
- * run. */
+/*
+ * The kernel-internal return code that restarts an interrupted system call, unless a signal handler runs
+ * first.
+ */
 static const long long ERESTARTNOHAND_ = 514;
 static const unsigned TIMEOUT_S = 2;
 
@@ -24,7 +32,7 @@ struct wait_request {
 };
 
 static void on_alarm(int number) {
-    (void)number; /* waitpid(2) is to return */
+    (void)number; /* the handler exists only to interrupt waitpid(2) */
 }
 
 static void apply_request(const struct wait_request *request, struct tracee *tracee) {

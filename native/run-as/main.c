@@ -1,8 +1,12 @@
 /*
- * krg-run-as: becomes a command that has the rights, the limits and the place of a process of its user's, and
- * nothing that is the agent's. The first word with which it may enter a cgroup counts. An agent without root
- * has no others to give.
- *   krg-run-as [cgroup=DIR]... directory=DIR [KEY=VALUE]... -- COMMAND [ARGS...]     keys as in PROGRAM
+ * krg-run-as: executes a command with the credentials, limits, cgroup and working directory of a user's
+ * process, so that the command inherits none of the agent's privileges. The agent (krgd) uses this program to
+ * start tasks.
+ *
+ *   krg-run-as [cgroup=DIR]... directory=DIR [KEY=VALUE]... -- COMMAND [ARGS...]
+ *
+ * The first cgroup that can be joined is used. The other keys are those of a launch specification
+ * (lib/launch-spec.h). They are ignored under a rootless agent, which has no other credentials to give.
  */
 #include "lib/cgroup-files.h"
 #include "lib/errors.h"
@@ -13,7 +17,7 @@
 #include <string.h>
 #include <unistd.h>
 
-/* That of its user has gone if he has logged out meanwhile. */
+/* Tries each cgroup in turn, because the user's own cgroup disappears when the user logs out. */
 static void enter_cgroup(const struct launch_spec *spec) {
     const char *cgroup_path = next_value(spec, "cgroup", NULL);
     if (cgroup_path == NULL) return;
@@ -28,7 +32,10 @@ int main(int argc, char **argv) {
     while (separator_index < argc && strcmp(argv[separator_index], "--") != 0) separator_index++;
     if (separator_index == 1 || separator_index + 1 >= argc)
         die(EXIT_USAGE, "missing arguments; this program is internal to krgd");
-    /* The kernel lays arguments one behind the other. */
+    /*
+     * The kernel stores the argument strings contiguously, so they already form a list of NUL-terminated
+     * pairs.
+     */
     const struct launch_spec spec = {.text = argv[1], .size = (size_t)(argv[separator_index] - argv[1])};
     enter_cgroup(&spec);
     if (getuid() == 0 && !apply_process_state(&spec)) die(EXIT_REFUSED, "%s", failure());

@@ -1,4 +1,11 @@
-/* Whether a thread that waits for many descriptors at once waits for a certain object to read from. */
+/*
+ * Determines whether a thread of the guest (a migrated process) is blocked reading a given pipe, socket or
+ * terminal, and how many bytes the thread wants. The shim uses the result to request shared input from the
+ * home node on demand (demand.c).
+ *
+ * The current system call comes from /proc/TID/syscall. For poll, select and epoll, the descriptor set is
+ * read from the process's memory or from fdinfo.
+ */
 #include "shim/blocked-reads.h"
 
 #include "lib/proc.h"
@@ -16,9 +23,9 @@
 
 enum { MAX_POLL_FDS = 4096, MAX_SELECT_FDS = 4096 };
 
-/* Linux' own number of /dev/tty, the same for whoever opens it. */
+/* The fixed device number of /dev/tty, which is the same for every process. */
 static const unsigned TTY_MAJOR = 5, TTY_MINOR = 0;
-/* The kernel's own form of a device number, as fdinfo prints it. */
+/* fdinfo prints device numbers in the kernel's internal encoding, which has this many minor bits. */
 static const unsigned KERNEL_MINOR_BITS = 20;
 
 bool read_memory(const struct thread *thread, uint64_t address, void *to, size_t size) {
@@ -58,7 +65,10 @@ bool select_set_has(const struct thread *thread, uint64_t count, uint64_t bits,
     return false;
 }
 
-/* One line an entry, with the object's own numbers: a descriptor's number may mean another object by now. */
+/*
+ * fdinfo has one line per epoll entry. Entries are matched by inode and device, because the descriptor number
+ * may since have been reused for another file.
+ */
 bool epoll_has(const struct thread *thread, int epoll, const struct input_object *object) {
     char path[80], line[256];
     bool found = false;
@@ -80,16 +90,18 @@ bool epoll_has(const struct thread *thread, int epoll, const struct input_object
     return found;
 }
 
-/* What a thread of the body that sleeps in a system call wants to read. */
+/* Decoding of the system call in which a thread is blocked. */
 
 enum { MAX_IOVECS = 1024 };
 
-/* A poll that was interrupted goes on under this name with the arguments it had. So do sleeps, whose
- * second argument is a pointer, and waits for a futex, whose second argument is an operation:
- * FUTEX_PRIVATE_FLAG (128) and more. */
+/*
+ * An interrupted poll continues as restart_syscall with its original arguments, but so do sleeps and futex
+ * waits. The second argument tells them apart: a small descriptor count for poll, a pointer for a sleep, and
+ * an operation of at least FUTEX_PRIVATE_FLAG (128) for a futex.
+ */
 static const uint64_t MAX_RESTARTED_POLL_FDS = 128;
 
-/* A system call as /proc shows it. */
+/* A system call as /proc/TID/syscall shows it. */
 struct blocked_syscall {
     long number;
     uint64_t arguments[6];
@@ -99,13 +111,16 @@ static bool read_current_syscall(const struct thread *thread, struct blocked_sys
     char text[256];
     uint64_t *to = call->arguments;
     if (read_proc(thread->id, "syscall", text, sizeof text) <= 0) return false;
-    /* "running", or -1 in none. */
+    /*
+     * The file contains "running" for a running thread, and -1 for a thread that is blocked outside a system
+     * call.
+     */
     return sscanf(text, "%ld %lx %lx %lx %lx %lx %lx", &call->number, to, to + 1, to + 2, to + 3, to + 4,
                   to + 5) == 7 &&
            call->number >= 0;
 }
 
-/* One that is stopped or frozen still shows the call it was in. */
+/* A stopped or frozen thread still shows its last system call, so the state must be checked too. */
 static bool is_sleeping(const struct thread *thread) {
     char text[512];
     const char *state = read_stat(thread->id, text, sizeof text);
@@ -131,12 +146,15 @@ static struct read_demand msghdr_demand(const struct thread *thread, uint64_t ad
     return iovec_demand(thread, (uint64_t)message.msg_iov, (uint64_t)message.msg_iovlen);
 }
 
-/* Looking at what will come takes nothing. */
+/* MSG_PEEK consumes no data, so a peek is treated like a poll. */
 static struct read_demand unless_peeking(uint64_t flags, struct read_demand demand) {
     return (flags & MSG_PEEK) != 0 ? (struct read_demand){.bytes = 1, .polled = true} : demand;
 }
 
-/* Calls whose first argument is the descriptor. */
+/*
+ * Returns the requested size for the read calls whose first argument is the descriptor, and zero for other
+ * calls.
+ */
 static struct read_demand read_syscall_demand(const struct thread *thread,
                                               const struct blocked_syscall *call) {
     const uint64_t *arguments = call->arguments;

@@ -1,4 +1,7 @@
-/* Whether a thread that waits for many descriptors at once waits for a certain object to read from. */
+/*
+ * Determines whether a thread of the guest (a migrated process) is blocked reading a given input, and how
+ * many bytes the thread wants. Used by the shim's demand-driven reads (demand.h).
+ */
 #pragma once
 #include "shim/guest-proc.h"
 
@@ -7,35 +10,45 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/* A pipe, socket or terminal as the body holds it. */
+/* Identifies the guest's end of a pipe, socket or terminal. */
 struct input_object {
     dev_t device;
     ino_t inode;
-    bool terminal; /* the body's controlling terminal: /dev/tty is the same */
+    bool terminal; /* the guest's controlling terminal, so /dev/tty also matches */
 };
 
-/* Copies from the memory of the thread's process; false if it cannot be read. */
+/* Copies `size` bytes from the memory of the thread's process. Returns false if the memory cannot be read. */
 bool read_memory(const struct thread *thread, uint64_t address, void *to, size_t size);
 
-/* Whether the thread's descriptor `fd` is the object. */
+/* Returns whether the thread's descriptor `fd` refers to `object`. */
 bool fd_refers_to(const struct thread *thread, int fd, const struct input_object *object);
 
-/* By the arguments of poll, select and epoll_wait. */
+/*
+ * Returns whether a pollfd array waits for `object` to become readable. `entries` is the array's address in
+ * the thread's process.
+ */
 bool poll_set_has(const struct thread *thread, uint64_t entries, uint64_t count,
                   const struct input_object *object);
+/*
+ * Returns whether the read set of a select(2) call contains `object`. `bits` is the set's address in the
+ * thread's process, and `count` is nfds.
+ */
 bool select_set_has(const struct thread *thread, uint64_t count, uint64_t bits,
                     const struct input_object *object);
+/* Returns whether the thread's epoll descriptor `epoll` waits for `object` to become readable. */
 bool epoll_has(const struct thread *thread, int epoll, const struct input_object *object);
 
-/* What a thread of the body that sleeps in a system call wants to read. */
+/* Upper bound on the size that thread_read_demand() reports. */
 
 enum { MAX_DEMAND_BYTES = 65536 };
 
 struct read_demand {
-    size_t bytes; /* 0: nothing */
-    bool polled;  /* it only waits for there being something; `bytes` is 1 */
+    size_t bytes; /* 0: the thread is not waiting for this input */
+    bool polled;  /* the thread waits only for readiness; `bytes` is 1 */
 };
 
-/* What the thread waits to read from the object. A thread that runs, is stopped or waits for something
- * else wants nothing. */
+/*
+ * Returns how much the thread is waiting to read from `object`. The size is 0 if the thread is running, is
+ * stopped or waits for something else.
+ */
 struct read_demand thread_read_demand(const struct thread *thread, const struct input_object *object);

@@ -1,4 +1,10 @@
-/* The two ends of every channel: one for the body, by way of CRIU, one for the shim. */
+/*
+ * Creates the local ends of the shim's channels, and hands their state over when the guest migrates again.
+ *
+ * The shim is the parent of a migrated process tree (the guest) on the remote node. A channel is a pipe,
+ * socket or terminal that the shim relays to the home node. The shim keeps one end of each channel, and CRIU
+ * installs the other end in the guest.
+ */
 #include "shim/channel-ends.h"
 
 #include "lib/errors.h"
@@ -72,7 +78,7 @@ bool make_ends(struct ends *ends, const struct plan *plan, struct streams *strea
             close_channel(channel);
             continue;
         }
-        if (planned->kind == KIND_FILE) continue; /* CRIU opens it by its name */
+        if (planned->kind == KIND_FILE) continue; /* CRIU reopens the file by path */
         end->fd = make_end(ends, channel, planned, plan->criu.sandbox_pid);
         if (end->fd < 0) return false;
         end->target_fd = planned->fd;
@@ -87,7 +93,10 @@ bool place_ends(const struct ends *ends) {
     int first_free_fd = 3, copies[MAX_CHANNELS + MAX_ROOT_OPENED];
     for (int i = 0; i < ends->count; i++)
         if (ends->guest_ends[i].target_fd >= first_free_fd) first_free_fd = ends->guest_ends[i].target_fd + 1;
-    /* First out of the way of the numbers that are wanted, then to them. */
+    /*
+     * First copy every descriptor above the target numbers, so that dup2 cannot overwrite a descriptor that
+     * is still needed.
+     */
     for (int i = 0; i < ends->count; i++) {
         if (ends->guest_ends[i].fd < 0) continue;
         copies[i] = fcntl(ends->guest_ends[i].fd, F_DUPFD_CLOEXEC, first_free_fd);
@@ -111,7 +120,7 @@ void chown_ends(const struct ends *ends, const struct streams *streams, uint32_t
     if (!read_process_owner(pid, &user, &group)) return;
     for (int i = 0; i < streams->count; i++) {
         const struct channel *channel = &streams->channels[i];
-        /* Failure only means that the program cannot open its pipe a second time. */
+        /* A failure only means that the program cannot reopen its pipe through /proc. */
         if (channel->kind == KIND_PIPE && channel->io.fd >= 0 && fchown(channel->io.fd, user, group) != 0)
             continue;
     }
@@ -155,13 +164,19 @@ void adopt_guest_files(const struct plan *plan, struct streams *streams) {
     }
 }
 
-/* The streams of a body on the move: taken out of its pipes here, put into fresh ones there. */
+/*
+ * STATE frames. When the guest migrates onward, this shim drains the guest's pipes and sends the buffered
+ * data and the offsets to the next shim, which refills new pipes.
+ */
 
 enum { STATE_IN_EOF = 1, STATE_IN_READER_CLOSED = 2, STATE_OUT_EOF = 4, STATE_OUT_READER_CLOSED = 8 };
 
-/* A pipe can be this large (fs.pipe-max-size), a socket's buffers hold less. */
+/* The maximum size of a pipe (fs.pipe-max-size). Socket buffers are smaller. */
 static const size_t UNREAD_MAX_BYTES = 1 << 20;
-/* What one channel adds to one frame at most; two of them and the counts fit. */
+/*
+ * The maximum stream data in one entry of a STATE frame. Two such entries and the signal counts fit in one
+ * frame.
+ */
 static const size_t PIECE_MAX_BYTES = 400000;
 static const size_t ENTRY_BYTES = 27;
 
@@ -177,7 +192,10 @@ void drain_streams(struct ends *ends, const struct plan *plan, struct streams *s
     if (buffer == NULL) kill_self();
     for (int i = 0; i < streams->count; i++) {
         struct channel *channel = &streams->channels[i];
-        /* Output first: to read what a terminal has not delivered it is taken from the body for a moment. */
+        /*
+         * Drain the output first, because draining a terminal's input briefly takes the foreground away from
+         * the guest.
+         */
         channel->read_paused = false;
         if (channel->sender.exists) channel_read(channel, channel->sender.ring.length + UNREAD_MAX_BYTES);
         if (channel->kind == KIND_TTY) pty_flush_pending_cr(&ends->pty);
@@ -187,7 +205,7 @@ void drain_streams(struct ends *ends, const struct plan *plan, struct streams *s
     free(buffer);
 }
 
-/* How far the state of one channel has been written into frames. */
+/* How many input and output bytes of one channel have been written to STATE frames. */
 struct progress {
     size_t in_done, out_done;
 };
@@ -199,8 +217,10 @@ static size_t min_size(size_t a, size_t b) {
 static uint8_t state_flags(const struct channel *channel) {
     const struct sender *sender = &channel->sender;
     const struct receiver *receiver = &channel->receiver;
-    /* What came from home and is not yet with the body is left to be sent again, and so is the end behind
-     * it. */
+    /*
+     * STATE carries only the input that was drained from the guest's end. The home node retransmits any later
+     * input, and must then retransmit the EOF too.
+     */
     bool fully_drained = receiver->drained == receiver->ring.length;
     return (uint8_t)((receiver->eof && fully_drained ? STATE_IN_EOF : 0) |
                      (receiver->reader_closed ? STATE_IN_READER_CLOSED : 0) |
@@ -208,7 +228,11 @@ static uint8_t state_flags(const struct channel *channel) {
                      (sender->reader_closed ? STATE_OUT_READER_CLOSED : 0));
 }
 
-/* One entry: as much of the channel as fits a piece. Returns the place behind it. */
+/*
+ * Writes one entry with up to PIECE_MAX_BYTES of the channel's data, and returns the position after the
+ * entry. Layout: u16 channel, u8 flags, u64 input end offset, u32 input length, input, u64 output start
+ * offset, u32 output length, output.
+ */
 static unsigned char *write_entry(unsigned char *at, const struct channel *channel,
                                   struct progress *progress) {
     const struct receiver *receiver = &channel->receiver;
@@ -231,7 +255,10 @@ static bool is_complete(const struct channel *channel, const struct progress *pr
            progress->out_done == channel->sender.ring.length;
 }
 
-/* Fills one frame with entries from *next on; true when all channels are written. */
+/*
+ * Fills one frame with entries, starting at channel index *next. Returns true when all channels have been
+ * written.
+ */
 static bool write_entries(unsigned char **at, const unsigned char *limit, struct streams *streams, int *next,
                           struct progress *progress) {
     unsigned char *count_at = *at;
@@ -279,8 +306,10 @@ void store_state_frame(struct saved_state *saved, const struct frame *frame) {
     saved->size += sizeof(uint32_t) + frame->size;
 }
 
-/* A channel that is in the state but not in START is one the body has closed; home may still wait for its
- * bytes. */
+/*
+ * A channel that is in STATE but not in the plan has been closed by the guest. The channel is added without a
+ * descriptor, because the home node may still be waiting for its output.
+ */
 static struct channel *find_or_add(struct streams *streams, uint16_t id) {
     struct channel *channel = find_channel(streams, id);
     if (channel != NULL) return channel;
@@ -303,7 +332,7 @@ static void apply_output(struct sender *sender, uint64_t base, const unsigned ch
     sender->reader_closed = (flags & STATE_OUT_READER_CLOSED) != 0;
     sender->eof |= (flags & STATE_OUT_EOF) != 0;
     if (!sender->exists || sender->reader_closed) return;
-    /* The first entry of a channel sets the base, one that goes on adds to it. */
+    /* The first entry of a channel sets the base offset, and later entries append data. */
     if (sender->ring.length == 0) sender->base = sender->sent = base;
     if (size > 0) ring_append(&sender->ring, pending, size);
 }

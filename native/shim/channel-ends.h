@@ -1,4 +1,8 @@
-/* The two ends of every channel: one for the body, by way of CRIU, one for the shim. */
+/*
+ * The local ends of the shim's channels. The shim is the parent of a migrated process tree (the guest) on the
+ * remote node. A channel is a pipe, socket or terminal that the shim relays to the home node. The shim keeps
+ * one end of each channel, and CRIU installs the other end in the guest.
+ */
 #pragma once
 #include "shim/plan.h"
 #include "shim/terminal.h"
@@ -10,62 +14,87 @@
 #include <sys/types.h>
 
 struct guest_end {
-    int fd;        /* -1 once CRIU has it */
-    int target_fd; /* its number in CRIU */
-    dev_t device;  /* how it is known again among the body's descriptors */
+    int fd;        /* -1 once CRIU has its own copy */
+    int target_fd; /* the descriptor number in CRIU */
+    dev_t device;  /* with `inode`, identifies this end among the guest's descriptors */
     ino_t inode;
 };
 
 struct ends {
-    /* In the order of the plan's channels, then its entrusted files, which have no other end. */
+    /*
+     * One entry for each of the plan's channels, in order, followed by the files that root opens for the
+     * guest. Those files have no end in the shim.
+     */
     struct guest_end guest_ends[MAX_CHANNELS + MAX_ROOT_OPENED];
     int count;
     struct pty pty;
 };
 
-/* Makes the ends of all channels of the plan, which become channels of `streams`. False after fail(). */
+/*
+ * Creates both ends of every channel in the plan and adds the channels to `streams`. Returns false after
+ * calling fail().
+ */
 bool make_ends(struct ends *ends, const struct plan *plan, struct streams *streams);
 
-/* In the process that will be CRIU: gives every body's end its number. False if that cannot be. */
+/*
+ * Duplicates each guest end to its `target_fd`. Call in the child that will execute CRIU. Returns false on
+ * failure.
+ */
 bool place_ends(const struct ends *ends);
 
-/* The shim's copies would keep the body from ever seeing an end of file. */
+/* Closes the shim's copies of the guest ends. An open copy would prevent EOF from being detected. */
 void close_guest_ends(struct ends *ends);
 
-/* Pipes and terminals belong to the body's user, as they did at home: a program may open /dev/stdout
- * again. */
+/*
+ * Gives the pipes and the terminal to the user of process `pid`, who also owned them at home. A program needs
+ * that ownership to reopen /dev/stdout.
+ */
 void chown_ends(const struct ends *ends, const struct streams *streams, uint32_t pid);
 
-/* Reads back what the frozen body has not read yet: `channel` receives at this end. Returns the count. */
+/*
+ * Reads back the input that the shim wrote to `channel` but the frozen guest has not read. Returns the number
+ * of bytes.
+ */
 size_t drain_unread(struct ends *ends, const struct plan *plan, struct channel *channel,
                     unsigned char *buffer, size_t size);
 
-/* The open files of the body that others share at home: only they know how far it has come. The body is
- * held. */
+/*
+ * Copies the guest's descriptors for channels of kind file, which the program shares with processes at home.
+ * The shim needs the open file descriptions to report the final offsets. Call while the guest is paused.
+ */
 void adopt_guest_files(const struct plan *plan, struct streams *streams);
 
-/* The streams of a body on the move: taken out of its pipes here, put into fresh ones there. */
+/*
+ * Transfer of the stream state when the guest migrates onward: this shim drains the guest's pipes, and the
+ * next shim refills new pipes.
+ */
 
-/* A state that does not fit into one frame is sent as several; all but the last begin with this u32 in
- * place of the signal counts, and a channel that goes on in the next one is named there again. */
+/*
+ * A state that is too large for one STATE frame is split. Every frame except the last starts with this u32
+ * instead of the signal counts. A channel that continues in the next frame gets another entry in that frame.
+ */
 #define STATE_CONTINUES 0xffffffffU
 
-/* The body is frozen: reads its pipes empty at both ends and keeps the bytes: what it had not read in
- * front of the channel's receiving queue, what it had written at the end of the sending one. */
+/*
+ * Drains the frozen guest's pipes in both directions. Unread input goes to the front of the channel's receive
+ * queue, and output goes to the end of the send queue.
+ */
 void drain_streams(struct ends *ends, const struct plan *plan, struct streams *streams);
 
-/* Queues the STATE frame or frames. */
+/* Queues the STATE frames that describe all channels and signal counts. */
 void send_state(struct relay *relay);
 
-/* What STATE frames before START said, until there are channels to apply it to. */
+/* The STATE frames that arrived before START. The frames are stored until the channels exist. */
 struct saved_state {
     unsigned char *data;
     size_t size;
 };
 
-/* Keeps a STATE frame. */
+/* Appends a STATE frame to `saved`. */
 void store_state_frame(struct saved_state *saved, const struct frame *frame);
 
-/* Begins with what was kept. Channels the body has closed since are added without descriptors. False after
- * fail(). */
+/*
+ * Initializes the streams from the stored STATE frames and frees the frames. Channels that the guest has
+ * closed are added without descriptors. Returns false after calling fail().
+ */
 bool apply_state(struct saved_state *saved, struct streams *streams);

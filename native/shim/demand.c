@@ -1,4 +1,12 @@
-/* Whether the body does anything, though it is never seen waiting. */
+/*
+ * Demand-driven reads of shared input. This code runs in the shim, the parent of a migrated process tree (the
+ * guest) on the remote node.
+ *
+ * An input is shared if other processes on the home node read from the same pipe, socket or terminal. Reading
+ * ahead would steal their data, so the home node reads only as much as the shim requests in a DEMAND frame.
+ * The kernel does not report when a program starts to read, so the shim periodically scans the guest's
+ * threads for a blocked read. See docs/design/streams-and-signals.md.
+ */
 #include "shim/demand.h"
 
 #include "lib/clock.h"
@@ -17,8 +25,15 @@
 #include <termios.h>
 #include <time.h>
 
+/*
+ * Activity measurement, for a guest that reads without blocking and is therefore never seen waiting for
+ * input.
+ */
 static const long long ACTIVITY_INTERVAL_US = 100000;
-/* A program that asks now and then does so more often than this, or computes in between. */
+/*
+ * A program that keeps checking for input is either scheduled at least this often, or computes between checks
+ * and uses at least 1/ACTIVE_CPU_DIVISOR of a CPU.
+ */
 static const uint64_t ACTIVE_SLICES_PER_S = 10;
 static const uint64_t ACTIVE_CPU_DIVISOR = 20;
 
@@ -43,7 +58,10 @@ bool is_active(struct activity *activity, const struct plan *plan, long long now
     uint64_t elapsed = (uint64_t)(now - activity->measured_us);
     if (activity->measured_us != 0 && elapsed < (uint64_t)ACTIVITY_INTERVAL_US) return activity->busy;
     visit_threads(plan, add_thread_usage, &usage);
-    /* Sums shrink when a thread ends: that is activity as well. */
+    /*
+     * The sums decrease when a thread exits. The unsigned differences then wrap around, which correctly
+     * counts as activity.
+     */
     bool runs_often = (usage.time_slices - activity->time_slices) * 1000000 / elapsed >= ACTIVE_SLICES_PER_S;
     bool runs_long = (usage.run_ns - activity->run_ns) / 1000 >= elapsed / ACTIVE_CPU_DIVISOR;
     activity->busy = activity->measured_us != 0 && (runs_often || runs_long);
@@ -57,7 +75,7 @@ static bool has_nonblocking_fd(void *context, const struct thread *thread) {
     const struct input_object *object = context;
     char path[64];
     bool found = false;
-    if (thread->id != thread->process) return false; /* its threads share the descriptors */
+    if (thread->id != thread->process) return false; /* threads share the descriptor table */
     snprintf(path, sizeof path, "/proc/%d/fd", thread->process);
     DIR *directory = opendir(path);
     if (directory == NULL) return false;
@@ -75,13 +93,17 @@ bool is_opened_nonblocking(const struct plan *plan, const struct input_object *o
     return visit_threads(plan, has_nonblocking_fd, &target);
 }
 
-/* How much to ask for on behalf of a program that only waits for there being input, so that nobody can see
- * how much it will read. One byte, until it has shown that it reads all there is. */
+/*
+ * Request size for a program that waits in poll, select or epoll, where the size of the next read is unknown.
+ * The shim requests one byte until the program has shown that it reads all available input.
+ */
 
 enum { MAX_POLL_BYTES = 65536 };
 
-/* Who reads less than this in all, an answer or a short record, is never asked for more than a byte at a
- * time. */
+/*
+ * The request size stays at one byte until the program has read this much in total. A program that wants only
+ * a short answer or record thus never causes read-ahead.
+ */
 static const uint64_t GROW_AFTER_BYTES = 64;
 
 static bool read_io_counters(pid_t process, uint64_t *read_calls, uint64_t *read_bytes_total) {
@@ -90,8 +112,11 @@ static bool read_io_counters(pid_t process, uint64_t *read_calls, uint64_t *read
            sscanf(text, "rchar: %lu wchar: %*u syscr: %lu", read_bytes_total, read_calls) == 2;
 }
 
-/* After one answer: all of it by a single call, then its buffer may be larger still; by several, then it
- * is smaller. */
+/*
+ * Adjusts the request size after the program has consumed one reply. If a single read call consumed the whole
+ * reply, the program's buffer may be larger, so the size doubles. If several calls were needed, the buffer is
+ * smaller, so the size is halved and capped.
+ */
 static void adapt_poll_size(struct poll_size *size, uint64_t arrived_bytes, uint64_t read_calls,
                             uint64_t bytes_read) {
     size->consumed_bytes += arrived_bytes;
@@ -118,25 +143,34 @@ size_t next_poll_size(struct poll_size *size, const struct thread *thread, uint6
     return size->bytes;
 }
 
-/* What the body wants to read of an input that others at home could read too: home reads that and no more.
- * Nothing tells when a program begins to read, so it is looked at. */
+/* The periodic scan for threads that are blocked on a shared input. */
 
-/* A terminal gives a poller what is there: one line, or the keys typed so far. */
+/*
+ * Request size for a program that polls a terminal. One read returns only the available input: one line, or
+ * the keys typed so far.
+ */
 static const size_t TERMINAL_POLL_BYTES = 4096;
 
-/* Pauses between two looks: doubled from the first up to the longest; while home knows what is wanted,
- * only its end matters. */
+/*
+ * The scan interval doubles from MIN_INTERVAL_US to MAX_INTERVAL_US. While a demand is pending at the home
+ * node, a scan only has to notice that the guest has stopped waiting, so the longer PENDING_INTERVAL_US
+ * applies.
+ */
 static const long long MIN_INTERVAL_US = 100, MAX_INTERVAL_US = 20000, PENDING_INTERVAL_US = 50000;
-/* Who has just written is likely to read next, as soon as it gets back to the CPU: looks besides those,
- * doubled up to the longest as well. */
+/*
+ * A program that has just written is likely to read as soon as it runs again. Output therefore triggers
+ * additional early scans, whose interval doubles between these bounds.
+ */
 static const long long EARLY_MIN_INTERVAL_US = 50, EARLY_MAX_INTERVAL_US = 6400;
-/* When nothing has changed for long, and for the looks to cost at most this share of a CPU, more of it in
- * the first second. */
+/*
+ * After QUIET_AFTER_US without a change, the scan interval may grow to QUIET_INTERVAL_US. Scans use at most
+ * 1/QUIET_CPU_DIVISOR of a CPU, or 1/EAGER_CPU_DIVISOR in the first second after a change.
+ */
 static const long long QUIET_AFTER_US = 10000000, QUIET_INTERVAL_US = 100000;
 static const long long EAGER_FOR_US = 1000000, EAGER_CPU_DIVISOR = 8, QUIET_CPU_DIVISOR = 100;
 static const long long NONBLOCKING_RECHECK_US = 1000000;
 
-/* What one look is about. */
+/* The context of one scan of one channel. */
 struct scan {
     struct demands *demands;
     const struct plan *plan;
@@ -154,7 +188,7 @@ static bool is_demand_driven(const struct channel *channel) {
            channel->io.fd >= 0;
 }
 
-/* Whether the body has read everything that came. */
+/* Returns whether the guest has read all input that has arrived on the channel. */
 static bool has_consumed_input(const struct channel *channel, const struct pty *pty) {
     const struct receiver *receiver = &channel->receiver;
     int unread = 0;
@@ -171,8 +205,11 @@ static bool is_waiting_to_read(void *context, const struct thread *thread) {
     return true;
 }
 
-/* A program may ask without waiting. On a terminal it has set so itself and the keys are meant for it;
- * elsewhere it must have the descriptor so. */
+/*
+ * Returns whether the guest's reads can return without blocking. A terminal qualifies in non-canonical mode,
+ * which shows that the program expects the keys. Any other input needs O_NONBLOCK or O_ASYNC on the
+ * descriptor.
+ */
 static bool may_read_without_blocking(struct scan *scan, struct channel_demand *demand) {
     if (scan->channel->kind == KIND_TTY) return (scan->ends->pty.settings.local & ICANON) == 0;
     if (demand->nonblocking_checked_us == 0 ||
@@ -185,7 +222,10 @@ static bool may_read_without_blocking(struct scan *scan, struct channel_demand *
 
 static bool reads_without_blocking(struct scan *scan, struct channel_demand *demand) {
     const struct kernel_termios *settings = &scan->ends->pty.settings;
-    /* It may just not have come to it. */
+    /*
+     * Wait until the scan interval has reached its maximum, because the guest may not have reached its
+     * blocking read yet.
+     */
     if (scan->demands->interval_us < MAX_INTERVAL_US && demand->bytes == 0) return false;
     if (!may_read_without_blocking(scan, demand)) return false;
     bool never_waits = scan->channel->kind == KIND_TTY && settings->characters[VMIN] == 0;
@@ -204,20 +244,25 @@ static size_t current_demand_bytes(struct scan *scan, struct channel_demand *dem
     return next_poll_size(&demand->polled, &scan->demands->last_reader, scan->channel->receiver.received);
 }
 
-/* Who wanted last is seen cheaply; whether the body has read everything and whether another thread wants
- * costs many times that. */
+/*
+ * An early scan proceeds only if the previous reader is waiting again. That check is cheap, whereas checking
+ * for unread input and visiting all threads costs many times more.
+ */
 static bool should_scan(struct scan *scan) {
     return !scan->early || scan->demands->last_reader.process <= 0 ||
            is_waiting_to_read(scan, &scan->demands->last_reader);
 }
 
-/* Returns whether home need not be told sooner than it is now: it knows what is wanted. */
+/*
+ * Updates the demand of one channel. Returns true if the guest is waiting for input, in which case the home
+ * node has or will get the demand and the next scan is not urgent.
+ */
 static bool scan_channel(struct scan *scan, struct channel_demand *demand, const struct guest_end *end) {
     scan->object = (struct input_object){
         .device = end->device, .inode = end->inode, .terminal = scan->channel->kind == KIND_TTY};
     if (!should_scan(scan) || !has_consumed_input(scan->channel, &scan->ends->pty)) return false;
     size_t bytes = current_demand_bytes(scan, demand);
-    /* Many take what one read(2) gives for one order. */
+    /* Many programs treat the result of one read(2) as one command, so request a whole line. */
     bool by_line = scan->blocked_read.polled && scan->channel->kind != KIND_TTY;
     bool is_new = bytes != demand->bytes || by_line != demand->by_line;
     if (is_new) scan->demands->changed_us = scan->now;
@@ -227,7 +272,7 @@ static bool scan_channel(struct scan *scan, struct channel_demand *demand, const
     return bytes > 0;
 }
 
-/* What came since has answered the wish. */
+/* Clears the demand of each channel on which data has arrived since the demand was made. */
 static void record_arrivals(struct demands *demands, const struct streams *streams, long long now) {
     for (int i = 0; i < streams->count; i++) {
         struct channel_demand *demand = &demands->channels[i];
@@ -252,12 +297,15 @@ static void record_output(struct demands *demands, const struct streams *streams
     demands->written = written;
     if (demands->demand_pending) return;
     demands->early_interval_us = EARLY_MIN_INTERVAL_US;
-    /* One that is due is not put off by more output. */
+    /* Further output does not postpone an early scan that is already scheduled. */
     if (demands->early_scan_us == 0)
         demands->early_scan_us = max_time(now + EARLY_MIN_INTERVAL_US, demands->earliest_us);
 }
 
-/* CPU time: on a busy machine a look takes long and costs no more. */
+/*
+ * The cost of a scan is measured in CPU time, because on a busy machine a scan takes longer without costing
+ * more.
+ */
 static long long cpu_time_us(void) {
     struct timespec used;
     clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &used);
@@ -271,8 +319,10 @@ static void schedule_early_scan(struct demands *demands, long long now) {
     demands->early_scan_us = over ? 0 : max_time(now + demands->early_interval_us, demands->earliest_us);
 }
 
-/* An early look leaves the pauses of the others as they are: their length says how long the body has not
- * been seen waiting. */
+/*
+ * Schedules the next scans. An early scan does not change the regular interval, because that interval
+ * measures how long the guest has not been seen waiting.
+ */
 static void schedule_next_scan(struct demands *demands, long long cost_us, bool early) {
     long long now = now_us(), quiet_us = now - demands->changed_us;
     long long max_interval_us = quiet_us >= QUIET_AFTER_US ? QUIET_INTERVAL_US : MAX_INTERVAL_US;

@@ -1,4 +1,12 @@
-/* Whether the body does anything, though it is never seen waiting. */
+/*
+ * Demand-driven reads of shared input. This code runs in the shim, the parent of a migrated process tree (the
+ * guest) on the remote node.
+ *
+ * An input is shared if other processes on the home node read from the same pipe, socket or terminal. The
+ * home node reads such an input only as far as the shim requests in a DEMAND frame. The kernel does not
+ * report when a program starts to read, so the shim periodically scans the guest's threads for a blocked
+ * read.
+ */
 #pragma once
 #include "shim/blocked-reads.h"
 #include "shim/channel-ends.h"
@@ -9,71 +17,83 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/*
+ * CPU usage of the guest, to detect a program that reads without blocking and is therefore never seen
+ * waiting.
+ */
 struct activity {
-    long long measured_us; /* 0: never */
-    uint64_t time_slices;  /* how often its threads got a CPU, and for how long */
+    long long measured_us; /* time of the last measurement; 0: never */
+    uint64_t time_slices;  /* how often the guest's threads have been scheduled */
     uint64_t run_ns;
     bool busy;
 };
 
-/* Measures at most every 100 ms. True if the body has run often or long since the last time. */
+/*
+ * Returns whether the guest was scheduled often or used significant CPU time since the previous measurement.
+ * Measures at most every 100 ms. `now` is in microseconds.
+ */
 bool is_active(struct activity *activity, const struct plan *plan, long long now);
 
-/* Whether a process of the body has the object open so that reading does not wait (O_NONBLOCK), or is told
- * by a signal (O_ASYNC). */
+/* Returns whether any process of the guest has `object` open with O_NONBLOCK or O_ASYNC. */
 bool is_opened_nonblocking(const struct plan *plan, const struct input_object *object);
 
-/* How much to ask for on behalf of a program that only waits for there being input, so that nobody can see
- * how much it will read. One byte, until it has shown that it reads all there is. */
+/*
+ * The adaptive request size for a program that waits in poll, select or epoll, where the size of the next
+ * read is unknown. The size is one byte until the program has shown that it reads all available input.
+ */
 
 struct poll_size {
-    size_t bytes, max_bytes; /* asked for last; never more than this again. 0: nothing yet */
-    uint64_t consumed_bytes; /* by polling, so far */
-    uint64_t received;       /* of the stream when it was asked for */
-    pid_t process;           /* whose counters these are: its read calls and what they gave */
+    size_t bytes, max_bytes; /* the last request size and its upper bound; 0: no request yet */
+    uint64_t consumed_bytes; /* total input that the program has consumed after polling */
+    uint64_t received;       /* the stream offset at the last request */
+    pid_t process;           /* the process whose /proc/PID/io counters follow */
     uint64_t read_calls, read_bytes_total;
 };
 
-/* What to ask for now that `thread` polls and the stream stands at `received`. */
+/*
+ * Returns how many bytes to request for `thread`, which is polling. `received` is the current stream offset.
+ */
 size_t next_poll_size(struct poll_size *size, const struct thread *thread, uint64_t received);
 
-/* What the body wants to read of an input that others at home could read too: home reads that and no more.
- * Nothing tells when a program begins to read, so it is looked at. */
 
-/* Of one channel. */
+/* The guest's current demand for input on one channel. */
 struct channel_demand {
-    unsigned arrivals; /* the channel's when it was made: what came since has answered it */
-    size_t bytes;      /* 0: nothing */
-    bool by_line;      /* or a line */
+    /* The receiver's arrival count when the demand was made. Any later arrival satisfies the demand. */
+    unsigned arrivals;
+    size_t bytes;      /* 0: no demand */
+    bool by_line;      /* a whole line may be read, even if longer than `bytes` */
     struct poll_size polled;
-    bool due;         /* home does not know */
-    bool nonblocking; /* the body's descriptor does not wait: who reads it is never seen waiting */
-    long long nonblocking_checked_us; /* when that was looked at; 0: never */
+    bool due;         /* not yet sent to the home node */
+    bool nonblocking; /* the guest's descriptor is non-blocking, so no reader is ever seen waiting */
+    long long nonblocking_checked_us; /* when `nonblocking` was checked; 0: never */
 };
 
 struct demands {
-    struct channel_demand channels[MAX_CHANNELS]; /* in the order of the streams' channels */
-    struct thread last_reader;                    /* who wanted last */
+    struct channel_demand channels[MAX_CHANNELS]; /* in the same order as `streams->channels` */
+    struct thread last_reader;                    /* the thread that was last seen waiting */
     struct activity activity;
-    long long next_scan_us; /* when to look next; 0: at once */
+    long long next_scan_us; /* time of the next regular scan; 0: immediately */
     long long interval_us;
-    bool demand_pending;     /* the last look found that home knows what is wanted */
-    uint64_t written;        /* bytes the body had written in all */
-    long long early_scan_us; /* when to look besides, since the body has written; 0: not */
+    bool demand_pending;     /* the last scan found a demand on every shared input */
+    uint64_t written;        /* total output of the guest, in bytes */
+    long long early_scan_us; /* time of an extra scan after guest output; 0: none */
     long long early_interval_us;
-    long long earliest_us; /* not before, for the share of a CPU it may cost */
-    long long changed_us;  /* when anything changed */
+    long long earliest_us; /* no scan before this time, to limit CPU usage */
+    long long changed_us;  /* when a demand last changed or input last arrived */
 };
 
-/* Once a round while the body runs. */
+/* Call once per loop iteration while the guest runs. Scans for blocked reads if a scan is due. */
 void demands_work(struct demands *demands, const struct plan *plan, const struct ends *ends,
                   const struct streams *streams);
 
-/* Microseconds until demands_work wants to be called; -1: never. */
+/* Returns the microseconds until demands_work() must run, or -1 for no timeout. */
 long long demands_timeout_us(const struct demands *demands, const struct streams *streams);
 
-/* A new link: home has forgotten. */
+/*
+ * Marks all demands for retransmission. Call after a reconnection, because the home node discards its demands
+ * when the link breaks.
+ */
 void demands_rewind(struct demands *demands);
 
-/* Queues a DEMAND frame for every wish that home does not know. */
+/* Queues a DEMAND frame for each demand that has not been sent to the home node. */
 void demands_send(struct demands *demands, struct relay *relay);

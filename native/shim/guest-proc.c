@@ -1,4 +1,7 @@
-/* What /proc says about the body, and copies of its descriptors. */
+/*
+ * Inspects the guest (a migrated process tree) through /proc and its cgroups, and copies descriptors from its
+ * processes. Used by the shim, the guest's parent on the remote node.
+ */
 #include "shim/guest-proc.h"
 
 #include "lib/linux-calls.h"
@@ -43,7 +46,7 @@ bool is_descendant(uint32_t pid, uint32_t ancestor) {
     return false;
 }
 
-/* The number of a descriptor of `pid` that is the socket; -1 if none is. */
+/* Returns the number of a descriptor of `pid` that refers to the socket `inode`, or -1. */
 static int find_socket(uint32_t pid, ino_t inode) {
     char path[64], name[336];
     int found = -1;
@@ -76,7 +79,7 @@ int copy_guest_socket(const struct plan *plan, ino_t inode) {
     return fd;
 }
 
-/* The processes of the body as they are now, those born here too. */
+/* Enumeration of the guest's current threads, including those of processes forked on this node. */
 
 typedef bool thread_visitor(void *context, const struct thread *thread);
 
@@ -104,10 +107,13 @@ static bool visit_cgroup(const char *path, thread_visitor *visit, void *context)
     return found;
 }
 
-/* The body's cgroups, one for each set of capabilities, are those beside the one CRIU was put into. */
+/*
+ * An iterator over the guest's cgroups. The guest has one cgroup for each set of krg capabilities, and all
+ * are siblings of the cgroup in which CRIU was started.
+ */
 struct cgroups {
     char guest_path[PATH_MAX];
-    DIR *directory; /* NULL: there are none */
+    DIR *directory; /* NULL if the guest has no cgroups */
 };
 
 static struct cgroups open_cgroups(const struct plan *plan) {
@@ -119,7 +125,9 @@ static struct cgroups open_cgroups(const struct plan *plan) {
     return cgroups;
 }
 
-/* The path of that file of the next of them. False: that was the last one, and they are closed. */
+/*
+ * Stores the path of `file` in the next cgroup. After the last cgroup, closes the iterator and returns false.
+ */
 static bool next_cgroup(struct cgroups *cgroups, const char *file, char *path, size_t size) {
     struct dirent *entry;
     do entry = cgroups->directory == NULL ? NULL : readdir(cgroups->directory);

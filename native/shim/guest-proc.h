@@ -1,4 +1,7 @@
-/* What /proc says about the body, and copies of its descriptors. */
+/*
+ * Inspects the guest (a migrated process tree) through /proc and its cgroups, and copies descriptors from its
+ * processes. Used by the shim, the guest's parent on the remote node.
+ */
 #pragma once
 #include "shim/plan.h"
 
@@ -6,36 +9,42 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/* The effective user and group of `pid`. */
+/* Reads the effective user and group of `pid`. Returns false if the process does not exist. */
 bool read_process_owner(uint32_t pid, uid_t *user, gid_t *group);
 
-/* Whether the kernel lets a process with this effective user signal `pid`. */
+/* Returns whether kill(2) would allow a process with the effective user ID `user` to signal `pid`. */
 bool may_user_signal(uid_t user, pid_t pid);
 
-/* Whether `pid` descends from `ancestor`. */
+/* Returns whether `pid` is `ancestor` or a descendant of `ancestor`. */
 bool is_descendant(uint32_t pid, uint32_t ancestor);
 
-/* A copy of the descriptor by which any member of the body holds the socket `inode`; -1 if none does. */
+/*
+ * Duplicates the socket `inode` from any process of the guest that has the socket open. Returns -1 if no
+ * process does.
+ */
 int copy_guest_socket(const struct plan *plan, ino_t inode);
 
-/* A copy of descriptor `number` of `pid`; -1 if there is none, or the number is negative. */
+/* Duplicates descriptor `number` of process `pid`. Returns -1 on failure or if `number` is negative. */
 int copy_descriptor(uint32_t pid, int number);
 
-/* The processes of the body as they are now, those born here too. */
+/* A thread of the guest, identified by its PID and thread ID. */
 
 struct thread {
     pid_t process, id;
 };
 
-/* Shows every thread of the body to `visit` until it says true. Returns whether it did. */
+/*
+ * Calls `visit` for each current thread of the guest, including processes forked on this node, until `visit`
+ * returns true. Returns whether any call returned true.
+ */
 bool visit_threads(const struct plan *plan, bool (*visit)(void *context, const struct thread *thread),
                    void *context);
 
-/* Writes to that file of each cgroup that the body's processes are in. */
+/* Writes `text` to `file` in each of the guest's cgroups. */
 void write_to_cgroups(const struct plan *plan, const char *file, const char *text);
 
-/* Killed, and not waited for yet by whoever traces it. */
+/* Returns whether the process has died but has not been reaped, for example by its tracer. */
 bool is_zombie(pid_t process);
 
-/* By a signal, or by who traces it. */
+/* Returns whether the process is stopped by a signal or by its tracer. */
 bool is_stopped(pid_t process);

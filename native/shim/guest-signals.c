@@ -1,5 +1,10 @@
-/* A signal with the origin it had at home. The kernel lets a process forge what sigqueue(3) says, and
- * nothing else: for the rest a child with the sender's number and user sends it. */
+/*
+ * Delivers signals that were relayed from the home node to the guest (a migrated process tree), preserving
+ * the sender's PID and user. This code runs in the shim, the guest's parent on the remote node.
+ *
+ * The kernel lets a process forge the sender only for signals in the style of sigqueue(3). Other signals are
+ * therefore sent from a short-lived child that has the sender's PID and real user ID.
+ */
 #include "shim/guest-signals.h"
 
 #include "lib/linux-calls.h"
@@ -15,7 +20,10 @@
 
 static const uid_t UNCHANGED = (uid_t)-1;
 
-/* The effective user stays root, so the kernel has no objection; it tells the receiver the real one. */
+/*
+ * Sends the signal with the sender's real user ID, which the kernel reports in si_uid. The effective user
+ * stays root, so the permission check succeeds.
+ */
 static bool send_as_user(uint32_t pid, const struct delivered_signal *delivered) {
     bool to_thread = delivered->code == SI_TKILL;
     return syscall(SYS_setresuid, delivered->user, UNCHANGED, UNCHANGED) == 0 &&
@@ -23,13 +31,16 @@ static bool send_as_user(uint32_t pid, const struct delivered_signal *delivered)
                       : syscall(SYS_kill, pid, delivered->number)) == 0;
 }
 
-/* Runs in the child. */
+/* Runs in the short-lived child that has the sender's PID. */
 _Noreturn static void run_sender(uint32_t pid, const struct delivered_signal *delivered) {
     bool sent = send_as_user(pid, delivered);
     for (;;) syscall(SYS_exit_group, sent ? 0 : 1);
 }
 
-/* The parent at home, whose number this process has. */
+/*
+ * Sends the signal from the shim itself. The sender is the guest's original parent at home, whose PID the
+ * shim has on this node.
+ */
 static bool send_as_parent(uint32_t pid, const struct delivered_signal *delivered) {
     uid_t own_uid = getuid();
     bool sent = send_as_user(pid, delivered);
@@ -37,13 +48,16 @@ static bool send_as_parent(uint32_t pid, const struct delivered_signal *delivere
     return sent;
 }
 
-/* False if the number cannot be had: it is out of sight (0), out of range, or its process is here itself. */
+/*
+ * Sends the signal from a process with the sender's PID. Returns false if that PID is unavailable: the sender
+ * was outside the PID namespace (PID 0), the PID is out of range, or the PID is in use on this node.
+ */
 static bool send_as_sender(uint32_t pid, const struct delivered_signal *delivered) {
     pid_t sender_pid = (pid_t)delivered->sender;
     int status;
     if (sender_pid <= 1) return false;
     if (sender_pid == getpid()) return send_as_parent(pid, delivered);
-    /* No exit signal: the shim does not hear of it as of the body's end. */
+    /* The child has no exit signal, so that the shim gets no SIGCHLD as it does when the guest exits. */
     struct clone_args args = {
         .flags = CLONE_VFORK, .set_tid = (uint64_t)(uintptr_t)&sender_pid, .set_tid_size = 1};
     pid_t child = clone3(&args);
@@ -72,15 +86,18 @@ void deliver_signal(uint32_t pid, const struct delivered_signal *delivered) {
     kill((pid_t)pid, (int)delivered->number);
 }
 
-/* Signals for a whole process group at home: they reach those of it who were born here, for whom there is no
- * deputy. */
+/*
+ * Selects the recipients of a signal that was sent to a whole process group at home. Processes with a deputy
+ * (a relay at home under the same PID) get the signal through that deputy, so the recipients are the group's
+ * processes that were forked remotely.
+ */
 
 struct recipients {
     const struct guest *guest;
     const struct delivered_signal *delivered;
     pid_t group;
     uid_t user;
-    bool from_terminal; /* whose keys are for all users */
+    bool from_terminal; /* signals from terminal keys reach processes of all users */
 };
 
 static bool has_deputy(const struct guest *guest, pid_t process) {
@@ -98,7 +115,7 @@ static bool signal_if_recipient(void *context, const struct thread *thread) {
     return false;
 }
 
-/* The kernel sends what a key means with this code. */
+/* The kernel sends the signals of terminal keys (such as Ctrl-C) with SI_KERNEL. */
 static bool is_keyboard_signal(const struct delivered_signal *delivered) {
     return delivered->code == SI_KERNEL &&
            (delivered->number == SIGINT || delivered->number == SIGQUIT || delivered->number == SIGTSTP);
@@ -110,7 +127,7 @@ static pid_t foreground_group(const struct pty *pty) {
 
 pid_t target_group(const struct pty *pty, pid_t group, const struct delivered_signal *delivered) {
     pid_t foreground_pgid = is_keyboard_signal(delivered) ? foreground_group(pty) : -1;
-    /* The shim's own group is there while home is in the background. */
+    /* The shim's own group holds the terminal while the program is in the background at home. */
     return foreground_pgid > 0 && foreground_pgid != getpgrp() ? foreground_pgid : group;
 }
 

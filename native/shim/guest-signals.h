@@ -1,4 +1,7 @@
-/* Gives a process a signal that was sent to its deputy, with the origin it had there. */
+/*
+ * Delivers relayed signals to the guest (a migrated process tree), preserving the original sender. Each
+ * signal was received on the home node by a deputy, the relay that replaces a migrated process there.
+ */
 #pragma once
 #include "shim/guest.h"
 #include "shim/plan.h"
@@ -7,7 +10,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* As signalfd(2) told it at home; `user` is the real user of the sender. */
+/* A signal as signalfd(2) reported it on the home node. `user` is the sender's real user ID. */
 struct delivered_signal {
     uint32_t number;
     int32_t code;
@@ -15,18 +18,25 @@ struct delivered_signal {
     uint64_t value;
 };
 
-/* Sends it to process `pid` of this namespace. One whose origin cannot be had comes from this process, as
- * by kill(2). */
+/*
+ * Sends the signal to process `pid` in this PID namespace. If the original sender cannot be reproduced, the
+ * signal comes from the shim through a plain kill(2).
+ */
 void deliver_signal(uint32_t pid, const struct delivered_signal *delivered);
 
-/* Signals for a whole process group at home: they reach those of it who were born here, for whom there is no
- * deputy. */
 
-/* The group that a signal for the root's is meant for: a key (SIGINT, SIGQUIT, SIGTSTP from the kernel) is
- * for the one that the body has put into the foreground. */
+/*
+ * Returns the process group that should receive a signal addressed to `group`, the group of the guest's root
+ * process. A signal from a terminal key (SIGINT, SIGQUIT or SIGTSTP from the kernel) goes to the group that
+ * the guest has put in the foreground.
+ */
 pid_t target_group(const struct pty *pty, pid_t group, const struct delivered_signal *delivered);
 
-/* Gives it to those without a deputy in the group that the member was in when it came here, as far as the
- * member's user may signal them: a deputy says what its user wants. */
+/*
+ * Delivers a process-group signal to the processes that have no deputy because they were forked remotely. The
+ * group is the one to which `process` belonged when it started running on this node. Recipients are limited
+ * to those that the user of `process` may signal, because that user controls the deputy and could forge the
+ * request.
+ */
 void signal_group(const struct guest *guest, const struct plan *plan, const struct pty *pty,
                   const struct guest_process *process, const struct delivered_signal *delivered);

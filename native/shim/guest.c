@@ -1,4 +1,9 @@
-/* The restored processes: their signals, their stops, their ends. */
+/*
+ * Tracks the processes of the guest (a migrated process tree) in the shim, the guest's parent on the remote
+ * node. This module applies the signals and stops that arrive from the home node, and reports stops and exits
+ * to the deputies, the relays that replace the processes at home. A link is one connection between the shim
+ * and the deputies, through the agents.
+ */
 #include "shim/guest.h"
 
 #include "lib/clock.h"
@@ -12,9 +17,15 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* CRIU stops by SIGSTOP what was stopped when it was dumped: home knows about that already. */
+/*
+ * CRIU sends SIGSTOP to a process that was stopped at the time of the dump. The home node already knows of
+ * that stop, so a SIGSTOP this soon after the restore is not reported.
+ */
 static const int RESTORED_STOP_GRACE_MS = 200;
-/* Nobody is told when a process goes on whose deputy is stopped: it is looked at this often. */
+/*
+ * While a deputy is stopped, the shim polls the state of the corresponding process at this interval, because
+ * the shim is not notified when the process is continued.
+ */
 static const int STOP_POLL_INTERVAL_MS = 200;
 static const uid_t NOBODY = (uid_t)-1;
 
@@ -49,7 +60,8 @@ void guest_watch(struct guest *guest) {
 }
 
 void guest_root_changed(struct guest *guest, int status) {
-    struct guest_process *root = &guest->processes[0]; /* its parent alone is told what became of it */
+    /* only the root is a child of the shim and has a wait status */
+    struct guest_process *root = &guest->processes[0];
     if (WIFSTOPPED(status)) {
         bool restored = !guest->watched || now_ms() - guest->running_ms < RESTORED_STOP_GRACE_MS;
         guest->expects_deputy_stop = true;
@@ -80,17 +92,26 @@ static int index_of(const struct guest *guest, uint32_t pid) {
     return -1;
 }
 
-/* A member is watched, so its number is not reused unnoticed; a later descendant is found by its parents. */
+/*
+ * Returns whether `pid` is a live process of the guest. Restored processes are watched, so their PIDs cannot
+ * be reused unnoticed. A process that was forked later is verified through its ancestors.
+ */
 static bool may_signal(const struct guest *guest, uint32_t pid) {
     int index = index_of(guest, pid);
     if (index >= 0) return !guest->processes[index].exited;
     return !guest->processes[0].exited && is_descendant(pid, guest->processes[0].pid);
 }
 
-/* With this bit a process number stands for the stops of its deputy: the last one is kept as signals are. */
+/*
+ * A PID with this bit set is the key for the number of the deputy's last stop, which is stored in the same
+ * table as the signal sequence numbers.
+ */
 static const uint32_t STOP_SEQ_FLAG = 1U << 31;
 
-/* The number of the last signal that this process got. NULL if there are too many processes to count for. */
+/*
+ * Returns the slot for the sequence number of the last signal delivered to `pid`, or NULL if the table is
+ * full.
+ */
 static uint32_t *last_seq_slot(struct streams *streams, uint32_t pid) {
     for (int i = 0; i < streams->signal_count_count; i++)
         if (streams->signal_counts[i].pid == pid) return &streams->signal_counts[i].last_seq;
@@ -146,8 +167,10 @@ void guest_handle_signal(struct guest *guest, const struct plan *plan, const str
     queue_frame(&relay->connection, FRAME_SIGNAL_ACK, ack, sizeof ack, NULL, 0);
 }
 
-/* Home says it again whenever it cannot know that it was heard; meanwhile somebody here may have continued
- * the process. */
+/*
+ * The home agent repeats STOP whenever it cannot be sure that the frame arrived. Each stop is applied only
+ * once, because a process on this node may have continued the guest in the meantime.
+ */
 void guest_handle_stop(struct guest *guest, const struct plan *plan, const struct pty *pty,
                        struct streams *streams, const struct frame *frame) {
     static const struct delivered_signal STOP = {.number = SIGSTOP, .code = SI_KERNEL};
@@ -239,15 +262,23 @@ void guest_kill(const struct guest *guest) {
     kill((pid_t)root, SIGKILL);
 }
 
-/* When a process has ended, how far its output goes and whether all of that is on its way. */
+/*
+ * Ordering of exits and output. An exit is reported only after all output that was written before the exit
+ * has been sent.
+ */
 
-/* The kernel hands a pty's output over in a worker: nothing is on its way any more after this. */
+/*
+ * The kernel passes pty output to the master asynchronously, in a worker thread. This long after an exit, no
+ * output is still in transit.
+ */
 static const int PTY_SETTLE_MS = 20;
-/* A channel that no deputy names may belong to one that has ended; after a HELLO its own would have come
- * within this. */
+/*
+ * A channel that no deputy has named in a HELLO may belong to a deputy that has exited. A live deputy would
+ * send its HELLO within this time of the last HELLO, so the shim then stops waiting for the channel.
+ */
 static const long long UNLINKED_GRACE_MS = 5000;
 static const int EXIT_RETRY_MS = 1000;
-/* More than the kernel holds for a pty. */
+/* More than the kernel buffers for a pty. */
 static const size_t PTY_MAX_BYTES = 131072;
 
 static bool is_settled(const struct guest *guest, const struct ends *ends) {
@@ -260,14 +291,18 @@ int guest_timeout_ms(const struct guest *guest) {
     return guest->output_ends_known ? EXIT_RETRY_MS : PTY_SETTLE_MS;
 }
 
-/* What is in the pipe now was written before the end; what a surviving child writes later is not the
- * root's. */
+/*
+ * Returns the stream offset up to which output must be sent before the exit is reported. The data now in the
+ * pipe was written before the exit, whereas later data comes from a surviving process.
+ */
 static uint64_t output_end_offset(struct channel *channel) {
     int unread = 0;
     if (channel->kind == KIND_TTY) {
         channel->read_paused = false;
-        /* Until the terminal is empty, even if the window is full; no further, for others may go on
-         * writing. */
+        /*
+         * Drain the terminal even if the flow control window is full. The read is bounded, because other
+         * processes may keep writing.
+         */
         channel_read(channel, channel->sender.ring.length + PTY_MAX_BYTES);
     } else if (channel->io.fd >= 0) {
         ioctl(channel->io.fd, FIONREAD, &unread);
@@ -284,8 +319,10 @@ void guest_record_output_ends(struct guest *guest, struct ends *ends, struct str
     guest->output_ends_known = true;
 }
 
-/* Whether the descriptor has an end to tell that was not read yet: home must hear of it before it hears of
- * the exit. */
+/*
+ * Returns whether the guest has closed its end of the channel without the shim having noticed yet. The home
+ * node must learn of the close before it learns of the exit.
+ */
 static bool has_unreported_eof(const struct channel *channel) {
     struct pollfd state = {.fd = channel->io.fd};
     if (channel->io.fd < 0 || channel->kind == KIND_TTY || poll(&state, 1, 0) != 1) return false;

@@ -1,4 +1,8 @@
-/* The restored processes: their signals, their stops, their ends. */
+/*
+ * The processes of the guest (a migrated process tree), as tracked by the shim, the guest's parent on the
+ * remote node. Covers their signals, stops and exits. A deputy is the relay that replaces a process on the
+ * home node. A link is one connection between the shim and the deputies, through the agents.
+ */
 #pragma once
 #include "shim/channel-ends.h"
 #include "shim/plan.h"
@@ -6,89 +10,111 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* A member whose deputy is stopped. */
+/* The state of a process with respect to a stop of its deputy. */
 enum home_stop {
     HOME_RUNNING,
-    HOME_STOPPING, /* the member was told to stop too */
-    HOME_STOPPED,  /* the member was seen stopped, or need not be */
+    HOME_STOPPING, /* the deputy is stopped, and the process was sent SIGSTOP */
+    HOME_STOPPED,  /* the process was seen stopped, or the stop had been applied earlier */
 };
 
 struct guest_process {
     uint32_t pid;
-    bool has_deputy; /* at home; else it was born on the way */
-    pid_t group;     /* when it began to run here, as is its user: it may have ended */
+    bool has_deputy; /* false if the process was forked on a remote node */
+    /*
+     * `group` and `user` are recorded when the guest starts running here, because they are still needed after
+     * the process has exited.
+     */
+    pid_t group;
     uid_t user;
-    int pidfd; /* -1: not known, or gone */
+    int pidfd; /* -1: not opened, or the process has exited */
     enum home_stop home_stop;
-    uint32_t stop_number; /* of that stop */
+    uint32_t stop_number; /* identifies the deputy's current stop */
     bool exited;
-    bool status_sent; /* STATUS, over this connection */
-    bool exit_sent;   /* EXIT, over this link */
-    uint32_t status;  /* as waitpid(2) says; 0 for all but the root, whose parent alone is told */
+    bool status_sent; /* STATUS was sent on the current agent connection */
+    bool exit_sent;   /* EXIT was sent on the current link */
+    uint32_t status;  /* wait status; 0 except for the root, which the shim reaps */
 };
 
 struct guest {
     struct guest_process processes[MAX_TREE_PROCESSES + 1]; /* the root comes first */
     int count;
-    bool watched;         /* it runs: pidfds are open */
-    long long running_ms; /* since when */
+    bool watched;         /* the guest runs and the pidfds are open */
+    long long running_ms; /* when the guest started running */
     bool stop_due;
     uint32_t stop_signal;
-    bool expects_deputy_stop;    /* the root stopped first: the next stop of its deputy comes of that */
-    long long next_stop_poll_ms; /* when the members whose deputies are stopped are looked at */
-    long long last_exit_ms;      /* when the last of those that ended did */
-    bool output_ends_known;      /* up to where output must go before that end is told */
+    bool expects_deputy_stop;    /* the root stopped first, so its deputy's next stop is only a consequence */
+    long long next_stop_poll_ms; /* when to check the processes whose deputies are stopped */
+    long long last_exit_ms;      /* time of the most recent exit */
+    bool output_ends_known;      /* `output_ends` holds the offsets that must be sent before EXIT */
     uint64_t output_ends[MAX_CHANNELS];
 };
 
+/* Registers the processes that the plan lists, with the root first. */
 void guest_prepare(struct guest *guest, const struct plan *plan);
 
-/* The body runs from now on: watches its members. */
+/* Call when the guest starts running. Opens the pidfds and records each process's group and user. */
 void guest_watch(struct guest *guest);
 
-/* A change of the root as waitpid(2) reports it. */
+/* Records a state change of the root process. `status` comes from waitpid(2). */
 void guest_root_changed(struct guest *guest, int status);
 
-/* Looks which members' pidfds tell of an end. */
+/* Checks the pidfds for processes that have exited. */
 void guest_poll_exits(struct guest *guest);
 
-/* A DEPUTIES frame: whom home sends signals for. */
+/* Handles a DEPUTIES frame, which lists the processes that have a deputy at home. */
 void guest_handle_deputies(struct guest *guest, const struct frame *frame);
 
-/* A SIGNAL or GROUP_SIGNAL frame: delivers it once and queues the SIGACK. */
+/*
+ * Handles a SIGNAL or GROUP_SIGNAL frame: delivers the signal unless it is a duplicate, and queues
+ * SIGNAL_ACK.
+ */
 void guest_handle_signal(struct guest *guest, const struct plan *plan, const struct pty *pty,
                          struct relay *relay, const struct frame *frame);
 
-/* A STOP frame: the deputy was stopped, perhaps with its group, and this process with it. The SIGCONT that
- * ends it comes as a SIGNAL; where somebody here has continued the process, home is told. */
+/*
+ * Handles a STOP frame: a deputy was stopped, possibly with its group, so the corresponding process is
+ * stopped too. The later SIGCONT arrives in a SIGNAL frame. If the process is continued on this node instead,
+ * the shim sends CONTINUED.
+ */
 void guest_handle_stop(struct guest *guest, const struct plan *plan, const struct pty *pty,
                        struct streams *streams, const struct frame *frame);
 
-/* Milliseconds until something can be told that nothing else will announce; -1: nothing to wait for. */
+/*
+ * Returns the milliseconds until the shim must check again for a stop or exit to report, or -1 for no
+ * timeout.
+ */
 int guest_timeout_ms(const struct guest *guest);
 
-/* Whether a member has ended and this link has not heard of it. */
+/* Returns whether a process has exited and its EXIT has not been sent on the current link. */
 bool has_unreported_exit(const struct guest *guest);
 
-/* Queues STATUS frames. */
+/* Queues a STATUS frame for each exit that the local agent has not been sent. */
 void guest_send_status(struct guest *guest, struct relay *relay);
 
-/* Queues STOPPED, CONTINUED, and OFFSET and EXIT once the output before them is sent; children's before
- * the root's. */
+/*
+ * Queues STOPPED and CONTINUED frames. Also queues OFFSET and EXIT frames once the preceding output has been
+ * sent, with the children's exits before the root's.
+ */
 void guest_send_events(struct guest *guest, struct relay *relay);
 
-/* A new link: ends are told again. */
+/* Marks all exits for retransmission. Call on a new link. */
 void guest_rewind(struct guest *guest);
 
-/* Kills every member that is the root or descends from it. */
+/* Kills the root and each listed process that is still a descendant of the root. */
 void guest_kill(const struct guest *guest);
 
-/* When a process has ended, how far its output goes and whether all of that is on its way. */
+/* Ordering of exits and output: an exit is reported only after the output that preceded the exit. */
 
-/* Once a round: when a process has ended and its terminal is quiet, notes how far its output goes. */
+/*
+ * Call once per loop iteration. After a process has exited and the terminal has settled, records the offset
+ * at which each channel's output ends.
+ */
 void guest_record_output_ends(struct guest *guest, struct ends *ends, struct streams *streams);
 
-/* Whether everything that can have been written until then is sent, and the ends of its streams told. */
+/*
+ * Returns whether all output up to the recorded offsets has been sent, including the EOF of each closed
+ * stream.
+ */
 bool is_output_sent(const struct guest *guest, const struct streams *streams);
 
 /* Queues an OFFSET frame for every channel of kind file. */

@@ -1,5 +1,10 @@
-/* A body that is not restored but begins here: the child that will be the command, made ready and held
- * before it becomes it. */
+/*
+ * Remote exec in the shim: starts a new program on this node instead of restoring a migrated program with
+ * CRIU.
+ *
+ * The shim creates a child with the PID that krgrun has on the home node, and gives the child the state that
+ * the launch specification describes. The child pauses before execve until the agent releases the child.
+ */
 #include "shim/launch.h"
 
 #include "lib/cgroup-files.h"
@@ -31,8 +36,10 @@ static bool enter_cgroup(const struct plan *plan) {
            fail("cannot join the cgroup: %s", strerror(errno));
 }
 
-/* It begins in the group of a process that has ended by then, as one without a group of its own at home
- * does in somebody else's. */
+/*
+ * Makes the child a group or session leader if it was one at home. Otherwise the child stays in the group of
+ * the exited helper (see clone_with_pid), just as it belonged to another process's group at home.
+ */
 static bool apply_leadership(const struct launch_spec *program, const struct ends *ends) {
     if (strcmp(program->leadership, "none") == 0) return true;
     if (strcmp(program->leadership, "group") == 0)
@@ -46,7 +53,10 @@ static bool apply_leadership(const struct launch_spec *program, const struct end
     return true;
 }
 
-/* Waits for the word; without one nothing has ever run. */
+/*
+ * Blocks until the shim releases the child. If the socket is closed instead, the child exits without running
+ * the program.
+ */
 static void wait_for_release(int socket) {
     char byte;
     ssize_t count;
@@ -57,7 +67,7 @@ static void wait_for_release(int socket) {
 
 _Noreturn static void run_launched_child(const struct plan *plan, const struct ends *ends, int socket) {
     struct launch_spec program;
-    prctl(PR_SET_NAME, "krg-launching"); /* the agent knows it by that: it is no shim */
+    prctl(PR_SET_NAME, "krg-launching"); /* lets the agent tell this process from a shim */
     bool ok = parse_launch_spec(&program, plan->program, plan->program_size) && enter_cgroup(plan) &&
               apply_leadership(&program, ends) &&
               (plan->criu.sandbox_pid == NULL || enter_sandbox(plan->criu.sandbox_pid)) &&
@@ -74,8 +84,11 @@ _Noreturn static void run_launched_child(const struct plan *plan, const struct e
     exec_or_die(program.arguments);
 }
 
-/* Runs in a child that ends at once: whoever leads no group of its own shall be in one that somebody else
- * has made. */
+/*
+ * Runs in a short-lived helper. Creates a process group and clones the program's process into the group, as a
+ * child of the shim. The helper exists because a program that is not a group leader needs a group that
+ * another process created.
+ */
 _Noreturn static void clone_with_pid(const struct plan *plan, const struct ends *ends, int socket) {
     pid_t pid = (pid_t)plan->root;
     struct clone_args args = {.flags = CLONE_PARENT, .set_tid = (uint64_t)(uintptr_t)&pid, .set_tid_size = 1};
@@ -92,7 +105,10 @@ int start_launch(const struct plan *plan, struct ends *ends) {
         fail("cannot create a socket: %s", strerror(errno));
         return -1;
     }
-    /* Who reads as soon as it runs must be stopped then. */
+    /*
+     * A background program that reads the terminal immediately must be stopped, so the state has to be
+     * correct before the program starts.
+     */
     if (next_value(&spec, "background", NULL) != NULL) ends->pty.foreground = false;
     pid_t helper = fork();
     if (helper == 0) clone_with_pid(plan, ends, child_end);
@@ -108,21 +124,24 @@ int start_launch(const struct plan *plan, struct ends *ends) {
     return -1;
 }
 
-/* Gives a command that begins here the descriptors it had at home, under their numbers. */
+/* Recreation of the descriptors that the program had at home, under the same numbers. */
 
-/* What open(2) and fcntl(2) take of the flags that /proc shows: how it may be used, not how it was made. */
+/*
+ * The flags come from /proc. Only the access mode and status flags are passed to open(2) and fcntl(2), not
+ * the flags that controlled the creation of the file.
+ */
 static const int CREATION_FLAGS = O_CREAT | O_EXCL | O_NOCTTY | O_TRUNC | O_CLOEXEC;
 static const int SETTABLE_FLAGS = O_APPEND | O_NONBLOCK | O_ASYNC | O_DIRECT | O_NOATIME;
 
 struct staged_fd {
-    int target_fd; /* its number in the end */
-    int temp_fd;   /* out of the way of all of those */
+    int target_fd; /* the final descriptor number */
+    int temp_fd;   /* a temporary copy, above all final numbers */
 };
 
 struct placement {
     struct staged_fd descriptors[MAX_LAUNCH_DESCRIPTORS];
     int count;
-    int first_free_fd; /* all from here on are nobody's */
+    int first_free_fd; /* no final descriptor has this number or a higher number */
 };
 
 static bool stage_fd(struct placement *placement, int target_fd, int fd) {
@@ -161,7 +180,7 @@ static bool add_file(struct placement *placement, const char *value) {
         return fail("open=%s: expected <fd>:<flags>:<offset>:<path>", value);
     int fd = open(value + used, (flags & ~CREATION_FLAGS) | O_NOCTTY | O_CLOEXEC);
     if (fd < 0) return fail("cannot open %s: %s", value + used, strerror(errno));
-    if (offset > 0) lseek(fd, (off_t)offset, SEEK_SET); /* a device has none */
+    if (offset > 0) lseek(fd, (off_t)offset, SEEK_SET); /* fails harmlessly on a device */
     bool ok = stage_fd(placement, target_fd, fd);
     close(fd);
     return ok;
@@ -176,7 +195,10 @@ static bool add_duplicate(struct placement *placement, const char *value) {
     return fail("dup=%s: no such descriptor", value);
 }
 
-/* The first number above all that are wanted. The limit of the program itself comes later. */
+/*
+ * Returns the first number above all of the program's descriptors. The number may exceed the program's own
+ * RLIMIT_NOFILE, which is applied later.
+ */
 static int find_first_free_fd(const struct launch_spec *program) {
     static const char *const KEYS[] = {"as", "open", "dup"};
     int first_free_fd = 3;

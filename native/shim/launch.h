@@ -1,5 +1,7 @@
-/* A body that is not restored but begins here: the child that will be the command, made ready and held
- * before it becomes it. */
+/*
+ * Remote exec in the shim: starts a new program on this node instead of restoring a migrated program with
+ * CRIU. The process is prepared, and then paused before execve until the agent releases it.
+ */
 #pragma once
 #include "lib/launch-spec.h"
 #include "shim/channel-ends.h"
@@ -9,14 +11,21 @@
 #include <stddef.h>
 #include <sys/types.h>
 
-/* Makes the child with the plan's PID and all that the text of the program says. Returns the socket by
- * which it tells that it is ready, or why it cannot be; it runs when it is answered, ends when the socket
- * is closed, and closes its own side by becoming the command. -1 after fail(). */
+/*
+ * Creates the child, with the PID from the plan and the state from the launch specification.
+ *
+ * The child reports on a socket either that it is ready or why it failed. The child executes the program when
+ * the shim replies, and exits if the shim closes the socket. execve closes the child's end.
+ *
+ * @returns the shim's end of the socket, or -1 after calling fail()
+ */
 int start_launch(const struct plan *plan, struct ends *ends);
 
-/* Gives a command that begins here the descriptors it had at home, under their numbers. */
 
-/* What it shall have survives an exec, everything else ends there. *keep gets another number. False after
- * fail(). */
+/*
+ * Gives the calling process the descriptors that the program had at home, under the same numbers, and marks
+ * all other descriptors close-on-exec. Moves *keep_fd to a number that does not conflict. Returns false after
+ * calling fail().
+ */
 bool place_descriptors(const struct launch_spec *program, const struct plan *plan, const struct ends *ends,
                        int *keep_fd);

@@ -1,4 +1,9 @@
-/* agent/migration/protocol/lease.ts says why these times make sure that a program never runs twice. */
+/*
+ * The remote node's side of the lease of a fault-tolerant job. The shim (the job's parent on this node)
+ * freezes the job unless the home node keeps renewing the lease. The home node can then restart the job
+ * elsewhere after a partition. agent/migration/protocol/lease.ts explains why these durations ensure that two
+ * copies never run concurrently.
+ */
 #include "shim/lease.h"
 
 #include "shim/guest-proc.h"
@@ -7,8 +12,8 @@
 #include <time.h>
 #include <unistd.h>
 
-static const long long RENEW_INTERVAL_MS = 5000;  /* LEASE.askMs */
-static const long long LEASE_DURATION_MS = 20000; /* LEASE.hostMs */
+static const long long RENEW_INTERVAL_MS = 5000;  /* LEASE.renewIntervalMs */
+static const long long LEASE_DURATION_MS = 20000; /* LEASE.remoteExpiryMs */
 
 static long long boot_ms(void) {
     struct timespec now;
@@ -16,8 +21,10 @@ static long long boot_ms(void) {
     return now.tv_sec * 1000LL + now.tv_nsec / 1000000;
 }
 
-/* Of the cgroups below that of the body: its own the agent freezes and thaws for reasons of its own, and
- * the program runs when neither holds it. */
+/*
+ * Freezes or thaws the child cgroups of the job's cgroup. The agent uses the freezer of the parent cgroup for
+ * its own purposes, and the job runs only when neither level is frozen.
+ */
 static void set_frozen(struct lease *lease, const struct plan *plan, bool frozen) {
     lease->frozen = frozen;
     write_to_cgroups(plan, "cgroup.freeze", frozen ? "1" : "0");
@@ -35,7 +42,11 @@ void lease_handle(struct lease *lease, const struct plan *plan, const struct fra
     long long requested_ms = (long long)read_u64(&reader), now = boot_ms();
     lease->renews = true;
     if (requested_ms == 0 || !lease->granted)
-        lease->next_renewal_ms = now; /* also for the home to hear that it is held */
+        /*
+         * Request a renewal immediately. The request also tells the home node whether the shim holds the
+         * lease.
+         */
+        lease->next_renewal_ms = now;
     if (!reader.ok || requested_ms <= 0 || requested_ms > now ||
         requested_ms + LEASE_DURATION_MS <= lease->expires_ms)
         return;

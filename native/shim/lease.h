@@ -1,28 +1,34 @@
-/* The lease of a program that is begun again elsewhere when its home hears nothing more of its host: it runs
- * only as long as its home has lately said so. */
+/*
+ * The lease of a fault-tolerant job. The home node restarts such a job from a checkpoint when it loses
+ * contact with the remote node. To prevent two running copies, the shim on the remote node lets the job run
+ * only while the home node keeps renewing the lease.
+ */
 #pragma once
 #include "lib/frames.h"
 #include "shim/plan.h"
 
 #include <stdbool.h>
 
-/* Times are in ms of CLOCK_BOOTTIME, which goes on while the machine sleeps. */
+/* Times are in milliseconds of CLOCK_BOOTTIME, which keeps advancing while the machine is suspended. */
 struct lease {
     bool granted;
     bool frozen;
-    bool renews; /* the home wants to be asked */
-    int timer;   /* timerfd that ends at `until_ms`; 0: none yet */
+    bool renews; /* the home node expects renewal requests */
+    int timer;   /* timerfd that fires at `expires_ms`; 0: not yet created */
     long long expires_ms, next_renewal_ms;
 };
 
-/* A LEASE frame: the home wants to be asked, or answers. */
+/*
+ * Handles a LEASE frame. A timestamp of 0 tells the shim to start requesting renewals. Any other timestamp
+ * echoes a request and extends the lease from the time of that request.
+ */
 void lease_handle(struct lease *lease, const struct plan *plan, const struct frame *frame);
 
-/* Has the program stand still if its time is over. */
+/* Freezes the job if the lease has expired. */
 void lease_enforce(struct lease *lease, const struct plan *plan);
 
-/* Asks the home for more time when that is due; there is a path to it. */
+/* Queues a renewal request if one is due. Call only while the link to the home node is up. */
 void lease_renew(struct lease *lease, struct connection *connection);
 
-/* Milliseconds until the home is to be asked; -1: it is not. */
+/* Returns the milliseconds until the next renewal request, or -1 if the job uses no lease. */
 int lease_timeout_ms(const struct lease *lease);

@@ -1,5 +1,15 @@
-/* krg-shim: parent of one body: holds the far ends of its streams, holds its restore until the agent says
- * go, reaps it and tells of its end. Goes on when the agent is gone. It stays until it is told to leave. */
+/*
+ * krg-shim: the parent of one migrated process tree (the guest) on a remote node.
+ *
+ * The shim starts CRIU to restore the guest, and keeps the guest paused until the agent sends RELEASE. The
+ * shim then relays the guest's streams and signals, through the agents, to the deputies that replace the
+ * processes on the home node. Finally the shim reaps the guest and reports the exit.
+ *
+ *   krg-shim PID GENERATION [SHIM_PID]
+ *
+ * The shim survives a restart of the agent, and exits when the agent sends QUIT. See
+ * docs/reference/native-protocol.md for the frames.
+ */
 #include "shim/main.h"
 
 #include "lib/clock.h"
@@ -24,20 +34,20 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* A shim whose agent never comes has nothing to keep. */
+/* The shim exits if no agent connects within this time. */
 static const long long STARTUP_TIMEOUT_MS = 60000;
 
-/* How often a root that is being restored is looked at. */
+/* How often the shim checks whether the root process has died during the restore. */
 static const long long ROOT_POLL_INTERVAL_MS = 500;
 
 enum { WATCH_CHILDREN, WATCH_CRIU, WATCH_LEASE, WATCH_PROCESSES };
 
 static int fill_pollfds(struct relay *relay, struct pollfd *pollfds) {
     struct shim *shim = shim_of(relay);
-    bool is_paused = shim->phase == PHASE_PAUSED; /* it waits for us */
+    bool is_paused = shim->phase == PHASE_PAUSED; /* CRIU is waiting for the shim's reply */
     pollfds[WATCH_CHILDREN] = (struct pollfd){.fd = shim->children, .events = POLLIN};
     pollfds[WATCH_CRIU] = (struct pollfd){.fd = is_paused ? -1 : shim->restore.socket, .events = POLLIN};
-    /* Past its end it has been looked at. */
+    /* Once the lease has expired and the guest is frozen, the timer needs no further polling. */
     bool leased = shim->phase == PHASE_RUNNING && shim->lease.granted && !shim->lease.frozen;
     pollfds[WATCH_LEASE] = (struct pollfd){.fd = leased ? shim->lease.timer : -1, .events = POLLIN};
     int count = shim->guest.watched ? shim->guest.count : 0;
@@ -51,12 +61,16 @@ static bool is_restoring(const struct shim *shim) {
     return (shim->phase == PHASE_RESTORING || shim->phase == PHASE_ABORTED) && shim->restore.criu > 0;
 }
 
-/* CRIU misses the end of a process that is killed just when it goes on to its next stage, and waits for it
- * for ever (checkpoint-restore/criu#531). Nobody else is told of that end, for CRIU traces the process. */
+/*
+ * Kills CRIU if the root process is a zombie at two consecutive checks. CRIU misses the death of a process
+ * that is killed just as CRIU enters its next stage, and then waits forever (checkpoint-restore/criu#531).
+ * The shim gets no SIGCHLD for that death, because CRIU traces the process.
+ */
 static void check_restoring_root(struct shim *shim) {
     if (!is_restoring(shim) || now_ms() < shim->next_root_check_ms) return;
     bool dead = is_zombie((pid_t)shim->plan.root);
-    if (dead && shim->root_dead) kill(shim->restore.criu, SIGKILL); /* its end is told as its failure */
+    /* CRIU's exit is reported as a failed restore. */
+    if (dead && shim->root_dead) kill(shim->restore.criu, SIGKILL);
     shim->root_dead = dead;
     shim->next_root_check_ms = now_ms() + ROOT_POLL_INTERVAL_MS;
 }
@@ -66,7 +80,8 @@ static void check_deadlines(struct shim *shim) {
     if (shim->deadline_ms == 0 || now_ms() < shim->deadline_ms) return;
     if (shim->phase == PHASE_RELEASED) {
         shim->deadline_ms = 0;
-        if (shim->restore.criu > 0) kill(shim->restore.criu, SIGKILL); /* its end is told as its failure */
+        /* CRIU's exit is reported as a failed restore. */
+        if (shim->restore.criu > 0) kill(shim->restore.criu, SIGKILL);
         return;
     }
     if (shim->phase == PHASE_ABORTED) {
@@ -118,7 +133,7 @@ static long long timeout_us(struct relay *relay) {
 }
 
 static void handle_peer_hello(struct relay *relay, uint32_t last_signal_seq) {
-    (void)last_signal_seq; /* a deputy receives no signals */
+    (void)last_signal_seq; /* the shim sends no signals to deputies */
     guest_rewind(&shim_of(relay)->guest);
     pty_rewind(&shim_of(relay)->ends.pty);
     demands_rewind(&shim_of(relay)->demands);
@@ -127,7 +142,10 @@ static void handle_peer_hello(struct relay *relay, uint32_t last_signal_seq) {
 static void send_before_data(struct relay *relay) {
     struct shim *shim = shim_of(relay);
     send_phase(shim);
-    /* Whoever detached the body kills it here. */
+    /*
+     * A detached guest is killed on this node after it has migrated onward. That death must not be reported
+     * as an exit.
+     */
     if (!relay->paused) guest_send_status(&shim->guest, relay);
 }
 
@@ -140,12 +158,16 @@ static void send_after_data(struct relay *relay) {
     guest_send_events(&shim->guest, relay);
 }
 
-/* An agent that is gone changes nothing: the next one hears where things stand and decides. */
+/*
+ * Losing the agent does not affect a guest that is being restored or is running. The shim reports its state
+ * again to the next agent, which decides how to proceed.
+ */
 static void handle_connection_change(struct relay *relay, bool is_up) {
     struct shim *shim = shim_of(relay);
     bool failure_reported = shim->phase == PHASE_FAILED && shim->phase_sent;
     if (!is_up && failure_reported) exit(0);
-    if (!is_up && shim->phase == PHASE_IDLE) abort_guest(shim); /* the next agent does not know of it */
+    /* the next agent has no record of this shim */
+    if (!is_up && shim->phase == PHASE_IDLE) abort_guest(shim);
     if (shim->phase == PHASE_IDLE) shim->deadline_ms = 0;
     shim->phase_sent = false;
     for (int i = 0; i < shim->guest.count; i++) shim->guest.processes[i].status_sent = false;
@@ -196,13 +218,18 @@ int main(int argc, char **argv) {
     relay_run(&shim.relay);
 }
 
-/* What the agent asks for and what CRIU answers, phase by phase. Nothing runs without GO. */
+/*
+ * The shim's state machine, driven by the agent's frames and CRIU's notifications. The guest never runs
+ * before RELEASE.
+ */
 
-/* How long CRIU may take to clean up after a veto, and how long a shim that failed waits for its agent to
- * hear it. */
+/*
+ * How long CRIU may take to clean up after an abort, and how long a failed shim waits to deliver FAILED to
+ * the agent.
+ */
 static const long long ABORT_TIMEOUT_MS = 30000;
 static const long long FAILURE_REPORT_TIMEOUT_MS = 60000;
-/* How long CRIU may take to finish without the root. */
+/* How long CRIU may take to finish after the root process has died. */
 static const long long DEAD_ROOT_TIMEOUT_MS = 1000;
 
 static void enter_phase(struct shim *shim, enum phase phase, long long timeout_ms) {
@@ -240,18 +267,24 @@ void send_phase(struct shim *shim) {
 void abort_guest(struct shim *shim) {
     bool idle = shim->phase == PHASE_IDLE;
     if ((idle && shim->restore.criu == 0) || shim->phase == PHASE_FAILED) exit(0);
-    if (shim->plan.is_launch) guest_kill(&shim->guest); /* nobody else cleans up after it */
+    if (shim->plan.is_launch) guest_kill(&shim->guest); /* a launch has no CRIU to kill the process */
     if (!idle && shim->phase != PHASE_RESTORING && shim->phase != PHASE_PAUSED) return;
-    if (idle) kill(shim->restore.criu, SIGKILL); /* it may not have come to the point where it listens */
+    if (idle) kill(shim->restore.criu, SIGKILL); /* CRIU may not be reading its socket yet */
     abort_restore(&shim->restore);
     internal_ptys_close(&shim->own);
     enter_phase(shim, PHASE_ABORTED, ABORT_TIMEOUT_MS);
 }
 
-/* Before the body is frozen: what can be done without it. */
+/*
+ * Handles PLAN, which arrives before the process tree is frozen on the source node. Does all the work that
+ * does not need the images, to shorten the downtime.
+ */
 static void handle_plan(struct shim *shim, const struct frame *frame) {
     if (shim->phase != PHASE_IDLE || shim->restore.criu != 0 || shim->plan.is_launch) return;
-    /* The body's own terminals first: their numbers are given, those of the channels are not. */
+    /*
+     * Create the guest's internal ptys first. They need specific numbers, whereas a channel's pty can have
+     * any number.
+     */
     bool ok = parse_plan(frame, &shim->plan) && validate_plan(&shim->plan) &&
               internal_ptys_create(&shim->own, &shim->plan) &&
               make_ends(&shim->ends, &shim->plan, &shim->relay.streams) &&
@@ -269,7 +302,7 @@ static void handle_start(struct shim *shim, const struct frame *frame) {
         internal_ptys_resize(&shim->own, &shim->plan);
         guest_prepare(&shim->guest, &shim->plan);
         apply_socket_options(&shim->ends, &shim->plan);
-        if (!shim->plan.is_launch) close_guest_ends(&shim->ends); /* CRIU has its own */
+        if (!shim->plan.is_launch) close_guest_ends(&shim->ends); /* CRIU has its own copies */
         ok = shim->plan.is_launch ? begin_launch(&shim->restore, &shim->plan, &shim->ends)
                                   : request_restore(&shim->restore, &shim->plan);
     }
@@ -277,14 +310,17 @@ static void handle_start(struct shim *shim, const struct frame *frame) {
 }
 
 static void handle_release(struct shim *shim) {
-    /* Whoever asks again did not hear the answer. */
+    /* A repeated RELEASE means that the agent missed the RUNNING reply. */
     if (shim->phase == PHASE_RUNNING) shim->phase_sent = false;
     if (shim->phase != PHASE_PAUSED) return;
-    if (!release_guest(&shim->restore)) return; /* CRIU is gone: its end says why */
+    if (!release_guest(&shim->restore)) return; /* CRIU has died; its exit handler reports the failure */
     enter_phase(shim, PHASE_RELEASED, 0);
 }
 
-/* The agent wants to know now, so what has not been looked at yet counts. */
+/*
+ * Sends PAUSED again if the guest is still paused. Pending child events are processed first, because the
+ * agent needs the current state.
+ */
 static void confirm_paused(struct shim *shim) {
     reap_children(shim);
     if (shim->phase == PHASE_PAUSED) shim->phase_sent = false;
@@ -373,35 +409,43 @@ void handle_restore_events(struct shim *shim) {
     chown_ends(&shim->ends, &shim->relay.streams, shim->plan.root);
 }
 
-/* What it said before it ended may not have been read. */
+/* Handles CRIU's exit, after reading any messages that CRIU sent before exiting. */
 static void handle_criu_exit(struct shim *shim, int status) {
     int code = WIFEXITED(status) ? WEXITSTATUS(status) : -1;
     shim->restore.criu = 0;
     handle_restore_events(shim);
-    if (shim->phase == PHASE_IDLE) exit(0); /* a shim that was never used; the agent starts another one */
+    if (shim->phase == PHASE_IDLE) exit(0); /* this shim was never used; the agent starts another shim */
     if (shim->phase == PHASE_ABORTED) {
         guest_kill(&shim->guest);
         exit(0);
     }
     if (shim->phase == PHASE_RUNNING || shim->phase == PHASE_DETACHED) {
-        abort_restore(&shim->restore); /* nothing is left to ask */
+        abort_restore(&shim->restore); /* the restore is complete, so this only closes the socket */
     } else if (status == 0) {
-        /* The body may run though nobody said so. */
+        /*
+         * CRIU succeeded without the expected notifications, so the guest may be running without having been
+         * released.
+         */
         report_criu_failure(shim, code, "criu exited without waiting for permission to resume");
     } else {
         report_criu_failure(shim, code, WIFEXITED(status) ? "criu failed" : "criu was killed");
     }
 }
 
-/* One that begins here has nobody who would tell of its end. Let go, it was killed before it was the
- * command, or is it: its end is its status. */
+/*
+ * Handles the exit of a process that was launched by remote exec, where no CRIU exists to report a failure.
+ * After RELEASE, the exit is an ordinary exit of the guest, whether or not the process reached execve.
+ */
 static void handle_launch_exit(struct shim *shim) {
     if (shim->phase == PHASE_ABORTED) exit(0);
     if (shim->phase == PHASE_RESTORING || shim->phase == PHASE_PAUSED)
         fail_restore(shim, -1, "the process was killed before it started");
 }
 
-/* CRIU would wait for ever for a root that was killed before it ran, if it were told to go on. */
+/*
+ * Handles the exit of the root process. If the root was killed while paused, the restore is aborted, because
+ * CRIU would wait forever for the root after a release.
+ */
 static void handle_root_exit(struct shim *shim) {
     handle_restore_events(shim);
     if (shim->plan.is_launch) {

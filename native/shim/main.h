@@ -1,4 +1,8 @@
-/* The whole of a shim, for its parts. */
+/*
+ * State and internal interfaces of krg-shim, the parent of one migrated process tree (the guest) on a remote
+ * node. Uppercase names in the comments are frames that the shim exchanges with the agent; see
+ * docs/reference/native-protocol.md.
+ */
 #pragma once
 #include "shim/channel-ends.h"
 #include "shim/demand.h"
@@ -9,18 +13,18 @@
 #include "streams/relay-loop.h"
 
 enum phase {
-    PHASE_IDLE,      /* waits for START; after PLAN with CRIU */
-    PHASE_RESTORING, /* CRIU works */
-    PHASE_PAUSED,    /* restored, nothing has run */
-    PHASE_RELEASED,  /* CRIU has its yes and has not finished */
+    PHASE_IDLE,      /* waiting for START; CRIU already runs if PLAN has arrived */
+    PHASE_RESTORING, /* CRIU is restoring the guest */
+    PHASE_PAUSED,    /* restored, but the guest has not run */
+    PHASE_RELEASED,  /* CRIU may resume the guest but has not finished */
     PHASE_RUNNING,
-    PHASE_DETACHED, /* the body is frozen and leaves */
-    PHASE_ABORTED,  /* CRIU kills what it restored */
-    PHASE_FAILED,   /* FAILED is on its way */
+    PHASE_DETACHED, /* the guest is frozen and is migrating onward */
+    PHASE_ABORTED,  /* CRIU is killing the restored processes */
+    PHASE_FAILED,   /* waiting to deliver FAILED to the agent */
 };
 
 struct shim {
-    struct relay relay; /* first */
+    struct relay relay; /* must be the first member; see shim_of() */
     enum phase phase;
     struct plan plan;
     struct ends ends;
@@ -30,12 +34,12 @@ struct shim {
     struct demands demands;
     struct lease lease;
     struct saved_state saved;
-    int children;                 /* signalfd of SIGCHLD */
-    long long deadline_ms;        /* of the phase; 0: none */
-    long long next_root_check_ms; /* when to look next whether CRIU waits for a dead root */
-    bool root_dead;               /* it was at the last look */
-    bool phase_sent;              /* HELD, RUNNING or FAILED, over this connection */
-    int failure_status;           /* of FAILED */
+    int children;                 /* signalfd for SIGCHLD */
+    long long deadline_ms;        /* when the current phase times out; 0: never */
+    long long next_root_check_ms; /* when to check again whether CRIU waits for a dead root */
+    bool root_dead;               /* the root process was a zombie at the last check */
+    bool phase_sent;              /* PAUSED, RUNNING or FAILED was sent on this connection */
+    int failure_status;           /* CRIU's exit status for FAILED, or -1 */
     char failure_text[1024];
 };
 
@@ -43,17 +47,20 @@ static inline struct shim *shim_of(struct relay *relay) {
     return (struct shim *)(void *)relay;
 }
 
-/* The frames of the agent. */
+/* Handles a frame that is not a stream frame, from the agent or from the home node. */
 void handle_shim_frame(struct relay *relay, const struct frame *frame);
 
-/* Tells what there is to tell about the phase: HELD, RUNNING, FAILED. */
+/* Queues PAUSED, RUNNING or FAILED if the current phase has not been reported on this connection. */
 void send_phase(struct shim *shim);
 
-/* Nothing of this body may run: has CRIU kill what it restored, and then leaves. */
+/*
+ * Ensures that an unreleased guest never runs: makes CRIU kill the restored processes, after which the shim
+ * exits.
+ */
 void abort_guest(struct shim *shim);
 
-/* Takes the news of CRIU. */
+/* Reads CRIU's notifications and advances the phase. */
 void handle_restore_events(struct shim *shim);
 
-/* Takes the news of children: CRIU and the root. */
+/* Handles state changes of the shim's children: CRIU and the guest's root process. */
 void reap_children(struct shim *shim);

@@ -1,4 +1,7 @@
-/* PLAN and START frames as a structure. */
+/*
+ * Parses the PLAN and START frames, in which the agent tells the shim how to restore or launch a process tree
+ * on this node. Both frames contain NUL-terminated key=value strings and fill the same struct plan.
+ */
 #include "shim/plan.h"
 
 #include "lib/errors.h"

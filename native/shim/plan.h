@@ -1,4 +1,8 @@
-/* PLAN and START frames as a structure. */
+/*
+ * The agent's instructions to the shim for restoring or launching a process tree (the guest) on this node.
+ * PLAN arrives while the tree still runs on the source node, and START arrives when the CRIU images are
+ * complete. A channel is a descriptor that the shim relays to the home node.
+ */
 #pragma once
 #include "lib/frames.h"
 #include "lib/root-opened-file.h"
@@ -24,71 +28,85 @@ struct planned_channel {
     unsigned id;
     enum channel_kind kind;
     int directions;
-    int fd;          /* the body's end in CRIU; CLOSED_BY_BODY: only bytes of STATE are left to deliver */
-    bool shared;     /* processes outside the unit hold the same end at home */
-    uint32_t holder; /* of a file: a process of the body that has it open, and as which descriptor */
+    /*
+     * The number of the guest's end in CRIU. CLOSED_BY_GUEST means that only buffered data from the previous
+     * shim remains to be delivered.
+     */
+    int fd;
+    bool shared;     /* processes outside the tree hold the same end at home */
+    uint32_t holder; /* for a file: a guest process that has the file open as `holder_fd` */
     int holder_fd;
-    bool has_terminal; /* the two below are given */
+    bool has_terminal; /* `size` and `settings` are valid */
     struct winsize size;
     struct kernel_termios settings;
 };
 
-/* A terminal whose master is the body's own: /dev/pts/INDEX. */
+/* A pty, /dev/pts/INDEX, whose master belongs to the guest itself. Such a pty is not relayed. */
 struct internal_pty {
     int index;
-    const char *path;    /* of the master */
-    struct winsize size; /* of START */
+    const char *path;    /* the path through which the master was opened */
+    struct winsize size; /* set by START */
 };
 
-/* A process and a terminal of the body's own. */
+/* Associates a guest process with an internal pty. */
 struct pty_relation {
     uint32_t pid;
-    int index; /* of a leader also THE_CHANNEL: the terminal that is a channel */
+    int index; /* for a session leader, CHANNEL_TERMINAL means the relayed terminal */
 };
 
-/* Strings point into the text of the frames, which is never freed: there is one of each in a shim's life. */
+/*
+ * The strings point into copies of the frames. The copies are never freed, because a shim receives only one
+ * PLAN and one START.
+ */
 struct plan {
-    const char *cgroup, *log; /* NULL: not given */
+    const char *cgroup, *log; /* CRIU's cgroup and log file; NULL: not given */
     struct criu_context criu;
-    char *arguments[MAX_ARGUMENTS + 1]; /* the command that is CRIU */
+    char *arguments[MAX_ARGUMENTS + 1]; /* CRIU's command line */
     int argument_count;
     struct planned_channel channels[MAX_CHANNELS];
     int channel_count;
-    const char *preload; /* krg-ctty.so; NULL: CRIU does all about terminals */
-    /* Members that are without the controlling terminal of their session: PIDs with commas; NULL: none. */
+    const char *preload; /* path of krg-ctty.so; NULL: CRIU handles terminals unaided */
+    /*
+     * Comma-separated PIDs of the processes that have given up their session's controlling terminal, or NULL.
+     */
     const char *detached;
     struct internal_pty internal_ptys[MAX_INTERNAL_PTYS];
     int internal_pty_count;
-    struct pty_relation leaders[MAX_INTERNAL_PTYS]; /* of sessions, and their controlling terminals */
+    struct pty_relation leaders[MAX_INTERNAL_PTYS]; /* session leaders and their controlling terminals */
     int leader_count;
-    struct pty_relation master_holders[MAX_MASTER_HOLDERS]; /* who has which master open */
+    struct pty_relation master_holders[MAX_MASTER_HOLDERS]; /* the processes that have each master open */
     int master_holder_count;
-    char *root_opened[MAX_ROOT_OPENED]; /* files that its user may not open (lib/entrusted-file.h) */
+    /* files that the guest's user may not open (lib/root-opened-file.h) */
+    char *root_opened[MAX_ROOT_OPENED];
     int root_opened_count;
-    long directory; /* number of the one that is its working directory; 0: its user may go there himself */
-    bool is_launch; /* it is not restored: it begins here, as PROGRAM says */
-    /* Of START. */
-    uint32_t root;                     /* 0: there was none */
-    uint32_t pids[MAX_TREE_PROCESSES]; /* with the root */
+    /* The descriptor number of the root-opened working directory; 0 if the user may enter the directory. */
+    long directory;
+    bool is_launch; /* remote exec: start a new program instead of restoring a tree */
+    /* Fields from START. */
+    uint32_t root;                     /* PID of the root process; 0 before START */
+    uint32_t pids[MAX_TREE_PROCESSES]; /* all processes, including the root */
     int pid_count;
-    char *sockets[MAX_CHANNELS]; /* what those of channels were set to */
+    char *sockets[MAX_CHANNELS]; /* flags and options of the socket channels */
     int socket_count;
-    char *sched_attributes[MAX_SCHED_ATTRIBUTES]; /* of threads that a user could not rank so himself:
-                                                     give_rank */
+    /* Scheduling attributes of threads that only root can set; see apply_sched_attributes(). */
+    char *sched_attributes[MAX_SCHED_ATTRIBUTES];
     int sched_attribute_count;
-    unsigned char *request; /* to CRIU */
+    unsigned char *request; /* the serialized RPC request for CRIU */
     size_t request_size;
-    /* Of all PROGRAM frames. */
+    /* The launch specification, concatenated from all PROGRAM frames. */
     char *program;
     size_t program_size;
 };
 
-/* Takes what a PLAN or START frame says. False after fail() with a sentence. */
+/* Parses a PLAN or START frame into `plan`. Returns false after calling fail(). */
 bool parse_plan(const struct frame *frame, struct plan *plan);
 
-/* Adds what a PROGRAM frame says. */
+/* Appends the payload of a PROGRAM frame to the launch specification. */
 void add_program(const struct frame *frame, struct plan *plan);
 
-/* Whether all is there that CRIU needs to be started, and to restore. False after fail(). */
+/* Checks that PLAN contained everything needed to start CRIU. Returns false after calling fail(). */
 bool validate_plan(const struct plan *plan);
+/*
+ * Checks that the plan has everything needed for the restore or launch. Returns false after calling fail().
+ */
 bool validate_start(const struct plan *plan);

@@ -1,5 +1,11 @@
-/* Terminals whose masters are the body's own, made with the numbers they have and held open until CRIU has
- * restored both sides. */
+/*
+ * Drives CRIU's restore of a migrated process tree (the guest). This code runs in the shim, the guest's
+ * parent on the remote node.
+ *
+ * The first part creates the guest's internal ptys, whose masters belong to the guest itself. These ptys need
+ * their original numbers, and stay open until CRIU has restored both sides. The second part starts CRIU and
+ * keeps the guest paused until the agent releases the guest.
+ */
 #include "shim/restore.h"
 
 #include "lib/cgroup-files.h"
@@ -24,15 +30,20 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* No program gets further, and CRIU cannot either. */
+/*
+ * The most ptys to hold open while searching for a given number. Programs do not use higher numbers in
+ * practice, and CRIU could not restore them either.
+ */
 enum { MAX_SKIPPED_PTYS = 1024 };
 
 static int by_index(const void *a, const void *b) {
     return ((const struct internal_pty *)a)->index - ((const struct internal_pty *)b)->index;
 }
 
-/* The kernel gives out the lowest number that is free: all below are held meanwhile. -1 with errno,
- * EEXIST: it is not free. */
+/*
+ * Opens the master of /dev/pts/`index`. The kernel allocates the lowest free number, so all lower numbers are
+ * held open temporarily. Returns -1 with errno set; EEXIST means that the number is in use.
+ */
 static int open_master(const char *path, int index) {
     static int skipped[MAX_SKIPPED_PTYS];
     int count = 0, master = -1, opened_index = -1;
@@ -70,7 +81,10 @@ static bool create_internal_pty(struct internal_ptys *ptys, const struct plan *p
         return fail("cannot create terminal /dev/pts/%d on the target: %s", spec->index, strerror(errno));
     ptys->masters[ptys->count] = master;
     ptys->slaves[ptys->count++] = -1;
-    /* Never opened, a slave is not the same as closed: whoever reads from the master would be told. */
+    /*
+     * Open the slave only for a controlling terminal. A slave that was opened and closed causes a hangup for
+     * readers of the master, whereas a slave that was never opened does not.
+     */
     if (!is_controlling(plan, spec->index)) return true;
     if (ioctl(master, TIOCSPTLCK, &unlocked) == 0)
         slave = ioctl(master, TIOCGPTPEER, O_RDWR | O_NOCTTY | O_CLOEXEC | O_NONBLOCK);
@@ -83,7 +97,9 @@ bool internal_ptys_create(struct internal_ptys *ptys, struct plan *plan) {
     bool ok = true;
     if (plan->internal_pty_count == 0) return true;
     qsort(plan->internal_ptys, (size_t)plan->internal_pty_count, sizeof plan->internal_ptys[0], by_index);
-    /* One shim at a time: what another one only passes by would look taken. */
+    /*
+     * Exclude other shims, because the numbers that another shim holds temporarily would appear to be in use.
+     */
     int lock_fd = open("/dev/pts", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (lock_fd >= 0) flock(lock_fd, LOCK_EX);
     for (int i = 0; i < plan->internal_pty_count && ok; i++)
@@ -151,10 +167,15 @@ void internal_ptys_close(struct internal_ptys *ptys) {
     ptys->count = 0;
 }
 
-/* CRIU restoring the body, held in its notification until the agent says go; or the birth of one, held
- * alike. */
+/*
+ * The restore itself. The shim pauses the guest by not answering CRIU's post-restore notification until the
+ * agent sends RELEASE. A program launched by remote exec is paused through the same interface.
+ */
 
-/* CRIU takes the terminal of a unit that is no session of its own (--shell-job) from its standard input. */
+/*
+ * Sets up CRIU's standard streams. If the tree has no session of its own (--shell-job), CRIU takes the
+ * terminal from its standard input.
+ */
 static bool open_streams(const struct plan *plan, const struct ends *ends) {
     int in = ends->pty.channel == NULL ? -1 : pty_open_slave(&ends->pty, O_RDWR);
     if (in < 0) in = open("/dev/null", O_RDONLY);
@@ -163,7 +184,7 @@ static bool open_streams(const struct plan *plan, const struct ends *ends) {
     return in >= 0 && out >= 0 && dup2(in, 0) == 0 && dup2(out, 1) == 1 && dup2(out, 2) == 2;
 }
 
-/* What CRIU is given, and nothing else: everything else is closed at exec. */
+/* Marks all descriptors close-on-exec, except the standard streams and the guest's channel ends. */
 static void keep_guest_ends(const struct ends *ends) {
     close_at_exec_from(3);
     for (int i = 0; i < ends->count; i++)
@@ -172,8 +193,10 @@ static void keep_guest_ends(const struct ends *ends) {
 
 static const char *prepare_criu(const struct plan *plan, const struct ends *ends,
                                 const struct internal_ptys *ptys) {
-    /* A group of its own under a parent of the same session: not orphaned, so that job control works in
-     * it. */
+    /*
+     * Use a new process group whose parent is in the same session. Such a group is not orphaned, so job
+     * control works for the guest.
+     */
     setpgid(0, 0);
     join_new_keyring();
     umask(022);
@@ -201,7 +224,10 @@ _Noreturn static void exec_criu(const struct plan *plan, const struct ends *ends
     _exit(127);
 }
 
-/* The descriptor of the directory in which the body stands, if its user may not go there; else 0. */
+/*
+ * Returns a descriptor of the guest's working directory if the guest's user may not enter that directory, and
+ * 0 otherwise.
+ */
 static int restricted_cwd_fd(const struct plan *plan, const struct ends *ends) {
     for (int i = plan->channel_count; plan->directory > 0 && i < ends->count; i++)
         if (ends->guest_ends[i].target_fd == plan->directory)
@@ -209,12 +235,15 @@ static int restricted_cwd_fd(const struct plan *plan, const struct ends *ends) {
     return 0;
 }
 
-/* All processes are made. */
+/* Leaves the guest's working directory once CRIU has created all processes. */
 static void leave_directory(struct restore *restore) {
     if (restore->directory <= 0) return;
     close(restore->directory);
     restore->directory = 0;
-    /* CRIU too: it would leave a file with its statistics there. */
+    /*
+     * CRIU shares the shim's working directory and must leave too, or CRIU would write its statistics file
+     * there.
+     */
     if (chdir("/") != 0 || unshare(CLONE_FS) != 0) return;
     umask(077);
 }
@@ -246,7 +275,10 @@ bool begin_launch(struct restore *restore, const struct plan *plan, struct ends 
     return restore->socket >= 0;
 }
 
-/* One letter: it is ready. More: why it is not. Its end: it is the command now, or has ended. */
+/*
+ * Reads a message from the launched child. A single byte means that the child is ready, and a longer message
+ * is an error. EOF means that the child has called execve or has exited.
+ */
 static enum restore_event read_launch_event(struct restore *restore) {
     long size = swrk_receive(restore->socket, (unsigned char *)restore->launch_error,
                              sizeof restore->launch_error - 1);
@@ -266,11 +298,14 @@ enum restore_event read_restore_event(struct restore *restore) {
     long size;
     if (restore->is_launch) return read_launch_event(restore);
     while ((size = swrk_receive(restore->socket, message, sizeof message)) > 0) {
-        /* Its end says the rest. */
+        /* Only notifications matter here. CRIU's exit status reports the final result. */
         if (!parse_criu_response(message, (size_t)size, &response) || response.type != CRIU_NOTIFY) continue;
-        /* It has read what it finds by relative names, and makes the first process next. */
+        /*
+         * CRIU has read the files that it opens by relative path and creates the first process next. Changing
+         * the shim's directory also changes CRIU's directory.
+         */
         if (strcmp(response.stage, "pre-restore") == 0 && restore->directory > 0) fchdir(restore->directory);
-        /* The last stage at which a refusal undoes the restore. */
+        /* post-restore is the last stage at which a rejection makes CRIU undo the restore. */
         if (strcmp(response.stage, "post-restore") == 0) {
             leave_directory(restore);
             return RESTORE_PAUSED;
@@ -288,11 +323,11 @@ bool release_guest(struct restore *restore) {
 
 void abort_restore(struct restore *restore) {
     if (restore->socket < 0) return;
-    close(restore->socket); /* whatever CRIU asks or waits for, this is its answer */
+    close(restore->socket); /* CRIU treats a closed socket as a rejection at any stage */
     restore->socket = -1;
 }
 
-/* The last line with "Error", else the last line. */
+/* Selects the last line that contains "Error", or else the last line. */
 void read_log_error(const struct plan *plan, char *text, size_t size) {
     char line[512];
     bool is_error = false;

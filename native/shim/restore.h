@@ -1,5 +1,7 @@
-/* Terminals whose masters are the body's own. They are made, with the numbers they have, before anything
- * is frozen, and held open until CRIU has restored both sides; krg-ctty.so in CRIU is told what is whose. */
+/*
+ * Restore of a migrated process tree (the guest) with CRIU, in the shim that becomes the guest's parent on
+ * the remote node.
+ */
 #pragma once
 #include "shim/channel-ends.h"
 #include "shim/plan.h"
@@ -7,64 +9,92 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
+/*
+ * The ptys whose masters belong to the guest itself. The shim creates these ptys with their original numbers
+ * before the tree is frozen, and keeps them open until CRIU has restored both sides. The library krg-ctty.so,
+ * preloaded into CRIU, assigns each pty to its processes.
+ */
 struct internal_ptys {
-    /* By the plan's `own`; slave -1: nobody's controlling terminal. */
+    /* In the order of `plan->internal_ptys`. A slave is -1 unless the pty is a controlling terminal. */
     int masters[MAX_INTERNAL_PTYS], slaves[MAX_INTERNAL_PTYS];
     int count;
-    pid_t holder; /* has them for a CRIU that may not take them from the shim (user-criu.h); 0: none */
+    /*
+     * A helper that holds the masters for an unprivileged CRIU, which may not copy descriptors from the shim
+     * (user-criu.h); 0: no helper.
+     */
+    pid_t holder;
 };
 
-/* Makes those of the plan, the lowest number first. False after fail(): the sentence speaks of the unit as
- * "it". */
+/*
+ * Creates the plan's internal ptys in ascending order. Returns false after calling fail() with a message for
+ * the user.
+ */
 bool internal_ptys_create(struct internal_ptys *ptys, struct plan *plan);
 
-/* Gives them the sizes of START, so that CRIU, which sets the same, wakes nobody with SIGWINCH. */
+/* Sets the window sizes from START. CRIU later sets the same sizes, and thus causes no SIGWINCH. */
 void internal_ptys_resize(const struct internal_ptys *ptys, const struct plan *plan);
 
-/* In the process that will be CRIU: loads krg-ctty.so and tells it. `channel_master`: of the terminal that
- * is a channel, -1: none. False with errno. */
+/*
+ * Sets the environment variables that preload and configure krg-ctty.so. Call in the child that will execute
+ * CRIU. `holder` is the process that has the masters open. `channel_master` is the master of the relayed
+ * terminal, or -1. Returns false with errno set.
+ */
 bool internal_ptys_export(const struct internal_ptys *ptys, const struct plan *plan, pid_t holder,
                           int channel_master);
 
-/* CRIU has them, or nobody will. */
+/* Closes the shim's copies of the ptys, after CRIU has restored them or the restore has failed. */
 void internal_ptys_close(struct internal_ptys *ptys);
 
-/* CRIU restoring the body, held in its notification until the agent says go. */
+/* A restore in progress. CRIU waits in its post-restore notification until the agent sends RELEASE. */
 
 struct restore {
     pid_t criu;    /* 0: not running */
-    int directory; /* where CRIU is brought before it makes processes (user-criu.h); 0: nowhere */
-    int socket;    /* to CRIU, a worker (lib/criu-worker.h), or to one that begins here (birth.h); -1: none */
-    bool is_launch;         /* the latter */
-    char launch_error[512]; /* of that: why it cannot begin */
+    /*
+     * Descriptor of a working directory that the guest's user may not enter. The shim moves CRIU into the
+     * directory before CRIU creates processes. 0: not needed.
+     */
+    int directory;
+    /* Socket to the CRIU worker (lib/criu-worker.h) or to the launched child (launch.h); -1: closed. */
+    int socket;
+    bool is_launch;         /* remote exec: `socket` leads to a launched child */
+    char launch_error[512]; /* why the launch failed */
 };
 
-/* What CRIU has told. */
+/* Progress reported by CRIU or by the launched child. */
 enum restore_event {
     RESTORE_NO_EVENT,
-    RESTORE_PAUSED,  /* everything is restored, nothing has run, and CRIU waits for release_body */
-    RESTORE_RESUMED, /* the body runs */
-    RESTORE_FAILED,  /* one that begins here cannot; only then: what CRIU says is in its log */
+    RESTORE_PAUSED,  /* restored but not yet run; waiting for release_guest() */
+    RESTORE_RESUMED, /* the guest is running */
+    RESTORE_FAILED,  /* launches only; CRIU reports its errors in its log */
 };
 
-/* Starts CRIU with the body's ends; it waits for its request. False after fail(). */
+/*
+ * Starts CRIU with the guest's channel ends. CRIU then waits for request_restore(). Returns false after
+ * calling fail().
+ */
 bool start_criu(struct restore *restore, const struct plan *plan, struct ends *ends,
                 struct internal_ptys *ptys);
 
-/* Hands over the request of the plan. False after fail(). */
+/* Sends the plan's restore request to CRIU. Returns false after calling fail(). */
 bool request_restore(struct restore *restore, const struct plan *plan);
 
-/* In place of the two above: a body that begins here. False after fail(). */
+/*
+ * Launches a new program by remote exec, in place of start_criu() and request_restore(). Returns false after
+ * calling fail().
+ */
 bool begin_launch(struct restore *restore, const struct plan *plan, struct ends *ends);
 
-/* To be called when CRIU's socket has something: answers what needs no decision, up to the first news. */
+/*
+ * Call when `restore->socket` is readable. Acknowledges the notifications that need no decision, and returns
+ * the first significant event.
+ */
 enum restore_event read_restore_event(struct restore *restore);
 
-/* Lets the body run. False if CRIU is gone. */
+/* Lets the paused guest run. Returns false if CRIU or the launched child has exited. */
 bool release_guest(struct restore *restore);
 
-/* Makes CRIU kill what it restored, or end if it had nothing to do yet. */
+/* Makes CRIU kill the restored processes, or exit if it has not received a request yet. */
 void abort_restore(struct restore *restore);
 
-/* The line of CRIU's log that says most about a failure, or "". */
+/* Copies the most informative line of CRIU's log into `text`, or "" if there is none. */
 void read_log_error(const struct plan *plan, char *text, size_t size);

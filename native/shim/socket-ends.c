@@ -1,4 +1,9 @@
-/* Unix sockets that lead outside the body: what it had set them to, and who it sees at the other end. */
+/*
+ * Recreates the Unix sockets that connected a migrated process tree (the guest) to processes outside the
+ * tree. The shim, the guest's parent on the remote node, holds the other end of each socket and relays the
+ * data to the home node. This module restores the socket options and controls which peer credentials the
+ * guest sees.
+ */
 #include "shim/socket-ends.h"
 
 #include "lib/errors.h"
@@ -13,7 +18,10 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-/* Home alone knows whose the other end is there. Here it must not look like root's, whose the shim is. */
+/*
+ * The credentials that the guest sees for its peer. Only the home node knows the real peer. The shim runs as
+ * root, but the peer must not appear to be root.
+ */
 static const uid_t NOBODY = 65534;
 
 static ssize_t read_socket(struct channel *channel, void *buffer, size_t size) {
@@ -37,13 +45,16 @@ static ssize_t write_as_nobody(struct channel *channel, const void *buffer, size
 
 static const struct channel_operations socket_operations = {.read = read_socket, .write = write_as_nobody};
 
-/* Makes it in the network of the room: there CRIU looks for its other end when the program moves on. */
+/*
+ * Creates the socket pair in the network namespace of the guest's sandbox, if the guest has a sandbox. CRIU
+ * searches that namespace for the peer when the guest migrates again.
+ */
 static bool make_pair(const char *sandbox_pid, int pair[2]) {
     char path[64];
     int own_netns = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC), sandbox_netns = -1;
     snprintf(path, sizeof path, "/proc/%.12s/ns/net", sandbox_pid == NULL ? "self" : sandbox_pid);
     if (own_netns >= 0) sandbox_netns = open(path, O_RDONLY | O_CLOEXEC);
-    /* The kernel notes who makes the pair: SO_PEERCRED. */
+    /* The kernel records the creator's credentials for SO_PEERCRED. */
     bool ok = sandbox_netns >= 0 && setns(sandbox_netns, CLONE_NEWNET) == 0 && setegid(NOBODY) == 0 &&
               seteuid(NOBODY) == 0 && socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) == 0;
     int error = errno;
@@ -69,7 +80,10 @@ int make_socket(struct channel *channel, const char *sandbox_pid) {
     return pair[1];
 }
 
-/* `text`: <option of SOL_SOCKET>:<value in hex>. One that the kernel refuses stays as it is. */
+/*
+ * Sets one option. `text` is <SOL_SOCKET option number>:<value in hex>. An option that the kernel rejects
+ * keeps its current value.
+ */
 static void set_option(int fd, const char *text) {
     int option, used = 0;
     unsigned char value[16];

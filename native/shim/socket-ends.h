@@ -1,9 +1,18 @@
-/* Unix sockets that lead outside the body: what it had set them to, and who it sees at the other end. */
+/*
+ * The Unix sockets that connect a migrated process tree (the guest) to processes on its home node. The shim
+ * holds the other end of each socket and relays the data.
+ */
 #pragma once
 #include "shim/channel-ends.h"
 
-/* Makes the two ends of a socket: `channel` gets one, the body's is returned. -1 after fail(). */
+/*
+ * Creates a socket pair, assigns one end to `channel`, and returns the guest's end. Returns -1 after calling
+ * fail().
+ */
 int make_socket(struct channel *channel, const char *sandbox_pid);
 
-/* Gives the body's ends, which CRIU has not been told to use yet, the flags and options that START names. */
+/*
+ * Applies the file status flags and socket options from the START frame to the guest's ends. Call before
+ * sending the restore request to CRIU.
+ */
 void apply_socket_options(const struct ends *ends, const struct plan *plan);

@@ -1,4 +1,8 @@
-/* The body's terminal: a pty whose line editing and echo happen at home (EXTPROC). */
+/*
+ * The terminal of a migrated process tree (the guest) on the remote node. The shim, the guest's parent, holds
+ * the master of a pty and relays data and settings to the user's real terminal on the home node. The pty runs
+ * in EXTPROC mode, so echo and line editing happen in the real terminal.
+ */
 #include "shim/terminal.h"
 
 #include "lib/clock.h"
@@ -24,7 +28,8 @@ int pty_create(struct pty *pty, struct channel *channel, const struct winsize *s
     int unlocked = 0, packets = 1, slave = -1;
     int master = open_master();
     if (master >= 0 && ioctl(master, TIOCSPTLCK, &unlocked) == 0)
-        slave = ioctl(master, TIOCGPTPEER, O_RDWR | O_NOCTTY); /* F_GETFL would show O_CLOEXEC for ever */
+        /* With O_CLOEXEC here, F_GETFL would report that flag permanently. */
+        slave = ioctl(master, TIOCGPTPEER, O_RDWR | O_NOCTTY);
     if (slave < 0) {
         fail("cannot create a terminal: %s", strerror(errno));
         return -1;
@@ -32,7 +37,10 @@ int pty_create(struct pty *pty, struct channel *channel, const struct winsize *s
     fcntl(slave, F_SETFD, FD_CLOEXEC);
     pty->channel = channel;
     channel->io = (struct fdio){.fd = master, .private_fd = -1, .terminal = true};
-    /* Until home says otherwise: a program put into the background by mistake would stop. */
+    /*
+     * Assume the foreground until the home node reports otherwise, because a program that is wrongly put in
+     * the background would stop.
+     */
     pty->foreground = true;
     pty_install_operations(pty);
     if (settings != NULL) pty->settings = *settings;
@@ -51,8 +59,11 @@ void pty_update_foreground(struct pty *pty) {
     ioctl(pty->channel->io.fd, TIOCSPGRP, &group);
 }
 
-/* In the background the settings were somebody else's: those of a shell at its prompt know neither lines nor
- * Ctrl-D. What the body has set itself and home has yet to hear of stands. */
+/*
+ * Adopts the settings of the real terminal when the guest comes to the foreground. The settings seen in the
+ * background belonged to another program; a shell at its prompt, for example, disables canonical mode and
+ * thus Ctrl-D. Settings that the guest has changed but the shim has not yet sent take precedence.
+ */
 static void adopt_home_settings(struct pty *pty, struct kernel_termios settings) {
     if (pty->pending_settings.count > 0) return;
     settings.local |= EXTPROC;
@@ -139,7 +150,10 @@ size_t pty_drain_unread(struct pty *pty, unsigned char *buffer, size_t size) {
     pid_t group = getpgrp();
     int slave = pty_open_slave(pty, O_RDONLY);
     if (slave < 0) return 0;
-    /* Only the foreground may read. The body is frozen and does not see it. */
+    /*
+     * Only the foreground group may read, so the shim takes the foreground temporarily. The guest is frozen
+     * and does not notice.
+     */
     ioctl(pty->channel->io.fd, TIOCSPGRP, &group);
     while (length < size) {
         ssize_t count = read(slave, buffer + length, size - length);
@@ -152,17 +166,28 @@ size_t pty_drain_unread(struct pty *pty, unsigned char *buffer, size_t size) {
     return length;
 }
 
-/* What goes through the body's pty: its output without doubled newlines, its input line by line. */
+/*
+ * The pty's data path. Output has its newline translation reversed, and input is written one line at a time.
+ */
 
 enum { PACKET_BYTES = 4096 };
 
-/* A terminal that nobody holds open may be opened again: looked at this often. */
+/*
+ * When no process has the slave open, the shim polls the master at this interval, because the guest may open
+ * the slave again.
+ */
 static const int REOPEN_POLL_INTERVAL_MS = 100;
-/* A line that waits for the one before it looks after as long as it has waited, within these. */
+/*
+ * Bounds of the polling interval while a line waits for the guest to read the previous line. The interval
+ * equals the time already waited.
+ */
 static const int MIN_LINE_POLL_MS = 1, MAX_LINE_POLL_MS = 100;
 static const int PENDING_CR_TIMEOUT_MS = 5;
 
-/* There is one terminal in a unit, and operations of channels get no context. */
+/*
+ * Global because channel operations take no context argument. A process tree has at most one relayed
+ * terminal.
+ */
 static struct pty *active_pty;
 
 static bool translates_newlines(const struct pty *pty) {
@@ -173,8 +198,10 @@ static bool is_canonical(const struct pty *pty) {
     return (pty->settings.local & ICANON) != 0;
 }
 
-/* The body's pty has made \r\n of every \n and the terminal at home would do so again. Returns the bytes
- * left. */
+/*
+ * Converts \r\n back to \n. The pty has applied ONLCR, and the terminal at home would apply ONLCR again.
+ * Returns the number of bytes written to `to`.
+ */
 static size_t reverse_onlcr(struct pty *pty, const unsigned char *from, size_t size, unsigned char *to) {
     unsigned char *start = to;
     for (size_t i = 0; i < size; i++) {
@@ -185,7 +212,10 @@ static size_t reverse_onlcr(struct pty *pty, const unsigned char *from, size_t s
     return (size_t)(to - start);
 }
 
-/* The body, or CRIU restoring it, has set the terminal: home follows, and EXTPROC stays. */
+/*
+ * Called when the guest, or CRIU during the restore, has changed the terminal settings. Re-enables EXTPROC if
+ * necessary and queues the settings for the home node.
+ */
 static void sync_settings(struct pty *pty) {
     struct kernel_termios current;
     int master = pty->channel->io.fd;
@@ -203,7 +233,7 @@ static void handle_packet_status(struct pty *pty, unsigned char status) {
     struct receiver *receiver = &pty->channel->receiver;
     if ((status & TIOCPKT_IOCTL) != 0) sync_settings(pty);
     if ((status & TIOCPKT_FLUSHREAD) == 0) return;
-    /* The body threw away what it had not read: what is still on its way into its queue belongs to that. */
+    /* The guest flushed its unread input, so also discard the input that is still queued in the shim. */
     ring_drop(&receiver->ring, receiver->ring.length);
     receiver->marks.count = 0;
     receiver->ack_due = true;
@@ -214,7 +244,10 @@ static ssize_t would_block(void) {
     return -1;
 }
 
-/* One packet of the body's output, status packets handled on the way. */
+/*
+ * Reads one data packet from the master, which is in TIOCPKT mode, and handles any status packets that
+ * precede the data.
+ */
 static ssize_t read_packet(struct pty *pty, unsigned char *packet, size_t size) {
     for (;;) {
         ssize_t count = read(pty->channel->io.fd, packet, size);
@@ -223,7 +256,10 @@ static ssize_t read_packet(struct pty *pty, unsigned char *packet, size_t size) 
     }
 }
 
-/* While the body lives a terminal that nobody holds open may be opened again: nothing now, and no end. */
+/*
+ * Handles a read that returned no data. While the guest is alive, a closed slave may be opened again, so the
+ * result is EAGAIN instead of EOF.
+ */
 static ssize_t handle_empty_read(struct pty *pty, ssize_t count) {
     if (count < 0 && errno != EIO) return count;
     if (pty->closing) return 0;
@@ -236,7 +272,10 @@ static ssize_t read_master(struct channel *channel, void *buffer, size_t size) {
     struct pty *pty = active_pty;
     (void)channel;
     unsigned char packet[PACKET_BYTES + 1];
-    /* One byte may have been held back, one is the status. */
+    /*
+     * A read needs space for the packet's status byte and one data byte. In the output, a pending \r may take
+     * the place of the status byte.
+     */
     if (size < 2) return would_block();
     ssize_t count = read_packet(pty, packet, size < sizeof packet ? size : sizeof packet);
     if (count <= 0) return handle_empty_read(pty, count);
@@ -249,8 +288,10 @@ static ssize_t read_master(struct channel *channel, void *buffer, size_t size) {
     return remaining > 0 ? (ssize_t)remaining : would_block();
 }
 
-/* The kernel hands input over in a worker. To poll the slave waits for that worker, so that what was
- * written is counted. */
+/*
+ * Returns the amount of input that the guest has not read. The kernel passes input to the slave in a worker
+ * thread. Polling the slave waits for that worker, so that all written bytes are counted.
+ */
 static size_t unread_bytes(const struct pty *pty) {
     int count = 0;
     struct pollfd slave_poll = {.fd = pty_open_slave(pty, O_RDONLY), .events = POLLIN};
@@ -267,8 +308,11 @@ bool pty_is_input_consumed(const struct pty *pty) {
     return unread_bytes(pty) < (min_bytes > 1 ? min_bytes : 1);
 }
 
-/* Under EXTPROC the kernel knows no lines: whoever reads would get two typed lines at once, and takes VEOF
- * for an end of input only if it is alone. So the next line waits until the last one was read. */
+/*
+ * Returns whether the next line may be written. In EXTPROC mode, the kernel does not split input into lines.
+ * A read would return two typed lines together, and VEOF acts as EOF only if it is the only unread byte. Each
+ * line therefore waits until the guest has read the previous line.
+ */
 static bool is_last_line_consumed(struct pty *pty) {
     long long now = now_ms();
     if (pty->written_ms == 0) return true;

@@ -1,4 +1,7 @@
-/* What CRIU needs when it has the rights of the body's user. */
+/*
+ * Prepares the restore of a migrated process tree (the guest) by a CRIU that runs with the credentials of the
+ * guest's user. The shim, which runs as root, performs the privileged steps in advance.
+ */
 #include "shim/user-criu.h"
 
 #include "lib/errors.h"
@@ -16,8 +19,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* A leader of a session takes its terminal from that of the shim, for which it would have to be root's: so
- * it has to be nobody's. */
+/*
+ * Detaches the relayed terminal from the shim's session if a guest process will lead the terminal's session.
+ * Stealing a terminal from another session requires root, so the terminal must have no session.
+ */
 static void release_terminal(const struct plan *plan, const struct ends *ends) {
     bool has_leader = false;
     for (int i = 0; i < plan->leader_count; i++)
@@ -41,7 +46,10 @@ static void close_all_but_masters(const struct internal_ptys *ptys) {
     close_from(from);
 }
 
-/* CRIU may take descriptors from it, for it has the same capabilities, and the user, who has none, may not.
+/*
+ * Runs in a helper that keeps the pty masters open. CRIU may copy descriptors from the helper, because both
+ * have the same credentials and capabilities. The user's other processes may not, because they lack those
+ * capabilities.
  */
 _Noreturn static void hold_masters(const struct internal_ptys *ptys,
                                    const struct user_credentials *credentials) {
@@ -49,7 +57,7 @@ _Noreturn static void hold_masters(const struct internal_ptys *ptys,
     if (!switch_to_criu_user(credentials, false) || prctl(PR_SET_DUMPABLE, 1) != 0 ||
         prctl(PR_SET_PDEATHSIG, SIGKILL) != 0)
         _exit(EXIT_REFUSED);
-    prctl(PR_SET_PTRACER, PR_SET_PTRACER_ANY); /* fails where there is no Yama */
+    prctl(PR_SET_PTRACER, PR_SET_PTRACER_ANY); /* fails harmlessly on kernels without Yama */
     for (;;) pause();
 }
 
@@ -72,12 +80,12 @@ bool prepare_user_criu(const struct plan *plan, const struct ends *ends, struct 
     return ptys->holder > 0 || fail("cannot fork: %s", strerror(errno));
 }
 
-/* CRIU opens pipes and terminals anew by way of their descriptors, which their owner alone may. */
+/* CRIU reopens pipes and terminals through /proc/self/fd, which only their owner may do. */
 static void chown_guest_ends(const struct plan *plan, const struct ends *ends,
                              const struct user_credentials *credentials) {
     struct stat status;
-    for (int i = 0; i < plan->channel_count; i++) { /* entrusted files stay whose they are */
-        /* Another's may have the number it had in the shim. */
+    for (int i = 0; i < plan->channel_count; i++) { /* root-opened files keep their owner */
+        /* Use `target_fd`: place_ends() may have put another end at this end's original number. */
         int fd = ends->guest_ends[i].target_fd;
         if (fstat(fd, &status) != 0) continue;
         bool is_terminal = S_ISCHR(status.st_mode);
@@ -86,8 +94,10 @@ static void chown_guest_ends(const struct plan *plan, const struct ends *ends,
     }
 }
 
-/* What the system call gives to those alone who may trace everybody, a device gives to whoever has it open.
- * Without it no memory can follow. */
+/*
+ * Opens /dev/userfaultfd for CRIU. The userfaultfd system call requires CAP_SYS_PTRACE, whereas the device
+ * works for any process that has the device open. Post-copy is impossible without a userfaultfd.
+ */
 static void export_userfaultfd(void) {
     enum { DEVICE_FD = 4000 };
     int fd = open("/dev/userfaultfd", O_RDWR | O_CLOEXEC);

@@ -1,11 +1,18 @@
-/* What CRIU needs when it has the rights of the body's user: root does and opens before what the user may
- * not, and hands it over. */
+/*
+ * Support for restoring a migrated process tree (the guest) with a CRIU that runs as the guest's user. The
+ * shim runs as root, performs the privileged steps in advance, and passes the resulting descriptors to CRIU.
+ */
 #pragma once
 #include "shim/restore.h"
 
-/* In the shim, before CRIU is started. Returns false after fail(). */
+/*
+ * Releases the terminal and makes the guest's own ptys accessible to CRIU. Call in the shim before starting
+ * CRIU. Returns false after calling fail().
+ */
 bool prepare_user_criu(const struct plan *plan, const struct ends *ends, struct internal_ptys *ptys);
 
-/* In the process that will be CRIU, while it is root's: gives it the body's ends and what memory needs that
- * follows. */
+/*
+ * Makes the user the owner of the guest's pipes and terminal, and opens /dev/userfaultfd for post-copy. Call
+ * in the child that will execute CRIU, before the child drops root.
+ */
 void grant_to_user_criu(const struct plan *plan, const struct ends *ends);

@@ -1,7 +1,11 @@
-/* krg-spawn: starts programs for the agent, which is large: a fork of Node.js copies its page tables, 3 to 5
- * ms of CPU in which it does nothing else. This program is small, so the same costs it 0.3 ms. It has the
- * agent's environment, but neither its precedence nor its protection from the out-of-memory killer, and ends
- * with it; what it has started goes on. docs/native-protocol.md has what is said. */
+/*
+ * krg-spawn: starts programs for the agent (krgd). Forking the large Node.js process copies its page tables,
+ * which blocks the agent for 3 to 5 ms of CPU time; this small program needs 0.3 ms.
+ *
+ * krg-spawn has the agent's environment, but not the agent's priority or OOM-killer protection. krg-spawn
+ * exits with the agent, while the started programs keep running. The frames on descriptor 3 are described in
+ * docs/reference/native-protocol.md.
+ */
 #include "lib/errors.h"
 #include "lib/frames.h"
 
@@ -18,10 +22,13 @@
 #include <unistd.h>
 
 enum { AGENT_FD = 3, STREAMS = 3, NO_DESCRIPTOR = -1 };
-/* Of the flags of SPAWN: the lowest bits are the streams that the agent wants, by their numbers. */
+/* Flags of a SPAWN frame. Bits 0 to 2 request a pipe for the standard stream with that number. */
 enum { NEW_SESSION = 1 << STREAMS };
 
-/* A program that has not ended. `ends`: the agent's of its streams, until the agent has opened them. */
+/*
+ * A started program. `pid` is 0 once the program has exited. `ends` holds the agent's ends of the pipes until
+ * the agent has opened them through /proc.
+ */
 struct child {
     uint32_t id;
     pid_t pid;
@@ -41,8 +48,10 @@ static void close_ends(int *ends) {
     }
 }
 
-/* Connects a stream of the program with the agent, or with nothing. `theirs` is to be closed once the program
- * has it. False with errno if there is no pipe. */
+/*
+ * Adds a file action that connects a standard stream to a new pipe, or to /dev/null if `piped` is false. The
+ * caller closes `child_end` after spawning. Returns false with errno if the pipe cannot be created.
+ */
 static bool plan_stream(posix_spawn_file_actions_t *files, int stream, bool piped, int *agent_end,
                         int *child_end) {
     int ends[2], flags = stream == 0 ? O_RDONLY : O_WRONLY;
@@ -54,7 +63,10 @@ static bool plan_stream(posix_spawn_file_actions_t *files, int stream, bool pipe
     return posix_spawn_file_actions_adddup2(files, *child_end, stream) == 0;
 }
 
-/* What the agent adds to the environment comes first, and is what getenv(3) finds. */
+/*
+ * Reads `count` strings into a NULL-terminated array and appends `suffix`. For the environment, the agent's
+ * variables thus come first and take precedence in getenv(3).
+ */
 static char **read_strings(struct reader *reader, size_t count, char **suffix) {
     size_t suffix_count = 0;
     while (suffix != NULL && suffix[suffix_count] != NULL) suffix_count++;
@@ -92,7 +104,10 @@ static pid_t start_process(char **args, char **environment, uint8_t flags, int *
     return error == 0 ? pid : 0;
 }
 
-/* SPAWN: u32 id, u8 flags, u16 words, u16 variables, then those as strings. */
+/*
+ * Handles a SPAWN frame: u32 id, u8 flags, u16 argument count, u16 variable count, and then the arguments and
+ * variables as NUL-terminated strings.
+ */
 static void spawn_program(struct spawner *spawner, struct reader reader) {
     extern char **environ;
     struct child *child = calloc(1, sizeof *child);
@@ -138,7 +153,10 @@ static void reap(struct spawner *spawner) {
     }
 }
 
-/* Who has ended stays known until the agent has opened the streams: what was written is still in them. */
+/*
+ * Frees the entries of exited programs. An entry is kept until the agent has opened the pipes, which still
+ * hold the program's output.
+ */
 static void remove_exited(struct spawner *spawner) {
     for (struct child **at = &spawner->children; *at != NULL;) {
         struct child *child = *at;

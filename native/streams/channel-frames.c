@@ -1,4 +1,11 @@
-/* The frames that carry channels: HELLO, DATA, ACK, EOF, HUP, and LINK that starts them. */
+/*
+ * Encodes and handles the frames that carry relayed streams (channels): HELLO, DATA, ACK, EOF and HUP. The
+ * frames travel between the deputy on the home node and the shim on the remote node, and both programs use
+ * this code.
+ *
+ * The agents forward the frames. Each agent sends LINK when a new path between the two ends (a link) is up,
+ * and UNLINK when the path is down. See docs/reference/native-protocol.md for the payloads.
+ */
 #include "streams/channel-frames.h"
 
 #include "lib/clock.h"
@@ -42,7 +49,10 @@ bool can_queue_more(const struct connection *connection) {
     return connection->output.length < SEND_QUEUE_LIMIT_BYTES;
 }
 
-/* A new link: all that was told over the old one may be lost. */
+/*
+ * Handles LINK. Any frame sent on the previous link may have been lost, so acknowledgments and HUPs are sent
+ * again.
+ */
 static void handle_link(struct streams *streams) {
     streams->linked = true;
     streams->hello_seen = false;
@@ -67,8 +77,11 @@ static void handle_hello_channel(struct streams *streams, struct reader *reader)
     if ((flags & HELLO_READER_CLOSED) != 0) stop_sender(channel);
 }
 
-/* Several deputies hear the same HELLO: each looks for its own process. No count means that no signal has
- * arrived. */
+/*
+ * Returns the last signal sequence number that a HELLO reports for `own_pid`, or 0 if the shim has received
+ * no signal for that PID. All deputies of a process tree receive the same HELLO, so each deputy searches for
+ * its own entry.
+ */
 static uint32_t read_signal_count(struct reader *reader, uint32_t own_pid) {
     uint32_t found = 0;
     for (unsigned remaining = read_u16(reader); remaining > 0 && reader->ok; remaining--) {
@@ -78,9 +91,11 @@ static uint32_t read_signal_count(struct reader *reader, uint32_t own_pid) {
     return found;
 }
 
-/* Behind the channels there may be one more byte, not 0: "answer with a HELLO, since my link was new I
- * have not heard of all my channels". It heals a HELLO that came before the other end's LINK. An answer
- * asks only if something is still missing. */
+/*
+ * Handles HELLO. An optional nonzero byte after the channel list requests a HELLO in reply, because the peer
+ * has not received offsets for all its channels on this link. The request recovers from a HELLO that arrived
+ * before the peer's LINK. The reply repeats the request only if offsets are still missing.
+ */
 static void handle_hello(struct streams *streams, struct reader *reader, uint32_t own_pid,
                          struct hello_result *result) {
     if (read_u8(reader) != HELLO_VERSION) return;
@@ -101,7 +116,7 @@ static void handle_data(struct streams *streams, struct reader *reader) {
     receiver_accept(&channel->receiver, offset, reader->pos, bytes_left(reader));
 }
 
-/* The end counts once all before it is here. */
+/* Handles EOF, which is accepted only after all preceding data has been received. */
 static void handle_eof(struct streams *streams, struct reader *reader) {
     struct channel *channel = find_channel(streams, read_u16(reader));
     uint64_t total = read_u64(reader);
@@ -154,7 +169,10 @@ unsigned char *write_signal_counts(unsigned char *at, const struct streams *stre
     return at;
 }
 
-/* Whether a channel has something to say to an end that has not yet said that it listens. */
+/*
+ * Returns whether this end still needs a HELLO from the peer, either the first HELLO or one that names a
+ * channel with data still to send.
+ */
 static bool needs_hello(const struct streams *streams) {
     if (!streams->hello_seen) return true;
     for (int i = 0; i < streams->count; i++) {
@@ -200,7 +218,10 @@ static void send_ack_and_hup(struct channel *channel, struct connection *connect
     receiver->hup_sent = receiver->reader_closed;
 }
 
-/* One DATA frame from where the link stands, up to the next mark; at a mark an empty one. */
+/*
+ * Sends one DATA frame from the current send offset, up to the next EOF mark (Ctrl-D). A mark is sent as an
+ * empty DATA frame.
+ */
 static void send_data(struct channel *channel, struct connection *connection) {
     struct sender *sender = &channel->sender;
     unsigned char head[10];
@@ -219,7 +240,7 @@ static void send_data(struct channel *channel, struct connection *connection) {
     sender->sent += size;
 }
 
-/* To a pipe that others write to as well: lines go as a whole. Returns whether anything was sent. */
+/* Sends whole lines for a pipe that other processes also write to. Returns whether anything was sent. */
 static bool send_lines(struct channel *channel, struct connection *connection) {
     static unsigned char lines[DATA_MAX_BYTES];
     unsigned char head[10];
@@ -231,7 +252,7 @@ static bool send_lines(struct channel *channel, struct connection *connection) {
     return true;
 }
 
-/* Returns whether anything was sent. */
+/* Sends the channel's next DATA or EOF frame. Returns whether anything was sent. */
 static bool send_channel(struct channel *channel, struct connection *connection) {
     struct sender *sender = &channel->sender;
     if (!sender->exists || sender->reader_closed || !sender->linked) return false;
@@ -252,7 +273,7 @@ void send_streams(struct streams *streams, struct connection *connection) {
     if (streams->hello_due) send_hello(streams, connection);
     for (int i = 0; i < streams->count; i++) send_ack_and_hup(&streams->channels[i], connection);
     if (!may_send(streams)) return;
-    /* In turns, so that one stream that never ends does not keep the others waiting. */
+    /* Serve the channels round-robin, so that an endless stream cannot starve the other streams. */
     for (int idle_count = 0; idle_count < streams->count && can_queue_more(connection);
          streams->next = (streams->next + 1) % streams->count)
         idle_count = send_channel(&streams->channels[streams->next], connection) ? 0 : idle_count + 1;

@@ -1,4 +1,9 @@
-/* The frames that carry channels: HELLO, DATA, ACK, EOF, HUP, and LINK that starts them. */
+/*
+ * The frames that carry relayed streams (channels) between the deputy on the home node and the shim on the
+ * remote node: HELLO, DATA, ACK, EOF and HUP. A link is one connection between these two ends, through the
+ * agents. The agent announces each new link with LINK, and the two ends then exchange HELLO to resynchronize
+ * their offsets.
+ */
 #pragma once
 #include "lib/frames.h"
 #include "streams/channel.h"
@@ -16,48 +21,60 @@ enum { MAX_SIGNAL_COUNTS = 1088 };
 struct streams {
     struct channel channels[MAX_CHANNELS];
     int count;
-    int next;           /* whose turn it is to send */
-    bool linked;        /* the agent says that there is a path */
-    bool ready;         /* this end may speak */
-    bool hello_seen;    /* over the present link */
-    long long hello_ms; /* the last one */
+    int next;           /* index of the channel that sends next */
+    bool linked;        /* the agent has sent LINK */
+    bool ready;         /* this end is ready to send */
+    bool hello_seen;    /* a HELLO has arrived on the current link */
+    long long hello_ms; /* when the last HELLO arrived */
     bool hello_due;
-    /* Of what a shim received, by the process it was for. */
+    /* In the shim: the sequence number of the last signal received for each process. */
     struct signal_count signal_counts[MAX_SIGNAL_COUNTS];
     int signal_count_count;
 };
 
-/* What the other side's HELLO said about signals of this deputy's process. */
+/* The result of a HELLO: the last signal that the peer has received for this deputy's process. */
 struct hello_result {
     bool received;
     uint32_t last_signal_seq;
 };
 
+/* Returns the channel with the given ID, or NULL. */
 struct channel *find_channel(struct streams *streams, unsigned id);
 
-/* Adds a channel of the given directions (as the body sees them); `sends` are the ones this end reads.
- * NULL if there are too many. */
+/*
+ * Adds a channel. `directions` is from the migrated process's point of view. `send_directions` selects the
+ * directions in which this end reads its descriptor and sends the data. Returns NULL if the table is full or
+ * the ID is in use.
+ */
 struct channel *add_channel(struct streams *streams, unsigned id, enum channel_kind kind, int directions,
                             int send_directions);
 
-/* How the counts stand in HELLO and STATE: u16 m, m x (u32 pid, u32 seq). Returns the place behind them. */
+/*
+ * Writes the signal counts of a HELLO or STATE frame: a u16 count, then a u32 PID and a u32 sequence number
+ * for each entry. Returns the position after the counts.
+ */
 unsigned char *write_signal_counts(unsigned char *at, const struct streams *streams);
 
-/* There is no connection any more, or a new one: no path until LINK. */
+/* Marks the link as down until the next LINK. Call when the agent's connection is lost or replaced. */
 void unlink_streams(struct streams *streams);
 
-/* Handles a frame if it is one of streams' own and says so. After a HELLO `news` tells about the signals
- * of `own_pid`. */
+/*
+ * Handles a stream frame and returns true, or returns false for any other frame type. After a HELLO, `result`
+ * holds the signal sequence number for `own_pid`.
+ */
 bool handle_stream_frame(struct streams *streams, const struct frame *frame, uint32_t own_pid,
                          struct hello_result *result);
 
-/* Queues what may be sent now, as long as the connection's queue is short. */
+/* Queues the frames that are due, while the connection's output queue is short. */
 void send_streams(struct streams *streams, struct connection *connection);
 
-/* Whether a frame of this kind of work still fits: queues stay short so that what is due first goes first. */
+/*
+ * Returns whether the output queue accepts more stream data. The queue is kept short, so that urgent frames
+ * do not wait behind bulk data.
+ */
 bool can_queue_more(const struct connection *connection);
 
-/* Whether signals and data may be sent: a path, and the other side has said HELLO. */
+/* Returns whether signals and data may be sent: the link is up and both ends have sent HELLO. */
 static inline bool may_send(const struct streams *streams) {
     return streams->linked && streams->ready && streams->hello_seen && !streams->hello_due;
 }

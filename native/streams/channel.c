@@ -1,5 +1,9 @@
-/* One byte stream each way between a local descriptor and the other end: offsets, window, ends. How the
- * descriptor is read and written is up to its operations. */
+/*
+ * A channel relays one byte stream in each direction between a local descriptor and a peer on another node.
+ * This module implements the offsets, the flow control window and the closing of each direction. The
+ * channel's operations determine how the descriptor is read and written. krg-deputy, krg-shim and
+ * krg-netproxy use this code.
+ */
 #include "streams/channel.h"
 
 #include "streams/shared-pipes.h"
@@ -91,9 +95,11 @@ static bool receiver_done(const struct channel *channel) {
            (receiver->eof && receiver->ring.length == 0 && receiver->marks.count == 0);
 }
 
-/* Closing harms nobody else who holds the descriptor, shutting down does: for the writing half it is what
- * the other side's program has asked for, for the reading half it is only done to what belongs to this
- * process. */
+/*
+ * close(2) does not affect other processes that hold the same socket, but shutdown(2) does. The write side is
+ * always shut down, because the program at the other end requested that. The read side is shut down only if
+ * the socket is private to this process.
+ */
 void close_finished(struct channel *channel) {
     if (channel->io.fd < 0 || channel->kind == KIND_FILE) return;
     if (sender_done(channel) && receiver_done(channel)) {
@@ -131,7 +137,10 @@ void close_channel(struct channel *channel) {
     close_finished(channel);
 }
 
-/* A terminal is not read into a single byte. */
+/*
+ * At least two bytes of the window must be free, because a pty in packet mode cannot be read into a single
+ * byte.
+ */
 static bool wants_read(const struct channel *channel) {
     return !sender_done(channel) && !channel->read_paused && channel->sender.ring.length + 1 < WINDOW_BYTES &&
            demanded_bytes(&channel->sender) > 0 && !is_replay_full(channel->sender.replay);
@@ -142,8 +151,11 @@ static bool wants_write(const struct channel *channel) {
            (writable_bytes(&channel->receiver) > 0 || channel->receiver.marks.count > 0);
 }
 
-/* A terminal's reader cannot go away other than by a hang-up, which reading tells; a pty not yet opened
- * looks like one. A named pipe without a reader may get one before it is written: only writing tells. */
+/*
+ * Returns whether poll(2) can detect that the local reader is gone. A terminal loses its reader only through
+ * a hangup, which a read reports, and a pty that has not been opened yet looks hung up. A named pipe without
+ * a reader may get a reader before the next write, so only the write can tell.
+ */
 static bool watches_reader(const struct channel *channel) {
     return !receiver_done(channel) && channel->kind != KIND_TTY && !channel->io.named_pipe;
 }
@@ -157,7 +169,7 @@ struct pollfd channel_poll(const struct channel *channel) {
     return poll_entry;
 }
 
-/* One read. False when there is nothing more now. */
+/* Performs one read. Returns false if no more data is available now. */
 static bool read_once(struct channel *channel, size_t max_bytes) {
     struct sender *sender = &channel->sender;
     size_t span;
@@ -176,13 +188,19 @@ static bool read_once(struct channel *channel, size_t max_bytes) {
     return false;
 }
 
-/* A socket whose peer closed it ends both ways at once; told apart from a shutdown, which ends one. */
+/*
+ * Returns whether the socket's peer has closed, which ends both directions. A shutdown(2) ends only one
+ * direction.
+ */
 static bool is_hung_up(const struct channel *channel) {
     struct pollfd state = {.fd = channel->io.fd};
     return channel->io.socket && poll(&state, 1, 0) == 1 && (state.revents & POLLHUP) != 0;
 }
 
-/* Room for as much at once as the queue has shown that it is used, and for all that was asked for. */
+/*
+ * Reserves buffer space for the next read. The space grows with the capacity that the queue has needed so
+ * far. A demand-driven read gets space for the whole request, up to MAX_READ_BYTES.
+ */
 static void reserve_read_buffer(struct sender *sender, size_t requested) {
     size_t max_bytes = sender->demand_driven ? MAX_READ_BYTES : sender->ring.capacity;
     if (max_bytes < MIN_READ_BYTES) max_bytes = MIN_READ_BYTES;
@@ -227,7 +245,7 @@ static void channel_write(struct channel *channel) {
     close_finished(channel);
 }
 
-/* A pipe says POLLERR, a socket POLLHUP when nobody can read any more. */
+/* When no reader remains, a pipe reports POLLERR and a socket reports POLLHUP. */
 static bool is_reader_gone(const struct channel *channel, short events) {
     if (!watches_reader(channel) || channel->io.fd < 0) return false;
     return (events & (POLLERR | POLLNVAL)) != 0 || (channel->io.socket && (events & POLLHUP) != 0);

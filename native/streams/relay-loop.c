@@ -1,4 +1,8 @@
-/* The poll loop of deputy and shim: one listener, one connection, the channels, and what the role adds. */
+/*
+ * The event loop shared by krg-deputy (on the home node) and krg-shim (on the remote node), which relay the
+ * streams of a migrated process. The loop polls a listening socket, one connection to the local agent, and
+ * the relayed descriptors (channels). Each program adds its own behavior through struct relay_role.
+ */
 #include "streams/relay-loop.h"
 
 #include "lib/root-socket.h"
@@ -12,7 +16,7 @@ enum {
     SLOT_COUNT = SLOT_CHANNELS + MAX_CHANNELS + MAX_ROLE_POLLFDS
 };
 
-/* How long nothing happens before memory is given back. */
+/* Empty buffers are shrunk after this much idle time. */
 static const long long SHRINK_AFTER_US = 500000;
 static const int POLL_ERROR_DELAY_MS = 20;
 
@@ -28,8 +32,10 @@ static void handle_disconnect(struct relay *relay) {
     relay->role->connected(relay, false);
 }
 
-/* A new connection replaces the old one: the agent was started again and the old one may not yet know that
- * it is dead. */
+/*
+ * A new connection replaces the old connection. The agent has restarted, and the old connection may not have
+ * reported EOF yet.
+ */
 static void accept_connection(struct relay *relay) {
     int fd = accept_root(relay->listener);
     if (fd < 0) return;
@@ -45,7 +51,9 @@ static void accept_connection(struct relay *relay) {
 static void handle_frame(void *context, const struct frame *frame) {
     struct relay *relay = context;
     struct hello_result result = {.received = false};
-    /* While the descriptors are left alone nothing from the other end counts: it will be sent again. */
+    /*
+     * While the relay is paused, drop all end-to-end frames. The peer retransmits them after the next HELLO.
+     */
     if (relay->paused && frame->type < FRAME_LINK) return;
     if (!handle_stream_frame(&relay->streams, frame, relay->own_pid, &result))
         relay->role->frame(relay, frame);
@@ -53,7 +61,7 @@ static void handle_frame(void *context, const struct frame *frame) {
 }
 
 void relay_send(struct relay *relay) {
-    /* Until the socket is full or nothing is due; windows bound it. */
+    /* Repeat until the socket is full or nothing is due. The flow control windows bound the loop. */
     while (is_connected(&relay->connection)) {
         relay->role->send_before(relay);
         send_streams(&relay->streams, &relay->connection);
@@ -64,7 +72,7 @@ void relay_send(struct relay *relay) {
     }
 }
 
-/* What to wait for: two slots of the relay's own, one for each channel, then the role's. */
+/* The poll set: the listener, the connection, one slot for each channel, and then the role's descriptors. */
 struct slots {
     struct pollfd pollfds[SLOT_COUNT];
     int channels, extra;
@@ -93,8 +101,7 @@ static void handle_events(struct relay *relay, const struct slots *slots) {
     if (slots->pollfds[SLOT_LISTENER].revents != 0) accept_connection(relay);
 }
 
-/* Whether empty queues hold memory that they do not need while nothing happens; gives it back if they
- * shall `rest`. */
+/* Returns whether any empty buffer holds excess memory. If `shrink` is true, also frees that memory. */
 static bool check_idle_buffers(struct relay *relay, bool shrink) {
     bool can_shrink = ring_can_shrink(&relay->connection.output);
     if (shrink) ring_shrink(&relay->connection.output);
@@ -128,7 +135,7 @@ void relay_run(struct relay *relay) {
         idle_us = ready == 0 ? idle_us + timeout : 0;
         if (can_shrink && idle_us >= SHRINK_AFTER_US) check_idle_buffers(relay, true);
         if (ready < 0 && errno != EINTR)
-            poll(NULL, 0, POLL_ERROR_DELAY_MS); /* more channels than RLIMIT_NOFILE */
+            poll(NULL, 0, POLL_ERROR_DELAY_MS); /* the poll set exceeds RLIMIT_NOFILE */
         if (ready < 0)
             for (int i = 0; i < count; i++) slots.pollfds[i].revents = 0;
         handle_events(relay, &slots);

@@ -1,4 +1,8 @@
-/* The poll loop of deputy and shim: one listener, one connection, the channels, and what the role adds. */
+/*
+ * The event loop shared by krg-deputy (on the home node) and krg-shim (on the remote node), which relay the
+ * streams of a migrated process. The loop polls a listening socket, one connection to the local agent, and
+ * the relayed descriptors (channels).
+ */
 #pragma once
 #include "lib/frames.h"
 #include "streams/channel-frames.h"
@@ -10,23 +14,25 @@ enum { MAX_ROLE_POLLFDS = 1088 };
 
 struct relay;
 
-/* What a role adds. Each function gets the relay, which is the first member of the role's own structure. */
+/*
+ * The callbacks with which a role (the deputy or the shim) extends the loop. Each callback receives the
+ * relay, which is the first member of the role's own state.
+ */
 struct relay_role {
-    /* Descriptors of the role's own to wait for; returns how many were written to `waiting` (at most
-     * MOST_EXTRA). */
+    /* Writes the role's own descriptors to `pollfds` and returns their number, at most MAX_ROLE_POLLFDS. */
     int (*watch)(struct relay *relay, struct pollfd *pollfds);
-    /* After each wait: `waiting` as watch wrote it, with what happened. */
+    /* Called after each poll, with the entries that `watch` wrote and their revents. */
     void (*work)(struct relay *relay, const struct pollfd *pollfds, int count);
-    /* Microseconds until work wants to be called though nothing happened; -1: never. */
+    /* Returns the microseconds until `work` must run even without an event, or -1 for no timeout. */
     long long (*timeout_us)(struct relay *relay);
-    /* A frame that is not one of the streams'. */
+    /* Handles a frame that is not a stream frame. */
     void (*frame)(struct relay *relay, const struct frame *frame);
-    /* A HELLO came. */
+    /* Called after a HELLO frame from the peer, which starts or resumes the streams. */
     void (*hello)(struct relay *relay, uint32_t last_signal_seq);
-    /* Queues the role's own frames, those that come before data and those that come after. */
+    /* These two callbacks queue the role's own frames, before and after the stream data. */
     void (*send_before)(struct relay *relay);
     void (*send_after)(struct relay *relay);
-    /* A connection was accepted (true) or lost (false). */
+    /* Called when a connection from the agent is accepted (true) or lost (false). */
     void (*connected)(struct relay *relay, bool is_up);
 };
 
@@ -34,16 +40,19 @@ struct relay {
     const struct relay_role *role;
     uint32_t own_pid;
     int listener;
-    bool paused; /* descriptors of channels are left alone */
+    bool paused; /* the channels are neither read nor written */
     struct connection connection;
     struct streams streams;
 };
 
-/* Prepares a relay that listens on `listener`. */
+/* Initializes a relay that accepts the agent's connections on `listener`. */
 void relay_prepare(struct relay *relay, const struct relay_role *role, int listener, uint32_t own_pid);
 
-/* Works for ever; a role leaves by exit. */
+/* Runs the loop forever. A role ends the loop by exiting the process. */
 _Noreturn void relay_run(struct relay *relay);
 
-/* Queues what is due and sends what the socket takes: once a round, and before the process exits. */
+/*
+ * Queues the frames that are due and writes as much as the socket accepts. The loop calls this function in
+ * each iteration, and a role may call it before exiting.
+ */
 void relay_send(struct relay *relay);

@@ -1,4 +1,8 @@
-/* What a program that runs elsewhere was given of a stream and has said on it since it was saved last. */
+/*
+ * The replay buffer of one stream of a fault-tolerant job. The deputy (the job's relay on the home node)
+ * records the job's input and output since the last checkpoint. After a restart from that checkpoint, the
+ * deputy replays the input and drops the repeated output. See replay-buffer.h for the data structure.
+ */
 #include "streams/replay-buffer.h"
 
 #include <stdlib.h>
@@ -30,7 +34,10 @@ static uint64_t output_bytes(const struct replay_buffer *replay) {
     return replay->unstored_before + replay->output.length + replay->unstored_after;
 }
 
-/* How many of these bytes are those that came before. */
+/*
+ * Returns how many leading bytes of `data` repeat the output from before the restart. Bytes that were not
+ * stored are assumed to match.
+ */
 static size_t count_matching(const struct replay_buffer *replay, const unsigned char *data, size_t size) {
     size_t matching = 0, span;
     for (uint64_t at = replay->matched_bytes; matching < size && at < output_bytes(replay);
@@ -42,7 +49,10 @@ static size_t count_matching(const struct replay_buffer *replay, const unsigned 
     return matching;
 }
 
-/* It says something else from here on, or has caught up. Only what was kept can differ. */
+/*
+ * Called when the restarted job's output has diverged or has caught up. Discards the recorded output after
+ * the point of divergence, which can only lie in the stored part.
+ */
 static void stop_deduplicating(struct replay_buffer *replay) {
     replay->deduplicating = false;
     if (replay->matched_bytes >= output_bytes(replay)) return;
@@ -66,7 +76,10 @@ size_t replay_filter_output(struct replay_buffer *replay, uint64_t offset, const
         replay->matched_bytes += matching;
         if (matching < size) stop_deduplicating(replay);
     }
-    /* The save may have been heard of before all that was said until then. */
+    /*
+     * The report of a checkpoint can arrive before all the output that preceded the checkpoint. That output
+     * is not recorded.
+     */
     uint64_t next = offset + matching;
     size_t early = next < replay->output_start ? min_size(replay->output_start - next, size - matching) : 0;
     record_output(replay, data + matching + early, size - matching - early);

@@ -1,5 +1,10 @@
-/* What a program that runs elsewhere was given of a stream and has said on it since it was saved last. Begun
- * again from there, it is given the one again, and the other does not come twice as long as it is the same.
+/*
+ * The replay buffer of one stream of a fault-tolerant job. The deputy (the job's relay on the home node)
+ * records the job's input and output since the last checkpoint. After a restart from that checkpoint, the job
+ * receives the same input again. Its output is dropped for as long as it matches the recorded output, so that
+ * readers see no duplicates.
+ *
+ * The functions that record or filter data accept a NULL buffer, which means that recording is off.
  */
 #pragma once
 #include "lib/byte-queue.h"
@@ -8,8 +13,12 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* So much given since the last save makes the program wait for the next one. What it says beyond the other
- * limit counts as the same when it comes again. */
+/*
+ * Limits for the data since the last checkpoint:
+ * - At MAX_REPLAY_INPUT_BYTES, the job gets no more input until the next checkpoint.
+ * - Output beyond MAX_REPLAY_OUTPUT_BYTES is only counted, and is assumed to match when repeated.
+ * - At MAX_HELD_OUTPUT_BYTES, withheld output is no longer acknowledged, so the job eventually blocks.
+ */
 enum {
     MAX_REPLAY_INPUT_BYTES = 64 << 20,
     MAX_REPLAY_OUTPUT_BYTES = 4 << 20,
@@ -17,45 +26,63 @@ enum {
 };
 
 struct replay_buffer {
-    /* Given since, up to what the other side has acknowledged. */
+    /* The input since the checkpoint, up to the offset that the remote node has acknowledged. */
     struct ring input;
-    /* Typed while the terminal did not echo, and not given again. One range holds it all. */
+    /*
+     * One offset range that covers all input typed while terminal echo was off, such as a password. This
+     * range is not replayed.
+     */
     uint64_t secret_from, secret_until;
 
-    /* Said since `said_from`: so much that was not kept, then this, then so much again that was not. */
+    /*
+     * The output since the offset `output_start` consists of `unstored_before` bytes that were only counted,
+     * then the bytes in `output`, then `unstored_after` bytes that were only counted.
+     */
     uint64_t output_start, unstored_before;
     struct ring output;
     uint64_t unstored_after;
-    /* How much of that it has said again, while it does. */
+    /* While `deduplicating`, how much of the recorded output the restarted job has repeated. */
     uint64_t matched_bytes;
     bool deduplicating;
-    bool discards_output; /* nobody here takes any more of it */
-    /* What it says is passed on when it is saved with that behind it, and so cannot say something else. */
+    bool discards_output; /* the stream was already closed, so drop all output */
+    /*
+     * Withhold output until a checkpoint covers the output. A restart then cannot contradict output that a
+     * reader has already seen.
+     */
     bool holds_output;
 };
 
-/* The first `size` bytes of this ring were given. Without a past nothing is kept. */
+/* Records the first `size` bytes of `ring` as input that the job has received. */
 void replay_record_input(struct replay_buffer *replay, const struct ring *ring, size_t size);
 
-/* These bytes of a terminal's input were typed unseen. */
+/* Marks a range of terminal input as typed without echo. */
 void replay_mark_secret(struct replay_buffer *replay, uint64_t from, size_t size);
 
-/* Bytes that have come, the first one at `offset`. Returns how many of them had come before. */
+/*
+ * Records output that starts at stream offset `offset`. Returns how many leading bytes the caller must drop
+ * because they repeat earlier output.
+ */
 size_t replay_filter_output(struct replay_buffer *replay, uint64_t offset, const unsigned char *data,
                             size_t size);
 
-/* It was saved when it had been given all before `given`, and had said all before `said`: nothing else is
- * kept. `acknowledged`: up to where it is known to have been given. */
+/*
+ * Discards the data that a new checkpoint covers: the input before `input_offset` and the output before
+ * `output_offset`. `acknowledged` is the offset at which the recorded input ends.
+ */
 void replay_checkpointed(struct replay_buffer *replay, uint64_t acknowledged, uint64_t input_offset,
                          uint64_t output_offset);
 
-/* The last of what was said was passed on to nobody, and does not count. */
+/* Removes the last `size` bytes from the recorded output, because they were never written to a reader. */
 void replay_retract_output(struct replay_buffer *replay, size_t size);
 
-/* Puts what was given since the save in front of `ring`. Returns how much of it was left out as secret. */
+/*
+ * Prepends the input since the checkpoint to `ring`. Returns the number of bytes that were omitted as secret.
+ */
 size_t replay_requeue_input(struct replay_buffer *replay, struct ring *ring, uint64_t acknowledged);
 
-/* How many of the bytes that wait to be passed on may be, the first one at `offset`. */
+/*
+ * Returns how many of the `queued` output bytes, which start at stream offset `offset`, may be written now.
+ */
 static inline size_t replay_releasable_bytes(const struct replay_buffer *replay, uint64_t offset,
                                              size_t queued) {
     if (replay == NULL || !replay->holds_output) return queued;

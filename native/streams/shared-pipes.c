@@ -1,4 +1,10 @@
-/* A pipe that several processes write to: each line goes out by one write(2), so that lines do not mix. */
+/*
+ * Special handling of relayed pipes that a migrated process shares with other processes on its home node. The
+ * deputy (the relay at home) and the shim (the relay on the remote node) both use this code.
+ *
+ * Output is written in whole lines, so that the lines of several writers do not interleave. Input that the
+ * migrated process leaves unread is returned to the pipe for the other readers.
+ */
 #include "streams/shared-pipes.h"
 
 #include <fcntl.h>
@@ -9,7 +15,7 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-/* The length up to and with the last newline; 0 if there is none. */
+/* Returns the length up to and including the last newline, or 0 if there is no newline. */
 static size_t complete_lines_length(const unsigned char *bytes, size_t size) {
     const unsigned char *newline = memrchr(bytes, '\n', size);
     return newline == NULL ? 0 : (size_t)(newline - bytes) + 1;
@@ -30,7 +36,10 @@ size_t copy_next_lines(const struct channel *channel, unsigned char *lines, size
     ring_copy(&sender->ring, (size_t)(sender->sent - sender->base), lines, length);
     size_t complete_length = complete_lines_length(lines, length);
     if (complete_length > 0) return complete_length;
-    /* A longer line is mixed with others at home too. */
+    /*
+     * Wait for the rest of the line if the pipe has more data. A line of PIPE_BUF bytes or more could
+     * interleave without migration too.
+     */
     return length < PIPE_BUF && has_unread_bytes(channel) ? 0 : length;
 }
 
@@ -41,7 +50,7 @@ static ssize_t read_plain(struct channel *channel, void *buffer, size_t size) {
 static ssize_t write_lines(struct channel *channel, const void *buffer, size_t size) {
     unsigned char piece[PIPE_BUF];
     const struct ring *ring = &channel->receiver.ring;
-    (void)buffer; /* ends where the ring's memory does, not with a line */
+    (void)buffer; /* `buffer` ends where the ring wraps around, not at a line boundary */
     size = min_size(writable_bytes(&channel->receiver), sizeof piece);
     ring_copy(ring, 0, piece, size);
     size_t complete_length = complete_lines_length(piece, size);
@@ -63,13 +72,15 @@ size_t peek_line_length(const struct channel *channel) {
     return newline == NULL ? 0 : (size_t)(newline - bytes) + 1;
 }
 
-/* What a program that is gone has not read of an input that others at home read too goes back to them:
- * from the shim by the HUP that tells of the end, from the deputy into the pipe. */
+/*
+ * Return of unread shared input. When the migrated process closes the pipe, the shim sends the unread bytes
+ * in the HUP frame, and the deputy writes them back into the original pipe.
+ */
 
-/* More than a pipe holds, but where root has made it larger. */
+/* A pipe holds no more than MAX_UNREAD_BYTES, unless root has enlarged the pipe. */
 enum { MAX_UNREAD_BYTES = 1 << 20, READ_CHUNK_BYTES = 65536 };
 
-/* Sockets and terminals take nothing back. */
+/* Only pipes qualify, because data cannot be pushed back into a socket or terminal. */
 static bool is_shared_input(const struct channel *channel) {
     return channel->shared && channel->kind == KIND_PIPE && channel->directions == DIRECTION_IN &&
            channel->io.fd >= 0;
@@ -105,15 +116,17 @@ void send_hup(const struct channel *channel, struct connection *connection) {
     const struct ring *unread = &channel->receiver.unread;
     size_t size = 0;
     const unsigned char *bytes = unread->length > 0 ? ring_span(unread, 0, &size) : NULL;
-    /* A longer frame would end every connection that it comes by. */
+    /* An oversized frame would break every connection that tried to carry the frame. */
     size = min_size(size, FRAME_MAX_BYTES - 1 - sizeof head);
     write_u64(write_u16(head, channel->id), channel->receiver.received);
-    /* Never removed from, the ring has one piece. */
+    /* `bytes` covers the whole ring: nothing is ever removed from this ring, so it never wraps. */
     queue_frame(connection, FRAME_HUP, head, sizeof head, bytes, size);
 }
 
-/* A writer that fills the pipe at this very moment must not make anybody wait for a reader that may wait
- * for this process. */
+/*
+ * Writes the whole ring, and enlarges the pipe instead of blocking. Another writer may fill the pipe
+ * concurrently, and waiting could deadlock with a reader that waits for this process.
+ */
 static void write_all(int fd, const struct ring *from) {
     size_t size;
     for (size_t offset = 0; offset < from->length;) {
@@ -124,7 +137,10 @@ static void write_all(int fd, const struct ring *from) {
     }
 }
 
-/* In a full pipe its writer waits, and would write between what is taken out and what is put in. */
+/*
+ * If the pipe is full, a writer is probably blocked on the pipe. That writer's data would arrive between the
+ * drain and the refill, and thus out of order.
+ */
 static bool is_writable(int fd) {
     struct pollfd state = {.fd = fd, .events = POLLOUT};
     return poll(&state, 1, 0) == 1 && (state.revents & POLLOUT) != 0;
@@ -138,9 +154,9 @@ static void push_back_unread(const struct channel *channel, struct reader *unrea
         return;
     struct ring all = {0};
     ring_append(&all, unread->pos, bytes_left(unread));
-    /* Read here, and not there when the reader went. */
+    /* Add the bytes that the deputy had read but the shim had not received when the reader closed. */
     append_ring(&all, &sender->ring, (size_t)(received - sender->base));
-    /* Where it was read from a file it is still there. */
+    /* A regular file still contains the data, so seeking back is enough. */
     if (channel->io.regular) {
         lseek(channel->io.fd, -(off_t)all.length, SEEK_CUR);
         free(all.data);
@@ -149,7 +165,7 @@ static void push_back_unread(const struct channel *channel, struct reader *unrea
     int writing = all.length == 0 ? -1 : reopen_nonblocking(channel->io.fd, FDIO_WRITE);
     int reading = writing < 0 ? -1 : reopen_nonblocking(channel->io.fd, FDIO_READ);
     if (reading >= 0 && is_writable(writing)) {
-        read_all(reading, &all); /* it was behind these */
+        read_all(reading, &all); /* the pipe's current contents belong after the returned bytes */
         write_all(writing, &all);
     }
     if (reading >= 0) close(reading);

@@ -1,34 +1,51 @@
-/* A pipe that several processes write to: each line goes out by one write(2), so that lines do not mix. */
+/*
+ * Special handling of relayed pipes that a migrated process shares with other processes on its home node.
+ * Output is written in whole lines, so that the lines of several writers do not interleave. Unread input is
+ * returned to the pipe. The deputy is the relay at home, and the shim is the relay on the remote node.
+ */
 #pragma once
 #include "lib/frames.h"
 #include "streams/channel.h"
 
-/* Whether lines must be kept whole: others hold the writing end of this pipe at home. */
+/* Returns whether lines must be kept whole, because other processes at home write to the same pipe. */
 static inline bool keeps_lines(const struct channel *channel) {
     return channel->shared && channel->kind == KIND_PIPE && channel->directions == DIRECTION_OUT;
 }
 
-/* Copies what is to be sent next, up to `size` bytes: whole lines, or the part of one that the program has
- * written so far. 0: the rest of the line can be read. */
+/*
+ * Copies up to `size` bytes of the next data to send: whole lines, or as much of a line as the program has
+ * written. Returns the length, or 0 if the rest of the line can be read from the pipe first.
+ */
 size_t copy_next_lines(const struct channel *channel, unsigned char *lines, size_t size);
 
-/* Write in pieces that the kernel does not mix with others', each ending with a line where one is in
- * reach. */
+/*
+ * Channel operations that write at most PIPE_BUF bytes at a time, which the kernel writes atomically. Each
+ * write ends at a line boundary if possible.
+ */
 extern const struct channel_operations line_operations;
 
-/* The length of the line that is to be read next from a pipe, if all of it is there; else 0. */
+/*
+ * Returns the length of the next line in the pipe without consuming the line, or 0 if no complete line is
+ * available.
+ */
 size_t peek_line_length(const struct channel *channel);
 
-/* What a program that is gone has not read of an input that others at home read too goes back to them:
- * from the shim by the HUP that tells of the end, from the deputy into the pipe. */
+/*
+ * Return of unread shared input. When the migrated process closes the pipe, the shim sends the unread bytes
+ * in the HUP frame, and the deputy writes them back into the original pipe.
+ */
 
-/* At the shim, before the writing end is closed: keeps what the body's reader has left in the pipe, and
- * what was not written yet. */
+/*
+ * Saves the input that the reader left in a shared pipe, followed by the input not yet written to the pipe.
+ * The shim calls this function before closing the writing end.
+ */
 void collect_unread(struct channel *channel);
 
-/* Says that this end's reader is gone, and what it has left. */
+/* Queues a HUP frame, which reports that the local reader has closed and carries any unread input. */
 void send_hup(const struct channel *channel, struct connection *connection);
 
-/* The reader at the other end is gone. `left` says how far it had come, and what of that was not read: a
- * deputy puts it back. */
+/*
+ * Handles a HUP frame: the peer's reader has closed. `unread` holds the peer's received offset and the unread
+ * bytes, which a deputy returns to a shared pipe.
+ */
 void apply_hup(struct channel *channel, struct reader *unread);

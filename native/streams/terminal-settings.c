@@ -1,4 +1,8 @@
-/* Terminal settings as the kernel has them, the only form that travels. */
+/*
+ * Terminal settings and the TTY frames that carry them between the deputy (at the real terminal on the home
+ * node) and the shim (at the pty of the migrated process). The settings always travel in the kernel's termios
+ * layout.
+ */
 #include "streams/terminal-settings.h"
 
 #include "lib/frames.h"

@@ -1,5 +1,8 @@
-/* TLS 1.3 over a non-blocking socket: both sides have certificates, and the peer's common name is checked, or
- * both know a token. */
+/*
+ * TLS 1.3 over non-blocking sockets, for the C programs that connect two nodes. Two kinds of authentication
+ * are supported: mutual certificates with a check of the peer's common name (krg-pages), and a shared token
+ * used as a pre-shared key (krg-homefs and krg-netproxy).
+ */
 #include "tls/tls.h"
 
 #include "lib/byte-queue.h"
@@ -15,9 +18,9 @@
 #include <stdio.h>
 #include <string.h>
 
-/* AES first: it is what processors have instructions for. */
+/* AES comes first, because CPUs accelerate it in hardware. */
 static const char CIPHERS[] = "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256";
-/* One recv(2) for many records, and one send(2). */
+/* Large buffers let one recv(2) or send(2) carry many TLS records. */
 enum { READ_AHEAD_BYTES = 1 << 18, WRITE_BUFFER_BYTES = 1 << 17 };
 
 static __thread char reason[256];
@@ -63,7 +66,7 @@ static bool load_credentials(SSL_CTX *context, const struct credentials *credent
 }
 
 static SSL_CTX *make_context(bool server, const char *ciphers) {
-    /* What the machine's openssl.cnf says is not for us. */
+    /* Ignore the machine's openssl.cnf. */
     OPENSSL_init_ssl(OPENSSL_INIT_NO_LOAD_CONFIG, NULL);
     SSL_CTX *context = SSL_CTX_new(server ? TLS_server_method() : TLS_client_method());
     if (context == NULL) kill_self();
@@ -83,7 +86,7 @@ SSL_CTX *tls_context(const struct credentials *credentials, bool server) {
     return load_credentials(context, credentials) ? context : NULL;
 }
 
-/* The token as what RFC 8446 calls an external PSK. */
+/* Wraps the token as an external pre-shared key (RFC 8446). */
 static SSL_SESSION *token_session(SSL *session) {
     static const unsigned char AES_128_GCM_SHA256[] = {0x13, 0x01};
     const unsigned char *token = SSL_CTX_get_app_data(SSL_get_SSL_CTX(session));
@@ -115,7 +118,10 @@ static int find_token(SSL *session, const unsigned char *name, size_t length, SS
 SSL_CTX *tls_token_context(const unsigned char *token, bool server) {
     SSL_CTX *context = make_context(server, "TLS_AES_128_GCM_SHA256");
     SSL_CTX_set_app_data(context, (void *)(uintptr_t)token);
-    /* A server asks for no certificate; a client refuses the one of a server that does not know the token. */
+    /*
+     * The server requests no certificate. The client keeps verification on, with no trusted authority, so it
+     * rejects a server that presents a certificate instead of knowing the token.
+     */
     if (server) SSL_CTX_set_verify(context, SSL_VERIFY_NONE, NULL);
     if (server) SSL_CTX_set_psk_find_session_callback(context, find_token);
     else SSL_CTX_set_psk_use_session_callback(context, offer_token);
@@ -137,7 +143,10 @@ SSL *tls_session(SSL_CTX *context, int fd, bool server) {
 
 static bool verify_peer(SSL *session, const char *expected_name) {
     char name[128] = "";
-    /* With the token there are no certificates, and without it there is no way in. */
+    /*
+     * With a token, no certificates are exchanged. OpenSSL reports a pre-shared key handshake as a reused
+     * session, and any other handshake is rejected.
+     */
     if (expected_name == NULL) return SSL_session_reused(session) == 1;
     X509 *certificate = SSL_get1_peer_certificate(session);
     if (certificate == NULL) return false;

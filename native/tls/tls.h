@@ -1,5 +1,7 @@
-/* TLS 1.3 over a non-blocking socket: both sides have certificates, and the peer's common name is checked, or
- * both know a token. */
+/*
+ * TLS 1.3 over non-blocking sockets, for the C programs that connect two nodes. Either both sides have
+ * certificates and the peer's common name is checked, or both sides know a shared token.
+ */
 #pragma once
 #include <openssl/ssl.h>
 #include <stdbool.h>
@@ -7,38 +9,57 @@
 #include <sys/types.h>
 
 struct credentials {
-    const char *ca, *cert, *key; /* files */
-    const char *peer;            /* common name of the other side */
+    const char *ca, *cert, *key; /* paths of PEM files */
+    const char *peer;            /* expected common name of the other side */
 };
 
-/* NULL, with failure() set, when a file is no good. */
+/*
+ * Creates a context for mutual certificate authentication. Returns NULL if a file is unusable, with the
+ * reason in failure().
+ */
 SSL_CTX *tls_context(const struct credentials *credentials, bool server);
 
 enum { TLS_TOKEN_BYTES = 32 };
 
-/* For sides that both know the token, which is not copied; never NULL. */
+/*
+ * Creates a context that authenticates with a shared token of TLS_TOKEN_BYTES. The token is not copied and
+ * must outlive the context. Never returns NULL.
+ */
 SSL_CTX *tls_token_context(const unsigned char *token, bool server);
 
-/* What both ends want of a TCP connection: no delay, and an end when the other side is silent. */
+/* Sets TCP_NODELAY, and enables keepalives so that the connection fails after 8 s without a response. */
 void tune_socket(int fd);
 
-/* A session over `fd` that has not shaken hands yet; never NULL. */
+/*
+ * Creates a session on `fd`, which stays owned by the caller. Call tls_handshake() next. Never returns NULL.
+ */
 SSL *tls_session(SSL_CTX *context, int fd, bool server);
 
 enum tls_result { TLS_DONE, TLS_AGAIN, TLS_BROKEN };
 
-/* Goes on with the handshake; TLS_BROKEN also when the peer is somebody else than `peer` (NULL: whoever knows
- * the token). `events` is what to poll for next. */
+/*
+ * Advances the handshake. `peer` is the expected common name, or NULL for token authentication. On TLS_AGAIN,
+ * `*events` holds the poll(2) events to wait for. Returns TLS_BROKEN if the handshake fails or the peer has
+ * another identity.
+ */
 enum tls_result tls_handshake(SSL *session, const char *peer, short *events);
 
-/* As read(2) and write(2) of a non-blocking descriptor: 0 when nothing can be done now, -1 when the
- * connection is broken. */
+/*
+ * Reads without blocking. Returns the number of bytes, 0 if no data is available now, or -1 if the connection
+ * is closed or broken.
+ */
 ssize_t tls_read(SSL *session, void *buffer, size_t size);
+/*
+ * Writes without blocking, into a buffer that tls_flush() sends. Returns the number of bytes accepted, 0 if
+ * none can be accepted now, or -1 if the connection is broken.
+ */
 ssize_t tls_write(SSL *session, const void *buffer, size_t size);
 
-/* What is written is gathered: sends what is left of it. 1: nothing is left, 0: not all can be sent now,
- * -1: the connection is broken. */
+/*
+ * Sends the buffered output. Returns 1 if all of it was sent, 0 if some remains because the socket is full,
+ * or -1 if the connection is broken.
+ */
 int tls_flush(SSL *session);
 
-/* Why the last of these failed. */
+/* Returns the reason for the last failure of a tls_ function in this thread. */
 const char *tls_last_error(void);

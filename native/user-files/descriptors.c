@@ -1,4 +1,7 @@
-/* What a process has open: /proc says what never waits, stat(2) the rest, which a file system may let wait.
+/*
+ * The `descriptors` query of krg-user-files, with which the agent lists the open files of processes, for
+ * example before a migration. Most data comes from /proc, which never blocks. The rest comes from stat(2),
+ * which can hang on an unresponsive file system.
  */
 #include "lib/errors.h"
 #include "lib/linux-calls.h"
@@ -38,13 +41,13 @@ static void add_mount(struct mount_set *mounts, long id) {
     if (mounts->count < MAX_MOUNTS) mounts->ids[mounts->count++] = id;
 }
 
-/* The number behind a name in fdinfo; -1: it is not there. */
+/* Returns the value of a numeric fdinfo field, or -1 if the field is missing. */
 static long read_fdinfo_number(const char *info, const char *name, int base) {
     const char *line = strstr(info, name);
     return line == NULL ? -1 : strtol(line + strlen(name), NULL, base);
 }
 
-/* Kinds of the locks with commas between them, "-" for none. */
+/* Prints the kinds of the locks in fdinfo, separated by commas, or "-" if there are no locks. */
 static void print_lock_kinds(const char *info) {
     char kind[16];
     int count = 0;
@@ -53,7 +56,10 @@ static void print_lock_kinds(const char *info) {
     if (count == 0) putchar('-');
 }
 
-/* Before a file system is asked for the first time it is named, so that the agent knows which is silent. */
+/*
+ * Prints a mount's ID before the first access to the mount, so that the agent knows which mount is to blame
+ * if this process hangs. Returns false for a mount that is known to be unresponsive.
+ */
 static bool announce_mount(const struct mount_set *unresponsive, struct mount_set *announced, long mount) {
     if (contains_mount(unresponsive, mount)) return false;
     if (contains_mount(announced, mount)) return true;
@@ -71,12 +77,18 @@ bool become_owner(const struct stat *process) {
     uid_t uid = process->st_uid;
     return syscall(SYS_setgroups, 0, NULL) == 0 && syscall(SYS_setresgid, gid, gid, gid) == 0 &&
            prctl(PR_SET_KEEPCAPS, 1) == 0 && syscall(SYS_setresuid, -1, uid, -1) == 0 &&
-           /* Taken away by the change of rights; he can stop this process only after the next one. */
+           /*
+            * A credential change clears the parent-death signal, so set it again. The user can stop this
+            * process only after the next call, which changes the real UID.
+            */
            prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && syscall(SYS_setresuid, uid, uid, uid) == 0 &&
            syscall(SYS_capset, &head, sets) == 0;
 }
 
-/* Who looks with a user's rights is a child, which ends: its user can send it signals. Returns an errno. */
+/*
+ * Runs stat(2) with the credentials of the owner of `pid`. Uses a short-lived child, because the user can
+ * signal a process with those credentials. Returns 0 or an errno.
+ */
 static int stat_as_owner(long pid, const char *path, struct stat *file_stat) {
     char proc_path[64];
     struct stat process;
@@ -85,7 +97,7 @@ static int stat_as_owner(long pid, const char *path, struct stat *file_stat) {
     if (stat(proc_path, &process) != 0 || pipe(pipe_fds) != 0) return errno;
     pid_t child = fork();
     if (child == 0) {
-        int found = open(path, O_PATH | O_CLOEXEC); /* before: the way there may be root's */
+        int found = open(path, O_PATH | O_CLOEXEC); /* before dropping root, which the path may require */
         int error = found < 0                                           ? errno
                     : !become_owner(&process)                           ? EACCES
                     : fstatat(found, "", file_stat, AT_EMPTY_PATH) != 0 ? errno
@@ -101,8 +113,10 @@ static int stat_as_owner(long pid, const char *path, struct stat *file_stat) {
     return child > 0 && WIFEXITED(status) && WEXITSTATUS(status) != 0 ? WEXITSTATUS(status) : EACCES;
 }
 
-/* A socket has no file system that could let who asks wait, and no path to walk: of a thousand connections a
- * copy tells in half the time. False: there is none. */
+/*
+ * Fast path for sockets, which have no path to resolve and no file system that could block. Inspecting a copy
+ * of the descriptor halves the time for a thousand connections. Returns false if no socket could be copied.
+ */
 static bool print_socket(int process, const char *name, const char *link) {
     struct socket_summary socket;
     struct stat file_stat;
@@ -126,20 +140,23 @@ static void print_descriptor(long pid, int process, const char *name, const stru
     snprintf(path, sizeof path, "/proc/%ld/fd/%.12s", pid, name);
     snprintf(file, sizeof file, "fdinfo/%.12s", name);
     ssize_t length = readlink(path, link, sizeof link - 1);
-    if (length < 0) return; /* closed meanwhile */
+    if (length < 0) return; /* closed in the meantime */
     link[length] = '\0';
     if (strncmp(link, "socket:", strlen("socket:")) == 0 && print_socket(process, name, link)) return;
     if (read_proc((pid_t)pid, file, info, sizeof info) < 0) return;
     long mount = read_fdinfo_number(info, "mnt_id:", 10);
-    int error = 0; /* pipes, sockets and the like are the kernel's own, and have no "/" */
+    int error = 0; /* links without a leading "/" are kernel objects such as pipes, and cannot block */
     if (link[0] == '/' && !announce_mount(unresponsive, announced, mount)) error = ETIMEDOUT;
     else if (stat(path, &file_stat) != 0) error = errno;
-    /* Some file systems let their user in and nobody else, as with NFS and root_squash. */
+    /* Some file systems admit only the user, such as NFS with root_squash. */
     if (error == EACCES && geteuid() == 0) error = stat_as_owner(pid, path, &file_stat);
     if (error == ENOENT || error == ESRCH) return;
-    /* Who is about to end is root's already, and his user may not look at him any more. */
+    /* The /proc entries of an exiting process already belong to root, so the user can no longer read them. */
     if (error == EACCES && readlink(path, info, 1) < 0) return;
-    /* The place after the size: who writes at the end meanwhile would seem to write into the middle. */
+    /*
+     * Read the offset after the size. Otherwise a process that is appending would appear to write into the
+     * middle of the file.
+     */
     if (S_ISREG(file_stat.st_mode) && read_proc((pid_t)pid, file, info, sizeof info) < 0) return;
     long offset = read_fdinfo_number(info, "pos:", 10);
     printf("%s %d %ld %ld %ld %ld ", name, error, offset, read_fdinfo_number(info, "flags:", 8), mount,
@@ -157,7 +174,7 @@ static DIR *open_descriptors(long pid) {
     return opendir(path);
 }
 
-/* At most `most`: who has more shall not be looked at. */
+/* Counts the process's descriptors, but stops at `max`, because a process with more is not inspected. */
 static long count_descriptors(long pid, long max) {
     long count = 0;
     DIR *descriptors = open_descriptors(pid);
@@ -167,8 +184,11 @@ static long count_descriptors(long pid, long max) {
     return count;
 }
 
-/* Its `/` is a file system that serves nobody else, root included (native/homefs). Where its user may not
- * look at it, as before its program begins, root does all the same. */
+/*
+ * Whether the process's root directory is a homefs mount (native/homefs), which admits only the user and not
+ * even root. Returns false while the user may not inspect the process, as before its program has started;
+ * root then inspects the process anyway.
+ */
 static bool is_in_private_sandbox(long pid, struct stat *process) {
     char path[64];
     struct stat found;
@@ -201,10 +221,13 @@ static void print_process_as_owner(long pid, const struct mount_set *unresponsiv
     }
 }
 
-/* "MOST PID PID...", then the mounts that are known to be silent. "many" is all that is said of more than
- * MOST descriptors. */
+/*
+ * The arguments are "MAX PID PID...", followed by the IDs of the mounts that are known to be unresponsive.
+ * The reply is "of PID" and one string per descriptor for each process, or only "many" if the processes have
+ * more than MAX descriptors.
+ */
 void query_descriptors(void) {
-    static char *processes; /* the next word takes the place of this one */
+    static char *processes; /* a copy, because next_arg() reuses its buffer */
     struct mount_set unresponsive = {0}, announced = {0};
     const char *arg = next_arg();
     free(processes);

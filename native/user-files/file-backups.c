@@ -1,5 +1,9 @@
-/* Copies of what a program has open to write to when it is saved: by the time it is begun again that may have
- * another name, or be gone, as temporary files are, or have been written over. */
+/*
+ * Commands of krg-user-files that back up the files that a process has open for writing at a checkpoint. By
+ * the time of a restart, such a file may have been renamed, overwritten or deleted, as temporary files often
+ * are. The backups are in a directory owned by root; the user's files are accessed with the user's
+ * credentials.
+ */
 #include "lib/errors.h"
 #include "lib/truncate-file.h"
 #include "user-files/temp-files.h"
@@ -16,7 +20,9 @@
 
 enum { MAX_FILES = 64, MAX_BYTES = 16 << 20 };
 
-/* In the directory, which is root's; before this process becomes the user. */
+/*
+ * Opens one backup file per entry of `files`. Call before dropping privileges, because root owns `directory`.
+ */
 static void open_copies(const char *directory, int flags, int *copies, char *const *files) {
     char name[32];
     int directory_fd = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -39,7 +45,8 @@ void back_up_files(char *user, const char *directory, char *const *files) {
     int copies[MAX_FILES];
     char path[PATH_MAX];
     const char *missing_path = NULL;
-    snprintf(path, sizeof path, "%s/temporary/files", directory); /* agent/checkpoint/temporary-files.ts */
+    /* Written by agent/checkpoint/temporary-files.ts. */
+    snprintf(path, sizeof path, "%s/temporary/files", directory);
     int archive = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
     open_copies(directory, O_WRONLY | O_CREAT | O_TRUNC, copies, files);
     drop_to_user(user);
@@ -47,11 +54,17 @@ void back_up_files(char *user, const char *directory, char *const *files) {
         struct stat file_stat;
         int file = open_expected_file(files[i], O_RDONLY, 0, &file_stat);
         if (file < 0 && errno == ENOENT) {
-            /* Else a program whose temporary files come and go all the time would hardly ever be saved. */
+            /*
+             * Fall back to the archive of temporary files. Otherwise a process that constantly creates and
+             * deletes temporary files could hardly ever be checkpointed.
+             */
             if (extract_temp_file(archive, files[i], copies[i]) && fsync(copies[i]) == 0) continue;
             missing_path = files[i];
         }
-        /* An empty one is none, if there was something in the file. */
+        /*
+         * On failure, leave the backup empty. For a file that had contents, an empty backup counts as
+         * missing.
+         */
         if (copies[i] >= 0 &&
             (file < 0 || file_stat.st_size > MAX_BYTES || !copy_contents(file, copies[i]) ||
              fsync(copies[i]) != 0) &&
@@ -62,7 +75,9 @@ void back_up_files(char *user, const char *directory, char *const *files) {
     if (missing_path != NULL) die(EXIT_REFUSED, "%s disappeared before it could be copied", missing_path);
 }
 
-/* A copy of what somebody is writing to is torn: all are locked, and looked at again when the last is copied.
+/*
+ * A copy of a file that another process is writing would be inconsistent. All files are therefore locked
+ * first, and are checked for changes after the last copy.
  */
 void snapshot_files(char *user, const char *directory, char *const *files) {
     static struct {
@@ -109,7 +124,7 @@ void recreate_files(char *user, const char *directory, char *const *files) {
         if (*at != ':' || min_size < 0) die(EXIT_USAGE, "%s: expected MODE:SIZE:FILE", files[i]);
         if (copies[i] < 0 || fstat(copies[i], &backup_stat) != 0 || backup_stat.st_size < min_size) continue;
         int file = open_expected_file(at + 1, O_WRONLY | O_CREAT | O_EXCL, mode,
-                                      &created_stat); /* not if it is there */
+                                      &created_stat); /* never overwrites an existing file */
         if (file >= 0 && !copy_contents(copies[i], file)) warn("cannot recreate %s: %m", at + 1);
         if (file >= 0) close(file);
     }

@@ -1,5 +1,10 @@
-/* Which files a saved program knows of, by its images: they have its memory, and the paths of what it has
- * open. A name that was made up for a temporary file is in no other program. */
+/*
+ * Searches the CRIU images of a checkpoint for file paths, to find out which temporary files belong to the
+ * checkpointed job. Used by temp-restore.c in krg-user-files. The images contain the job's memory and the
+ * paths of its open files, and a generated temporary name occurs in no other program.
+ *
+ * A "series" is a set of numbered files such as part-1 and part-2, whose common "stem" is "part-".
+ */
 #include "lib/errors.h"
 #include "user-files/temp-files.h"
 
@@ -13,8 +18,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* So long a name is the beginning of no other by chance. A number that may be a PID of the cluster
- * (proto/pid.ts), or a time, counts nothing. */
+/*
+ * A name of at least UNIQUE_BYTES is not a prefix of another name by chance. A number of at least
+ * MIN_CLUSTER_PID may be a cluster-wide PID (proto/pid.ts) or a timestamp, and does not indicate a series.
+ */
 enum { UNIQUE_BYTES = 8, MIN_STEM_BYTES = 2, MIN_CLUSTER_PID = 1 << 16, MAX_DIRECTORIES = 16 };
 
 struct text {
@@ -24,12 +31,12 @@ struct text {
 
 static struct name {
     struct text text;
-    bool is_stem; /* what stands before the number in the names of a series */
+    bool is_stem; /* the text is a series' stem, not a full name */
     bool is_found;
 } names[2 * MAX_TEMP_FILES];
 static size_t name_count;
-static bool has_length[2][NAME_MAX + 1];         /* by is_stem */
-static struct text directories[MAX_DIRECTORIES]; /* with the slash behind */
+static bool has_length[2][NAME_MAX + 1];         /* indexed by is_stem and length */
+static struct text directories[MAX_DIRECTORIES]; /* each with a trailing slash */
 static size_t directory_count;
 
 static struct name name_of(const char *path) {
@@ -37,7 +44,7 @@ static struct name name_of(const char *path) {
     return (struct name){.text = {name, strnlen(name, NAME_MAX)}};
 }
 
-/* Of length 0 where it is of no series. */
+/* Returns the stem of the path's last component. The length is 0 if the name is not part of a series. */
 static struct name stem_of(const char *path) {
     const char *name = strrchr(path, '/') + 1;
     size_t length = strcspn(name, "0123456789"), digits = strspn(name + length, "0123456789");
@@ -69,7 +76,7 @@ static int compare_names(const void *left, const void *right) {
     return memcmp(first->text.at, second->text.at, first->text.length);
 }
 
-/* Of several that are the same it is always the same one. */
+/* Among duplicates, the search always returns the same entry. */
 static struct name *find_name(struct name name) {
     return bsearch(&name, names, name_count, sizeof *names, compare_names);
 }
@@ -92,7 +99,10 @@ static void mark_found(struct name name) {
     if (found != NULL) found->is_found = true;
 }
 
-/* What follows the name of a directory. Not all languages have a NUL behind a name. */
+/*
+ * Marks the names that match the text after a directory path. Tries every length, because not all languages
+ * terminate strings with a NUL.
+ */
 static void match_names(const char *at, const char *end) {
     while (at < end && *at == '/') at++;
     for (size_t length = 1; length <= NAME_MAX && at + length < end; length++) {
@@ -117,7 +127,7 @@ static void search_file(int fd) {
     munmap(text, (size_t)file.st_size);
 }
 
-/* Those of earlier rounds lie below. */
+/* Searches all .img files. Subdirectories hold the images of earlier rounds and are searched too. */
 static void search_directory(int images, bool is_subdirectory) {
     DIR *directory = fdopendir(images);
     for (const struct dirent *at; directory != NULL && (at = readdir(directory)) != NULL;) {

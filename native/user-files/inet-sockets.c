@@ -1,5 +1,8 @@
-/* Sockets of TCP and UDP, asked one by one through copies: the tables in /proc/net are those of all network
- * namespaces, and take as long as the machine is large. */
+/*
+ * Describes TCP and UDP sockets for the `descriptors` query of krg-user-files. Each socket is queried through
+ * a copy of its descriptor. The tables in /proc/net are avoided because reading them walks the sockets of all
+ * network namespaces, which takes longer the larger the machine is.
+ */
 #include "user-files/user-files.h"
 
 #include <arpa/inet.h>
@@ -10,12 +13,16 @@
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 
-/* socket(7)'s SO_PEERNAME. Unlike getpeername(2) it also tells whom one is connecting to, and it wants to be
- * asked for no more than there is. */
+/*
+ * SO_PEERNAME. Unlike getpeername(2), this option also works while a socket is still connecting. The
+ * requested length must not exceed the size of the address.
+ */
 enum { PEER_NAME = 28 };
 
-/* What has gone over a connection. A short message costs the way home, which it takes elsewhere, as much as
- * many bytes do. */
+/*
+ * Returns the bytes transferred over a connection, plus a penalty per small segment. After a migration, all
+ * traffic passes through the home node, where a short message costs as much as many bytes of bulk data.
+ */
 static long weighted_traffic_bytes(const struct tcp_info *info) {
     enum { FULL_SEGMENT_BYTES = 1000, SMALL_SEGMENT_COST_BYTES = 24000 };
     long bytes = (long)(info->tcpi_bytes_acked + info->tcpi_bytes_received);
@@ -24,7 +31,7 @@ static long weighted_traffic_bytes(const struct tcp_info *info) {
     return bytes + (small_segments > 0 ? small_segments * SMALL_SEGMENT_COST_BYTES : 0);
 }
 
-/* "10.0.0.1:80" or "[fd00::1]:80". */
+/* Formats an address as "10.0.0.1:80" or "[fd00::1]:80". */
 static void format_address(const struct sockaddr_storage *socket_address, char *text, size_t size) {
     const struct sockaddr_in *ipv4 = (const void *)socket_address;
     const struct sockaddr_in6 *ipv6 = (const void *)socket_address;
@@ -35,7 +42,7 @@ static void format_address(const struct sockaddr_storage *socket_address, char *
     snprintf(text, size, is_ipv6 ? "[%s]:%u" : "%s:%u", address, ntohs(ipv4->sin_port));
 }
 
-/* Says nothing of one that has no port. */
+/* Fills in `summary->text`, but only if the socket is bound to a port. */
 static void describe_socket(int fd, const char *protocol, int state, struct socket_summary *summary) {
     struct sockaddr_storage local_address = {0}, remote_address = {0};
     socklen_t size = sizeof local_address;

@@ -1,8 +1,12 @@
-/* LMDB's databases that a program has open when it leaves home. Whoever has one open has a lock for reading
- * on the first byte of its lock file, and a process with a reader one for writing on the byte of its number
- * (mdb_env_setup_locks, mdb_reader_pid). These belong to a process: no other can take them over without a
- * moment in which somebody would take the database for unused. So they become locks of its open file, which
- * have copies. */
+/*
+ * Commands of krg-user-files that convert LMDB's locks when a process migrates away from its home node.
+ *
+ * Every process with an open database read-locks the first byte of the lock file. A process with a reader
+ * also write-locks the byte whose offset is its PID (mdb_env_setup_locks, mdb_reader_pid). These POSIX locks
+ * belong to the process. No other process could take them over without a gap, during which LMDB would
+ * consider the database unused. The locks are therefore converted to open file description (OFD) locks, which
+ * can be passed on by copying the descriptor.
+ */
 #include "lib/errors.h"
 #include "lib/traced-process.h"
 #include "user-files/user-files.h"
@@ -17,16 +21,19 @@
 #include <unistd.h>
 
 enum { MAX_ENVIRONMENTS = 256, DEADLINE_SECONDS = 2 };
-/* Where LMDB locks nothing: tells who has it open while somebody else has the first byte. */
+/*
+ * An offset at which LMDB locks nothing. A read lock here marks a descriptor as having the database open,
+ * even though another descriptor holds the lock on the first byte.
+ */
 static const off_t OPEN_MARKER_OFFSET = 1LL << 40;
 
-/* fcntl, its result into rbx, then pause(2) for ever. */
+/* x86-64 code that makes the prepared fcntl call, stores the result in rbx, and then loops in pause(2). */
 static const unsigned char FCNTL_CODE[] = {0x0f, 0x05, 0x48, 0x89, 0xc3, 0xb8, SYS_pause,
                                            0,    0,    0,    0x0f, 0x05, 0xeb, 0xf7};
 
 struct lmdb_descriptor {
-    pid_t pid, outer_pid; /* as the program knows itself, and here */
-    int number, fd;       /* its descriptor, and a copy */
+    pid_t pid, outer_pid; /* the PID that the process sees, and the PID in this namespace */
+    int number, fd;       /* the process's descriptor number, and a local copy */
 };
 
 static void on_alarm(int signal_number) {
@@ -49,7 +56,7 @@ static bool inject_fcntl(const struct tracee *tracee, int memory, const struct l
     bool ignored, ok = patch_code(memory, descriptor->outer_pid, FCNTL_CODE, sizeof FCNTL_CODE, &code) &&
                        reserve_data_patch(memory, descriptor->outer_pid, sizeof *range, &data) &&
                        write_patch(memory, &data, range);
-    registers.orig_rax = ~0ULL; /* the call that it is in is not begun again here */
+    registers.orig_rax = ~0ULL; /* prevents a restart of the interrupted system call */
     registers.rip = code.address;
     registers.rax = SYS_fcntl;
     registers.rdi = (unsigned long)descriptor->number;
@@ -64,7 +71,10 @@ static bool inject_fcntl(const struct tracee *tracee, int memory, const struct l
     return ok;
 }
 
-/* Only the process itself can change its own locks: it is stopped, and does so. */
+/*
+ * Only a process itself can change its POSIX locks, so this stops the process with ptrace and injects the
+ * fcntl call.
+ */
 static bool set_process_lock(const struct lmdb_descriptor *descriptor, short type, off_t offset) {
     const struct flock range = byte_at(type, offset);
     struct tracee tracee;
@@ -89,7 +99,10 @@ static void restore_shared_locks(const struct lmdb_descriptor *descriptors, int 
     set_ofd_lock(descriptors, F_UNLCK, 0);
 }
 
-/* The first has it for all of them. At no time has nobody a lock on the first byte. */
+/*
+ * Replaces the processes' read locks with one OFD write lock, which the first descriptor holds for all of
+ * them. The first byte is never unlocked in between.
+ */
 static void lock_exclusively(const struct lmdb_descriptor *descriptors, int count) {
     bool ok = set_ofd_lock(descriptors, F_RDLCK, 0);
     for (int i = 0; i < count; i++) ok = ok && set_process_lock(&descriptors[i], F_UNLCK, 0);
@@ -117,7 +130,10 @@ void set_lmdb_exclusive(bool exclusive, char *const *args) {
         descriptor->fd = copy_descriptor(descriptor->outer_pid, descriptor->number);
         if (descriptor->fd < 0) die(EXIT_REFUSED, "the database's lock file is closed");
     }
-    /* Nothing may end this half-way, and nothing hold it for ever. */
+    /*
+     * Block all signals, so that the conversion is not aborted halfway. Only the SIGALRM timeout may
+     * interrupt a wait.
+     */
     sigfillset(&blocked);
     sigdelset(&blocked, SIGALRM);
     sigprocmask(SIG_SETMASK, &blocked, NULL);

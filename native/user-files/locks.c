@@ -1,5 +1,8 @@
-/* Locks on files that go with a moved program: whose they are, and copies of the descriptors by which they
- * are held. */
+/*
+ * The parts of krg-user-files that transfer file locks during a migration. The locks of a migrated process
+ * are held on its home node by a homefs file server (native/homefs), one server per remote node. A lock stays
+ * held while any copy of its descriptor is open, so locks move between servers as descriptors.
+ */
 #include "lib/lock-copies.h"
 
 #include "lib/errors.h"
@@ -12,7 +15,10 @@
 #include <string.h>
 #include <unistd.h>
 
-/* "PID FD" each: the number that the home has for the locks of this open file, nothing where it has none. */
+/*
+ * For each argument "PID FD", replies with the number that the home's file server has assigned to the locks
+ * of that open file, or with an empty string if there are no locks.
+ */
 void query_lock_numbers(void) {
     for (const char *arg; (arg = next_arg()) != NULL; putchar('\0')) {
         struct flock range = {
@@ -37,7 +43,10 @@ static int fetch_lock_copy(int server, struct lock_copy *lock) {
     return fd;
 }
 
-/* The home's own program will have the same lock for reading, and the room takes it back if none comes. */
+/*
+ * Downgrades the file server's exclusive SQLite locks to read locks, so that a process that migrates home can
+ * take the same read lock. The server upgrades the locks again if the process does not arrive.
+ */
 static void downgrade_database_locks(const char *from, char *const *locks) {
     struct flock range = {.l_type = F_RDLCK, .l_whence = SEEK_SET, .l_start = SQLITE_DMS_OFFSET, .l_len = 1};
     for (int source = connect_file_server(from); *locks != NULL; locks++) {

@@ -1,21 +1,28 @@
 /*
- * krg-user-files: what the agent must know of the files of users, and must not find out by itself.
- *   krg-user-files answer           answers questions from its input, one after the other (files/answer.c)
- *   krg-user-files append PID FD    writes through that open file go to the end of the file from now on,
- * which it says in a line; no longer when it reads one krg-user-files locks TO FROM LOCK...  hands over locks
- * of programs that are moved (files/files.h) krg-user-files take DATABASE..., share DATABASE...  keeps others
- * from one, or not any more (files/files.h) krg-user-files forget PID...    lets frozen copies of processes
- * end unheard (files/files.h) krg-user-files lend TO UNIT SOCKET...         and of a unit that is moved its
- * sockets, krg-user-files leave TO UNIT SOCKET...        when it leaves a host, krg-user-files pass FROM TO
- * UNIT              when it goes on, krg-user-files connect SOCKET LOCAL REMOTE... where it has come,
- *   krg-user-files options SOCKET OPTIONS...      with options,
- *   krg-user-files bring TO UNIT SOCKET...        to services in /run, too;
- *   krg-user-files disconnect SOCKET...           those that lead to a log
- *   krg-user-files cut USER INODE:SIZE:FILE...    cuts files back with the rights of that user
- * (UID:GID:GROUP,...) krg-user-files keep USER DIRECTORY FILE...             copies those of a program that
- * is saved, krg-user-files copy USER DIRECTORY SIZE:FILE...        or stands still for that, and
- *   krg-user-files make USER DIRECTORY MODE:SIZE:FILE...   makes those again that are gone
- *   krg-user-files fetch PID UID GID              reads ranges of files for a program that will need them
+ * krg-user-files: accesses users' files and processes on behalf of the agent (krgd). The agent never does
+ * this itself, because an access can hang or may need the user's credentials. See user-files.h for the
+ * argument formats. USER is UID:GID:GROUP,... and TREE is the root PID of a process tree.
+ *
+ *   answer                             answer queries from standard input (queries.c)
+ *   append PID FD                      set O_APPEND and print "appending"; clear the flag on any input
+ *   locks TO FROM LOCK...              hand over the file locks of migrating processes
+ *   take DATABASE...                   lock an LMDB database exclusively
+ *   share DATABASE...                  allow other processes into the LMDB database again
+ *   forget PID...                      clear the robust futex lists of frozen processes
+ *   lend TO TREE SOCKET...             hand a migrating tree's sockets to krg-netproxy at home
+ *   leave TO TREE SOCKET...            hand over the sockets of a tree that leaves a remote node
+ *   pass FROM TO TREE                  move a tree's sockets from one krg-netproxy to the next
+ *   bring TO TREE SOCKET...            reconnect restored sockets to services in /run
+ *   connect SOCKET LOCAL REMOTE...     reconnect restored network sockets
+ *   options SOCKET OPTIONS...          set the socket options that CRIU does not restore
+ *   disconnect SOCKET...               disconnect syslog sockets
+ *   cut USER INODE:SIZE:FILE...        truncate files
+ *   keep USER DIRECTORY FILE...        back up files for a checkpoint
+ *   copy USER DIRECTORY SIZE:FILE...   snapshot the files of a frozen tree
+ *   make USER DIRECTORY MODE:SIZE:FILE...          recreate missing files from their backups
+ *   save-temporary USER ARCHIVE SINCE ARG...       archive a job's temporary files
+ *   restore-temporary USER ARCHIVE IMAGES          recreate a job's missing temporary files
+ *   fetch PID UID GID                              prefetch file ranges into the page cache
  */
 #include "lib/append-mode.h"
 #include "lib/errors.h"
@@ -44,7 +51,10 @@ static void force_append_mode(const char *pid, const char *number) {
     int fd = copy_descriptor_or_die(pid, number);
     if (!set_append(fd, true)) die(EXIT_REFUSED, "cannot change the file's flags: %s", strerror(errno));
     if (puts("appending") < 0 || fflush(stdout) != 0) die(EXIT_REFUSED, "cannot write to stdout");
-    /* An agent that has died cannot say whether a deputy needs it. */
+    /*
+     * End of input means that the agent died. O_APPEND then stays set, because a deputy (the relay that
+     * replaces a migrated process) may depend on the flag.
+     */
     if (read(STDIN_FILENO, &byte, 1) == 1) set_append(fd, false);
 }
 

@@ -1,5 +1,8 @@
-/* What is there under a name, looked up with the rights of whoever the answer is for. Nothing is opened
- * but regular files, and those only to read how they begin. */
+/*
+ * Path queries of krg-user-files. Looks up paths for the agent with the credentials of the user concerned, so
+ * that the kernel checks the permissions. Lookups use O_PATH. Only regular files are ever opened for reading,
+ * and only to read their first bytes.
+ */
 #include "lib/errors.h"
 #include "lib/root-opened-file.h"
 #include "user-files/user-files.h"
@@ -30,7 +33,7 @@ struct user {
     gid_t groups[MAX_GROUPS];
 };
 
-/* "UID GID GROUP...". */
+/* Parses "UID GID GROUP...". */
 static void parse_user(struct user *user, const char *text) {
     int used;
     if (text == NULL || sscanf(text, "%u %u%n", &user->uid, &user->gid, &used) != 2)
@@ -41,18 +44,26 @@ static void parse_user(struct user *user, const char *text) {
     user->group_count--;
 }
 
-/* For good. All IDs are his: a file system of a user's own (FUSE) asks for more than the one that counts for
- * files. Who is not root looks as himself. */
+/*
+ * Permanently switches to the user; does nothing if this process is not root. All IDs are changed, because a
+ * user's FUSE file system checks more than the file system UID.
+ */
 static bool become_user(const struct user *user) {
     return geteuid() != 0 ||
            (syscall(SYS_setgroups, user->group_count, user->groups) == 0 &&
             setresgid(user->gid, user->gid, user->gid) == 0 &&
             setresuid((uid_t)-1, user->uid, (uid_t)-1) == 0 &&
-            /* Taken away by the change of rights; he can stop this process only after the next one. */
+            /*
+             * A credential change clears the parent-death signal, so set it again. The user can stop this
+             * process only after the next call, which changes the real UID.
+             */
             prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && setresuid(user->uid, user->uid, user->uid) == 0);
 }
 
-/* With a root directory no link leads out of it, nor into another process. */
+/*
+ * Opens `path` with O_PATH. If `root` is a descriptor, links can neither escape that directory nor lead into
+ * another process through /proc.
+ */
 static int open_path(int root, const char *path) {
     struct open_how how = {.flags = O_PATH | O_CLOEXEC,
                            .resolve = root < 0 ? 0 : RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
@@ -74,7 +85,7 @@ static void print_file_head(int path_fd, bool is_regular) {
     putchar('\0');
 }
 
-/* Whether the one who looks may do this with it: R_OK, W_OK or X_OK. */
+/* Whether the current credentials grant R_OK, W_OK or X_OK on the file. */
 static bool has_access(int path_fd, int access_mode) {
     return syscall(SYS_faccessat2, path_fd, "", access_mode, AT_EMPTY_PATH | AT_EACCESS) == 0;
 }
@@ -111,7 +122,9 @@ static void print_files(int root, char *const *names, size_t count, bool for_roo
     }
 }
 
-/* In a process of his own, which he can end. */
+/*
+ * Does the lookups in a child process, because the user can kill a process that has the user's credentials.
+ */
 static void print_files_as_user(const struct user *user, int root, char *const *names, size_t count) {
     int status;
     if (fork_and_wait(&status)) {
@@ -138,19 +151,27 @@ static void query_paths(bool for_root) {
     free(names);
 }
 
-/* A user, a root directory (or "-": links of /proc may be followed), then names; a "+" before one asks for
- * how the file begins, too. */
+/*
+ * The arguments are a user, a root directory, and the paths. A root of "-" uses the real root and allows the
+ * magic links of /proc. A "+" before a path also requests the file's first bytes.
+ */
 void query_files(void) {
     query_paths(false);
 }
 
-/* The same for root, of names that the kernel has told; what others could have exchanged nobody may open. */
+/*
+ * Like query_files(), but for files that root is to reopen for a process, with paths reported by the kernel.
+ * Follows no links. If a user other than root could have replaced a path component, the file is reported as
+ * neither readable nor writable.
+ */
 void query_root_opened_files(void) {
     query_paths(true);
 }
 
-/* The boot id of the kernel that runs here. Nodes of one machine may each have another one mounted over it,
- * but have the same disks; a copy of the mount is without what is mounted on it. */
+/*
+ * Replies with the running kernel's boot ID. Virtual nodes on one machine share their disks, but may each
+ * have a different ID mounted over the file. A non-recursive clone of /proc excludes such mounts.
+ */
 void query_boot_id(void) {
     char id[64] = "";
     while (next_arg() != NULL) continue;

@@ -1,4 +1,7 @@
-/* Reads ranges of files for the kernel alone, which then has them at hand. */
+/*
+ * The `fetch` command of krg-user-files. Reads file ranges through a sandbox's FUSE mount of the home node's
+ * files and discards the data, so that the pages are cached when a migrated process needs them.
+ */
 #include "lib/errors.h"
 #include "user-files/user-files.h"
 
@@ -60,7 +63,10 @@ void prefetch_files(long sandbox_pid, unsigned uid, unsigned gid) {
     snprintf(root, sizeof root, "/proc/%ld/root", sandbox_pid);
     root_fd = open(root, O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (root_fd < 0) die(EXIT_REFUSED, "cannot open %s: %m", root);
-    /* A room answers nobody who has another user or group in any way. */
+    /*
+     * The sandbox's FUSE mount rejects a process unless its real, effective and saved IDs all match the
+     * user's.
+     */
     if (setgroups(0, NULL) != 0 || setresgid(gid, gid, gid) != 0 || setresuid(uid, uid, uid) != 0)
         die(EXIT_REFUSED, "cannot switch to user %u: %m", uid);
     while (count < READERS && pthread_create(&readers[count], NULL, run_prefetch_thread, NULL) == 0) count++;

@@ -1,5 +1,8 @@
-/* Texts of /proc that the kernel takes from a process's memory. Whoever shares that can keep it locked for as
- * long as he likes, and whoever reads waits as long. */
+/*
+ * The `texts` query of krg-user-files, which reads /proc files that the kernel generates from a process's
+ * memory, such as maps. The agent does not read these files itself, because any process that shares the
+ * memory can hold the memory lock indefinitely and block the reader.
+ */
 #include "user-files/user-files.h"
 
 #include "lib/errors.h"
@@ -31,7 +34,7 @@ static void print_file(const char *path, size_t max_bytes) {
     if (file >= 0) close(file);
 }
 
-/* Of maps what has a file or a name of the kernel's behind it, or of that only what is shared. */
+/* Prints the lines of maps that have an inode or a path. If `shared` is set, prints only shared mappings. */
 static void print_mappings(const char *path, size_t max_bytes, bool shared) {
     static char *line;
     static size_t size;
@@ -42,7 +45,7 @@ static void print_mappings(const char *path, size_t max_bytes, bool shared) {
     FILE *file = fopen(path, "re");
     while (file != NULL && (length = getline(&line, &size, file)) > 0 && (size_t)length <= max_bytes) {
         if (sscanf(line, "%*s %4s %*s %*s %lu %n", mode, &inode, &name) != 2) continue;
-        if (inode == 0 && line[name] != '/') continue; /* the first System V memory has the number 0 */
+        if (inode == 0 && line[name] != '/') continue; /* the first System V segment has inode 0 */
         if (shared && mode[3] != 's') continue;
         print_hex(line, (size_t)length);
         max_bytes -= (size_t)length;
@@ -50,7 +53,10 @@ static void print_mappings(const char *path, size_t max_bytes, bool shared) {
     if (file != NULL) fclose(file);
 }
 
-/* "NAME MOST", then process numbers: so many bytes of that file of each, in hexadecimal digits. */
+/*
+ * The arguments are "NAME MAX_BYTES" and then PIDs. For each PID, the reply is "=" and at most MAX_BYTES of
+ * /proc/PID/NAME in hexadecimal. The name "shared" selects the shared mappings from maps.
+ */
 void query_proc_files(void) {
     char name[16] = "", path[64];
     size_t max_bytes = 0;

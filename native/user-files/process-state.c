@@ -1,6 +1,9 @@
-/* What only the process itself has: the settings of its terminals, times in its memory. Its descriptors are
- * copied, since one that is opened anew by way of /proc may be something else by now; its memory may be a
- * file that never answers. */
+/*
+ * Queries of krg-user-files for state inside another process: terminal settings, and timespec values in
+ * memory. Descriptors are copied with pidfd_getfd(2), because reopening one through /proc may yield a
+ * different object. The agent does not read the memory itself, because the memory may map a file whose file
+ * system hangs.
+ */
 #include "lib/linux-calls.h"
 #include "streams/terminal-settings.h"
 #include "user-files/user-files.h"
@@ -11,9 +14,12 @@
 #include <time.h>
 #include <unistd.h>
 
-static const uint32_t EXTPROC_FLAG = 0x10000; /* the shim's, never part of what a program chose */
+/* EXTPROC; set by krg-shim, never part of a program's own settings. */
+static const uint32_t EXTPROC_FLAG = 0x10000;
 
-/* Who asks for one often asks for the next thousand of the same process. Another may have its number by now.
+/*
+ * Caches the pidfd, because callers often copy a thousand descriptors of one process in a row. On ESRCH the
+ * pidfd is reopened, because another process may have the PID by now.
  */
 int copy_descriptor(long pid, long number) {
     static long cached_pid;
@@ -26,7 +32,9 @@ int copy_descriptor(long pid, long number) {
     return pidfd < 0 ? -1 : pidfd_getfd(pidfd, (int)number);
 }
 
-/* "PID FD" each: "ROWS:COLS:XPIXEL:YPIXEL:SETTINGS" as START's tty= has it, nothing of what is no terminal.
+/*
+ * For each argument "PID FD", replies with "ROWS:COLS:XPIXEL:YPIXEL:SETTINGS", the format of `tty=` in the
+ * START frame. The reply is empty if the descriptor is not a terminal.
  */
 void query_terminals(void) {
     for (const char *arg; (arg = next_arg()) != NULL; putchar('\0')) {
@@ -43,7 +51,10 @@ void query_terminals(void) {
     }
 }
 
-/* "PID ADDRESS" each: the milliseconds of the struct timespec there, nothing where there is none. */
+/*
+ * For each argument "PID ADDRESS", replies with the struct timespec at that address in milliseconds. The
+ * reply is empty if the address is unreadable.
+ */
 void query_timespecs(void) {
     for (const char *arg; (arg = next_arg()) != NULL; putchar('\0')) {
         struct timespec time;

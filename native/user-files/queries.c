@@ -1,5 +1,8 @@
-/* Reads questions and sends each to who answers it. Question and answer are strings, each ended by NUL, and
- * an empty one behind the last. */
+/*
+ * The query loop of `krg-user-files answer`, a long-lived helper that makes potentially blocking file system
+ * calls for the agent. Reads queries from standard input and dispatches them by name. Each query and each
+ * reply is a list of NUL-terminated strings, ended by an empty string.
+ */
 #include "lib/errors.h"
 #include "user-files/user-files.h"
 
@@ -57,7 +60,7 @@ bool fork_and_wait(int *status) {
     fflush(stdout);
     pid_t child = fork();
     if (child == 0) {
-        prctl(PR_SET_PDEATHSIG, SIGKILL); /* whoever is taken for hung is ended with it */
+        prctl(PR_SET_PDEATHSIG, SIGKILL); /* if the agent kills a hung parent, the child dies too */
         return true;
     }
     *status = -1;
@@ -65,8 +68,10 @@ bool fork_and_wait(int *status) {
     return false;
 }
 
-/* Of a command of krg-user-files, each word behind a "=", for it may be empty: what the command says, and "0"
- * if it has done its work. */
+/*
+ * The `run` query: executes a command line of krg-user-files in a child. Each argument has a "=" prefix,
+ * because an empty string would end the query. The reply is the command's output, followed by "0" on success.
+ */
 static void query_run_command(void) {
     size_t count;
     int status;
@@ -90,7 +95,7 @@ static void handle_query(const char *name) {
 }
 
 void serve_queries(void) {
-    setpriority(PRIO_PROCESS, 0, -20); /* the agent waits, and takes who is late for hung */
+    setpriority(PRIO_PROCESS, 0, -20); /* the agent is waiting, and treats a late reply as a hang */
     for (const char *name; (name = next_arg()) != NULL;) {
         handle_query(name);
         putchar('\0');

@@ -1,4 +1,7 @@
-/* What processes have used of the files that are mapped into their memory. */
+/*
+ * The `resident` query of krg-user-files. Lists the ranges of mapped files that processes have in memory, so
+ * that the target of a migration can prefetch those ranges (prefetch.c).
+ */
 #include "user-files/user-files.h"
 
 #include <fcntl.h>
@@ -12,17 +15,17 @@
 
 enum {
     PAGE_BYTES = 4096,
-    BATCH_PAGES = 8192,           /* pages */
-    MAX_PAGES = 1 << 20,          /* that are looked at, 4 GiB */
-    MAX_RANGES = 4096,            /* that are told */
-    GAP_BYTES = 128 << 10,        /* not worth a question of their own */
-    MAX_OUTPUT_BYTES = 256 << 10, /* bytes of text */
+    BATCH_PAGES = 8192,           /* pagemap entries per read */
+    MAX_PAGES = 1 << 20,          /* pages scanned per query: 4 GiB */
+    MAX_RANGES = 4096,            /* ranges collected per query */
+    GAP_BYTES = 128 << 10,        /* smaller gaps are not worth a separate read */
+    MAX_OUTPUT_BYTES = 256 << 10, /* limits the total length of the paths in the reply */
 };
-static const uint64_t PRESENT = 1ULL << 63; /* proc_pid_pagemap(5) */
+static const uint64_t PRESENT = 1ULL << 63; /* see proc_pid_pagemap(5) */
 
 struct range {
     char *path;
-    unsigned long begin, end; /* in the file */
+    unsigned long begin, end; /* file offsets */
 };
 static struct range ranges[MAX_RANGES];
 static size_t range_count, pages_left;
@@ -38,7 +41,9 @@ static void add_range(const char *path, unsigned long begin, unsigned long end) 
     if (copy != NULL) ranges[range_count++] = (struct range){copy, begin, end};
 }
 
-/* Also pages that are its own since it wrote to them: the kernel reads the file's before they are restored.
+/*
+ * Collects the present pages of one mapping. Includes pages that were copied on write, because the kernel
+ * reads the file's page before the restore overwrites the page.
  */
 static void scan_pages(int pagemap, const char *path, unsigned long from, unsigned long to,
                        unsigned long offset) {
@@ -75,7 +80,10 @@ static void scan_process(long pid) {
         if (sscanf(line, "%lx-%lx %4s %lx %*s %lu %n", &from, &to, mode, &offset, &inode, &path_offset) != 5)
             continue;
         line[strcspn(line, "\n")] = '\0';
-        /* What is written through a shared mapping no other node hears of: it must not have it before. */
+        /*
+         * Skip shared mappings. Writes through them cause no cache invalidation on other nodes, so a
+         * prefetched page could go stale.
+         */
         if (mode[3] != 's' && inode != 0 && line[path_offset] == '/')
             scan_pages(pagemap, line + path_offset, from, to, offset);
     }
@@ -89,7 +97,10 @@ static int compare_ranges(const void *left, const void *right) {
     return path_order != 0 ? path_order : first->begin < second->begin ? -1 : first->begin > second->begin;
 }
 
-/* Process numbers: "OFFSET LENGTH PATH" for each range that one of them has in memory, once for all. */
+/*
+ * The arguments are PIDs. The reply has one "OFFSET LENGTH PATH" per file range that any of the processes has
+ * in memory, with overlapping ranges merged.
+ */
 void query_resident_ranges(void) {
     range_count = 0;
     pages_left = MAX_PAGES;

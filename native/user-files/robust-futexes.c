@@ -1,5 +1,8 @@
-/* Locks in memory that processes share, of which the kernel tells the others when their holder ends
- * (set_robust_list(2)). The copy of a program that lives on elsewhere must end without that. */
+/*
+ * The `forget` command of krg-user-files, which clears the robust futex lists of frozen processes. When a
+ * thread exits, the kernel marks its robust mutexes in shared memory as abandoned (set_robust_list(2)). That
+ * must not happen when a migration kills the old copy of a process that continues elsewhere.
+ */
 #include "lib/text-files.h"
 #include "user-files/user-files.h"
 
@@ -20,7 +23,7 @@ static void clear_robust_list(int memory, long tid) {
     empty.list.next = &head->list;
     empty.list_op_pending = NULL;
     if (pwrite(memory, &empty, sizeof empty, at) < 0)
-        return; /* it was not there to be read by the kernel either */
+        return; /* the kernel cannot access the list either */
 }
 
 void clear_robust_lists(char *const *processes) {

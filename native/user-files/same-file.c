@@ -1,4 +1,7 @@
-/* Which descriptors of several processes are one open file. */
+/*
+ * The `same` query of krg-user-files. Uses kcmp(2) to tell the agent which descriptors, across several
+ * processes, refer to the same open file description.
+ */
 #include "lib/errors.h"
 #include "user-files/user-files.h"
 
@@ -16,7 +19,7 @@ enum { SAME = 0, LESS = 1 };
 struct descriptor {
     long pid;
     unsigned long number;
-    int index; /* in its group */
+    int index; /* position within the query's group */
     bool is_open;
 };
 
@@ -27,8 +30,10 @@ static long compare_open_files(const struct descriptor *first, const struct desc
     return ordering;
 }
 
-/* By the kernel's own order of open files: comparing each with each takes minutes for some ten thousand.
- * A process that has ended holds nothing. */
+/*
+ * Sorts by the kernel's ordering of open files, because pairwise comparison takes minutes for tens of
+ * thousands of descriptors. Descriptors that are gone, as in an exited process, sort last.
+ */
 static int compare_for_sort(const void *left, const void *right) {
     const struct descriptor *first = left, *second = right;
     long ordering = first->is_open && second->is_open ? compare_open_files(first, second) : SAME;
@@ -51,7 +56,10 @@ static void print_first_matches(struct descriptor *descriptors, int count) {
     free(first);
 }
 
-/* Of each group "PID FD PID FD ...": for every descriptor the index of the first with the same open file. */
+/*
+ * Each argument is a group "PID FD PID FD ...". For every descriptor in a group, the reply gives the index of
+ * the first descriptor with the same open file description.
+ */
 void query_same_files(void) {
     static struct descriptor *descriptors;
     static int capacity;

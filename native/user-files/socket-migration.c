@@ -1,4 +1,8 @@
-/* Sockets of programs that are moved, where their connections and ports are kept at home by krg-netproxy. */
+/*
+ * Commands of krg-user-files that migrate sockets. The connections and ports of a migrated process tree stay
+ * on its home node, where krg-netproxy keeps the original sockets and relays the traffic. These commands hand
+ * sockets to krg-netproxy, and reconnect the sockets that CRIU has recreated on the target node.
+ */
 #include "lib/migrated-socket.h"
 #include "lib/reset-socket.h"
 
@@ -21,7 +25,7 @@
 #include <unistd.h>
 
 enum { HANDOVER_TIMEOUT_MS = 5000, BUFFER_BYTES = 65536, MAX_OUTSTANDING = 64 };
-enum { BUFFER_LOCKS = 72 }; /* socket(7)'s SO_BUF_LOCK, which musl does not know */
+enum { BUFFER_LOCKS = 72 }; /* SO_BUF_LOCK, which musl does not define */
 
 static int connect_proxy(const char *address) {
     int fd = connect_to_root(address);
@@ -36,14 +40,14 @@ static int copy_socket(const char *text) {
     return fd;
 }
 
-/* Such a byte is lost on the way, and the program counts on it. */
+/* Refuses a socket with unread urgent (out-of-band) data, which the migration would lose. */
 static void reject_urgent_data(int fd) {
     struct pollfd state = {.fd = fd, .events = POLLPRI};
     if (poll(&state, 1, 0) == 1 && (state.revents & POLLPRI) != 0)
         die(EXIT_REFUSED, "a TCP connection has unread urgent (out-of-band) data");
 }
 
-/* Which programs of this node are members of, with the devices by which they are. */
+/* The multicast groups that processes on this node have joined, each with its network interface. */
 static struct group_filter *groups;
 static size_t group_count;
 
@@ -54,7 +58,9 @@ static void add_multicast_group(unsigned device, const struct sockaddr_storage *
     groups[group_count++] = (struct group_filter){.gf_interface = device, .gf_group = *group};
 }
 
-/* "2 eth0 : 1 V3", and behind it a line with each group. */
+/*
+ * /proc/net/igmp has a line such as "2 eth0 : 1 V3" per interface, followed by one indented line per group.
+ */
 static void read_ipv4_groups(void) {
     struct sockaddr_storage socket_address = {.ss_family = AF_INET};
     unsigned device = 0, group;
@@ -71,7 +77,7 @@ static void read_ipv4_groups(void) {
     if (file != NULL) fclose(file);
 }
 
-/* "2 eth0 ff02000000000000000000000000fb00 1 ...". */
+/* /proc/net/igmp6 has lines such as "2 eth0 ff02000000000000000000000000fb00 1 ...". */
 static void read_ipv6_groups(void) {
     struct sockaddr_storage socket_address = {.ss_family = AF_INET6};
     struct in6_addr *address = &((struct sockaddr_in6 *)(void *)&socket_address)->sin6_addr;
@@ -92,7 +98,10 @@ static bool is_group_member(int fd, const struct group_filter *group) {
     return getsockopt(fd, level, MCAST_MSFILTER, &filter, &size) == 0;
 }
 
-/* It has joined by a device of this node, and would hear nothing elsewhere. By TCP nobody can. */
+/*
+ * Refuses a socket that has joined a multicast group. The membership is tied to an interface of this node, so
+ * the socket would receive nothing elsewhere. TCP sockets cannot join groups.
+ */
 static void reject_multicast(int fd) {
     int type = 0;
     socklen_t size = sizeof type;
@@ -120,7 +129,10 @@ static void await_reply(int proxy, const char *subject) {
     die(EXIT_REFUSED, "cannot hand over %s: %m", subject);
 }
 
-/* Two processes that take turns cost more than what they say to each other. */
+/*
+ * Reads replies until at most `max` are outstanding. Requests are pipelined, because switching between the
+ * two processes for each socket would cost more than the messages do.
+ */
 static void drain_replies(int proxy, int *outstanding, int max) {
     for (; *outstanding > max; (*outstanding)--) await_reply(proxy, "a socket");
 }
@@ -173,15 +185,15 @@ void disconnect_sockets(char *const *sockets) {
     }
 }
 
-/* ---- connected anew ---- */
+/* ---- Reconnecting restored sockets ---- */
 
 struct connection {
     int fd, flags;
-    bool is_write_closed; /* the program writes no more */
-    bool is_connecting;   /* it was not connected yet */
+    bool is_write_closed; /* the process had shut the socket down for writing */
+    bool is_connecting;   /* the connection was not yet established at the dump */
 };
 
-/* "10.0.0.1:80" or "[fd00::1]:80". Returns its length; 0: the text is empty. */
+/* Parses "10.0.0.1:80" or "[fd00::1]:80". Returns the size of the address, or 0 if the text is empty. */
 static socklen_t parse_address(char *text, struct sockaddr_storage *socket_address) {
     struct sockaddr_in *ipv4 = (void *)socket_address;
     struct sockaddr_in6 *ipv6 = (void *)socket_address;
@@ -203,9 +215,13 @@ static socklen_t parse_address(char *text, struct sockaddr_storage *socket_addre
     die(EXIT_USAGE, "invalid address %s", text);
 }
 
-/* Other sockets may have the same address, as those do that a server has accepted. */
+/*
+ * Binds in TCP repair mode, which allows several sockets to have the same address, as the accepted sockets of
+ * a server do.
+ */
 static bool bind_in_repair_mode(int fd, const struct sockaddr_storage *socket_address, socklen_t size) {
-    int on = TCP_REPAIR_ON, off = TCP_REPAIR_OFF_NO_WP, reuse_address = 0; /* the repair takes that away */
+    /* TCP_REPAIR resets SO_REUSEADDR */
+    int on = TCP_REPAIR_ON, off = TCP_REPAIR_OFF_NO_WP, reuse_address = 0;
     socklen_t reuse_address_size = sizeof reuse_address;
     return getsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &reuse_address, &reuse_address_size) == 0 &&
            setsockopt(fd, IPPROTO_TCP, TCP_REPAIR, &on, sizeof on) == 0 &&
@@ -214,7 +230,10 @@ static bool bind_in_repair_mode(int fd, const struct sockaddr_storage *socket_ad
            setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &reuse_address, sizeof reuse_address) == 0;
 }
 
-/* CRIU gives it buffers of the size that the kernel had found right for another way. */
+/*
+ * CRIU restores the buffer sizes that the kernel had tuned for the old network path. Resets the sizes that
+ * the process did not set explicitly.
+ */
 static void reset_buffer_sizes(int fd) {
     int locked = 0, size = BUFFER_BYTES;
     socklen_t length = sizeof locked;
@@ -224,7 +243,10 @@ static void reset_buffer_sizes(int fd) {
     setsockopt(fd, SOL_SOCKET, BUFFER_LOCKS, &locked, sizeof locked);
 }
 
-/* CRIU leaves out by which number it asks, and whom. Another program there may have the number already. */
+/*
+ * Restores a ping socket's ICMP identifier and peer, which CRIU omits. A failed bind is ignored, because
+ * another process on this node may already use the identifier.
+ */
 static void restore_ping(char *const *args) {
     struct sockaddr_storage socket_address;
     int fd = copy_socket(args[0]);
@@ -244,7 +266,7 @@ static struct connection start_connection(char *const *args) {
                                     .is_connecting = strstr(args[0], ":c") != NULL};
     connection.flags = fcntl(connection.fd, F_GETFL);
     fcntl(connection.fd, F_SETFL, connection.flags | O_NONBLOCK);
-    connect(connection.fd, &UNSPECIFIED_ADDRESS, sizeof UNSPECIFIED_ADDRESS); /* CRIU has shut it down */
+    connect(connection.fd, &UNSPECIFIED_ADDRESS, sizeof UNSPECIFIED_ADDRESS); /* undoes CRIU's shutdown */
     reset_buffer_sizes(connection.fd);
     socklen_t size = parse_address(args[1], &local);
     socklen_t remote_size = parse_address(args[2], &remote);
@@ -255,8 +277,11 @@ static struct connection start_connection(char *const *args) {
     return connection;
 }
 
-/* The program may have been stopped within connect(2), which begins anew. So the kernel is not asked how it
- * went by connect(2): who asks first is told that it is connected, who comes after him that it was. */
+/*
+ * Waits for the connection, and restores the socket's flags. The process may have been frozen inside
+ * connect(2), which restarts on resume. The result is therefore not checked with connect(2): only the first
+ * caller gets success, and later callers get EISCONN.
+ */
 static void finish_connection(const struct connection *connection, long long deadline_ms) {
     struct pollfd state = {.fd = connection->fd, .events = POLLOUT};
     int error = 0;

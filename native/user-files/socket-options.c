@@ -1,5 +1,7 @@
-/* Options of sockets that CRIU does not restore. None of them takes a capability: what a node says of its
- * programs is set by root of another. */
+/*
+ * The parts of krg-user-files that read and set the socket options that CRIU does not restore. No option in
+ * the list requires a capability, because root on the target node sets values that another node has supplied.
+ */
 #include "lib/errors.h"
 #include "user-files/user-files.h"
 
@@ -35,7 +37,7 @@ static const struct option {
                {IPPROTO_TCP, TCP_SYNCNT},
                {IPPROTO_TCP, TCP_DEFER_ACCEPT},
                {IPPROTO_TCP, TCP_BYTES_UNREAD},
-               /* What a stream does is the same with these. */
+               /* The remaining DATAGRAM_ONLY_COUNT options have no effect on stream sockets. */
                {SOL_SOCKET, SO_RXQ_OVFL},
                {IPPROTO_IP, IP_RECVTTL},
                {IPPROTO_IP, IP_RECVOPTS},
@@ -57,9 +59,12 @@ static int read_option(int fd, const struct option *option) {
     return getsockopt(fd, option->level, option->name, &value, &size) == 0 ? value : 0;
 }
 
-static int cached_kind[3]; /* the domain, type and protocol of the last socket */
+static int cached_kind[3]; /* domain, type and protocol of the most recent socket */
 
-/* Who has a thousand connections is not asked for what none of them can have. */
+/*
+ * Whether the option can apply to the most recent socket. Skipping the other options saves time for a process
+ * with a thousand connections.
+ */
 static bool is_applicable(const struct option *option) {
     bool matters = cached_kind[1] != SOCK_STREAM || option < OPTIONS + OPTION_COUNT - DATAGRAM_ONLY_COUNT;
     return matters &&
@@ -67,7 +72,7 @@ static bool is_applicable(const struct option *option) {
             (option->level == IPPROTO_IPV6 && cached_kind[0] == AF_INET6));
 }
 
-/* What a socket of this kind has that nobody has changed. */
+/* Returns the option values of a new socket with the same domain, type and protocol as `fd`. */
 static const int *default_values(int fd) {
     static const struct option KIND[] = {
         {SOL_SOCKET, SO_DOMAIN}, {SOL_SOCKET, SO_TYPE}, {SOL_SOCKET, SO_PROTOCOL}};
@@ -82,7 +87,10 @@ static const int *default_values(int fd) {
     return values;
 }
 
-/* "PID FD" each, and for each what is not as usual, as in "0.11=1,0.12=1"; "-": all is. */
+/*
+ * For each argument "PID FD", replies with the non-default options as LEVEL.NAME=VALUE, for example
+ * "0.11=1,0.12=1", or with "-" if there are none.
+ */
 void query_socket_options(void) {
     for (const char *arg; (arg = next_arg()) != NULL; putchar('\0')) {
         char *rest;

@@ -1,6 +1,10 @@
-/* Copies the temporary files of a job that stands still. It need not have them open: a compiler has none
- * between two of its steps. Nothing tells whose such a file is, so all are taken that its user has made since
- * it began; which of them are the job's is found out when they are needed. */
+/*
+ * The `save-temporary` command of krg-user-files, which archives temporary files while a job (a periodically
+ * checkpointed process tree) is frozen. The job need not have these files open: a compiler, for example, has
+ * none open between two steps. Nothing records which process created a file, so the archive takes all files
+ * that the user has created since the job started. At a restart, temp-restore.c determines which of the files
+ * belong to the job.
+ */
 #include "lib/errors.h"
 #include "lib/file-btime.h"
 #include "user-files/temp-files.h"
@@ -18,20 +22,23 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-/* The job stands still meanwhile, and others can fill /tmp with names. */
+/* The work is bounded because the job stays frozen meanwhile, and other users can fill /tmp with names. */
 enum { MAX_SCANNED_ENTRIES = 8192, MAX_BYTES = 16 << 20, FILE_COST_BYTES = 16 << 10 };
 
 static struct candidate {
     char *path;
-    int directory_fd; /* the directory that it is in */
+    int directory_fd; /* the parent directory */
     struct stat file;
     long long cost_bytes;
-} candidates[MAX_TEMP_FILES - 1]; /* and $TMPDIR itself */
+} candidates[MAX_TEMP_FILES - 1]; /* one archive entry is reserved for $TMPDIR itself */
 static size_t candidate_count;
 static int archive;
 static int scan_budget;
 
-/* Not through links, nor into what is mounted there, which may never answer. -1 unless it is the user's. */
+/*
+ * Opens a file without following links or crossing into another mount, which might hang. Returns -1 unless
+ * the user owns the file.
+ */
 static int open_owned(int directory, const char *name, int flags, struct stat *file) {
     struct open_how how = {.flags = (unsigned)(flags | O_NOFOLLOW | O_CLOEXEC),
                            .resolve = RESOLVE_NO_SYMLINKS | RESOLVE_NO_XDEV};
@@ -41,7 +48,10 @@ static int open_owned(int directory, const char *name, int flags, struct stat *f
     return -1;
 }
 
-/* The next name in it of something that can be copied; NULL at its end, or when enough was looked at. */
+/*
+ * Returns the name of the next entry that the user owns and whose type can be archived. Returns NULL at the
+ * end of the directory, or when the scan budget is exhausted.
+ */
 static const char *next_owned_entry(DIR *directory, struct stat *file) {
     for (const struct dirent *at; (at = readdir(directory)) != NULL && scan_budget-- > 0;) {
         if (strcmp(at->d_name, ".") == 0 || strcmp(at->d_name, "..") == 0) continue;
@@ -61,8 +71,10 @@ static DIR *open_directory(int parent, const char *name, int depth) {
     return fd < 0 ? NULL : fdopendir(fd);
 }
 
-/* A name that the job has been handed, such as that of a ticket or of where its shell was before, is in its
- * memory and tells nothing. */
+/*
+ * Whether the path occurs in the job's environment, like a ticket file or the shell's previous directory.
+ * Such a path is in the job's memory anyway, so finding it there would not show that the job owns the file.
+ */
 static bool is_inherited(const char *path, char *const *environment) {
     for (; *environment != NULL; environment++)
         for (const char *at = *environment; (at = strstr(at + 1, path)) != NULL;)
@@ -76,7 +88,7 @@ static void scan_directory(DIR *directory, const char *directory_path, int64_t s
     scan_budget = MAX_SCANNED_ENTRIES;
     for (const char *name; directory != NULL && (name = next_owned_entry(directory, &file)) != NULL;) {
         char *path;
-        /* Where the file system does not know when it was made: when it was changed. */
+        /* Fall back to the ctime if the file system does not record birth times. */
         int64_t created_ns = file_btime_ns(dirfd(directory), name)
                                  ?: file.st_ctim.tv_sec * 1000000000LL + file.st_ctim.tv_nsec;
         if (created_ns / 1000000 < since_ms || asprintf(&path, "%s/%s", directory_path, name) < 0) continue;
@@ -89,7 +101,10 @@ static void scan_directory(DIR *directory, const char *directory_path, int64_t s
         warn("%s has too many entries: some temporary files were not copied", directory_path);
 }
 
-/* What copying it costs; more than MOST_BYTES: it cannot be. */
+/*
+ * Returns the cost of archiving a file or directory, in bytes. A result above MAX_BYTES means that archiving
+ * is impossible.
+ */
 static long long measure_cost(int parent, const char *name, const struct stat *file, int depth) {
     struct stat inner;
     long long bytes = FILE_COST_BYTES + (S_ISREG(file->st_mode) ? file->st_size : 0);
@@ -141,7 +156,7 @@ static bool archive_contents(int parent, const char *name, const struct stat *fi
         if (length > 0) append_to_archive(target, (size_t)length);
         return length > 0;
     }
-    /* Its user may have made it larger since it was measured, or a FIFO. */
+    /* Check again: since the scan, the user may have enlarged the file or replaced the file with a FIFO. */
     int fd = open_owned(parent, name, O_RDONLY | O_NONBLOCK | O_NOCTTY, &now);
     bool complete = fd >= 0 && S_ISREG(now.st_mode) && now.st_size <= MAX_BYTES - end_of_archive() &&
                     sendfile(archive, fd, NULL, (size_t)now.st_size) == now.st_size;
@@ -155,7 +170,7 @@ static void write_entry_header(struct entry entry, const char *archived_name) {
     append_to_archive(archived_name, entry.name_bytes);
 }
 
-/* False: the archive ends in the middle of it. */
+/* Appends one entry with its contents. After a false result, the archive ends in an incomplete entry. */
 static bool archive_entry(int parent, const char *name, const char *archived_name, const struct stat *file,
                           int depth) {
     off_t header_offset = end_of_archive();
@@ -167,8 +182,11 @@ static bool archive_entry(int parent, const char *name, const char *archived_nam
            sizeof bytes;
 }
 
-/* A job that finds half of a directory might finish with a wrong result: it has all of one, or none. The
- * smallest go first, so that one large file of another program does not take the room of all. */
+/*
+ * Archives each directory completely or not at all, because a job that finds half a directory might finish
+ * with a wrong result. The smallest candidates go first, so that one large file of another program cannot use
+ * up the whole budget.
+ */
 static void archive_candidates(void) {
     long long left_bytes = MAX_BYTES;
     int too_large = 0;
@@ -192,7 +210,7 @@ static void archive_candidates(void) {
         warn("%d of the user's temporary files or directories are too large to copy", too_large);
 }
 
-/* $TMPDIR, without slashes behind; NULL: it has none. */
+/* Returns $TMPDIR without trailing slashes, or NULL if the environment has no usable value. */
 static char *find_tmpdir(char *const *environment) {
     static const char NAME[] = "TMPDIR=/";
     while (*environment != NULL && strncmp(*environment, NAME, strlen(NAME)) != 0) environment++;
@@ -203,7 +221,10 @@ static char *find_tmpdir(char *const *environment) {
     return directory_path[0] == '\0' ? NULL : directory_path;
 }
 
-/* Not through links: a host can make them, to what it was not lent. */
+/*
+ * Follows no symbolic links, because an untrusted remote node could create links to files that were not
+ * exported to that node.
+ */
 static void scan_tmpdir(const char *directory_path, int64_t since_ms, char *const *environment) {
     struct stat file;
     struct open_how how = {.flags = O_RDONLY | O_DIRECTORY | O_CLOEXEC, .resolve = RESOLVE_NO_SYMLINKS};
@@ -211,7 +232,7 @@ static void scan_tmpdir(const char *directory_path, int64_t since_ms, char *cons
     if (fd < 0 && errno == ELOOP) warn("$TMPDIR was not copied: its path contains a symbolic link");
     if (fd < 0 || fstat(fd, &file) != 0) return;
     scan_directory(fdopendir(fd), directory_path, since_ms, environment);
-    /* Also without anything in it: the job goes on making files there. */
+    /* Record the directory even if it is empty, because the job will create more files there. */
     if (file.st_uid == geteuid()) write_entry_header((struct entry){.mode = file.st_mode}, directory_path);
 }
 

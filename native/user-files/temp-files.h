@@ -1,6 +1,10 @@
-/* The archive with a job's temporary files: entries one after the other, each followed by its name and its
- * contents. Those of a directory are the entries in it, those of a link is where it leads. The outermost have
- * whole paths for names, as the job would write them. It is read on the machine that has written it. */
+/*
+ * Format of the archive in which krg-user-files stores the temporary files of a job (a periodically
+ * checkpointed process tree). The archive is a sequence of entries, each followed by its name and its
+ * contents. A directory's contents are its entries, and a symbolic link's contents are its target. Top-level
+ * entries have absolute paths as names, spelled as the job would spell them. The archive is read only on the
+ * machine that wrote it.
+ */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -10,24 +14,32 @@
 enum { MAX_TEMP_FILES = 4096, MAX_DEPTH = 16 };
 
 struct entry {
-    uint32_t mode; /* 0: it was there, and was too large */
+    uint32_t mode; /* 0: the file existed but was too large to archive */
     uint32_t name_bytes;
-    uint64_t bytes; /* of its contents */
+    uint64_t bytes; /* size of the contents */
     struct timespec modified;
 };
 
-/* Writes what the open archive has of the regular file with this path to another one; false: nothing. */
+/*
+ * Writes the archived contents of the regular file `path` to the descriptor `to`. Returns false if the
+ * archive has no such file or the write fails.
+ */
 bool extract_temp_file(int archive, const char *path, int to);
 
-/* known-paths.c: notes a path for which a program's images are to be searched; MOST_TEMPORARY at most. It is
- * not copied. */
+/*
+ * Registers a path for search_images(); at most MAX_TEMP_FILES paths. The string is not copied. This function
+ * and the following functions are defined in image-search.c.
+ */
 void add_search_path(const char *path);
 
-/* Searches the open directory of CRIU's images, and closes it. */
+/* Searches the CRIU images in the open directory `images` for the registered paths, and closes `images`. */
 void search_images(int images);
 
-/* Whether the program has this path in its memory. */
+/* Whether search_images() found this path in the job's memory or among its open files. */
 bool is_path_referenced(const char *path);
 
-/* Whether it has that of its series, which part-7 is one of: it may be another program's all the same. */
+/*
+ * Whether search_images() found the stem of the path's numbered series, such as "part-" for "part-7". The
+ * file may still belong to another program.
+ */
 bool is_series_referenced(const char *path);

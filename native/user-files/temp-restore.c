@@ -1,6 +1,10 @@
-/* Makes the temporary files of a job again that are gone: it has removed them after its save, or its machine
- * has as it started. Of those that were copied the job's are the ones whose paths it knows. The others stay
- * away: they may be locks of programs that have ended, or what their user wanted to be rid of. */
+/*
+ * The `restore-temporary` command of krg-user-files, which recreates missing temporary files before a job
+ * restarts from a checkpoint. The job may have deleted the files after the checkpoint, or a reboot may have
+ * cleared them. The archive (temp-archive.c) holds all recent temporary files of the user, and only files
+ * whose paths occur in the job's CRIU images are restored. The other files may be lock files of exited
+ * programs, or files that the user deleted on purpose.
+ */
 #include "lib/errors.h"
 #include "user-files/temp-files.h"
 #include "user-files/user-files.h"
@@ -19,11 +23,13 @@
 
 enum { NICE_LEVEL = 10 };
 
-/* Of a file that was made for a job which only knows its series: it gives way to that of one which knows it.
+/*
+ * Marks a file that was restored on a guess, because the job knew only the stem of the file's numbered series
+ * (see image-search.c). The copy of a job that knows the exact path replaces a marked file.
  */
 static const char GUESSED_XATTR[] = "user.krg.guessed";
 
-/* What is left to read of the archive, or of an entry. */
+/* The unread part of the archive, or of one entry's contents. */
 struct span {
     const char *at, *end;
 };
@@ -34,7 +40,7 @@ struct file {
     struct span contents;
 };
 
-static const char *top_level_path; /* the path of what is being made, or of what that is in */
+static const char *top_level_path; /* the top-level entry being restored, for error messages */
 
 static bool next_file(struct span *span, struct file *file) {
     size_t left = (size_t)(span->end - span->at);
@@ -44,14 +50,14 @@ static bool next_file(struct span *span, struct file *file) {
     size_t name_bytes = file->entry.name_bytes;
     const char *name = span->at + sizeof file->entry;
     if (name_bytes >= PATH_MAX || name_bytes > left || file->entry.bytes > left - name_bytes ||
-        (file->name = strndup(name, name_bytes)) == NULL) /* of a process that is about to end */
+        (file->name = strndup(name, name_bytes)) == NULL) /* never freed; this process is short-lived */
         die(EXIT_REFUSED, "the archive of temporary files is corrupt");
     file->contents = (struct span){name + name_bytes, name + name_bytes + file->entry.bytes};
     span->at = file->contents.end;
     return true;
 }
 
-/* Empty where it cannot be. */
+/* Maps the archive into memory. Returns an empty span on failure. */
 static struct span map_archive(int archive) {
     struct stat file;
     if (fstat(archive, &file) != 0 || file.st_size == 0) return (struct span){0};
@@ -77,12 +83,14 @@ static _Noreturn void die_cannot_create(void) {
     die(EXIT_REFUSED, "cannot recreate temporary file %s: %m", top_level_path);
 }
 
-/* Anybody can take a name in /tmp when a machine has started, and would read what the job writes there. */
+/*
+ * After a reboot, any user can take a name in /tmp, and could then read the data that the job writes there.
+ */
 static _Noreturn void die_name_taken(void) {
     die(EXIT_REFUSED, "temporary file %s now belongs to another user", top_level_path);
 }
 
-/* The directory that this path is in, which is made if it is gone. */
+/* Opens the parent directory of `path`, and creates any missing directories along the way. */
 static int open_parent(const char *path) {
     char parent_path[PATH_MAX], *rest = parent_path;
     struct stat parent, found;
@@ -103,7 +111,10 @@ static int open_parent(const char *path) {
     return directory;
 }
 
-/* It has its name when it is whole: the next attempt would take half of one for the job's. */
+/*
+ * Writes under a temporary name and links the file into place when complete. Otherwise the next attempt would
+ * mistake a partial file for the job's file.
+ */
 static bool create_regular_file(int directory, const char *name, const struct file *file) {
     char temp_name[40];
     unsigned long long random_suffix;
@@ -111,7 +122,7 @@ static bool create_regular_file(int directory, const char *name, const struct fi
     snprintf(temp_name, sizeof temp_name, ".krg-unfinished-%llx", random_suffix);
     int fd = openat(directory, temp_name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (fd < 0) return false;
-    errno = ENOSPC; /* of a write that ends early */
+    errno = ENOSPC; /* reported for a short write */
     bool done = write(fd, file->contents.at, file->entry.bytes) == (ssize_t)file->entry.bytes &&
                 fchmod(fd, file->entry.mode & 0777) == 0 &&
                 futimens(fd, (struct timespec[]){file->entry.modified, file->entry.modified}) == 0 &&
@@ -134,7 +145,9 @@ static bool create_entry(int directory, const char *name, const struct file *fil
         top_level_path);
 }
 
-/* How much of its name is that of a database of SQLite's; 0: it is nothing that lies beside one. */
+/*
+ * For a SQLite -journal, -wal or -shm file, returns the length of the database's name. Otherwise returns 0.
+ */
 static int database_name_length(const char *name) {
     const char *dash = strrchr(name, '-');
     bool is_sidecar =
@@ -142,8 +155,10 @@ static int database_name_length(const char *name) {
     return is_sidecar ? (int)(dash - name) : 0;
 }
 
-/* Whether there is something of the user's by that name, or need not be: an old journal would be played into
- * a database that has gone on since. */
+/*
+ * Whether the user already has a file of this name, or the file is a SQLite sidecar whose database still
+ * exists. SQLite would apply an old journal to a database that has changed since.
+ */
 static bool exists_or_obsolete(int directory, const char *name) {
     char database[PATH_MAX];
     struct stat found;
@@ -175,8 +190,8 @@ static void restore_entry(int directory, const char *name, const struct file *fi
     if (is_new && !create_entry(directory, name, file))
         errno == EEXIST ? die_name_taken() : die_cannot_create();
     int inner = open_inner(directory, name, file, depth);
-    if (inner < 0) return; /* the job may have put something else there */
-    /* Journals first, while it can still be seen that their databases are gone. */
+    if (inner < 0) return; /* not a directory, or the job has replaced the directory */
+    /* Restore journals first, while their databases are still missing; see exists_or_obsolete(). */
     for (int journals = 1; journals >= 0; journals--)
         for (struct span span = file->contents; next_file(&span, &next);)
             if ((database_name_length(next.name) > 0) == journals)
@@ -189,7 +204,9 @@ static bool is_guessed(const char *path) {
     return lgetxattr(path, GUESSED_XATTR, NULL, 0) >= 0;
 }
 
-/* Of a directory that was too large nobody knows what it lacks. */
+/*
+ * Whether this is an existing directory that was too large to archive, so that its missing files are unknown.
+ */
 static bool is_skipped_directory(const struct file *file) {
     struct stat found;
     return file->entry.mode == 0 && lstat(file->name, &found) == 0 && S_ISDIR(found.st_mode) &&
@@ -200,7 +217,10 @@ static struct {
     int restored, unreferenced, skipped_directories;
 } counts;
 
-/* A job does not wait for what is only guessed to be its own. */
+/*
+ * Restores one top-level entry if the job references the entry. An entry that is only guessed to be the job's
+ * is skipped if the name is taken or the archive has no copy, so that a guess does not hold up the restart.
+ */
 static void restore_top_level(const struct file *file) {
     struct stat found;
     bool referenced = is_path_referenced(file->name);
@@ -218,7 +238,7 @@ static void restore_top_level(const struct file *file) {
     const char *name = strrchr(file->name, '/') + 1;
     if (file->entry.mode != 0 && is_guessed(file->name)) unlinkat(parent, name, 0);
     restore_entry(parent, name, file, 0);
-    if (guessed) lsetxattr(file->name, GUESSED_XATTR, "", 0, 0); /* where its file system has such */
+    if (guessed) lsetxattr(file->name, GUESSED_XATTR, "", 0, 0); /* best effort: needs xattr support */
     close(parent);
 }
 
@@ -233,7 +253,7 @@ void restore_temp_files(char *user, const char *path, const char *images) {
     int archive = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
     int directory = open(images, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (archive < 0 || directory < 0) die(EXIT_REFUSED, "cannot open the archive of temporary files: %m");
-    setpriority(PRIO_PROCESS, 0, NICE_LEVEL); /* its user says how long the search takes */
+    setpriority(PRIO_PROCESS, 0, NICE_LEVEL); /* the user controls how long the search takes */
     drop_to_user(user);
     for (struct span span = map_archive(archive);
          count < MAX_TEMP_FILES && next_file(&span, &missing[count]);)

@@ -1,4 +1,7 @@
-/* Gives files the length back that they had: what was appended since will be appended again. */
+/*
+ * The `cut` command of krg-user-files, which truncates files to their length at a checkpoint, because the
+ * restarted process appends the same data again. Also defines drop_to_user(), which other commands share.
+ */
 #include "lib/errors.h"
 #include "lib/truncate-file.h"
 #include "user-files/user-files.h"
@@ -26,7 +29,9 @@ void drop_to_user(char *text) {
     prctl(PR_GET_PDEATHSIG, &death_signal);
     if (setgroups(count, groups) != 0 || setresgid(gid, gid, gid) != 0 || setresuid(uid, uid, uid) != 0)
         die(EXIT_REFUSED, "cannot switch to user %u: %m", uid);
-    /* Which the kernel forgets with other rights (answer_apart). */
+    /*
+     * A credential change clears the parent-death signal that fork_and_wait() set, so set the signal again.
+     */
     if (death_signal != 0 && prctl(PR_SET_PDEATHSIG, death_signal) == 0 && getppid() != parent)
         exit(EXIT_REFUSED);
 }

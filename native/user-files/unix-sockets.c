@@ -1,5 +1,8 @@
-/* Unix sockets: which there are, and the files of those on which programs that are moved listen. What is done
- * to these is done with the rights of their user, and where the program sees them. */
+/*
+ * Unix socket queries of krg-user-files. The agent uses these queries to list all Unix sockets, and to
+ * inspect, rename and remove the socket files on which migrating processes listen. File operations use the
+ * credentials and the root directory of the listening process.
+ */
 #include "lib/errors.h"
 #include "lib/sock-diag.h"
 #include "user-files/user-files.h"
@@ -26,7 +29,10 @@ static bool drop_capabilities(void) {
     return syscall(SYS_capset, &head, none) == 0;
 }
 
-/* As the process finds it: no link leads out of its root directory, nor into another process. */
+/*
+ * Opens a directory as the process sees it. Links can neither escape the process's root directory nor lead
+ * into another process through /proc.
+ */
 static int open_directory(long pid, const char *path) {
     struct open_how how = {.flags = O_PATH | O_DIRECTORY | O_CLOEXEC,
                            .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
@@ -37,7 +43,10 @@ static int open_directory(long pid, const char *path) {
                                                : (int)syscall(SYS_openat2, root_fd, path, &how, sizeof how);
 }
 
-/* When it was made, in milliseconds; 0: that is not known, or others than this user may look into it. */
+/*
+ * Returns the directory's birth time as Unix time in milliseconds. Returns 0 if the time is unknown, or if
+ * the directory is not private to `uid`.
+ */
 static long long private_directory_btime_ms(int directory, uid_t uid) {
     struct statx file_stat;
     bool has_btime =
@@ -52,7 +61,10 @@ static bool is_socket(int directory, const char *name) {
     return fstatat(directory, name, &file_stat, AT_SYMLINK_NOFOLLOW) == 0 && S_ISSOCK(file_stat.st_mode);
 }
 
-/* Returns an errno. Where there is nothing to put back or to remove, that has been done. */
+/*
+ * Renames a socket file to a parking name ('a'), renames the file back ('b'), or removes the parked file.
+ * Returns 0 or an errno. The last two actions succeed if no parked file exists.
+ */
 static int change_socket_file(char action, int directory, const char *name) {
     char parked_name[NAME_MAX + 1];
     if (snprintf(parked_name, sizeof parked_name, "%s.krg-moving", name) >= (int)sizeof parked_name)
@@ -79,8 +91,11 @@ static long long run_socket_action(long pid, char action, char *path) {
     return directory < 0 ? errno : change_socket_file(action, directory, name);
 }
 
-/* "PID WHAT PATH" each, and a number for each. WHAT is `look`: when the directory around it was made, if that
- * is open to its user alone; `aside`, `back` or `end`: an errno. */
+/*
+ * Each argument is "PID ACTION PATH" and gets a number as its reply. For the action `look`, the reply is the
+ * result of private_directory_btime_ms() for the socket's directory. For `aside`, `back` and `end`, the reply
+ * is the result of change_socket_file().
+ */
 void query_socket_files(void) {
     for (const char *arg; (arg = next_arg()) != NULL; putchar('\0')) {
         static char path[PATH_MAX];
@@ -89,7 +104,7 @@ void query_socket_files(void) {
         long pid;
         if (sscanf(arg, "%ld %c%*s %n", &pid, &action, &at) != 2 || at == 0)
             die(EXIT_USAGE, "invalid socket file request %s", arg);
-        snprintf(path, sizeof path, "%s", arg + at); /* it may have line breaks */
+        snprintf(path, sizeof path, "%s", arg + at); /* not sscanf: the path may contain newlines */
         if (fork_and_wait(&status)) {
             printf("%lld", run_socket_action(pid, action, path));
             exit(0);
@@ -97,7 +112,7 @@ void query_socket_files(void) {
     }
 }
 
-/* Any user can have made a million of them, and each move looks at all. */
+/* Must be fast: any user can create a million sockets, and every migration lists all of them. */
 static void print_socket(void *unused, const struct unix_socket *found) {
     static const char DIGITS[] = "0123456789abcdef";
     (void)unused;
@@ -116,7 +131,10 @@ static bool is_current_netns(const char *path) {
            current.st_ino == target.st_ino && current.st_dev == target.st_dev;
 }
 
-/* "PID": all Unix sockets of its network. */
+/*
+ * The argument is a PID. The reply has "INODE PEER TYPE LISTENING PENDING NAME" for each Unix socket in that
+ * process's network namespace, with the name in hexadecimal.
+ */
 void query_unix_sockets(void) {
     char path[64];
     int status = 0;
@@ -127,7 +145,7 @@ void query_unix_sockets(void) {
         status = !list_unix_sockets(print_socket, NULL);
     } else if (fork_and_wait(&status)) {
         int network = open(path, O_RDONLY | O_CLOEXEC);
-        if (network < 0) exit(0); /* it has ended */
+        if (network < 0) exit(0); /* the process has exited */
         exit(setns(network, CLONE_NEWNET) != 0 || !list_unix_sockets(print_socket, NULL));
     }
     if (status != 0) die(EXIT_REFUSED, "cannot list Unix sockets with sock_diag");

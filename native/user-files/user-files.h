@@ -1,15 +1,23 @@
-/* What the files of krg-user-files know of each other. */
+/*
+ * Internal declarations of krg-user-files, the helper that accesses users' files and processes on behalf of
+ * the agent (krgd). See main.c for the command line. Commands report a failure by exiting with a message.
+ */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/stat.h>
 
-/* Answers questions about files that belong to users until its input ends (docs/native-protocol.md): what
- * hangs, hangs here, and the agent ends this process. */
+/*
+ * Answers queries from standard input until the input ends (see docs/reference/native-protocol.md). If a file
+ * system hangs, only this process blocks, and the agent kills the process.
+ */
 void serve_queries(void);
 
-/* One question each, read up to its end; the answer is written without its end. */
+/*
+ * Query handlers. Each handler reads one query's arguments up to the terminating empty string, and prints the
+ * reply without its terminator. The definitions describe the formats.
+ */
 void query_same_files(void);
 void query_descriptors(void);
 void query_files(void);
@@ -24,77 +32,113 @@ void query_socket_files(void);
 void query_unix_sockets(void);
 void query_socket_options(void);
 
-/* Hands copies of locks to the krg-homefs at `to`, for programs that come into its room. Each lock is
- * PID:NUMBER of the krg-homefs at `from`; where that is empty PID:DESCRIPTOR:HOLDER:WHOLE, held by a process.
- * Where `to` is empty the program comes home, and only need be let into its databases. */
+/*
+ * Passes lock descriptors to the krg-homefs file server at address `to`, for processes that migrate to that
+ * server's remote node. Each lock is PID:NUMBER, held by the file server at `from`. If `from` is empty, each
+ * lock is PID:DESCRIPTOR:HOLDER:KIND, held by the local process HOLDER. If `to` is empty, the process
+ * migrates home and only needs to be admitted to its SQLite databases.
+ */
 void hand_over_locks(const char *to, const char *from, char *const *locks);
 
-/* Processes that have one LMDB database open, PID:HOLDER:DESCRIPTOR of its lock file each. It `takes` the
- * database for them alone, with locks of their open files, or shares it again with others here. */
+/*
+ * Each argument is PID:OUTER_PID:DESCRIPTOR, for a process that has the lock file of one LMDB database open.
+ * If `exclusive`, reserves the database for these processes with open file description locks. Otherwise
+ * shares the database with other local processes again.
+ */
 void set_lmdb_exclusive(bool exclusive, char *const *args);
 
-/* For frozen processes that will be killed, and live on as other copies: what they hold in memory that they
- * share with others stays theirs. */
+/*
+ * Clears the robust futex lists of frozen processes that will be killed but continue as copies elsewhere.
+ * Their mutexes in shared memory then stay locked, and other processes get no EOWNERDEAD.
+ */
 void clear_robust_lists(char *const *processes);
 
-/* Lends sockets of a frozen unit to the krg-netproxy at `to`, which keeps them at home. Each is
- * PID:DESCRIPTOR, behind which that of a service in /run has `:` and the inode of the one that it was
- * connected with. Where the unit leaves a host or comes there `to` is the host's end, and it `awaits` that
- * the home has what there was to say. */
+/*
+ * Passes the sockets of a frozen process tree to the krg-netproxy at address `to`, so that the sockets stay
+ * open on the home node. Each socket is PID:DESCRIPTOR. A connection to a service in /run adds ":INODE", the
+ * inode of the peer socket.
+ *
+ * If the tree leaves or arrives at a remote node, `to` is the proxy's remote end and `waits_for_home` is set.
+ * The call then waits until the home end has received the pending data.
+ */
 void hand_over_sockets(const char *to, uint32_t tree_pid, char *const *sockets, bool waits_for_home);
 
-/* From the krg-netproxy that has kept them for one host to that for the next. */
+/* Moves a tree's sockets from the krg-netproxy that serves one remote node to the proxy for the next node. */
 void forward_sockets(const char *from, const char *to, uint32_t tree_pid);
 
-/* Sockets that lead to a log do so no more. */
+/* Disconnects syslog sockets, each given as PID:DESCRIPTOR. */
 void disconnect_sockets(char *const *sockets);
 
-/* Connects the sockets that CRIU has made anew as they were, in three words each: PID:DESCRIPTOR, local and
- * remote address. Behind the first may stand `:w`, the program has closed it for writing, `:c`, it was not
- * connected yet, `:r`, its other end was left behind, or `:p`, it is one of ping(8), whose port is its
- * number. */
+/*
+ * Reconnects sockets that CRIU has recreated. Each socket takes three arguments: PID:DESCRIPTOR, the local
+ * address and the remote address. The first argument may have a suffix:
+ * - ":w": the process had shut the socket down for writing
+ * - ":c": the connection was not yet established
+ * - ":r": the peer was left behind, so the connection is reset
+ * - ":p": a ping socket, whose port is the ICMP identifier
+ */
 void reconnect_sockets(char *const *args, size_t count);
 
-/* Gives sockets that CRIU has made anew options that it forgets, in two words each: PID:DESCRIPTOR, and what
- * tell_socket_options() has said. */
+/*
+ * Sets the options that CRIU does not restore on recreated sockets. Each socket takes two arguments:
+ * PID:DESCRIPTOR, and the reply of query_socket_options().
+ */
 void set_socket_options(char *const *args, size_t count);
 
-/* Gives files the length back that they had, "INODE:SIZE:FILE" each, with the rights of this user. */
+/* Truncates files, each given as "INODE:SIZE:FILE", with the user's credentials. */
 void truncate_files(char *user, char *const *files);
 
-/* Takes the rights of "UID:GID:GROUP,GROUP...", for good. */
+/* Permanently switches to the credentials "UID:GID:GROUP,GROUP...". */
 void drop_to_user(char *user);
 
-/* keep.c: copies files of this user into a directory of root's. Refuses when one is not there any more, nor
- * among the temporary files in that directory. */
+/*
+ * Copies the user's files into `directory`, which root owns. Fails if a file no longer exists and is not in
+ * that directory's archive of temporary files either.
+ */
 void back_up_files(char *user, const char *directory, char *const *files);
 
-/* The same for a program that stands still, "SIZE:FILE" each: so much at most, and without waiting for the
- * disk. Refuses when one cannot be copied. */
+/*
+ * Copies files, each given as "SIZE:FILE", into `directory` while their process is frozen. Does not wait for
+ * the disk. Fails if a file cannot be copied, has another size, or changes during the copy.
+ */
 void snapshot_files(char *user, const char *directory, char *const *files);
 
-/* Makes those again, "MODE:SIZE:FILE" each and in the same order, that are not there and were at least so
- * long. */
+/*
+ * Recreates missing files from their copies in `directory`. Each file is "MODE:SIZE:FILE", in the same order
+ * as for the backup. Copies shorter than SIZE are skipped.
+ */
 void recreate_files(char *user, const char *directory, char *const *files);
 
-/* Writes the temporary files that this user has made since then (ms since 1970) into an archive of root's.
- * `words`: directories, then NAME=VALUE of the job's environment, whose TMPDIR is one more. */
+/*
+ * Writes the temporary files that the user has created since `since_ms` (Unix time) to `archive`, which root
+ * owns. `args` lists the directories to scan, followed by the job's environment as NAME=VALUE. The
+ * environment's TMPDIR is scanned too.
+ */
 void archive_temp_files(char *user, const char *archive, int64_t since_ms, char *const *args);
 
-/* Makes those again that are gone, and of which the program in these images knows. Refuses when one is
- * another user's by now, or cannot be made. */
+/*
+ * Recreates the missing temporary files whose paths occur in the CRIU images. Fails if a name now belongs to
+ * another user, or if a file cannot be created.
+ */
 void restore_temp_files(char *user, const char *archive, const char *images);
 
-/* Reads what its input names, "OFFSET LENGTH PATH" each, with the rights of that user and where this process
- * finds it. What cannot be read is left out. */
+/*
+ * Reads the ranges "OFFSET LENGTH PATH" listed on standard input into the page cache. Uses the given
+ * credentials, and resolves paths in the root directory of `sandbox_pid`. Skips unreadable ranges.
+ */
 void prefetch_files(long sandbox_pid, unsigned uid, unsigned gid);
 
-/* A copy of a descriptor of that process; -1 with errno. */
+/* Duplicates descriptor `number` of process `pid`. Returns -1 with errno on failure. */
 int copy_descriptor(long pid, long number);
 
-/* What a socket is: `text` has " tcp STATE LOCAL REMOTE" or " udp 0 LOCAL " of one that has a port, in the
- * kernel's numbers of states; `traffic` what has gone over a connection. One is idle that is of TCP, UDP or
- * ping, neither bound nor connected, with nothing left to read: any other is as good. */
+/*
+ * Description of a socket.
+ * - `traffic`: the bytes transferred over a TCP connection, plus a penalty for small segments.
+ * - `is_idle`: a UDP or ping socket, or a closed TCP socket with no unread data. If `text` is empty too, a
+ *   new socket can replace this socket.
+ * - `text`: " tcp STATE LOCAL REMOTE" or " udp 0 LOCAL " if the socket has a port. STATE is the kernel's TCP
+ *   state number.
+ */
 struct socket_summary {
     long traffic;
     bool is_idle;
@@ -102,19 +146,29 @@ struct socket_summary {
 };
 void inspect_socket(int fd, struct socket_summary *summary);
 
-/* Takes the rights of a process's owner, for good, with what root may see of processes: not all show
- * themselves to their users. `process`: what stat(2) says of its directory in /proc. */
+/*
+ * Permanently switches to the credentials of a process's owner. Keeps CAP_SYS_PTRACE, because not every
+ * process can be inspected by its own user. `process` is the stat(2) result of /proc/PID.
+ */
 bool become_owner(const struct stat *process);
 
-/* The next string of the question that is being read; NULL at its end. Good until the next call. */
+/*
+ * Returns the next string of the current query, or NULL at the query's end. The string is valid until the
+ * next call.
+ */
 const char *next_arg(void);
 
-/* All that are left, and NULL behind them; the caller frees each, and the list. */
+/*
+ * Returns the remaining strings of the current query as a NULL-terminated array. The caller frees each string
+ * and the array.
+ */
 char **read_args(size_t *count);
 
-/* Returns true in a child that gives the answer and exits; false in the caller, when that is done: `status`
- * is then the child's, as wait(2) has it. For who takes other rights, or may fail. */
+/*
+ * Forks, for handlers that change credentials or may exit. Returns true in the child, which must print the
+ * reply and exit. Returns false in the parent once the child has exited, with the wait(2) status in `status`.
+ */
 bool fork_and_wait(int *status);
 
-/* A command line of krg-user-files (main.c). */
+/* Executes a command line of krg-user-files (see main.c). */
 void run_command(int argc, char **argv);

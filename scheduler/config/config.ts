@@ -1,157 +1,236 @@
-// The scheduler's constants, each with its reason.
+// Settings and defaults of the scheduler that runs in every agent. Loads are measured in runnable threads. A
+// "process" is a whole process tree, and a "placement" is the choice of a node for a new program. A comment
+// that starts with a policy name describes a setting of that policy. tunables.ts lists the settings that
+// administrators can change. See docs/design/scheduler.md.
 import type { NodeSwitches } from './node-switches';
 
-/** How processes are spread: docs/scheduling.md. */
+/** The load-balancing policies, described in docs/design/scheduler.md. */
 export const POLICY_NAMES = ['balance', 'mosix', 'round-robin', 'none'] as const;
 export type PolicyName = (typeof POLICY_NAMES)[number];
 
 export interface PolicyConfig {
   /**
-   * How far above its CPUs a node's runnable tasks must be before it sheds. With one CPU this is MOSIX's 1.5
-   * processes.
+   * Number of runnable threads above the CPU count at which a node starts to shed load:
+   *
+   *   overloaded = runnable >= cpus + excessRunnable
+   *
+   * With one CPU, the default equals MOSIX's threshold of 1.5 processes. A smaller value reacts to noise, and
+   * a larger value leaves threads waiting while other nodes are idle.
    */
   readonly excessRunnable: number;
   /**
-   * mosix: a target is judged as if this many processes came, so that a near tie moves nothing. All: how much
-   * faster a node must be to count as faster. Kerrighed's 130 %.
+   * Factor by which another node's speed must exceed this node's speed to count as faster. The `mosix` policy
+   * also multiplies a process's demand by this factor when it evaluates a target, so that a near tie causes
+   * no migration. A larger value means fewer migrations and more imbalance. The default is Kerrighed's 130%.
    */
   readonly stabilityMargin: number;
   /**
-   * balance: a target is judged as if it had this many runnable tasks more: what daemons make the figures of
-   * two equal nodes differ by.
+   * `balance`: number of runnable threads added to a target's load before the comparison. The margin covers
+   * the difference that background daemons cause between two equally loaded nodes. A smaller value lets noise
+   * trigger migrations, and a larger value ignores real differences.
    */
   readonly noiseRunnable: number;
   /**
-   * Targets that differ by no more than this many runnable tasks are equals, of which one is chosen at
-   * random.
+   * Targets whose loads differ by at most this many runnable threads count as equal, and one of them is
+   * chosen at random. A smaller value makes more sources pick the same target, and a larger value accepts
+   * busier targets.
    */
   readonly nearTieRunnable: number;
   /**
-   * mosix: least time between two decisions to move, in ms: the effect of one must show before the next.
-   * Kerrighed's 2 s.
+   * `mosix` and `round-robin`: minimum time between two migration decisions, in ms. The effect of one
+   * migration must show in the load before the next decision. A larger value spreads load more slowly. The
+   * default is Kerrighed's 2 s.
    */
   readonly minIntervalMs: number;
   /**
-   * mosix: where a node is stretched at least `urgentRatio` times as much as the target would be this
-   * interval counts instead, in ms: sixty processes shall not wait two minutes for each other.
+   * `mosix`: replaces `minIntervalMs` when this node's stretch (slowdown) is at least `urgentRatio` times the
+   * stretch expected on the target. Without the shorter interval, spreading 60 processes would take two
+   * minutes.
    */
   readonly urgentIntervalMs: number;
   readonly urgentRatio: number;
   /**
-   * News older than this, in ms, makes a node no target: ten times the gossip interval, by when it is gone,
-   * or busy.
+   * Maximum age of a load report for its node to be a target, in ms. The default is ten gossip intervals; a
+   * node that is silent for that long is down or busy. A larger value bases decisions on staler loads, and a
+   * smaller value leaves fewer targets.
    */
   readonly maxReportAgeMs: number;
-  /** mosix: a process that was moved stays at least this long, in ms: a move must have time to pay. */
+  /**
+   * Minimum time that a process stays on a node after a migration, in ms, so that the migration has time to
+   * pay off. Used by `mosix`, `round-robin` and memory ushering. Load shedding under `balance` uses
+   * `residencyFactor` instead.
+   */
   readonly minResidencyMs: number;
   /**
-   * balance: where births are placed a move must save so many times its cost, for it holds a CPU that
-   * programs born meanwhile would have had for nothing.
+   * `balance`: after a recent placement, a migration must save this many times its cost:
+   *
+   *   time saved > costFactor * cost
+   *
+   * A migrated process occupies a CPU that a new program could have used with no copying. A larger value
+   * leaves more free CPUs to new programs, and keeps running processes on overloaded nodes for longer.
    */
   readonly costFactor: number;
   /**
-   * balance: births are placed here when one was asked for, by a launcher or another node, no longer ago than
-   * this, in ms.
+   * `balance`: how long `costFactor` applies after a placement request from a local launcher or another node,
+   * in ms. Outside this window the factor is 1.
    */
   readonly placementWindowMs: number;
   /**
-   * balance: a process that was moved m times stays at least this many times 2^(m-1) as long as its move cost
-   * it.
+   * `balance`: multiplier for the minimum time that a process stays on a node after migration number m:
+   *
+   *   residency = min(maxResidencyMs, residencyFactor * cost * 2^(m-1))
+   *
+   * A larger value means fewer repeated migrations, and slower correction of a poor choice.
    */
   readonly residencyFactor: number;
-  /** balance: but never longer than this, in ms: then its past moves are forgotten. */
+  /**
+   * `balance`: upper bound of the residency, in ms. After this time on one node, a process may migrate again
+   * regardless of its earlier migrations.
+   */
   readonly maxResidencyMs: number;
   /**
-   * balance: exponent of the Pareto law of lifetimes. 1: what a process has used is what it is expected to
-   * use still (Harchol-Balter and Downey).
+   * `balance`: exponent of the Pareto distribution of process lifetimes:
+   *
+   *   remaining CPU time = used CPU time * (2^(1 / lifetimeExponent) - 1)
+   *
+   * With 1, the value measured by Harchol-Balter and Downey, a process is expected to use as much CPU time
+   * again as it has used so far. A larger value predicts shorter lives, and so causes fewer migrations.
    */
   readonly lifetimeExponent: number;
-  /** Younger processes are left alone, in ms: most of them end within their first second. */
+  /**
+   * Minimum time on this node before a process may migrate for load balancing, in ms. Most processes exit
+   * within their first second, so a smaller value wastes migrations. A larger value delays the spreading of a
+   * burst.
+   */
   readonly minAgeMs: number;
   /**
-   * A process must use this part of a fair share of a CPU to be worth moving; an idle shell is not a load.
+   * Fraction of its fair CPU share that a process must use to be worth migrating. The threshold excludes
+   * processes such as idle shells, whose departure would not reduce the load.
    */
   readonly minFairShare: number;
   /**
-   * Memory a target must have free, in units of the process's own: page tables and the images on their way.
+   * Free memory that a target needs, as a multiple of the process's resident size. The excess covers page
+   * tables and the CRIU images in transit.
    */
   readonly memoryMargin: number;
   /**
-   * Memory is short with less than this part of it free, or less than so many bytes, whichever is more ...
+   * Fraction of total memory to keep free. A node with less free memory than this reserve is short of memory:
+   *
+   *   reserve = max(total * minFreeShare, min(minFreeBytes, total / 4))
+   *
+   * A larger reserve sends processes away sooner and leaves less memory for guests.
    */
   readonly minFreeShare: number;
+  /** Number of bytes to keep free, capped at a quarter of total memory. See the formula at `minFreeShare`. */
   readonly minFreeBytes: number;
   /**
-   * ... or when tasks waited for memory for more than this part of the last ten seconds, in percent (PSI).
+   * Memory pressure above which a node is short of memory, even if memory is free. The value is the
+   * percentage of the last ten seconds in which some thread waited for memory (PSI `some avg10`).
    */
   readonly maxMemoryPressure: number;
-  /** A node where a person sits counts as this many times slower than it is; 1: people are no reason. */
+  /**
+   * A node with an interactive user counts as this many times slower. A larger value keeps more work off
+   * workstations that are in use, and 1 ignores interactive users.
+   */
   readonly interactiveFactor: number;
-  /** How many candidates or targets are tried in one decision. A bound on work, not a tuning knob. */
+  /**
+   * Maximum number of processes or targets examined in one decision. This bounds the work and is not meant
+   * for tuning.
+   */
   readonly maxCandidates: number;
   /**
-   * Moves out of a node, and moves into it, under way at once. Two fill a network, but most of a small
-   * process's move is spent waiting for others. mosix: one out.
+   * Maximum number of concurrent migrations from this node. Two large migrations saturate a network, but a
+   * small migration mostly waits for other nodes. A larger value spreads load faster and lengthens each
+   * process's downtime. Load shedding under `mosix` and `round-robin` uses a limit of 1.
    */
   readonly maxOutbound: number;
+  /**
+   * Maximum number of reserved or running migrations to this node. Further migration reservations are
+   * refused.
+   */
   readonly maxInbound: number;
-  /** How long a reservation is held for who asked for it, in ms. */
+  /**
+   * How long a target keeps reserved capacity for a process that has not begun to arrive, in ms. A larger
+   * value blocks the capacity for longer when the source fails.
+   */
   readonly reservationMs: number;
   /**
-   * A node that has not answered by then, in ms, is taken for unreachable. The agent's own limit is shorter.
+   * Time after which a node that has not replied to a request counts as unreachable, in ms. This is a
+   * fallback; the agent's RPC timeout is shorter.
    */
   readonly replyTimeoutMs: number;
-  /** Nodes asked in a row for one move, and for one birth. */
+  /** Maximum number of nodes tried in succession for one migration. */
   readonly migrationAttempts: number;
+  /**
+   * Maximum number of nodes tried for one placement before the program starts locally. Each attempt delays
+   * the start.
+   */
   readonly placementAttempts: number;
-  /** An idle node asks for work this often, in ms; twice as long after each refusal, up to the longer one. */
+  /**
+   * Interval between an idle node's work-stealing requests, in ms. The interval doubles with consecutive
+   * refusals, up to `maxPullIntervalMs`. A smaller value finds work sooner and sends more requests.
+   */
   readonly pullIntervalMs: number;
   readonly maxPullIntervalMs: number;
-  /** News alone makes a node decide anew at most this often, in ms. */
+  /** Minimum time since the last decision before incoming gossip triggers a new decision, in ms. */
   readonly minDecisionIntervalMs: number;
   /**
-   * A move that has not finished by then, in ms, is taken for failed: a lost report must not stop balancing.
+   * Time after which an unfinished migration counts as failed, in ms. The timeout keeps a lost result from
+   * blocking load balancing forever.
    */
   readonly migrationTimeoutMs: number;
   /**
-   * How long after an arrival, in ms, a target's load shows it: its load is an average over one sample
-   * period.
+   * Time after a process arrives until the target's load reports include the process, in ms. The delay exists
+   * because load is an average over one sample period.
    */
   readonly settleMs: number;
-  /** First and longest pause after a refused move, in ms; it doubles from one to the other. */
+  /**
+   * Backoff after a refused or failed migration, in ms. The backoff doubles with each consecutive failure, up
+   * to `maxBackoffMs`. Smaller values retry sooner and waste more attempts on a lasting problem.
+   */
   readonly initialBackoffMs: number;
   readonly maxBackoffMs: number;
   /**
-   * Parts of `balance` that can be taken out, to measure what they are worth: a target judged with the
-   * process there; targets asked first; residency; pulls.
+   * Whether a target's load is evaluated with the arriving process and `noiseRunnable` added. This flag and
+   * the next three each enable one part of `balance`, so that the simulator can measure the part's benefit.
    */
   readonly strictHysteresis: boolean;
+  /** Whether to reserve capacity on the target before a migration or a remote launch. */
   readonly reserve: boolean;
+  /** Whether to enforce the residency after a migration (see `residencyFactor`). */
   readonly backoff: boolean;
+  /** Whether idle nodes request work from loaded nodes (work stealing). */
   readonly pull: boolean;
 }
 
 export interface GossipConfig {
   /**
-   * Peers told at each gossip tick; each answers, so news flows both ways. One reaches all in log N rounds.
+   * Number of peers contacted per gossip round. Each peer replies, so load reports flow both ways. With a
+   * fanout of 1, a report reaches all N nodes in about log N rounds. Traffic grows in proportion to the
+   * fanout.
    */
   readonly fanout: number;
   /**
-   * Entries in one message. Some 30 keep the freshest candidates under 3 rounds old in a cluster of any size,
-   * and 31 a node's traffic under 10 KB/s.
+   * Maximum number of load reports in one message. About 30 reports keep the freshest candidates less than 3
+   * rounds old in a cluster of any size, and 31 keep a node's traffic below 10 KB/s.
    */
   readonly windowSize: number;
-  /** Entries remembered. 64 holds every node of the largest cluster the PID layout allows. */
+  /**
+   * Maximum number of reports in the load table. 64 entries cover the largest cluster that the PID layout
+   * allows.
+   */
   readonly tableSize: number;
   /**
-   * A node that becomes idle or busy tells so many peers at once, in messages of so many entries, no more
-   * often than this, in ms. Who looks for an idle node wants hardly any other news.
+   * A node that gains or loses its last free CPU immediately notifies `urgentFanout` peers, at most once per
+   * `urgentSpacingMs`. Each message holds only `urgentWindow` reports, because a node that is looking for a
+   * free CPU needs little other information.
    */
   readonly urgentFanout: number;
   readonly urgentWindow: number;
   readonly urgentSpacingMs: number;
   /**
-   * Older entries are dropped, in ms: also how long news from before a node's clock was set back can linger.
+   * Age at which a report is dropped from the load table, in ms. This also limits how long a node's old
+   * reports can hide its new reports after the node's clock was set back.
    */
   readonly entryTtlMs: number;
 }
@@ -159,15 +238,18 @@ export interface GossipConfig {
 export interface SchedulerConfig {
   readonly nodeId: number;
   readonly nodeName: string;
-  /** Must be larger at each start of this node's agent, so that its new news replaces its old. */
+  /**
+   * Must increase at each start of this node's agent, so that new load reports replace those of the previous
+   * run.
+   */
   readonly bootEpoch: number;
-  /** Whether processes are moved from the start; the `balance` event changes it. */
+  /** Whether load balancing is initially on. The `balance` event changes this. */
   readonly balance: boolean;
-  /** The policy from the start; the `configure` event changes it. */
+  /** The initial policy. The `configure` event changes this. */
   readonly policyName: PolicyName;
   readonly policy: PolicyConfig;
   readonly gossip: GossipConfig;
-  /** From the start; the `configure` event changes them. None: all are off. */
+  /** The initial node switches, all off if omitted. The `configure` event changes them. */
   readonly switches?: NodeSwitches;
 }
 

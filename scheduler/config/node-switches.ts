@@ -1,16 +1,17 @@
-// The switches of one node in openMosix's words (`mosctl`): who may not leave by itself, who may not come,
-// what is not told. Moves by hand pass all but `block`.
+// The per-node switches that restrict automatic migration, named as in openMosix's `mosctl`. A manual
+// migration overrides every switch except `block`. A guest is a process that started on another node. See
+// docs/admin/scheduling.md.
 import { homeNode } from '../../proto/pid';
 
-/** All are off by default. */
+/** All switches are off by default. */
 export interface NodeSwitches {
-  /** Nothing leaves by itself. */
+  /** No process leaves this node automatically. */
   readonly stay: boolean;
-  /** What was born here does not leave by itself; guests may. */
+  /** Processes that started on this node do not leave automatically. Guests may leave. */
   readonly lstay: boolean;
-  /** No guests are taken in, whoever sends them. */
+  /** This node accepts no guests, even from a manual migration. */
   readonly block: boolean;
-  /** Others are not told how loaded the node is, so that nothing is sent to it by itself. */
+  /** This node hides its load from other nodes, and so receives no automatic migrations. */
   readonly quiet: boolean;
 }
 
@@ -18,7 +19,7 @@ export type SwitchName = keyof NodeSwitches;
 
 export const ALL_OFF: NodeSwitches = { stay: false, lstay: false, block: false, quiet: false };
 
-/** What each does when it is on, for people. */
+/** The text shown to users for each switch when the switch is on. */
 export const SWITCH_DESCRIPTIONS: Readonly<Record<SwitchName, string>> = {
   stay: 'no process migrates off the node automatically',
   lstay: 'local processes do not migrate off the node automatically; guests still do',
@@ -32,7 +33,10 @@ export function isSwitchName(name: string): name is SwitchName {
   return Object.hasOwn(ALL_OFF, name);
 }
 
-/** The switch that keeps a process on this node; undefined: none does. */
+/**
+ * Returns the switch that prevents a process from leaving the node `nodeId` automatically, or undefined if no
+ * switch does.
+ */
 export function pinningSwitch(
   { stay, lstay }: NodeSwitches,
   nodeId: number,

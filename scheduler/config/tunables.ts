@@ -1,5 +1,6 @@
-// The constants that an administrator may set (`krgadm scheduler set`), with their bounds. What only
-// measurements take out, or what would break a promise, is not among them.
+// Parses, validates and lists the scheduler settings that an administrator can change with `krgadm scheduler
+// set`. The list omits options that exist only for measurements, and options that could break a guarantee.
+// config.ts documents each setting, and agent/scheduling/balancing/scheduler-settings.ts stores the values.
 import { ok, refuse, type Result } from '../../proto/errors';
 import {
   AUTOMATIC,
@@ -19,8 +20,8 @@ import {
 } from './node-switches';
 
 /**
- * One constant: bounds in its unit, which its name ends in (`ms`, `bytes`; none: a plain number), and the
- * reason for the default.
+ * A numeric setting. `min` and `max` are inclusive, in the unit that ends the key (`Ms` or `Bytes`; otherwise
+ * a plain number). `reason` explains the default to the user.
  */
 interface Tunable {
   readonly key: keyof PolicyConfig;
@@ -34,7 +35,7 @@ const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
 const MAX_SPEED = 1000;
 
-// `low` and `high` are where a value stops making sense, not where it stops being good.
+// `min` and `max` mark where a value becomes meaningless. They are not a recommended range.
 const NUMERIC_TUNABLES: readonly Tunable[] = [
   {
     key: 'excessRunnable',
@@ -193,17 +194,17 @@ const BOOLEAN_TUNABLES: readonly Pick<Tunable, 'key' | 'reason'>[] = [
   { key: 'pull', reason: 'balance: idle nodes request work from busy nodes (work stealing)' },
 ];
 
-/** What was set by hand; everything else is as it comes. */
+/** The administrator's overrides. A setting that is absent keeps its default. */
 export interface Settings {
   readonly policy?: PolicyName;
   readonly speed?: number;
   readonly options: Partial<PolicyConfig>;
-  /** Those that are on. */
+  /** Contains only the switches that are on. */
   readonly switches?: Partial<NodeSwitches>;
   readonly automatic?: AutomaticModes;
 }
 
-/** A knob as people see it. */
+/** One row of the table that `krgadm scheduler` prints. */
 export interface SettingRow {
   readonly name: string;
   readonly value: string;
@@ -211,7 +212,7 @@ export interface SettingRow {
   readonly reason: string;
 }
 
-/** All knobs, with the values in force. */
+/** Returns a row for each tunable, with its current value. */
 export function tunableRows(policy: PolicyConfig): SettingRow[] {
   return [...NUMERIC_TUNABLES, ...BOOLEAN_TUNABLES].map(({ key, reason }) => ({
     name: toSettingName(key),
@@ -221,7 +222,7 @@ export function tunableRows(policy: PolicyConfig): SettingRow[] {
   }));
 }
 
-/** The switches of the node, as knobs. */
+/** Returns a row for each node switch. */
 export function switchRows(switches: NodeSwitches): SettingRow[] {
   return SWITCH_NAMES.map((name) => ({
     name,
@@ -231,7 +232,10 @@ export function switchRows(switches: NodeSwitches): SettingRow[] {
   }));
 }
 
-/** What moves by itself unasked, as knobs: for all, then for those of whom something else was said. */
+/**
+ * Returns the rows for the automatic migration mode: first the general mode, then the overrides for users and
+ * groups.
+ */
 export function autoModeRows({ [AUTOMATIC]: defaultMode = 'opt-in', ...rest }: AutomaticModes): SettingRow[] {
   return Object.entries({ [AUTOMATIC]: defaultMode, ...rest }).map(([name, mode]) => ({
     name,
@@ -242,8 +246,12 @@ export function autoModeRows({ [AUTOMATIC]: defaultMode = 'opt-in', ...rest }: A
 }
 
 /**
- * The settings after one more: `policy`, `speed`, `automatic`, a switch of the node or a knob; `default` takes it back.
- * Refuses with `bad-input` and one sentence that says what would be right.
+ * Returns the settings with one value changed.
+ *
+ * @param name `policy`, `speed`, an `automatic` setting, a node switch or a tunable
+ * @param text the new value, or `default` to remove the override
+ * @returns the refusal `bad-input`, with a message that says what is valid, for an unknown name or an invalid
+ *   value
  */
 export function withSetting(settings: Settings, name: string, text: string): Result<Settings> {
   if (name === 'policy') return withPolicy(settings, text);
@@ -260,8 +268,8 @@ export function withSetting(settings: Settings, name: string, text: string): Res
 }
 
 /**
- * Settings that another version may have kept, without what this one does not know or take; `dropped` are the
- * names of that.
+ * Validates stored settings, which another version of krg may have written. Settings that this version does
+ * not know or accept are removed and listed in `droppedNames`.
  */
 export function dropInvalidSettings(stored: Settings): {
   readonly settings: Settings;
@@ -335,12 +343,12 @@ function parseOnOff(name: string, text: string): Result<boolean> {
   return refuse('invalid-scheduler-choice', { name, text, choices: ['on', 'off'] });
 }
 
-// Number() takes empty text for 0 and reads hexadecimal; people mean neither.
+// Number() would read empty text as 0 and accept hexadecimal, and a user intends neither.
 function parseDecimal(text: string): number {
   return /^\d+(\.\d+)?$/.test(text) ? Number(text) : NaN;
 }
 
-/** `reservationMs` is `reservation-ms` on a command line. */
+/** Converts a key such as `reservationMs` to its command-line name, `reservation-ms`. */
 function toSettingName(key: string): string {
   return key.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 }

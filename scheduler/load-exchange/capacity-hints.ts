@@ -1,18 +1,18 @@
-// What a node tells besides its answer when it is asked for room: its present load, and nodes that it thinks
-// have room. Whoever was refused need not guess where to ask next.
+// Builds the hints that a node attaches to its reply to a reservation request: the node's own load report,
+// and reports of other nodes with a free CPU. A refused requester then knows which node to try next.
 import type { LoadTable, LoadEntry, NodeReport, WireEntry } from './types';
 import { SortedLoadTable } from './sorted-load-table';
 import type { PolicyConfig } from '../config/config';
 
 /**
- * So many nodes with room are named, the last heard of: a few tries are made for a birth or a move, and more
- * bytes buy nothing.
+ * Maximum number of other nodes in the hints. A placement or migration tries only a few nodes, so more hints
+ * would waste bytes.
  */
 const MAX_HINTS = 4;
 
 /**
- * This node's report and the freshest of nodes on which one more task would find a CPU, `asker` left out;
- * `now` in ms.
+ * Returns this node's report, followed by the freshest reports of nodes that have a free CPU. The requester's
+ * own report is excluded. `now` is in ms.
  */
 export function capacityHints(
   loadTable: LoadTable,

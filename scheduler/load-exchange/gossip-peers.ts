@@ -1,22 +1,27 @@
-// Whom to gossip with: random peers, now and then a silent one.
+// Chooses random peers for the scheduler's exchange of load reports. An unreachable member is occasionally
+// included.
 import type { MemberStatus } from '../../proto/member-status';
 
-/** A random number in [0, 1). The caller owns the seed, so that a run can be replayed. */
+/** Returns a random number in [0, 1). The caller owns the seed, so that a run can be replayed. */
 export type Rng = () => number;
 
 export type Members = ReadonlyMap<number, MemberStatus>;
 
-/** All that decisions ask of members. */
+/** The read-only access to member statuses that scheduling decisions need. */
 export interface MemberLookup {
   readonly get: (nodeId: number) => MemberStatus | undefined;
 }
 
-/** With fewer live peers than this, a silent one is still tried only every fifth time (MOSIX infod). */
+/**
+ * Even with few live peers, unreachable members are eligible in only one of this many rounds, as in MOSIX's
+ * infod.
+ */
 const ANY_MEMBER_PERIOD = 5;
 
 /**
- * Up to `count` different peers to gossip with. Usually living ones; now and then (one time in max(5,
- * living)) any member, so that a node taken for dead by mistake, or by everyone at once, is found again.
+ * Picks up to `count` distinct gossip peers, normally among the live members. In one of `max(5, live
+ * members)` calls, all members are eligible. This rediscovers a node that was wrongly declared dead, even if
+ * every node declared it dead.
  */
 export function choosePeers(members: Members, count: number, rng: Rng): readonly number[] {
   const all = [...members.keys()];
@@ -25,7 +30,7 @@ export function choosePeers(members: Members, count: number, rng: Rng): readonly
   return pickDistinct(includeUnreachable || alive.length === 0 ? all : alive, count, rng);
 }
 
-/** Up to `count` different items, every choice equally likely: the first steps of a Fisher-Yates shuffle. */
+/** Picks up to `count` distinct items uniformly at random, like the first steps of a Fisher-Yates shuffle. */
 export function pickDistinct<T>(items: readonly T[], count: number, rng: Rng): readonly T[] {
   if (count === 1 && items.length > 0) return [items[Math.floor(rng() * items.length)] as T];
   const rest = [...items];

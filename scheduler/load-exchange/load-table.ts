@@ -1,5 +1,6 @@
-// The bulletin board: the newest report that this node has of every other, as MOSIX's windowed gossip keeps
-// it.
+// Operations on the load table, in which each node's scheduler keeps the newest load report of other nodes.
+// The table is filled by gossip, and corresponds to the bulletin board of MOSIX's windowed gossip. See
+// docs/design/scheduler.md.
 import { MAX_NODE_ID } from '../../proto/member-status';
 import { MAX_ENTRIES_READ, TableMerge } from './merge';
 import { toLoadEntry, SortedLoadTable } from './sorted-load-table';
@@ -8,8 +9,9 @@ import type { GossipConfig } from '../config/config';
 import type { LoadTable, LoadUpdates, NodeReport, LoadEntry, WireEntry } from './types';
 
 /**
- * The board after a message. Per node the newest report by (bootEpoch, seq) stays, so that merging in any
- * order, or twice, gives the same board. News about ourselves is not kept, for we know better.
+ * Merges the reports of a gossip message into the table. For each node, the report with the highest
+ * (bootEpoch, seq) wins, so merging is commutative and idempotent. Reports about this node are ignored,
+ * because local samples are more accurate.
  */
 export function mergeLoadTable(
   loadTable: LoadTable,
@@ -24,7 +26,7 @@ export function mergeLoadTable(
   return merge.finish(now - config.entryTtlMs, config.tableSize);
 }
 
-// Nothing in it came from a wire without having been looked at.
+// A window needs no validation, because its entries were validated when they entered the sender's table.
 function mergeWindow(merge: TableMerge, window: GossipWindow, selfId: number, now: number): void {
   const {
     selfEntry,
@@ -53,7 +55,10 @@ function mergeEntries(merge: TableMerge, entries: LoadUpdates, selfId: number, n
   }
 }
 
-/** What to tell a peer: our own report first, then the freshest others, at most `windowSize` in all. */
+/**
+ * Selects the reports for a gossip message: this node's report, then the freshest other reports, at most
+ * `windowSize` in total.
+ */
 export function selectEntries(
   loadTable: LoadTable,
   selfEntry: LoadEntry | undefined,
@@ -62,13 +67,16 @@ export function selectEntries(
 ): LoadUpdates {
   const sorted = SortedLoadTable.of(loadTable);
   let otherCount = Math.max(0, Math.min(sorted.size, config.windowSize - (selfEntry === undefined ? 0 : 1)));
-  // The freshest are first, so that what is too old is at the end.
+  // The table is sorted freshest first, so expired reports are at the end.
   while (otherCount > 0 && now - (sorted.sampledAtMs[otherCount - 1] as number) > config.entryTtlMs)
     otherCount -= 1;
   return new GossipWindow(selfEntry, sorted, otherCount, now);
 }
 
-/** The board without the nodes that are not in `members`: who left the cluster is no longer talked about. */
+/**
+ * Removes the reports of nodes that are not in `members`, so that nodes that left the cluster are no longer
+ * gossiped.
+ */
 export function withoutNonMembers(
   loadTable: LoadTable,
   members: Pick<ReadonlyMap<number, unknown>, 'has'>,
@@ -76,7 +84,8 @@ export function withoutNonMembers(
   return SortedLoadTable.of(loadTable).filter((nodeId) => members.has(nodeId));
 }
 
-// A report that would poison arithmetic is dropped here, once, instead of being guarded against everywhere.
+// Rejects reports with NaN, infinite or out-of-range numbers once, on receipt, so that later arithmetic needs
+// no guards.
 function isValidEntry(entry: WireEntry): boolean {
   return (
     Number.isInteger(entry.nodeId) &&

@@ -1,13 +1,20 @@
-// One merge of news into a board: per node the newest report, of all nodes the freshest.
+// Merges one batch of load reports into the scheduler's load table, on behalf of load-table.ts. The result
+// has the newest report of each node, and keeps only the freshest reports overall. The code avoids allocation
+// because it is a hot path of the simulator.
 import { MAX_NODE_ID } from '../../proto/member-status';
 import type { NodeReport } from './types';
 import { SortedLoadTable } from './sorted-load-table';
 
-/** More entries than any peer of ours sends; the rest of a longer message is not read. */
+/**
+ * Maximum number of entries read from one message. No krg node sends this many, and further entries are
+ * ignored.
+ */
 export const MAX_ENTRIES_READ = 1_024;
 
-// Where the news of each node is: `base` of this merge plus its index; what is below `base` is of a merge
-// before. All merges share these columns: ten million of a simulation would make and drop as many.
+// All merges share the scratch arrays below, because a simulation runs ten million merges and would otherwise
+// allocate arrays for each. `indexByNode[nodeId]` holds `base` plus the index of that node's update. `base`
+// grows with every merge, so a value below `base` is left over from an earlier merge, and the array needs
+// clearing only when `base` reaches `MAX_BASE`.
 const MAX_BASE = 2 ** 31 - 2 * MAX_ENTRIES_READ;
 const NO_NODE = -1;
 const indexByNode = new Int32Array(MAX_NODE_ID);
@@ -17,18 +24,21 @@ const order = new Int32Array(MAX_ENTRIES_READ + 1);
 const replaced = new Int32Array(MAX_ENTRIES_READ + 1);
 let base = 0;
 
-/** What is older than any news: it ends the columns. */
+/** Index of a sentinel that is older than any report and terminates `order`. */
 const END = MAX_ENTRIES_READ;
 updateTimes[END] = -Infinity;
 
-/** It must end before the next begins, on whichever board. */
+/**
+ * One merge: call `add` for each report, then `finish`. Merges share scratch arrays, so a merge must finish
+ * before the next is constructed, even for a different table.
+ */
 export class TableMerge {
   private readonly updates: NodeReport[];
   private count = 0;
-  /** Of the nodes on the board and in the news. */
+  /** The highest speed in the table and the added reports. */
   maxSpeed: number;
 
-  /** At most `most` entries are to be looked at, of `MAX_ENTRIES_READ` at most. */
+  /** @param maxEntries the maximum number of `add` calls, at most `MAX_ENTRIES_READ` */
   constructor(
     private readonly loadTable: SortedLoadTable,
     maxEntries: number,
@@ -43,8 +53,9 @@ export class TableMerge {
   }
 
   /**
-   * Takes in a report if it is newer than what was told before. The same report heard by two ways was sampled
-   * at the earlier of the two times: every hop adds the time it was under way, which no age counts.
+   * Adds a report, unless this merge already has a newer report of the same node. If the same report arrives
+   * by two routes, the earlier sample time wins. Ages do not include network transit time, so each hop makes
+   * a report appear slightly fresher than it is.
    */
   add(report: NodeReport, nodeId: number, sampledAtMs: number): void {
     let index = (indexByNode[nodeId] as number) - base;
@@ -59,7 +70,7 @@ export class TableMerge {
     indexByNode[nodeId] = base + index;
   }
 
-  /** The board with the news: the `size` freshest that were sampled at `oldestMs` or later. */
+  /** Returns the merged table: the `size` freshest reports that were sampled at or after `oldestMs`. */
   finish(oldestMs: number, size: number): SortedLoadTable {
     const { loadTable } = this;
     const replacedCount = this.resolveDuplicates();
@@ -69,8 +80,8 @@ export class TableMerge {
     return this.buildTable(oldestMs, Math.min(size, loadTable.size - replacedCount + addedCount));
   }
 
-  // Of a node that is on the board and in the news the newer report stays. Returned is how many on the board
-  // are replaced.
+  // For each node that has both a table entry and an update, keeps the newer report. Returns the number of
+  // table entries that are replaced.
   private resolveDuplicates(): number {
     const { nodeIds, reports, sampledAtMs } = this.loadTable;
     let replacedCount = 0;
@@ -93,8 +104,9 @@ export class TableMerge {
     return replacedCount;
   }
 
-  // A window arrives freshest first, or nearly so: sorting by insertion is one pass. Ties by id, so that the
-  // order never depends on who told us first.
+  // Sorts the remaining updates into `order`, freshest first, and returns their count. Messages arrive almost
+  // sorted, so insertion sort takes about one pass. Ties are broken by node ID, so that the result does not
+  // depend on the order of arrival.
   private sort(): number {
     let addedCount = 0;
     for (let index = 0; index < this.count; index += 1) {
@@ -109,11 +121,13 @@ export class TableMerge {
     return addedCount;
   }
 
-  // `most`: as many as there are, if none is too old.
+  // Merges the sorted updates with the old table. `maxEntries` is the size of the result if no report has
+  // expired.
   private buildTable(oldestMs: number, maxEntries: number): SortedLoadTable {
     const { reports: oldReports, nodeIds: oldIds, sampledAtMs: oldTimes } = this.loadTable;
     const { updates } = this;
-    // Copies that are written over: they have the right length already.
+    // Start from copies of the old arrays and overwrite them, because they usually have the right length
+    // already.
     const reports = oldReports.slice();
     const nodeIds = oldIds.slice();
     const times = oldTimes.slice();

@@ -1,23 +1,26 @@
-// The board as it is kept: columns in step, freshest first, so that a merge is one pass that seldom looks
-// into a report. Boards share their reports.
+// The storage of the scheduler's load table: parallel arrays, sorted freshest first. With this layout, a
+// merge is a single pass that rarely has to read a report object. Different tables share report objects.
 import type { LoadTable, LoadEntry, NodeReport } from './types';
 
-/** News of the nodes, freshest first. Immutable. */
+/** An immutable table of load reports, one per node, sorted freshest first. */
 export class SortedLoadTable implements LoadTable {
   constructor(
     readonly reports: readonly NodeReport[],
-    /** Whose each is. */
+    /** The node ID of each report. */
     readonly nodeIds: readonly number[],
-    /** When each was sampled, in ms of this node's clock. */
+    /** The sample time of each report, in ms on this node's clock. */
     readonly sampledAtMs: readonly number[],
     /**
-     * No node on the board is faster, so that who looks for a faster one seldom looks through the reports. It
-     * may be of a node that has been forgotten: then looking is in vain, and nothing is missed.
+     * An upper bound on the speed of the nodes in the table, which lets most searches for a faster node skip
+     * the scan. The bound may come from a report that has been dropped. That causes a needless scan, but
+     * never a missed node.
      */
     readonly maxSpeed: number,
   ) {}
 
-  /** A board as it is kept, made of one in any other form. */
+  /**
+   * Converts any load table to sorted form. A table that is already a `SortedLoadTable` is returned as is.
+   */
   static of(loadTable: LoadTable): SortedLoadTable {
     if (loadTable instanceof SortedLoadTable) return loadTable;
     const entries = [...loadTable.values()].sort(
@@ -63,7 +66,10 @@ export class SortedLoadTable implements LoadTable {
       .values();
   }
 
-  /** Whether something holds for any news; makes nothing, where the whole board is looked at all the time. */
+  /**
+   * Returns whether any report satisfies the predicate, scanning freshest first. The scan allocates nothing,
+   * because callers run it very often.
+   */
   some(predicate: (report: NodeReport, sampledAtMs: number) => boolean): boolean {
     const { reports, sampledAtMs } = this;
     for (let position = 0; position < reports.length; position += 1) {
@@ -72,7 +78,7 @@ export class SortedLoadTable implements LoadTable {
     return false;
   }
 
-  /** The board without the nodes for which `keeps` says no. */
+  /** Returns a table with only the nodes that satisfy the predicate. */
   filter(predicate: (nodeId: number) => boolean): SortedLoadTable {
     if (this.nodeIds.every((nodeId) => predicate(nodeId))) return this;
     return SortedLoadTable.fromSorted(this.entries(0, this.size).filter(({ nodeId }) => predicate(nodeId)));
@@ -86,8 +92,9 @@ export class SortedLoadTable implements LoadTable {
 }
 
 /**
- * A report with its time. Field by field and in the order of `ownEntry`: V8 looks each field up by name once
- * a merge has met reports of more than four hidden classes.
+ * Combines a report with its sample time. The fields are copied one by one, in the same order as in
+ * `buildSelfEntry`, so that all entries share a V8 hidden class. Once the merge code has seen more than four
+ * hidden classes, V8 falls back to looking up each field by name.
  */
 export function toLoadEntry(report: NodeReport, sampledAtMs: number): LoadEntry {
   return {

@@ -1,55 +1,67 @@
-// What nodes tell of themselves and of each other, and what a board is to those who read it. Types only.
+// Types for the load reports that the nodes' schedulers exchange by gossip, and for the table in which each
+// node keeps the reports.
 
 import type { Capacity } from '../load/samples';
 
 /**
- * Whether a node takes in processes: `blocked` takes no guests, `draining` takes none and is being emptied,
- * `quiet` takes what people send and tells nothing of its load, so that nothing comes by itself.
+ * Whether a node accepts processes from other nodes:
+ * - `open`: accepts processes.
+ * - `blocked`: accepts no guests (processes that started on another node).
+ * - `draining`: accepts no guests, and is migrating its processes away.
+ * - `quiet`: accepts manual migrations, but hides its load and so receives no automatic migrations.
  */
 export type Admission = 'open' | 'blocked' | 'draining' | 'quiet';
 
-/** What a node tells about itself. */
+/** The load report that a node publishes about itself. Loads are in runnable threads. */
 export interface NodeReport extends Capacity {
   readonly nodeId: number;
   readonly name: string;
-  /** Orders the reports of one node: larger at each start of its agent, then by `seq` within one run. */
+  /**
+   * Increases at each start of the node's agent. A node's reports are ordered by `bootEpoch`, then by `seq`.
+   */
   readonly bootEpoch: number;
   readonly seq: number;
-  /** Its smoothed runnable tasks, the filter that rises at once and falls slowly. */
+  /** Smoothed load that rises immediately and falls slowly. */
   readonly upperRunnable: number;
-  /** Its runnable tasks as well as it knows them, unsmoothed; without what is promised (`reserved`). */
+  /** The latest unsmoothed load, excluding `reserved`. */
   readonly runnable: number;
-  /** Runnable tasks that it has promised to take in and that are not there yet. */
+  /** Load that the node has agreed to accept and that its samples do not show yet. */
   readonly reserved: number;
-  /** CPU time used by the one of its processes that would gain most by leaving, in ms; 0: none may leave. */
+  /**
+   * The highest CPU time used by any process that may leave the node, in ms. That process would gain most
+   * from migrating. 0 if no process may leave.
+   */
   readonly exportAgeMs: number;
   readonly freeMemoryBytes: number;
   readonly totalMemoryBytes: number;
-  /** Its agent has reason to doubt itself (Lifeguard): it was late lately. */
+  /** The node's agent has recently been slow, according to its Lifeguard health score. */
   readonly degraded: boolean;
-  /** Somebody sits at it. */
+  /** The node has an interactive user. */
   readonly interactive: boolean;
   readonly admission: Admission;
 }
 
-/** A report on the wire. Ages travel, not times of day: no two clocks need to agree. */
+/**
+ * A report as sent over the network. The entry carries an age instead of a timestamp, so clocks need not
+ * agree.
+ */
 export interface WireEntry extends NodeReport {
-  /** Milliseconds since the report was sampled, as the sender knows it. */
+  /** Time since the report was sampled, according to the sender. */
   readonly ageMs: number;
 }
 
 /**
- * What is told at once: the entries of a message as it came, or a part of a board that ten thousand nodes of
- * a simulation pass on without copying it.
+ * The reports of one gossip message: either decoded entries, or a `GossipWindow`, which lets ten thousand
+ * simulated nodes exchange parts of their tables without copying.
  */
 export type LoadUpdates = Pick<readonly WireEntry[], 'length' | typeof Symbol.iterator>;
 
-/** A report on the board, with the time it was sampled on this node's own clock, in ms. */
+/** A report in the load table, with its sample time in ms on this node's clock. */
 export interface LoadEntry extends NodeReport {
   readonly sampledAtMs: number;
 }
 
-/** News by node, the freshest first. */
+/** Load reports by node ID. Iteration yields the freshest report first. */
 export type LoadTable = Pick<
   ReadonlyMap<number, LoadEntry>,
   'get' | 'has' | 'size' | 'keys' | 'values' | typeof Symbol.iterator

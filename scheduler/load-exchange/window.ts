@@ -1,14 +1,16 @@
-// What one node tells a peer: its own report and the freshest part of its board, which is named and not
-// copied. Who puts it on a wire reads entries; the simulator merges its columns as they are.
+// The content of one load gossip message: the sender's own report and the freshest part of the sender's load
+// table. The window refers to the table instead of copying it. The agent iterates over the window to encode a
+// message, while the simulator merges the table's arrays directly.
 import type { LoadEntry, NodeReport, LoadUpdates, WireEntry } from './types';
 import { toLoadEntry, type SortedLoadTable } from './sorted-load-table';
 
-/** News for a peer. Immutable, as what it names is. */
+/** An immutable view of the load reports to send to a peer. */
 export class GossipWindow implements LoadUpdates {
   readonly length: number;
 
   /**
-   * `others`: how many of the freshest on the board are told; `sentAtMs`: when, on the clock of the board.
+   * @param otherCount how many of the table's freshest reports the window includes
+   * @param sentAtMs the time of sending, on the same clock as the table's sample times
    */
   constructor(
     readonly selfEntry: LoadEntry | undefined,
@@ -33,12 +35,13 @@ export class GossipWindow implements LoadUpdates {
     }
   }
 
-  // No spread: with a field behind it V8 makes a hidden class for each.
+  // Avoids object spread: for a spread followed by another field, V8 creates a new hidden class for each
+  // object.
   private toWireEntry(report: NodeReport, sampledAtMs: number): WireEntry {
     return Object.assign(toLoadEntry(report, sampledAtMs), { ageMs: this.ageMs(sampledAtMs) });
   }
 
-  /** The age told of what was sampled then, in ms. */
+  /** Returns the age to send for a report that was sampled at `sampledAtMs`. */
   ageMs(sampledAtMs: number): number {
     return Math.max(0, this.sentAtMs - sampledAtMs);
   }

@@ -1,20 +1,27 @@
-// How much of its time a program away waits for its home's files, and when that is too much.
+// Measures how much of its time a migrated process waits for files, which homefs fetches over the network
+// from the process's home node. The agent on the remote node updates the measurement, and rules/file-waits.ts
+// sends file-bound processes home.
 
-/** What a room has counted, and what came of it. */
+/**
+ * The file wait counter of one sandbox (the namespaces in which guests see their home's files), and its
+ * smoothed rate.
+ */
 export interface FileWaits {
   readonly atMs: number;
-  /** In all its life, in ms. */
+  /** Total wait time since the sandbox was created. */
   readonly waitedMs: number;
-  /** Part of the last seconds in which its programs waited, 0 to 1. */
+  /** Fraction of the last few seconds that the sandbox's processes spent waiting, from 0 to 1. */
   readonly share: number;
 }
 
-/** So long, in ms, the past counts. */
+/** Time constant of the moving average. */
 const SMOOTHING_WINDOW_MS = 4_000;
-/** Less is not worth a move. */
+/** A smaller fraction of waiting time does not justify a migration. */
 const MIN_WAIT_SHARE = 0.2;
 
-/** After another look at the count; `last` undefined: the first. */
+/**
+ * Updates the moving average with a new reading of the counter. `last` is undefined for the first reading.
+ */
 export function updateFileWaits(last: FileWaits | undefined, waitedMs: number, nowMs: number): FileWaits {
   if (last === undefined || nowMs <= last.atMs) return { atMs: nowMs, waitedMs, share: last?.share ?? 0 };
   const elapsedMs = nowMs - last.atMs;
@@ -24,8 +31,11 @@ export function updateFileWaits(last: FileWaits | undefined, waitedMs: number, n
 }
 
 /**
- * Whether a program that computes for `load` of its time waits for longer than that. What was read ahead while it
- * computed it has not waited for.
+ * Returns whether a process spends more time waiting for files than computing. The wait is capped at `1 -
+ * load`, because read-ahead that overlaps with computation does not delay the process.
+ *
+ * @param share the fraction of time spent waiting for files, or undefined if the files are local
+ * @param load the fraction of time spent computing
  */
 export function isFileBound(share: number | undefined, load: number): boolean {
   if (share === undefined) return false;

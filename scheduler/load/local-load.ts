@@ -1,27 +1,33 @@
-// This node's own load: as last sampled, and as it must be by now.
+// Tracks the load of the scheduler's own node: the last sample, its filtered values, and corrections for
+// processes that have left since the sample.
 import { demandOf, meanLoad, runnableShareOf, upperLoad } from './load';
 import type { NodeSample, ProcessSample } from './samples';
 
-/** This node as last sampled, with its filters. All loads are in runnable tasks. */
+/** This node's last sample and the values derived from it. All loads are in runnable threads. */
 export interface LocalLoad {
   /** Undefined until the first sample. */
   readonly sample: NodeSample | undefined;
   readonly sampledAtMs: number;
-  /** As sampled, less what has left since. */
+  /** The sampled load, minus the processes that have left since the sample. */
   readonly currentRunnable: number;
-  /** What stayed by the sample before: pressure counts in full only when it lasts for two. */
+  /**
+   * The previous sample's load, minus departing processes. A rise counts fully only if it lasts for two
+   * samples.
+   */
   readonly previousRunnable: number;
-  /** Rises slowly, falls at once: what MOSIX decides by. */
+  /** Smoothed load that rises slowly and falls immediately. The `mosix` policy sheds by this value. */
   readonly meanRunnable: number;
-  /** Rises at once, falls slowly: what MOSIX tells others. */
+  /**
+   * Smoothed load that rises immediately and falls slowly. The `mosix` policy rates targets by this value.
+   */
   readonly upperRunnable: number;
-  /** CPU time of the process that would gain most by leaving, in ms; 0: none may leave. */
+  /** The highest CPU time used by any process that may leave, in ms. 0 if no process may leave. */
   readonly exportAgeMs: number;
-  /** Orders our reports; grows with every change of what we tell. */
+  /** Sequence number of this node's load report. Increases whenever the report changes. */
   readonly seq: number;
 }
 
-/** Before the first sample. */
+/** Returns the state before the first sample. */
 export function createLocalLoad(): LocalLoad {
   return {
     sample: undefined,
@@ -36,8 +42,10 @@ export function createLocalLoad(): LocalLoad {
 }
 
 /**
- * After a sample; `staying` is what stayed by what was known until now, `exportAgeMs` what may leave by the
- * new sample.
+ * Applies a new sample.
+ *
+ * @param staying the load before this sample, excluding processes that are leaving
+ * @param exportAgeMs the highest CPU time among the newly sampled processes that may leave
  */
 export function withLoadSample(
   localLoad: LocalLoad,
@@ -58,7 +66,7 @@ export function withLoadSample(
   };
 }
 
-/** The same load with other figures; field by field, as in state.ts. */
+/** Returns a copy with some fields changed. Listing the fields is faster than an object spread. */
 export function withLoadChanges(localLoad: LocalLoad, changes: Partial<LocalLoad>): LocalLoad {
   const {
     sample,
@@ -77,8 +85,10 @@ export function withLoadChanges(localLoad: LocalLoad, changes: Partial<LocalLoad
 }
 
 /**
- * After something we tell others has changed, such as a promise of `moreRunnable`. Before the first sample
- * nothing is told.
+ * Increments the report's sequence number after a change that other nodes should see. Does nothing before the
+ * first sample, because no report exists yet.
+ *
+ * @param extraRunnable load to add to `upperRunnable`, such as that of an arriving process
  */
 export function withNextSeq(localLoad: LocalLoad, extraRunnable = 0): LocalLoad {
   return localLoad.sample === undefined
@@ -90,8 +100,9 @@ export function withNextSeq(localLoad: LocalLoad, extraRunnable = 0): LocalLoad 
 }
 
 /**
- * After deciding that something leaves: MOSIX's mean shall not ask for the next before the effect shows.
- * Lowered from the last sample, for a mean that still climbs is below the truth anyway.
+ * Lowers `meanRunnable` after a decision to migrate a process, so that the `mosix` policy does not shed
+ * another process before the effect shows. The demand is subtracted from the current load, not from the mean,
+ * because a mean that is still rising already understates the load.
  */
 export function withReducedMean(localLoad: LocalLoad, demand: number): LocalLoad {
   return withLoadChanges(localLoad, {
@@ -99,7 +110,10 @@ export function withReducedMean(localLoad: LocalLoad, demand: number): LocalLoad
   });
 }
 
-/** After deciding that a process leaves: what lasted until now lasts without it. */
+/**
+ * Subtracts a process that is about to leave from `previousRunnable`, so that the sustained load excludes the
+ * process.
+ */
 export function withDepartureDecided(localLoad: LocalLoad, process: ProcessSample | undefined): LocalLoad {
   if (localLoad.sample === undefined || process === undefined) return localLoad;
   return withLoadChanges(localLoad, {
@@ -110,7 +124,7 @@ export function withDepartureDecided(localLoad: LocalLoad, process: ProcessSampl
   });
 }
 
-/** After a process has left. */
+/** Subtracts a process that has left or exited from the current load. */
 export function withoutProcess(localLoad: LocalLoad, process: ProcessSample | undefined): LocalLoad {
   if (localLoad.sample === undefined || process === undefined) return localLoad;
   const share = runnableShareOf(process, localLoad.sample.runnable, localLoad.sample);
@@ -120,7 +134,7 @@ export function withoutProcess(localLoad: LocalLoad, process: ProcessSample | un
   });
 }
 
-/** The runnable tasks that stay when these processes have left. */
+/** Returns the load that will remain after the processes selected by `isLeaving` have left. */
 export function stayingRunnable(
   localLoad: LocalLoad,
   processes: readonly ProcessSample[],
@@ -136,8 +150,9 @@ export function stayingRunnable(
 }
 
 /**
- * How many runnable tasks a process takes along when it leaves, at least 1. As they were counted, where others have a part
- * of the node's CPUs, such as other virtual machines: what it used says too little then.
+ * Estimates the number of runnable threads that leave with a process, at least 1. The measured thread count
+ * is a lower bound, because CPU use understates the demand when something else, such as another virtual
+ * machine, takes part of the node's CPUs.
  */
 export function estimateDemand(process: ProcessSample, smoothedLoad: number, node: NodeSample): number {
   const used = demandOf(Math.max(smoothedLoad, process.load), node.runnable, node);

@@ -1,22 +1,25 @@
-// The load of a machine where nobody is root, from what every system tells anybody. Pure.
+// Estimates a machine's load for the rootless agent, using only the statistics that every system offers to
+// unprivileged users. A task is a JavaScript program that krg runs and can migrate without root. The function
+// is pure.
 
-/** One second of a machine. */
+/** Measurements of a machine over one second. */
 export interface MachineSample {
   readonly cpus: number;
-  /** CPUs that computed. */
+  /** Average number of busy CPUs. */
   readonly usedCpus: number;
-  /** Runnable tasks at one moment of it; undefined where the system does not tell. */
+  /** Number of runnable threads at one instant, or undefined if the system does not report it. */
   readonly runnableNow: number | undefined;
-  /** CPUs that each of our tasks has used. */
+  /** CPU use of each of this agent's tasks, where 1 is a whole CPU. */
   readonly tasks: readonly number[];
 }
 
-const SATURATION_SHARE = 0.9; // with less in use nobody waits for a CPU
+const SATURATION_SHARE = 0.9; // below this utilization, no thread waits for a CPU
 const BUSY_CPUS = 0.05;
 
 /**
- * Average runnable tasks. While CPUs are free it is what they do; else those that wait count too, whom one
- * look at the machine tells, or at least each task of ours that gets any CPU wants a whole one.
+ * Estimates the average number of runnable threads. Below saturation, the number equals the CPU use. At
+ * saturation, waiting threads count too. The estimate then uses the instantaneous count, or assumes that each
+ * active task wants a whole CPU, whichever gives more.
  */
 export function estimateMachineRunnable({ cpus, usedCpus, runnableNow = 0, tasks }: MachineSample): number {
   if (usedCpus < SATURATION_SHARE * cpus) return usedCpus;

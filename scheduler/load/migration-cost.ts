@@ -1,15 +1,17 @@
-// What a move costs the process that moves: the time it stands still and the time its memory needs, both
-// learnt from moves that were made.
+// Estimates the time that a migration costs the migrating process: a fixed downtime plus the transfer time of
+// its memory. The agent learns both the downtime and the bandwidth from completed migrations, and the
+// scheduler weighs the cost against the gain.
 
 /**
- * What a small program stands still for in a move, whatever its memory, in ms, until one was measured: the
- * median gap of docs/performance.md, rounded up.
+ * Downtime assumed until a migration has been measured, independent of memory size. The value is the median
+ * downtime of a small program in docs/reference/performance.md, rounded up.
  */
 export const DEFAULT_FIXED_COST_MS = 100;
 
 /**
- * The expected cost in ms: the fixed part and the time its memory needs for the way. All of that time, for
- * with post-copy the process waits for pages, and with pre-copy it shares the machine with its own copying.
+ * Returns the expected cost in ms: the fixed downtime plus the transfer time of the memory. The whole
+ * transfer time counts in every mode. With post-copy the process waits for pages, and with pre-copy the
+ * process competes with the copying for the machine.
  */
 export function estimateMigrationCostMs(
   rssBytes: number,
@@ -19,26 +21,32 @@ export function estimateMigrationCostMs(
   return fixedMs + (1000 * rssBytes) / bandwidthBytesPerS;
 }
 
-const EWMA_WEIGHT = 3 / 8; // the part a measurement has in the mean, as for loads
-const MAX_DOWNTIME_SAMPLE_MS = 10_000; // one move that met a stuck machine must not keep everything where it is
+const EWMA_WEIGHT = 3 / 8; // weight of a new measurement, as in the load filters
+// Caps each measurement, so that one migration to a hung machine does not make all migrations look too
+// costly.
+const MAX_DOWNTIME_SAMPLE_MS = 10_000;
 
 /**
- * The fixed part in ms after a move whose unit stood still for `frozenMs`; 0: it did not move, and nothing is
- * learnt.
+ * Updates the moving average of the fixed cost with a measured downtime, in ms. A downtime of 0 means that no
+ * migration took place, and is ignored.
  */
 export function updateFixedCostMs(old: number, downtimeMs: number): number {
   return downtimeMs > 0 ? old + EWMA_WEIGHT * (Math.min(downtimeMs, MAX_DOWNTIME_SAMPLE_MS) - old) : old;
 }
 
 /**
- * Taken for true until something was sent, in bytes a second: about a gigabit network, the slowest that
- * clusters are built with. Too low a figure only means post-copy where a unit might have been held.
+ * Bandwidth assumed until a transfer has been measured. The value is about that of gigabit Ethernet, the
+ * slowest network used in clusters. An underestimate only selects post-copy where a plain copy would have
+ * sufficed.
  */
 export const DEFAULT_BYTES_PER_S = 100 << 20;
-/** Below this the time is that of a few messages, not of the bytes. */
+/** Smaller transfers are not measured, because message latency dominates their duration. */
 export const MIN_SAMPLE_BYTES = 8 << 20;
 
-/** The mean after a transfer; `old`: the one before, undefined when there was none. */
+/**
+ * Updates the moving average of the bandwidth, in bytes per second, with a transfer of `bytes` that took
+ * `ms`. The average is undefined until a large enough transfer has been measured.
+ */
 export function updateBandwidth(old: number | undefined, bytes: number, ms: number): number | undefined {
   if (bytes < MIN_SAMPLE_BYTES || !(ms > 0)) return old;
   const measured = (1000 * bytes) / ms;

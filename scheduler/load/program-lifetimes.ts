@@ -1,26 +1,38 @@
-// What programs of a name have computed so far, and whether it pays to have the next one born elsewhere. A
-// name is that of the executed file; of a shell or interpreter with what it runs ("dash:gcc").
+// Tracks the CPU time that programs use, by name, to predict whether launching the next one on another node
+// pays off. The home node's agent consults the statistics when a process with the `DISTANT_FORK` capability
+// calls execve. A name is that of the executed file. For a shell or interpreter, the name includes the
+// program being run, as in "dash:gcc". See docs/design/remote-exec.md.
 
-/** What one has computed moves the mean by a quarter: a name means something else in the next directory. */
+/**
+ * Weight of a new measurement in the mean CPU time. The weight is high, because the same program can behave
+ * very differently in the next directory of a build.
+ */
 const CPU_TIME_WEIGHT = 1 / 4;
-/** Until a birth elsewhere was measured, in ms. */
+/** Cost of a remote launch that is assumed until one has been measured. */
 const INITIAL_LAUNCH_COST_MS = 100;
 /**
- * A dearer birth than before moves the cost by this part only: it was the machine that was busy. A cheaper
- * one counts at once.
+ * Weight of a launch that was slower than the current estimate. The weight is low, because the cause is
+ * usually a busy machine. A faster launch replaces the estimate immediately.
  */
 const COST_WEIGHT = 1 / 16;
-/** Each program that ends takes this part off what a birth costs more than at first: else none might be tried again. */
+/**
+ * Each program exit removes this fraction of the estimate's excess over the initial cost. Otherwise a high
+ * estimate could prevent all further remote launches, and so never be corrected.
+ */
 const COST_DECAY = 1 / 64;
-/** What cannot be born elsewhere is left alone for so long, in ms: trying costs a detour every time. */
+/**
+ * How long a program stays local after a refused remote launch. Every futile attempt delays the program's
+ * start.
+ */
 const REFUSAL_BACKOFF_MS = 10_000;
-/** A program that computes no longer has ended before anybody could want it back at its home, in ms. */
+/** A program that uses at most this much CPU time exits before anyone could want to migrate it back home. */
 const SHORT_LIVED_MS = 60_000;
-const MAX_NAMES = 2_000; // half of what native/exec-watch/agent-pipe.c keeps
+const MAX_NAMES = 2_000; // half the capacity of native/exec-watch/agent-pipe.c
 
 /**
- * They start others, which find places of their own; or they are krg's, or look at their own node; or a
- * person sits before them.
+ * The programs in the next three lists always start locally. Launchers start other programs, which are placed
+ * individually. Node-local programs belong to krg, or inspect or manage their own node. Interactive programs
+ * have a user in front of them.
  */
 const LAUNCHERS = [
   'make',
@@ -65,7 +77,7 @@ const NODE_LOCAL_PROGRAMS = [
   'systemctl',
   'systemd-run',
   'service',
-  'apt', // what it installs has systemd start services
+  'apt', // package installation has systemd start services
   'apt-get',
   'dpkg',
   'docker',
@@ -99,30 +111,39 @@ const ALWAYS_LOCAL: ReadonlySet<string> = new Set([
 const KRG_PROGRAM =
   /^krg(?:adm|d|lab|run|sh|ps|top|pstree|pgrep|kill|pkill|renice|wait|capset|-(?:init|lab-enter|inject|deputy|shim|user-files|criu-worker|exec-watch|pages|proc-view|procfs))$/;
 /**
- * Parts of a compiler hand each other files in /tmp, which nodes need not share: they go with their driver.
+ * Compiler stages pass files to each other through /tmp, which nodes may not share. The stages therefore run
+ * on the same node as the compiler driver.
  */
 const COMPILER_STAGE =
   /^(?:.*-)?(?:as|ld|ld\.\w+|gold|cc1|cc1plus|cc1obj|f951|gnat1|lto1|lto-wrapper|collect2)$/;
-/** A shell that nothing was given to run reads from a person or a pipe. */
+/** A shell without a script or command reads from a user or a pipe. */
 const BARE_SHELL = /^(?:ba|da|z|k|mk)?sh:?$/;
 
 /**
- * never: it stays, whatever is learnt. brief: it computes less than a birth elsewhere costs. unfit: it could
- * not be born elsewhere lately. long: it pays where no CPU is free. unknown: none has ended yet.
+ * The prediction for a program name:
+ * - `never`: always starts locally, regardless of measurements.
+ * - `brief`: uses less CPU time than a remote launch costs.
+ * - `unfit`: a remote launch was recently refused.
+ * - `long`: worth launching remotely when no local CPU is free.
+ * - `unknown`: no program of this name has exited yet.
  */
 export type ProgramClass = 'never' | 'brief' | 'unfit' | 'long' | 'unknown';
 
+/** The mean CPU time of each program name, and the estimated cost of a remote launch. */
 export class ProgramLifetimes {
   private readonly meanCpuMs = new Map<string, number>();
   private readonly refusedUntilMs = new Map<string, number>();
   private launchCostMs: number | undefined;
 
-  /** What a birth elsewhere costs while the machines are not busy, in ms. */
+  /** The estimated cost of a remote launch between machines that are not busy. */
   get costMs(): number {
     return this.launchCostMs ?? INITIAL_LAUNCH_COST_MS;
   }
 
-  /** `runningMs`: what one that has not ended yet has computed. */
+  /**
+   * Classifies a program name. `runningMs` is the CPU time used so far by a program of this name that is
+   * still running.
+   */
   classify(name: string, runningMs: number, nowMs: number): ProgramClass {
     if (isAlwaysLocal(name)) return 'never';
     const meanMs = this.meanCpuMs.get(name);
@@ -130,42 +151,50 @@ export class ProgramLifetimes {
     return nowMs < (this.refusedUntilMs.get(name) ?? 0) ? 'unfit' : 'long';
   }
 
-  /** Whether those of this name have ended soon so far, as compilers do. */
+  /**
+   * Returns whether programs of this name have so far exited quickly, as compilers do. False for an unknown
+   * name.
+   */
   isShortLived(name: string): boolean {
     return (this.meanCpuMs.get(name) ?? Infinity) <= SHORT_LIVED_MS;
   }
 
-  /** One has ended that computed for so many ms. */
+  /** Records that a program of this name exited after using `cpuMs` of CPU time. */
   recordExit(name: string, cpuMs: number): void {
     if (this.costMs > INITIAL_LAUNCH_COST_MS)
       this.launchCostMs = this.costMs - (this.costMs - INITIAL_LAUNCH_COST_MS) * COST_DECAY;
     const before = this.meanCpuMs.get(name);
-    this.meanCpuMs.delete(name); // the first of the map is the one nobody has used for longest
+    // Reinserting keeps the map in LRU order, with the least recently used name first.
+    this.meanCpuMs.delete(name);
     this.meanCpuMs.set(name, before === undefined ? cpuMs : before + (cpuMs - before) * CPU_TIME_WEIGHT);
     const [oldest] = this.meanCpuMs.keys();
     if (this.meanCpuMs.size > MAX_NAMES && oldest !== undefined) this.meanCpuMs.delete(oldest);
   }
 
-  /** One was born elsewhere, which took so many ms. */
+  /** Records the measured cost of a remote launch. */
   recordLaunch(costMs: number): void {
     this.launchCostMs = costMs < this.costMs ? costMs : this.costMs + (costMs - this.costMs) * COST_WEIGHT;
   }
 
-  /** One could not be born elsewhere. */
+  /** Records that a remote launch of this program was refused. */
   recordRefusal(name: string, nowMs: number): void {
     if (this.refusedUntilMs.size >= MAX_NAMES) this.refusedUntilMs.clear();
     this.refusedUntilMs.set(name, nowMs + REFUSAL_BACKOFF_MS);
   }
 }
 
-/** Whether a program of this name is there to start others. */
+/** Returns whether the program's purpose is to start other programs, like `make` or `xargs`. */
 export function isLauncher(name: string): boolean {
   return LAUNCHER_NAMES.has(name);
 }
 
 /**
- * Whether a unit whose root has DISTANT_FORK spreads: then its parts find places of their own, which they
- * would not any more if it went as a whole. `running` of its processes run at once.
+ * Returns whether a process tree whose root has the `DISTANT_FORK` capability spreads its children over the
+ * cluster. Such a tree should not migrate as a whole, because its children would then no longer be placed
+ * individually.
+ *
+ * @param names the command names of the tree's processes
+ * @param running how many of those processes run concurrently
  */
 export function distributesChildren(names: readonly string[], running: number): boolean {
   return names.length > 1 && (running > 1 || names.some(isLauncher));

@@ -1,84 +1,94 @@
-// What the agent measures once a second and hands to the scheduler.
+// The measurements that the agent takes of its node and its processes in each sample period (at most about a
+// second), and passes to the scheduler.
 
 /**
- * How fast a node can compute. Loads are compared per CPU and by speed, so that unlike nodes can share work.
+ * A node's computing power. Loads are compared per CPU and adjusted for speed, so that nodes of different
+ * sizes can share work.
  */
 export interface Capacity {
-  /** CPUs this node may use; a fraction when a quota says so. Above 0. */
+  /** Number of CPUs that this node may use, greater than 0. Fractional under a CPU quota. */
   readonly cpus: number;
-  /** Speed of one CPU relative to the others in the cluster; 1 is the yardstick. Above 0. */
+  /** Speed of one CPU, greater than 0. The reference CPU has speed 1. */
   readonly speed: number;
 }
 
-/** One second of a node. */
+/** Measurements of a node over one sample period. */
 export interface NodeSample extends Capacity {
   /**
-   * Average number of tasks that ran or waited for a CPU over the last second, the agent's own excluded, of
-   * processes that were here at both ends of it (agent/scheduling/balancing/sampler.ts).
+   * Average number of threads that ran or waited for a CPU. The count excludes the agent, and covers only
+   * processes that were present at both ends of the period (see agent/scheduling/balancing/sampler.ts).
    */
   readonly runnable: number;
   readonly freeMemoryBytes: number;
   readonly totalMemoryBytes: number;
   /**
-   * Part of the last ten seconds, in percent, in which some task waited for memory (PSI `some avg10`);
-   * undefined where the kernel does not tell.
+   * Percentage of the last ten seconds in which some thread waited for memory (PSI `some avg10`). Undefined
+   * if the kernel does not report it.
    */
   readonly memoryPressure?: number | undefined;
-  /** Somebody sits at this node and shall not notice the others' work. */
+  /** A user is working at this node and should not be slowed down by other nodes' processes. */
   readonly hasInteractiveUser: boolean;
-  /** Bodies running here, and how many there may be at most. */
+  /** Number of guests (migrated process trees) that run on this node. */
   readonly guests: number;
   readonly maxGuests: number;
 }
 
-/** One second of a unit: a process and its descendants, which move together. */
+/**
+ * Measurements of a process tree over one sample period. A tree is a process and its descendants, which
+ * migrate together. The scheduler refers to a tree simply as a process.
+ */
 export interface ProcessSample {
-  /** The PID of the unit's first process. */
+  /** PID of the tree's root process. */
   readonly pid: number;
-  /** Its short name, for the reasons people read. */
+  /** Short command name, for human-readable reasons. */
   readonly name: string;
-  /** CPUs it used over the last second: 1 is one whole CPU. */
+  /** CPU use over the period, where 1 is a whole CPU. */
   readonly load: number;
   readonly migratable: boolean;
-  /** Why it is not movable, in one sentence. */
+  /** One sentence that explains why `migratable` is false. */
   readonly blockedReason?: string | undefined;
   readonly rssBytes: number;
   /**
-   * Its part in the node's `runnable` over the same second: less than what it will be when it came in the
-   * middle of that second. Undefined: reckoned from `load`.
+   * The tree's contribution to the node's `runnable` in the same period. The value is too low if the tree
+   * arrived during the period. If undefined, it is estimated from `load`.
    */
   readonly runnable?: number | undefined;
-  /** When it was born, wherever that was, on the clock of `now`, in milliseconds. */
+  /** When the process started, on any node, in ms on the clock of `now`. */
   readonly startedAtMs: number;
-  /**
-   * CPU time it has used in all its life, wherever that was, in milliseconds; undefined: reckoned from its
-   * age and `load`.
-   */
+  /** Total CPU time used on all nodes. If undefined, it is estimated from the age and `load`. */
   readonly cpuMs?: number | undefined;
-  /** How often it has moved, births away not counted. */
+  /** Number of migrations so far. A remote launch does not count. */
   readonly migrationCount: number;
   /**
-   * What moving it to an average target costs it, in milliseconds: the freeze, fixed costs and the memory it
-   * waits for.
+   * Estimated time that the tree loses by migrating to an average target: the freeze, fixed overhead and
+   * waiting for memory.
    */
   readonly migrationCostMs: number;
-  /** Part of its time, 0 to 1, in which it waited for its home's files lately; undefined: it has them here. */
+  /**
+   * Fraction of recent time, from 0 to 1, spent waiting for files from the home node. Undefined if the tree's
+   * files are local.
+   */
   readonly fileWaitShare?: number | undefined;
-  /** Bytes read and written a second. */
+  /** Bytes read and written per second. */
   readonly ioBytesPerS?: number | undefined;
-  /** The only nodes it may go to, by id; undefined: any. */
+  /** IDs of the only nodes on which the tree may run. Undefined allows all nodes. */
   readonly allow?: readonly number[] | undefined;
-  /** Nodes it must not go to, by id. */
+  /** IDs of the nodes on which the tree must not run. */
   readonly deny?: readonly number[] | undefined;
-  /** Its nice value, -20 to 19; undefined: 0. Of processes that gain alike the nicest goes first. */
+  /**
+   * The nice value, from -20 to 19 (default 0). Among trees with similar gains, the highest value migrates
+   * first.
+   */
   readonly priority?: number | undefined;
-  /** When it was born here or came here, on the clock of `now`, in milliseconds. */
+  /** When the tree started or arrived on this node, in ms on the clock of `now`. */
   readonly arrivedAtMs: number;
-  /** When a move last brought it here; undefined when none did. */
+  /** When the last migration brought the tree to this node. Undefined if no migration did. */
   readonly lastMigratedAtMs?: number | undefined;
 }
 
-/** One process over the last period: CPUs used, and threads that ran or wanted to. */
+/**
+ * One process's averages over the last sample period: CPUs used, and threads that ran or waited for a CPU.
+ */
 export interface Usage {
   readonly cpus: number;
   readonly runnable: number;

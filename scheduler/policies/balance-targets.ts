@@ -1,5 +1,6 @@
-// Targets as `balance` weighs them: by what they have and have promised, with the newcomer, per CPU, by
-// speed, and slower where a person sits.
+// Rates target nodes for the `balance` policy. A target's load includes its reservations and the arriving
+// process. Targets are compared by stretch, the wall time that one second of work takes, which accounts for
+// CPU count, speed and interactive users. See docs/design/scheduler.md.
 import type { LoadEntry } from '../load-exchange/types';
 import type { PolicyConfig } from '../config/config';
 import { effectiveCapacity } from './gain';
@@ -8,10 +9,13 @@ import { memoryReserveBytes } from '../load/memory';
 import type { Rng } from '../load-exchange/gossip-peers';
 import { findTargets, reportedCurrent, type Target, type TargetInput } from './targets';
 
-/** A gain no larger is one of rounding. */
+/** Relative tolerance for comparing stretches. A smaller gain is a rounding error. */
 export const EPSILON = 1e-9;
 
-/** Nodes that take processes now; those whose agents doubt themselves only when there are no others. */
+/**
+ * Returns the nodes that currently accept processes. Nodes whose agents report being slow (`degraded`) are
+ * returned only if no healthy node is available.
+ */
 export function balanceTargets(input: TargetInput, now: number, config: PolicyConfig): readonly Target[] {
   const all = findTargets(input, now, config, reportedCurrent);
   const healthy = all.filter(({ entry }) => !entry.degraded);
@@ -19,14 +23,15 @@ export function balanceTargets(input: TargetInput, now: number, config: PolicyCo
 }
 
 /**
- * The runnable tasks a target is judged by: with the newcomer, and with what daemons may make its figure
- * differ by. That is the hysteresis: what moved would not gain by moving back.
+ * Returns the load by which a target is rated: its load plus the arriving process's demand plus a margin for
+ * noise from daemons. This provides hysteresis, because a migrated process would gain nothing by migrating
+ * straight back.
  */
 export function runnableAfterArrival(runnable: number, demand: number, config: PolicyConfig): number {
   return config.strictHysteresis ? runnable + demand + config.noiseRunnable : runnable;
 }
 
-/** How stretched a newcomer of this demand would be there. */
+/** Returns the stretch that a process with `demand` runnable threads would have on the target. */
 export function targetStretch({ entry, runnable }: Target, demand: number, config: PolicyConfig): number {
   return stretch(
     runnableAfterArrival(runnable, demand, config),
@@ -34,7 +39,10 @@ export function targetStretch({ entry, runnable }: Target, demand: number, confi
   );
 }
 
-/** The runnable tasks a node may have at most for a newcomer to be stretched no more than `most`. */
+/**
+ * Returns the highest load that a node may have before the arrival, for the arriving process's stretch to
+ * stay within `maxStretch`.
+ */
 export function runnableLimitFor(
   entry: LoadEntry,
   demand: number,
@@ -45,7 +53,7 @@ export function runnableLimitFor(
   return maxStretch * cpus * speed - (config.strictHysteresis ? demand + config.noiseRunnable : 0);
 }
 
-/** Whether a node has the memory for a newcomer and stays clear of a shortage itself. */
+/** Returns whether a node can accept a process of `rssBytes` and still keep its memory reserve free. */
 export function hasMemoryFor(
   { freeMemoryBytes, totalMemoryBytes }: LoadEntry,
   rssBytes: number,
@@ -54,12 +62,13 @@ export function hasMemoryFor(
   return freeMemoryBytes - memoryReserveBytes(totalMemoryBytes, config) >= rssBytes * config.memoryMargin;
 }
 
-/** Of so many equals, drawn at random, the one with the freshest news is taken. */
+/** Number of equally loaded targets that are drawn at random. The one with the freshest report wins. */
 const RANDOM_CHOICES = 3;
 
 /**
- * One of the least loaded, at random, for many nodes read the same news and would all choose the same one. Of
- * several drawn it is the one last heard of: an idle node is not idle for long.
+ * Picks one of the least loaded targets. The choice is random, because many nodes read the same reports and
+ * would otherwise all pick the same target. Among the drawn targets the freshest report wins, because an idle
+ * node does not stay idle for long.
  */
 export function leastLoaded(targets: readonly Target[], config: PolicyConfig, rng: Rng): Target | undefined {
   const leastStretched = nearMinimum(targets, (target) => targetStretch(target, 1, config), config);

@@ -1,5 +1,6 @@
-// The default policy: the age rule of Harchol-Balter and Downey for nodes of any speed. Of the least loaded
-// nodes one is drawn, and the process that gains most by going there goes, if that is more than it costs.
+// The default scheduling policy, `balance`. The policy extends the age-based rule of Harchol-Balter and
+// Downey to nodes of different speeds. It draws one of the least loaded nodes, and migrates the process that
+// saves the most time there, provided that the saving exceeds the cost. See docs/design/scheduler.md.
 import { balanceTargets, leastLoaded, EPSILON, targetStretch } from './balance-targets';
 import { choosePlacement } from './placement-choice';
 import type { NodeReport } from '../load-exchange/types';
@@ -28,11 +29,14 @@ export const BALANCE: Policy = {
 };
 
 /**
- * What moves now: the process with the greatest gain, if that is above 0, to one of the least loaded nodes.
+ * Chooses the next migration: the process with the largest positive gain goes to one of the least loaded
+ * nodes.
  *
- *     gain = R · (stretch here − stretch there with it and noise) − C,   stretch = max(runnable, cpus) / (cpus · speed)
+ *   gain    = R * (stretch here - stretch on the target) - C
+ *   stretch = max(runnable, cpus) / (cpus * speed)
  *
- * R is the CPU time it is expected to use still, C the cost of its move.
+ * R is the process's expected remaining CPU time, and C is the cost of the migration. The target's stretch
+ * includes the arriving process and a noise margin.
  */
 export function chooseMigration(
   view: ClusterView,
@@ -84,15 +88,15 @@ export function chooseMigration(
 }
 
 /**
- * What a process of this node lives with: the stretch it has, or that of a CPU of its own while the excess
- * may be noise.
+ * Returns the stretch (slowdown) of a process on this node. Below the overload threshold, excess load may be
+ * noise, so each process is assumed to have its own CPU.
  */
 export function localStretch(view: ClusterView, config: PolicyConfig): number {
   const capacity = effectiveCapacity(view.node, view.node.hasInteractiveUser, config);
   return isOverloaded(view, config) ? stretch(view.sustainedRunnable, capacity) : 1 / capacity.speed;
 }
 
-/** True when tasks wait for a CPU here, by more than the threshold. */
+/** Returns whether the sustained load exceeds the CPU count by at least `excessRunnable`. */
 export function isOverloaded({ node, sustainedRunnable }: ClusterView, config: PolicyConfig): boolean {
   return sustainedRunnable >= node.cpus + config.excessRunnable;
 }
@@ -124,20 +128,20 @@ function isFaster({ speed, interactive }: NodeReport, { node }: ClusterView, con
   );
 }
 
-// Looked at before anything else, at every node and every time: no lists are made for it.
+// This check runs first in most decisions on every node, so it avoids building lists.
 function hasFasterNode(view: ClusterView, config: PolicyConfig): boolean {
   if (view.processes.length === 0) return false;
   const { node } = view;
   const minSpeed = effectiveSpeed(node.speed, node.hasInteractiveUser, config) * config.stabilityMargin;
   const sorted = SortedLoadTable.of(view.loadTable);
-  // A person makes a node slower, never faster.
+  // `maxSpeed` is a valid upper bound, because an interactive user only ever lowers the effective speed.
   return (
     sorted.maxSpeed > minSpeed &&
     sorted.some(({ speed, interactive }) => effectiveSpeed(speed, interactive, config) > minSpeed)
   );
 }
 
-// The sentences name what was compared.
+// Makes the reason texts quote the sustained load, which is the value that this policy compares.
 function sustainedSummary({ nodeName, node, sustainedRunnable }: ClusterView): LocalSummary {
   return { nodeName, node, meanRunnable: sustainedRunnable };
 }

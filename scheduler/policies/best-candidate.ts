@@ -1,4 +1,5 @@
-// Which process of this node gains most by going to a given node.
+// Finds the process on this node that gains most from migrating to a given target. The `balance` policy and
+// work stealing both use this module. gain.ts has the formulas.
 import { mayRunOn } from '../../proto/node-sets';
 import { ineligibilityOf, type Candidate, type CandidateInput } from './candidates';
 import type { PolicyConfig } from '../config/config';
@@ -9,7 +10,10 @@ import type { ProcessSample } from '../load/samples';
 import type { Offer, Target } from './targets';
 import type { ClusterView } from './view';
 
-/** A process that would gain by a move, and what. */
+/**
+ * A process that would gain from a migration. `limitRunnable` is the highest load on the target at which the
+ * migration still pays off.
+ */
 export interface ScoredCandidate {
   readonly candidate: Candidate;
   readonly offer: Offer;
@@ -17,10 +21,10 @@ export interface ScoredCandidate {
   readonly limitRunnable: number;
 }
 
-/** Of gains that differ by no more than this part of the greatest, the nicest process's is taken. */
+/** Gains within this fraction of the largest gain count as tied, and the highest nice value wins. */
 const GAIN_TIE_FRACTION = 0.1;
 
-/** The processes that may leave now, by everything that has nothing to do with where to. */
+/** Returns the processes that may migrate now, by the criteria that do not depend on the target. */
 export function eligibleProcesses(
   view: CandidateInput,
   now: number,
@@ -32,8 +36,8 @@ export function eligibleProcesses(
 }
 
 /**
- * CPU time used by the one that has used most of those that may leave, in ms; 0: none may. What thieves
- * reckon with.
+ * Returns the highest CPU time used by any process that may migrate, in ms, or 0 if no process may. Idle
+ * nodes use this value to estimate the gain from stealing work from this node.
  */
 export function exportAgeMs(view: CandidateInput, now: number, config: PolicyConfig): number {
   let maximum = 0;
@@ -49,9 +53,14 @@ export function exportAgeMs(view: CandidateInput, now: number, config: PolicyCon
 }
 
 /**
- * The process that gains most by going to `target`, staying being `here`; undefined when none gains. Of gains
- * within a tenth of the greatest the nicest process goes, for its user minds least. A family that has gone whole can be
- * parted no more: it goes where it would not find CPUs for all only when nobody else gains who would find one.
+ * Returns the process that gains most from migrating to `target`, or undefined if no process gains. Among
+ * gains within 10% of the largest, the process with the highest nice value wins, because its user minds the
+ * interruption least.
+ *
+ * A process tree cannot be split after it has migrated. A tree that would overload the target is therefore
+ * chosen only if no tree that fits would gain.
+ *
+ * @param currentStretch the stretch (slowdown) that a process has if it stays on this node
  */
 export function findBestCandidate(
   processes: readonly ProcessSample[],

@@ -1,16 +1,17 @@
-// Which of this node's processes may be moved now, and in which order they are tried.
+// Determines which of this node's processes the scheduler may migrate now, and the order in which to try
+// them. Each "process" is a whole process tree.
 import { isBackingOff, type Backoffs } from '../state/backoff';
 import type { PolicyConfig } from '../config/config';
 import { fairShare } from '../load/load';
 import { estimateDemand } from '../load/local-load';
 import type { NodeSample, ProcessSample } from '../load/samples';
 
-/** A process that may be moved now. */
+/** A process that may migrate now. */
 export interface Candidate {
   readonly process: ProcessSample;
-  /** Its smoothed CPU use, by which candidates are ranked. */
+  /** Smoothed CPU use, by which candidates are ranked. */
   readonly smoothedLoad: number;
-  /** How many runnable tasks leave with it, at least 1. */
+  /** Number of runnable threads that leave with the process, at least 1. */
   readonly demand: number;
   /** 1 for the busiest candidate of this node, 2 for the second, and so on. */
   readonly rank: number;
@@ -20,15 +21,15 @@ export interface CandidateInput {
   readonly node: NodeSample;
   readonly processes: readonly ProcessSample[];
   readonly smoothedLoads: ReadonlyMap<number, number>;
-  /** Processes whose last move was refused, by PID. */
+  /** Backoff state of processes whose last migration was refused, by PID. */
   readonly processBackoffs: Backoffs;
-  /** PIDs of those that are leaving already. */
+  /** PIDs of processes that are already migrating or awaiting a reservation. */
   readonly leaving: ReadonlySet<number>;
 }
 
 /**
- * The processes that may be moved now, in the order in which they are to be tried: the second busiest first,
- * as MOSIX does, then the busiest. That keeps one hog from touring the cluster.
+ * Returns the processes that may migrate now, in the order in which to try them. As in MOSIX, the second
+ * busiest process comes before the busiest, which keeps a single CPU hog from touring the cluster.
  */
 export function chooseCandidates(
   input: CandidateInput,
@@ -54,16 +55,21 @@ export function chooseCandidates(
     .slice(0, config.maxCandidates);
 }
 
-// Of equals the older goes first: the longer a process has run, the longer it will (Harchol-Balter and
-// Downey). PIDs break the last tie, so that the order never depends on how /proc was read.
+// Orders older processes first, because a process that has run longer is likely to keep running longer
+// (Harchol-Balter and Downey). The PID breaks remaining ties, so that the result does not depend on the order
+// in which /proc was read.
 function compareByAge(left: ProcessSample, right: ProcessSample): number {
   return left.arrivedAtMs - right.arrivedAtMs || left.pid - right.pid;
 }
 
-/** What keeps a process here now, wherever it might go. */
+/** A reason why a process cannot migrate now, regardless of the target. */
 export type Ineligibility = 'not-migratable' | 'leaving' | 'idle' | 'resident' | 'young' | 'backoff';
 
-/** What keeps a process here now; undefined: nothing. `residencyMs` is how long it stays where it came to. */
+/**
+ * Returns why a process cannot migrate now, or undefined if it can.
+ *
+ * @param residencyMs the minimum time that the process must stay after its last migration
+ */
 export function ineligibilityOf(
   process: ProcessSample,
   { node, smoothedLoads, processBackoffs, leaving }: CandidateInput,
@@ -80,7 +86,10 @@ export function ineligibilityOf(
   return isBackingOff(processBackoffs, pid, now) ? 'backoff' : undefined;
 }
 
-/** Why a process is not moved now, in a few words that fit after its name; undefined when it may be. */
+/**
+ * Returns why a process cannot migrate now, as a phrase that follows the process's name. Returns undefined if
+ * the process can migrate.
+ */
 export function ineligibleReason(
   process: ProcessSample,
   input: CandidateInput,

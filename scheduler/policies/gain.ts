@@ -1,26 +1,29 @@
-// What a move is worth: what a process still has to do, what it saves elsewhere, what it costs, how long it
-// then stays. Times in ms, loads in runnable tasks, stretches in wall time per CPU time of speed 1.
+// The formulas by which the `balance` policy values a migration: remaining work, time saved, required margin
+// and minimum stay afterwards. Times are in ms, and loads in runnable threads. A stretch is the wall time
+// needed per unit of CPU time at speed 1. See docs/design/scheduler.md.
 import type { PolicyConfig } from '../config/config';
 import type { Capacity, ProcessSample } from '../load/samples';
 
 /**
- * CPU time a process has used in all its life; where nobody counted it, its age at its present use of a CPU.
+ * Returns the total CPU time that a process has used. Without a measurement, the time is estimated from the
+ * process's age and current CPU use.
  */
 export function usedCpuMs({ cpuMs, startedAtMs, load }: ProcessSample, now: number): number {
   return cpuMs ?? Math.max(0, now - startedAtMs) * Math.min(1, load);
 }
 
 /**
- * CPU time it is expected to use still: the median of the rest of a Pareto-distributed life. With the
- * exponent 1, which Harchol-Balter and Downey measured (TOCS 15(3), 1997), that is what it has used already.
+ * Returns the CPU time that a process is expected to use from now on: the median remaining lifetime under a
+ * Pareto distribution. With the exponent 1, which Harchol-Balter and Downey measured (ACM TOCS 15(3), 1997),
+ * the result equals the CPU time used so far.
  */
 export function expectedRemainingMs(process: ProcessSample, now: number, config: PolicyConfig): number {
   return usedCpuMs(process, now) * (2 ** (1 / config.lifetimeExponent) - 1);
 }
 
 /**
- * What a move saves a process in wall time: its remaining work times the difference of stretches, less the
- * move's cost.
+ * Returns the wall time that a migration saves: the remaining CPU time (`residual`) times the difference in
+ * stretch, minus the cost of the migration.
  */
 export function gainMs(
   residual: number,
@@ -32,21 +35,25 @@ export function gainMs(
 }
 
 /**
- * How many times its cost a move must save: room has another use where births are placed, of which the last
- * was asked for at `lastBirthAtMs`.
+ * Returns how many times its cost a migration must save. The factor is above 1 shortly after a placement
+ * request (`lastPlacementAtMs`), because new programs could then use the free CPU with no copying.
  */
 export function costFactor(lastPlacementAtMs: number, now: number, config: PolicyConfig): number {
   return now - lastPlacementAtMs <= config.placementWindowMs ? config.costFactor : 1;
 }
 
-/** The greatest stretch elsewhere at which moving just pays. */
+/**
+ * Returns the target stretch at which a migration's gain is zero. `residual` is the process's remaining CPU
+ * time.
+ */
 export function breakEvenStretch(residual: number, localStretch: number, costMs: number): number {
   return residual > 0 ? localStretch - costMs / residual : -Infinity;
 }
 
 /**
- * How long a process that has moved m times stays at least, in ms: 32 costs of its move, twice as long after
- * each further one. So in a life of L it moves at most 1 + log2(L / 32 C) times, but for the forgetting.
+ * Returns the minimum time that a process stays on a node after a migration, in ms. By default the time is 32
+ * times the migration cost C, and doubles with each further migration. A process with lifetime L therefore
+ * migrates at most 1 + log2(L / (32 * C)) times, until the `maxResidencyMs` cap applies.
  */
 export function residencyMs(
   { migrationCount, migrationCostMs }: ProcessSample,
@@ -59,12 +66,15 @@ export function residencyMs(
   );
 }
 
-/** A node's speed as balancing sees it: slower where a person sits. */
+/**
+ * Returns the speed that load balancing assumes for a node, which is reduced if the node has an interactive
+ * user.
+ */
 export function effectiveSpeed(speed: number, interactive: boolean, config: PolicyConfig): number {
   return interactive ? speed / config.interactiveFactor : speed;
 }
 
-/** A node's capacity as balancing sees it. */
+/** Returns a node's CPU count together with its `effectiveSpeed`. */
 export function effectiveCapacity(
   { cpus, speed }: Capacity,
   interactive: boolean,

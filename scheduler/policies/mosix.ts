@@ -1,4 +1,5 @@
-// The classic rule for comparison: MOSIX's as Kerrighed kept it, per CPU and by speed.
+// The `mosix` scheduling policy, kept for comparison with the default policy. It implements the classic MOSIX
+// rule as used by Kerrighed, adjusted for CPU count and speed.
 import { chooseCandidates, type Candidate } from './candidates';
 import type { MigrationChoice, Policy } from './policy';
 import type { PolicyConfig } from '../config/config';
@@ -9,8 +10,8 @@ import { bestOffer, findTargets, type Offer, type Target } from './targets';
 import type { ClusterView, StayCause } from './view';
 
 /**
- * One move at a time, 2 s apart; no births away, for MOSIX left them to mosrun; nobody is asked first, and
- * nobody asks for work.
+ * Migrates one process at a time, normally 2 s apart. Programs always start locally, because MOSIX left
+ * placement to `mosrun`. The policy uses neither reservations nor work stealing.
  */
 export const MOSIX: Policy = {
   name: 'mosix',
@@ -28,10 +29,12 @@ export const MOSIX: Policy = {
 };
 
 /**
- * What to do now: the first candidate for which the best target is better than staying moves there, by the rule of
- * Kerrighed's `mosix_load_balancer` (stab_factor 130, threshold 1.5):
+ * Chooses the first candidate whose best target is better than this node, by the rule of Kerrighed's
+ * `mosix_load_balancer` (stab_factor 130, threshold 1.5):
  *
- *     stretch(target's upper + 1.3 · demand) < stretch(own mean)
+ *   stretch(target's upperRunnable + 1.3 * demand) < stretch(local meanRunnable)
+ *
+ * The stretch is the wall time that one second of work takes at a given load.
  */
 export function chooseMigration(
   view: ClusterView,
@@ -55,17 +58,17 @@ export function chooseMigration(
   return stayChoice('no-better-node', view);
 }
 
-/** True when tasks wait for a CPU here, by more than the threshold. */
+/** Returns whether the smoothed load exceeds the CPU count by at least `excessRunnable`. */
 export function isOverloaded({ node, meanRunnable }: ClusterView, config: PolicyConfig): boolean {
   return meanRunnable >= node.cpus + config.excessRunnable;
 }
 
 /**
- * A gain no larger is one of rounding: 20/(6·4) and 7/(7·1.2) are the same stretch, but not the same number.
+ * Relative tolerance for comparing stretches. For example, 20 / (6 * 4) and 7 / (7 * 1.2) are equal, but
+ * differ in floating point.
  */
 const EPSILON = 1e-9;
 
-// Whether an offer is better than staying.
 function isWorthMigrating(offer: Offer, view: ClusterView, config: PolicyConfig): boolean {
   const currentStretch = localStretch(view, config);
   return (
@@ -74,7 +77,7 @@ function isWorthMigrating(offer: Offer, view: ClusterView, config: PolicyConfig)
   );
 }
 
-// Below the threshold the tasks in excess are taken for noise: everyone has a CPU.
+// Below the overload threshold, excess load counts as noise, and each process is assumed to have its own CPU.
 function localStretch(view: ClusterView, config: PolicyConfig): number {
   return isOverloaded(view, config) ? stretch(view.meanRunnable, view.node) : 1 / view.node.speed;
 }

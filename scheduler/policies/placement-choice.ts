@@ -1,5 +1,6 @@
-// Where a program is born: here while a CPU is free, else where it would run faster. Nothing has to be
-// copied, so there is no cost to weigh against.
+// Chooses the node on which a new program starts under the `balance` policy. The program starts locally while
+// a CPU is free, and otherwise on a node where it would run faster. No memory is copied, so there is no
+// migration cost to weigh.
 import { mayRunOn } from '../../proto/node-sets';
 import {
   balanceTargets,
@@ -18,7 +19,7 @@ import { placementReason } from './reasons';
 import type { PlacementSpec } from '../state/requests';
 import type { ClusterView } from './view';
 
-/** True when one more task would find a CPU here. */
+/** Returns whether one more runnable thread would get its own CPU on this node. */
 export function hasFreeCpu(
   { projectedRunnable, node }: Pick<ClusterView, 'projectedRunnable' | 'node'>,
   config: PolicyConfig,
@@ -27,8 +28,13 @@ export function hasFreeCpu(
 }
 
 /**
- * Home, or the node to ask next: `asked` did not take it. Away iff it would be stretched less there,
- * `(n_there + 1)/s_there < (n_here + 1)/s_here`, by more than noise.
+ * Returns either the home node (this node) or the next node to ask for a reservation. A remote node is chosen
+ * only if the program's stretch (slowdown) would be lower there by more than the noise margin. For busy
+ * nodes, that means:
+ *
+ *   (remote load + 1 + noise) / (remote cpus * speed) < (local load + 1) / (local cpus * speed)
+ *
+ * @param triedNodes the nodes that have already refused this program
  */
 export function choosePlacement(
   view: ClusterView,
@@ -69,7 +75,10 @@ export function choosePlacement(
   };
 }
 
-/** How stretched it would be at home; Infinity when it must not run there. */
+/**
+ * Returns the stretch that the program would have on this node, or Infinity if the program's allow and deny
+ * lists exclude this node.
+ */
 export function stretchIfStartedLocally(
   view: ClusterView,
   spec: PlacementSpec,

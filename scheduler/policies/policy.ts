@@ -1,5 +1,6 @@
-// What a policy is: which process moves where, and where a program is born, by one node's view of the
-// cluster.
+// The interface that every scheduling policy implements. From one node's view of the cluster, a policy
+// chooses which process migrates to which node, and where a new program starts. The code in scheduler/rules
+// turns these choices into reservations and migrations.
 import type { Candidate } from './candidates';
 import type { PolicyConfig, PolicyName } from '../config/config';
 import type { Rng } from '../load-exchange/gossip-peers';
@@ -11,11 +12,11 @@ export interface MigrateChoice {
   readonly kind: 'move';
   readonly candidate: Candidate;
   readonly offer: Offer;
-  /** How many runnable tasks the target may have, at most, before the process comes, for the move to pay. */
+  /** The highest load that the target may have before the arrival, for the migration to pay off. */
   readonly limitRunnable: number;
   /**
-   * This node is stretched so much more than the target would be that the usual wait between moves is not
-   * needed.
+   * True if this node is so much more loaded than the target that the usual interval between migrations is
+   * shortened.
    */
   readonly urgent: boolean;
   readonly reason: string;
@@ -29,7 +30,7 @@ export interface StayChoice {
 
 export type MigrationChoice = MigrateChoice | StayChoice;
 
-/** A node to ask whether a program may be born there. */
+/** A node to ask whether the new program may start there. */
 export interface RemoteChoice {
   readonly kind: 'remote';
   readonly target: number;
@@ -44,17 +45,17 @@ export interface HomeChoice {
 
 export type PlacementChoice = RemoteChoice | HomeChoice;
 
-/** A way of spreading processes: pure functions over one node's view of the cluster. */
+/** A load-balancing strategy, as pure functions of one node's view of the cluster. */
 export interface Policy {
   readonly name: PolicyName;
-  /** Which process moves where now, or why none. */
+  /** Chooses the next process to migrate and its target, or explains why no process migrates. */
   readonly chooseMigration: (
     view: ClusterView,
     now: number,
     config: PolicyConfig,
     rng: Rng,
   ) => MigrationChoice;
-  /** Where a program is born; `asked` are the nodes that did not take it. */
+  /** Chooses where a new program starts. `triedNodes` have already refused the program. */
   readonly choosePlacement: (
     view: ClusterView,
     spec: PlacementSpec,
@@ -63,16 +64,19 @@ export interface Policy {
     config: PolicyConfig,
     rng: Rng,
   ) => PlacementChoice;
-  /** Programs may be born elsewhere without anybody asking for that. */
+  /** Whether the policy may start a program on another node without the user requesting the best node. */
   readonly placesRemotely: boolean;
-  /** Targets are asked for a reservation before anything moves. */
+  /** Whether capacity is reserved on the target before a migration or a remote launch. */
   readonly reservesFirst: boolean;
-  /** Idle nodes ask for work, and are given it. */
+  /** Whether idle nodes request work and loaded nodes grant such requests. */
   readonly stealsWork: boolean;
-  /** News is a reason to decide anew; else only a sample and the end of a move are. */
+  /**
+   * Whether incoming gossip triggers a decision. Otherwise only local events, such as a sample or a completed
+   * migration, do.
+   */
   readonly reactsToGossip: boolean;
-  /** Moves out of a node under way at once. */
+  /** Maximum number of concurrent migrations from one node. */
   readonly maxOutbound: (config: PolicyConfig) => number;
-  /** Least time between two decisions to move, in ms. */
+  /** Minimum time between two migration decisions, in ms. */
   readonly spacingMs: (urgent: boolean, config: PolicyConfig) => number;
 }

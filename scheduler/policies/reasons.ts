@@ -1,4 +1,5 @@
-// The sentences of decisions: one each, in English, with the numbers that were compared.
+// Formats the human-readable reasons that accompany the scheduler's decisions. Each reason is one sentence
+// that quotes the numbers that were compared.
 import { ineligibleReason, type Candidate } from './candidates';
 import type { PolicyConfig } from '../config/config';
 import { perCpu } from '../load/load';
@@ -9,14 +10,16 @@ import type { ProcessSample } from '../load/samples';
 import type { Offer, Target } from './targets';
 import type { ClusterView, StayCause } from './view';
 
-/** What the sentences say of this node; `meanRunnable` is what was compared. */
+/**
+ * The facts about this node that a reason quotes. `meanRunnable` must be the load that the policy compared.
+ */
 export type LocalSummary = Pick<ClusterView, 'nodeName' | 'node' | 'meanRunnable'>;
 
 const ORDINALS = ['busiest', 'second busiest', 'third busiest'] as const;
 
 /**
- * Why a process moves, for example:
- * `n1 has 6.0 runnable per CPU, n2 would have 1.3: moving 65602 (awk), the second busiest`.
+ * Explains a migration under the `mosix` policy: the load per CPU on both nodes, and the process's rank by
+ * CPU use.
  */
 export function migrationReason(
   view: LocalSummary,
@@ -32,12 +35,15 @@ export function migrationReason(
   return `${localText}, ${targetText}: migrating ${process.pid} (${process.name}), the ${ORDINALS[rank - 1] ?? `${rank}th busiest`}`;
 }
 
-/** Why nothing moves; `why` adds the one fact that explains it most. */
+/** Explains why no process migrates. `detail` appends the most relevant fact. */
 export function stayReason(cause: StayCause, view: LocalSummary, detail?: string): string {
   return `${describeLocalLoad(view)}${EXPLANATIONS[cause]}${detail === undefined ? '' : `; ${detail}`}`;
 }
 
-/** The busiest process that stays and why: the one people ask about. */
+/**
+ * Explains why the busiest process cannot migrate, because users most often ask about that process. Returns
+ * undefined if there is no process, or if the busiest process can migrate.
+ */
 export function describeBusiestBlocked(
   view: ClusterView,
   now: number,
@@ -62,7 +68,8 @@ const EXPLANATIONS: Readonly<Record<StayCause, string>> = {
   'policy-none': ', but the policy is none, so no process migrates',
 };
 
-// The smoothed figure is the one compared; the latest is added when it differs, for it is what top shows.
+// Quotes the smoothed load, which the policy compared. The latest sample is added if it differs, because that
+// is the value that `top` shows.
 function describeLocalLoad({ nodeName, node, meanRunnable }: LocalSummary): string {
   const smoothed = formatNumber(perCpu(meanRunnable, node));
   const latest = formatNumber(perCpu(node.runnable, node));
@@ -70,8 +77,8 @@ function describeLocalLoad({ nodeName, node, meanRunnable }: LocalSummary): stri
 }
 
 /**
- * Why a process moves by the age rule, for example: `n1 has 3.0 runnable per CPU, n2 would have 1.0: moving
- * 65602 (awk), which has used 12 s of CPU and would save 21 s for a cost of 100 ms`.
+ * Explains a migration under the `balance` policy: the load per CPU on both nodes, the time saved and the
+ * cost.
  */
 export function gainReason(view: LocalSummary, { candidate, offer, gainMs }: ScoredCandidate): string {
   const { process, demand } = candidate;
@@ -83,7 +90,10 @@ export function gainReason(view: LocalSummary, { candidate, offer, gainMs }: Sco
   return `${describeLocalLoad(view)}${speed(view.node.speed)}, ${targetText}: migrating ${process.pid} (${process.name}), ${gainText}`;
 }
 
-/** Why no move gains: the least loaded node and what it would have. */
+/**
+ * Explains why no migration would pay off, quoting the best target's load after an arrival. `targets` must
+ * not be empty.
+ */
 export function noGainReason(view: LocalSummary, targets: readonly Target[], config: PolicyConfig): string {
   const bestTarget = targets.reduce((best, candidate) =>
     targetStretch(candidate, 1, config) < targetStretch(best, 1, config) ? candidate : best,
@@ -94,7 +104,7 @@ export function noGainReason(view: LocalSummary, targets: readonly Target[], con
   return `${describeLocalLoad(view)}${speed(view.node.speed)}, and ${entry.name}, the best other node, would have ${formatNumber(perCpu(runnable + 1, entry))}${speed(entry.speed)}: no migration would gain more than it costs`;
 }
 
-/** What a birth is decided by, for example `n1 has 3.0 runnable on 2 CPUs`. */
+/** Describes the local load on which a placement is based, for example `n1 has 3.0 runnable on 2 CPUs`. */
 export function placementReason({ nodeName, projectedRunnable, node }: ClusterView): string {
   return `${nodeName} has ${formatNumber(projectedRunnable)} runnable on ${formatCpus(node.cpus)}`;
 }

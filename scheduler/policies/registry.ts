@@ -1,4 +1,5 @@
-// The policies by the names that `[balance] policy` and `krgadm scheduler set policy=` take.
+// Maps policy names, as used by `[balance] policy` in krg.toml and by `krgadm scheduler set policy=`, to
+// their implementations.
 import type { PolicyName } from '../config/config';
 import { BALANCE } from './balance';
 import { MOSIX } from './mosix';
@@ -6,7 +7,10 @@ import type { Policy } from './policy';
 import { stayReason } from './reasons';
 import { ROUND_ROBIN } from './round-robin';
 
-/** Nothing moves by itself and every program is born at home: what the others are measured against. */
+/**
+ * The baseline for measuring the other policies. No process migrates for load, and every program starts
+ * locally.
+ */
 const NONE: Policy = {
   name: 'none',
   chooseMigration: (view) => ({

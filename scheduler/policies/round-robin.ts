@@ -1,5 +1,6 @@
-// Everybody in turn, whatever the load: births go to one node after the other, and a crowded node sends its
-// busiest process to the next. For comparison: what spreading without looking is worth.
+// The `round-robin` scheduling policy, which ignores the load of targets. New programs go to each node in
+// turn, and an overloaded node sends a busy process to the next node in the rotation. The policy exists for
+// comparison, to show how well spreading works without load information.
 import { mayRunOn } from '../../proto/node-sets';
 import { balanceTargets, hasMemoryFor } from './balance-targets';
 import { chooseCandidates } from './candidates';
@@ -53,7 +54,7 @@ function chooseMigration(view: ClusterView, now: number, config: PolicyConfig): 
   return { kind: 'stay', cause: 'no-fresh-reports', reason: stayReason('no-fresh-reports', view) };
 }
 
-// The home has its turn like everybody else.
+// The home node (this node) takes part in the rotation like any other node.
 function choosePlacement(
   view: ClusterView,
   spec: PlacementSpec,
@@ -95,10 +96,10 @@ function inRotationOrder(targets: readonly Target[], lastNodeId: number): readon
   );
 }
 
-/** More than any node's id. */
+/** Larger than any node ID. */
 const WRAP_OFFSET = 2 ** 24;
 
-// How far after the last turn a node's comes; the last one's own comes last.
+// Returns a sort key for the rotation that starts after `lastNodeId`. That node itself sorts last.
 function rotationDistance(nodeId: number, lastNodeId: number): number {
   return nodeId > lastNodeId ? nodeId - lastNodeId : nodeId - lastNodeId + WRAP_OFFSET;
 }

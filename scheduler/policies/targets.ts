@@ -1,4 +1,5 @@
-// Which nodes could take a process, and which of them best.
+// Finds the nodes that could accept a process, based on the gossiped load reports. Also picks the best target
+// for the `mosix` policy and for draining a node. Loads are in runnable threads.
 import { mayRunOn } from '../../proto/node-sets';
 import { isBackingOff, type Backoffs } from '../state/backoff';
 import type { LoadTable, LoadEntry } from '../load-exchange/types';
@@ -12,34 +13,39 @@ export interface TargetInput {
   readonly loadTable: LoadTable;
   readonly members: MemberLookup;
   readonly assumedLoads: AssumedLoads;
-  /** Nodes that refused or did not answer, by id. */
+  /** Backoff state of nodes that refused a request or did not reply, by node ID. */
   readonly nodeBackoffs: Backoffs;
 }
 
-/** A node that could take a process. */
+/** A node that could accept a process. */
 export interface Target {
   readonly entry: LoadEntry;
-  /** Its runnable tasks as we must assume them now. */
+  /**
+   * The node's assumed load: the reported load, raised for processes that were sent there since the report.
+   */
   readonly runnable: number;
 }
 
-/** A target as one candidate would find it. */
+/** A target, evaluated for one candidate process. */
 export interface Offer {
   readonly target: Target;
-  /** Its runnable tasks with the candidate and the safety margin. */
+  /** The target's load including the candidate and any safety margin. */
   readonly estimatedRunnable: number;
-  /** The stretch with these: what the rule compares. */
+  /** The stretch (slowdown) that the candidate would have on the target. Policies compare this value. */
   readonly cost: number;
-  /** The same without regard to CPUs that would stay idle: tells apart nodes on which nobody would wait. */
+  /**
+   * `estimatedRunnable / (cpus * speed)`. Unlike `cost`, this value distinguishes between nodes that have
+   * spare CPUs.
+   */
   readonly pressure: number;
 }
 
-/** What a node told of its load: its smoothed figure, as MOSIX does. */
+/** Returns a node's smoothed load, by which MOSIX rates targets. */
 export function reportedUpper({ upperRunnable }: LoadEntry): number {
   return upperRunnable;
 }
 
-/** What a node told of its load: the latest figure, and what it has promised to take in. */
+/** Returns a node's latest load plus the load that the node has reserved for incoming processes. */
 export function reportedCurrent({ runnable, reserved }: LoadEntry): number {
   return runnable + reserved;
 }
@@ -49,8 +55,10 @@ function acceptsGuests({ admission }: LoadEntry): boolean {
 }
 
 /**
- * The nodes that take processes now: alive, open, heard of lately, and not just refusing. `told` is the
- * figure of theirs that counts.
+ * Returns the nodes that currently accept processes: alive, open, with a fresh load report, and not in
+ * backoff.
+ *
+ * @param reportedLoad selects the load value to use from a node's report
  */
 export function findTargets(
   input: TargetInput,
@@ -72,7 +80,10 @@ export function findTargets(
   return targets;
 }
 
-/** Whether a node is alive as far as we know, and has been heard of lately. */
+/**
+ * Returns whether the failure detector reports a node as alive and the node's load report is at most
+ * `maxReportAgeMs` old.
+ */
 export function isAliveAndFresh(
   entry: Pick<LoadEntry, 'nodeId' | 'sampledAtMs'>,
   { members }: TargetInput,
@@ -83,8 +94,9 @@ export function isAliveAndFresh(
 }
 
 /**
- * The best of the targets that are worth it for a candidate; of near ties any, at random, for many senders
- * read the same news. The node that refused it last is taken only when there is no other.
+ * Returns the best worthwhile target for a candidate, or undefined if there is none. Near ties are broken at
+ * random, because many sources read the same reports. The node that last refused the candidate (`refusedBy`)
+ * is chosen only if no other node qualifies.
  */
 export function bestOffer(
   candidate: Candidate,
@@ -124,8 +136,7 @@ function makeOffer({ demand }: Candidate, target: Target, config: PolicyConfig):
   };
 }
 
-// The offers whose measure is as good as the least, or is by no more than a near tie of runnable tasks above
-// it.
+// Returns the offers whose measure is within `nearTieRunnable` runnable threads of the minimum.
 function nearMinimum(
   offers: readonly Offer[],
   measure: (offer: Offer) => number,
@@ -142,8 +153,8 @@ function capacityOf({ entry }: Target): number {
 }
 
 /**
- * What a node must be assumed to have now, by its latest figure and what we sent it; 0 for one we know
- * nothing of.
+ * Returns a node's assumed load, based on its latest report and the processes sent there since. Returns 0 for
+ * a node without a report.
  */
 export function assumedRunnableOf({ loadTable, assumedLoads }: TargetInput, nodeId: number): number {
   const entry = loadTable.get(nodeId);

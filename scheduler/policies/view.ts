@@ -1,29 +1,36 @@
-// What one node knows when it decides: itself, its processes and the others.
+// The input of the scheduling policies: one node's knowledge of its own load, its processes and the other
+// nodes. rules/cluster-view.ts builds the view from the scheduler's state.
 import type { CandidateInput } from './candidates';
 import type { TargetInput } from './targets';
 
-/** All the rules look at. */
+/** Everything that a policy may base a decision on. Loads are in runnable threads. */
 export interface ClusterView extends CandidateInput, TargetInput {
   readonly nodeId: number;
   readonly nodeName: string;
-  /** This node's smoothed runnable tasks, the filter that rises slowly and falls at once. */
+  /** This node's smoothed load, which rises slowly and falls immediately. */
   readonly meanRunnable: number;
-  /** This node's runnable tasks that stay, of a rise in the last sample half: what `balance` sheds by. */
+  /**
+   * This node's load without departing processes. A rise in the last sample counts half. The `balance` policy
+   * sheds by this value.
+   */
   readonly sustainedRunnable: number;
   /**
-   * This node's runnable tasks that stay, with what it has promised to take in: what it has when one more
-   * comes.
+   * This node's load without departing processes, plus reserved load. An additional process would find this
+   * load.
    */
   readonly projectedRunnable: number;
   /**
-   * When somebody last asked where a program is to be born, or for room for one here, in ms; -Infinity:
-   * never.
+   * When this node last received a placement request, or a reservation request for a new program, in ms.
+   * -Infinity if never.
    */
   readonly lastPlacementAtMs: number;
-  /** The node whose turn was last. */
+  /** The node that was chosen last, where the round-robin rotation continues. */
   readonly lastChosenNode: number;
 }
 
-/** Why nothing moves: a word that stays the same while the numbers in its sentence change. */
+/**
+ * Why no process migrates. The code stays the same while the numbers in the reason text change, so that
+ * repeated log messages can be suppressed.
+ */
 export type StayCause =
   'not-loaded' | 'nothing-migratable' | 'no-fresh-reports' | 'no-better-node' | 'policy-none';

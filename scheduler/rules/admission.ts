@@ -1,5 +1,6 @@
-// The receiver's word on a process that is offered to it. Senders decide by news that may be a second old:
-// without this check many of them would choose the same idle node at once.
+// Admission control on the target node: decides whether to grant a reservation or accept an incoming process.
+// Sources decide from load reports that may be a second old, so without this check many sources would send
+// processes to the same idle node at once.
 import { withChanges, localAdmission, buildSelfEntry, type SchedulerState } from '../state/state';
 import { formatRefusal, ok, refusal, refused, type Refusal, type Result } from '../../proto/errors';
 import { homeOf } from '../../proto/pid';
@@ -15,8 +16,12 @@ import { capacityHints } from '../load-exchange/capacity-hints';
 import { projectLocalRunnable } from './cluster-view';
 
 /**
- * Whether this node takes in a process now, whose coming the scheduler is to be told (`arriving`) at once after an
- * ok. `limitRunnable`: as in `MigrateDecision`; undefined: load does not count, as when a user asks.
+ * Decides whether this node accepts an incoming process now. After an ok result, the caller must immediately
+ * send the `arriving` event to the scheduler.
+ *
+ * @param limitRunnable the highest local load at which to accept a process that has no reservation; undefined
+ *   ignores the load, as for a manual migration
+ * @param from the ID of the source node
  */
 export function acceptArrival(
   state: SchedulerState,
@@ -25,7 +30,8 @@ export function acceptArrival(
   from?: number,
 ): Result<undefined> {
   const { config } = state;
-  // one that comes home is no guest, and a node that leaves the cluster takes its own along
+  // A process that returns to its home node is not a guest, and is accepted even if the node is closed. A
+  // node that leaves the cluster takes its own processes along.
   const closed = homeOf(pid) === config.nodeId ? undefined : closedReason(state);
   if (closed !== undefined) return refused(closed);
   const isExpected =
@@ -37,8 +43,8 @@ export function acceptArrival(
 }
 
 /**
- * The answer to a request for a reservation. What is granted counts as load at once, until who asked comes or
- * the time is over.
+ * Grants or refuses a reservation. A granted reservation counts as load immediately, until the process
+ * arrives or the reservation expires.
  */
 export function handleReserveRequest(state: SchedulerState, event: ReserveRequestEvent, now: number): Step {
   const { from, id, purpose, pid, demand, rssBytes } = event;

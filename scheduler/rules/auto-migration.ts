@@ -1,12 +1,16 @@
-// Whether a program that nobody gave CAN_MIGRATE may be moved by itself, and by which rule. What people have
-// started to compute may; what the system runs, or somebody sits at, stays.
+// Decides whether a program without krg's `CAN_MIGRATE` capability may migrate automatically. Compute jobs
+// that users have started may migrate, while system services and interactive programs stay.
+// agent/scheduling/balancing/auto-migration.ts collects the traits from /proc. See docs/admin/scheduling.md.
 import { AUTOMATIC_MODE_DESCRIPTIONS, type AutomaticMode } from '../../proto/automatic-modes';
 import { formatMs } from '../state/format';
 
-/** CPU time that a program must have used, in ms: as old as others must be (`min-age-ms`). */
+/**
+ * Minimum CPU time that a program must have used. The value matches the default of `min-age-ms`, which
+ * applies to all processes.
+ */
 export const MIN_CPU_MS = 1000;
 
-const FIRST_REGULAR_UID = 1000; // smaller numbers are those of the system's own users
+const FIRST_REGULAR_UID = 1000; // lower UIDs are system accounts
 const MIN_BUSY_SHARE = 0.5;
 
 const LOGIN_SCOPE = /\/session-[^/]+\.scope(\/|$)/;
@@ -14,37 +18,38 @@ const USER_MANAGER = /\/user@\d+\.service(\/|$)/;
 const SERVICE = /(?:^|\/)([^/]+\.service|openrc\.[^/]+)(?:\/|$)/;
 const SHELL = /^[a-z]*sh$/;
 
-/** What makes a process somebody's own. */
+/** The traits that identify a terminal's shell or a process that holds secrets. */
 export interface InteractiveTraits {
   readonly comm: string;
-  /** It is what the terminal was opened for. */
+  /** The process is a session leader with a controlling terminal. */
   readonly isSessionLeader: boolean;
-  /** Its own user may not look into its memory, as with what holds keys. */
+  /** The process's own user may not read its memory, as with programs that hold keys. */
   readonly isNonDumpable: boolean;
 }
 
-/** What is known of a program. */
+/** The traits of a program's root process. */
 export interface ProgramTraits extends InteractiveTraits {
-  /** Of what it has started: that goes where it goes. */
+  /** The program's descendants, which would migrate with it. */
   readonly descendants: readonly InteractiveTraits[];
   readonly uid: number;
-  /** Path of its cgroup, where systemd says what it belongs to. */
+  /** The cgroup path, which shows the systemd unit that the process belongs to. */
   readonly cgroup: string;
-  /** The kernel knows who logged in for it; cron and at log in for whom they run something. */
+  /** The process has a login UID in /proc. cron and at also set one for the jobs that they run. */
   readonly hasLoginUid: boolean;
   readonly hasTerminal: boolean;
   readonly cpuMs: number;
-  /** For how long it computed or waited for a CPU. */
+  /** Total time spent running or waiting for a CPU. */
   readonly busyMs: number;
   readonly ageMs: number;
 }
 
 export interface AutoMigrationVerdict {
   readonly mayMigrate: boolean;
-  /** The rule, or what keeps it: a sentence without an end. */
+  /** The rule that allows the migration, or the reason against it. The text has no final period. */
   readonly reason: string;
 }
 
+/** Decides whether a program without `CAN_MIGRATE` may migrate under the given `automatic` mode. */
 export function classifyProgram(traits: ProgramTraits, mode: AutomaticMode): AutoMigrationVerdict {
   const blocker =
     (mode === 'opt-in' ? 'it lacks CAN_MIGRATE' : undefined) ??
@@ -61,7 +66,9 @@ function systemProcessReason({ uid, cgroup, hasLoginUid, hasTerminal }: ProgramT
   return uid === 0 && !hasTerminal ? 'it runs as root without a terminal, like a system service' : undefined;
 }
 
-// An upgrade that root has typed runs for minutes, and asks what this machine is: grub and initramfs would be another's.
+// Returns why the `sessions` mode excludes a program. Root's commands are always excluded: a system upgrade
+// runs for minutes and inspects the machine, so grub and the initramfs would be configured for the wrong
+// machine.
 function outsideSessionReason({ uid, cgroup, hasLoginUid, hasTerminal }: ProgramTraits): string | undefined {
   if (uid === 0) return 'it runs as root and may be administering this machine';
   if (USER_MANAGER.test(cgroup) && !hasTerminal) return 'it belongs to a desktop session or a user service';
@@ -79,7 +86,8 @@ function shellOrSecretReason({
   return isNonDumpable ? 'is non-dumpable and may hold keys or passwords' : undefined;
 }
 
-// Editors, shells and desktops wait for somebody most of the time.
+// Returns why a program appears interactive. Editors, shells and desktops spend most of their time waiting
+// for the user.
 function interactiveReason(traits: ProgramTraits): string | undefined {
   const { cpuMs, busyMs, ageMs } = traits;
   const rootReason = shellOrSecretReason(traits);

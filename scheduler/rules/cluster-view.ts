@@ -1,4 +1,5 @@
-// The view of the cluster that policies decide by, made of the scheduler's state.
+// Derives the `ClusterView`, on which the scheduling policies and rules base their decisions, from the
+// scheduler's state.
 import { reservedRunnable } from '../state/reservation-ledger';
 import { sustainedLoad } from '../load/load';
 import { pinningSwitch, type NodeSwitches } from '../config/node-switches';
@@ -9,7 +10,7 @@ import type { ClusterView } from '../policies/view';
 
 const NO_PIDS: ReadonlySet<number> = new Set();
 
-/** PIDs of processes that are leaving or about to be. */
+/** Returns the PIDs of processes that are migrating away or awaiting a reservation to do so. */
 export function leavingPids({ pendingRequests, activeMigrations }: SchedulerState): ReadonlySet<number> {
   if (activeMigrations.length === 0 && pendingRequests.length === 0) return NO_PIDS;
   return new Set([
@@ -18,7 +19,7 @@ export function leavingPids({ pendingRequests, activeMigrations }: SchedulerStat
   ]);
 }
 
-/** Runnable tasks here, without those that are leaving. */
+/** Returns this node's runnable threads, excluding processes that are leaving. */
 export function remainingRunnable(state: SchedulerState): number {
   const leaving = leavingPids(state);
   return leaving.size === 0
@@ -26,12 +27,15 @@ export function remainingRunnable(state: SchedulerState): number {
     : stayingRunnable(state.localLoad, state.processes, (pid) => leaving.has(pid));
 }
 
-/** Runnable tasks here with those that are promised to come: what a newcomer finds. */
+/**
+ * Returns the load that an additional process would find on this node: the remaining load plus the reserved
+ * load.
+ */
 export function projectLocalRunnable(state: SchedulerState): number {
   return remainingRunnable(state) + reservedRunnable(state.reservations);
 }
 
-/** All the rules look at; undefined before the first sample. */
+/** Builds the view for one decision. Returns undefined before the first sample. */
 export function buildClusterView(state: SchedulerState): ClusterView | undefined {
   const { localLoad, config } = state;
   if (localLoad.sample === undefined) return undefined;
@@ -59,7 +63,8 @@ export function buildClusterView(state: SchedulerState): ClusterView | undefined
   };
 }
 
-// The processes as all rules shall see them: those that are kept cannot be moved.
+// Marks the processes that the `stay` or `lstay` switch pins as not migratable, so that every rule respects
+// the switches.
 function applyStaySwitches(
   processes: readonly ProcessSample[],
   switches: NodeSwitches,

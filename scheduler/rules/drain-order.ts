@@ -1,31 +1,37 @@
-// Which units leave a node that is emptied, and in which order.
+// Selects and orders the process trees that leave a node during a drain (`krgadm nodes expel`). The function
+// is pure; agent/scheduling/drain/drain.ts calls it on the node being drained.
 import type { NodeSets } from '../../proto/node-sets';
 
-/** A process of the node, as far as it matters here. */
+/** A process on the node being drained. */
 export interface DrainCandidate {
   readonly pid: number;
   readonly name: string;
-  /** PID of its parent, if that is a resident too. */
+  /** PID of the parent, if the parent is also a candidate on this node. */
   readonly parent: number | undefined;
-  /** Where it was born. */
+  /** ID of the node where the process started. */
   readonly home: number;
-  /** Moved here from another node, with all that belongs to it. */
+  /** The process belongs to a tree that came from another node. */
   readonly isGuest: boolean;
-  /** It can be moved without its parent: not so the members of a guest. */
+  /** The process can migrate without its parent. False for the descendants within a guest tree. */
   readonly isTreeRoot: boolean;
-  /** Whether it is to leave: guests always are, others when they may move by themselves. */
+  /**
+   * Whether the drain should migrate the process. True for all guests, and for local processes that may
+   * migrate automatically.
+   */
   readonly mustLeave: boolean;
-  /** CPUs that it and its descendants used over the last second. */
+  /** CPUs used by the process and its descendants over the last second. */
   readonly load: number;
-  /** Where it and its descendants may run. */
+  /** The nodes on which the process and its descendants may run. */
   readonly nodes: NodeSets;
-  /** Memory of it and its descendants. */
+  /** Resident memory of the process and its descendants. */
   readonly rssBytes: number;
 }
 
 /**
- * The units to move: the topmost processes that are to leave; of one that could not, `stuck`, those below it.
- * Guests first, for they were only lent, and the larger before the smaller, so that all end together.
+ * Returns the roots of the trees to migrate: the topmost processes that must leave. If a process is in
+ * `stuck` because its migration failed, its descendants are considered instead. Guests come first, because
+ * they only borrow this node. Larger trees precede smaller trees, so that the concurrent migrations finish at
+ * about the same time.
  */
 export function treesToDrain(
   candidates: readonly DrainCandidate[],
@@ -35,7 +41,8 @@ export function treesToDrain(
   const isDrainRoot = (candidate: DrainCandidate): boolean =>
     candidate.isTreeRoot && candidate.mustLeave && !stuck.has(candidate.pid);
   const migratesWithAncestor = (candidate: DrainCandidate): boolean => {
-    const seen = new Set<number>(); // a snapshot of processes that come and go may have circles
+    // A snapshot taken while processes start and exit can contain parent cycles.
+    const seen = new Set<number>();
     for (
       let parent = byPid.get(candidate.parent ?? 0);
       parent !== undefined && !seen.has(parent.pid);

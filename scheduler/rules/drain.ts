@@ -1,48 +1,54 @@
-// Emptying a node, as a state machine beside the scheduler's own: which move begins next, and where it goes.
+// The pure state machine for draining a node (`krgadm nodes expel`), separate from the scheduler's main state
+// machine. It decides which process tree migrates next and to which node. agent/scheduling/drain/drain.ts
+// executes the migrations on the node being drained.
 import type { PolicyConfig } from '../config/config';
 import type { DrainCandidate } from './drain-order';
 import type { Rng } from '../load-exchange/gossip-peers';
 import type { LoadEntry } from '../load-exchange/types';
 import { bestOffer, findTargets, reportedUpper, type Target, type TargetInput } from '../policies/targets';
 
-/** A unit that is on its way, or has arrived so lately that its new node's news does not show it. */
+/** A tree that is migrating, or that arrived too recently to show in its new node's load report. */
 interface InFlightTree {
   readonly tree: DrainCandidate;
   readonly node: number;
-  /** News sampled from then on, in ms, shows the arrival; Infinity while the move is under way. */
+  /**
+   * Load reports sampled at or after this time include the tree. Infinity while the migration is in progress.
+   */
   readonly visibleFromMs: number;
 }
 
 export interface DrainState {
   readonly waiting: readonly DrainCandidate[];
   readonly inFlight: readonly InFlightTree[];
-  /** Nodes that refused, by PID of the unit. */
+  /** The nodes that have refused each tree, by the tree's PID. */
   readonly refused: ReadonlyMap<number, readonly number[]>;
-  /** Why units stay that nobody took, by PID. */
+  /** The latest reason why a tree could not migrate, by the tree's PID. */
   readonly stuck: ReadonlyMap<number, string>;
-  /** No further move begins. */
+  /** True if no further migration may start. */
   readonly stopped: boolean;
 }
 
-/** Begin this move. */
+/** A migration that the caller must start. */
 export interface DrainMigration {
   readonly tree: DrainCandidate;
   readonly node: number;
 }
 
 /**
- * Moves at once for each CPU: a move waits for messages, for the kernel and for the other node most of its
- * time.
+ * Concurrent migrations per CPU. A migration spends most of its time waiting for messages, the kernel and the
+ * other node.
  */
 const MIGRATIONS_PER_CPU = 4;
 const MAX_MIGRATIONS = 16;
-/** Different nodes a unit is offered to. What keeps it here mostly keeps it from everywhere. */
+/** Maximum number of nodes to try for one tree. The cause of a refusal usually applies to every target. */
 const MAX_TARGETS_PER_TREE = 3;
-/** A sleeping unit weighs this many runnable tasks, so that sleepers spread over equal nodes. */
+/**
+ * Load assumed for a sleeping tree, in runnable threads, so that sleeping trees spread over equally loaded
+ * nodes.
+ */
 const MIN_DEMAND = 0.1;
 const NO_TARGET_MESSAGE = 'no other node is accepting processes';
 
-/** Nothing found and nothing begun yet. */
 export const INITIAL_DRAIN_STATE: DrainState = {
   waiting: [],
   inFlight: [],
@@ -51,27 +57,30 @@ export const INITIAL_DRAIN_STATE: DrainState = {
   stopped: false,
 };
 
-/** How many moves may be under way at once. */
+/** Returns how many migrations a drain may run concurrently on a node with this many CPUs. */
 export function maxConcurrentMigrations(cpus: number): number {
   return Math.max(MIGRATIONS_PER_CPU, Math.min(MAX_MIGRATIONS, Math.floor(cpus * MIGRATIONS_PER_CPU)));
 }
 
-/** The state with these units to move, in this order. */
+/** Replaces the queue of trees to migrate. The trees are started in the given order. */
 export function withTrees(state: DrainState, trees: readonly DrainCandidate[]): DrainState {
   return { ...state, waiting: trees };
 }
 
-/** Nothing further begins; what is under way ends as it may. */
+/** Stops the drain. No new migration starts, and migrations in progress run to their end. */
 export function stopped(state: DrainState): DrainState {
   return { ...state, waiting: [], stopped: true };
 }
 
-/** How many moves are under way. */
+/** Returns the number of migrations in progress. */
 export function activeMigrationCount(state: DrainState): number {
   return state.inFlight.filter((sent) => sent.visibleFromMs === Infinity).length;
 }
 
-/** What begins now, as far as `most` moves at once allow; a unit that nobody takes is stuck. */
+/**
+ * Chooses targets for waiting trees until `maxConcurrent` migrations are in progress, and returns the
+ * migrations to start. A tree without a possible target is marked as stuck.
+ */
 export function startDrainMigrations(
   state: DrainState,
   view: TargetInput,
@@ -101,8 +110,10 @@ export function startDrainMigrations(
 }
 
 /**
- * A move has ended; `refusal` is the sentence when the unit is where it was. It is offered to another node
- * first thing, unless that was the last.
+ * Records the result of a migration. A refused tree returns to the front of the queue, unless
+ * `MAX_TARGETS_PER_TREE` nodes have refused it or the drain has stopped.
+ *
+ * @param refusal the error message if the tree is still on this node, or undefined on success
  */
 export function finishDrainMigration(
   state: DrainState,
@@ -127,8 +138,8 @@ export function finishDrainMigration(
   };
 }
 
-// A guest goes home if it can, like anybody who is asked to leave; all others where the balancer would send
-// them.
+// A guest returns to its home node if possible. Every other tree goes to the least loaded node that can
+// accept it.
 function chooseDestination(
   state: DrainState,
   tree: DrainCandidate,
@@ -138,7 +149,7 @@ function chooseDestination(
   rng: Rng,
 ): number | undefined {
   const refused = state.refused.get(tree.pid) ?? [];
-  // A node that takes no guests takes its own.
+  // A node that accepts no guests still accepts its own processes, unless that node is draining too.
   const isOpen = ({ admission, nodeId }: LoadEntry): boolean =>
     admission === 'open' || (tree.isGuest && nodeId === tree.home && admission !== 'draining');
   const targets = findTargets(view, now, config, reportedUpper, isOpen)
@@ -166,7 +177,8 @@ function chooseDestination(
   );
 }
 
-// As the node will be when what was sent there has come.
+// Adjusts a target's load and free memory for the trees that were sent there and that its report does not
+// show yet.
 function withInFlightLoad({ entry, runnable }: Target, inFlight: readonly InFlightTree[]): Target {
   const incoming = inFlight.filter(
     (sent) => sent.node === entry.nodeId && entry.sampledAtMs < sent.visibleFromMs,

@@ -1,5 +1,6 @@
-// Processes that may no longer run here, by the node sets people gave them, leave for one of the nodes where
-// they may, whatever it gains and whichever the policy: somebody has asked for it.
+// The scheduler rule that evicts processes whose node sets (the allow and deny lists set by a user) exclude
+// this node. Such a process migrates to an allowed node under every policy and regardless of gain, because
+// the user requested the restriction.
 import { mayRunOn } from '../../proto/node-sets';
 import { requestReservation } from './reservations';
 import { balanceTargets, hasMemoryFor, leastLoaded } from '../policies/balance-targets';
@@ -13,7 +14,7 @@ import type { SchedulerState } from '../state/state';
 import type { ClusterView } from '../policies/view';
 import { buildClusterView } from './cluster-view';
 
-/** Asks a node to take the first process that must leave and can, if there is one. */
+/** Requests a reservation for the first process that must leave and has a possible target. */
 export function evictDisallowed(state: SchedulerState, now: number, rng: Rng): Step {
   const { policy: config, nodeId } = state.config;
   if (

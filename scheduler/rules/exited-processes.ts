@@ -1,4 +1,4 @@
-// What the end of a process of this node changes, before any sample shows it.
+// Updates the scheduler's state when a local process exits, without waiting for the next sample.
 import { withChanges, type SchedulerState } from '../state/state';
 import { pruneBackoffs } from '../state/backoff';
 import type { ExitedEvent } from '../state/events';
@@ -7,8 +7,9 @@ import { withDepartureDecided, withoutProcess } from '../load/local-load';
 import { leavingPids } from './cluster-view';
 
 /**
- * The state after a process has ended: it is no load, and nothing is held for or against it any more, here or
- * where room was asked for it. A move that is under way ends by itself.
+ * Removes an exited process's load, backoff, ledger entry and pending reservation requests, and the load
+ * assumed on the targets of those requests. A migration in progress is left alone, because it reports its own
+ * result.
  */
 export function withoutExitedProcess(state: SchedulerState, { pid }: ExitedEvent): SchedulerState {
   const process = state.processes.find((item) => item.pid === pid);
@@ -37,8 +38,8 @@ export function withoutExitedProcess(state: SchedulerState, { pid }: ExitedEvent
 }
 
 /**
- * PIDs for or against which something is held, and which nothing here bears any more: ended unnoticed. One on
- * its way away is none of them, nor is a program that is being placed.
+ * Returns the PIDs that the scheduler still tracks although the processes have exited unnoticed. Processes
+ * that are migrating away and programs that are being placed are not included.
  */
 export function findUnnoticedExits(
   { processBackoffs, pendingRequests, reservations, activeMigrations }: SchedulerState,

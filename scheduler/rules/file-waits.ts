@@ -1,5 +1,6 @@
-// Guests that wait for their home's files more than they compute go home, whatever the policy: there they have them
-// on a disk.
+// The scheduler rule that sends a guest (a migrated process) back to its home node if the guest waits for the
+// home's files more than it computes. On the home node, those files are on a local disk. The rule applies
+// under every policy.
 import { homeOf } from '../../proto/pid';
 import { mayRunOn } from '../../proto/node-sets';
 import { isFileBound } from '../load/file-waits';
@@ -13,10 +14,12 @@ import { buildClusterView } from './cluster-view';
 import { outboundCount } from './load-shedding';
 import { requestReservation } from './reservations';
 
-/** So long, in ms, after it has come: all that it reads is read for the first time then. */
+/**
+ * Time after a guest's arrival during which the rule does not apply, because the file cache is still cold.
+ */
 const CACHE_WARM_UP_MS = 10_000;
 
-/** Asks the home of the first such process to take it, if there is one. */
+/** Requests a reservation on the home node for the first file-bound guest, if there is one. */
 export function returnFileBoundGuests(state: SchedulerState, now: number): Step {
   const { processes, balance, config } = state;
   const hasNoRemoteFiles = processes.every(({ fileWaitShare }) => fileWaitShare === undefined);

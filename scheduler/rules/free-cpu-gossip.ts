@@ -1,5 +1,5 @@
-// A node that becomes idle, or busy, tells some others at once, in short messages: idle nodes that announce
-// themselves are found without a search (Join-Idle-Queue).
+// Sends short, immediate gossip messages when this node gains or loses its last free CPU. Because idle nodes
+// announce themselves, other schedulers find them without searching (as in the Join-Idle-Queue algorithm).
 import { withChanges, buildSelfEntry, type SchedulerState } from '../state/state';
 import { selectEntries } from '../load-exchange/load-table';
 import { withoutDecisions, type Step } from '../state/step-outcome';
@@ -7,12 +7,13 @@ import { choosePeers, pickDistinct, type Rng } from '../load-exchange/gossip-pee
 import { projectLocalRunnable } from './cluster-view';
 
 /**
- * Tasks above a free CPU's from which on a node counts as busy: between this and the noise nothing is said,
- * or two words would alternate.
+ * A node that announced a free CPU counts as busy once one more thread would exceed its CPU count by this
+ * much. The gap between `noiseRunnable` and this threshold is hysteresis, which keeps the announcements from
+ * flapping.
  */
 const BUSY_THRESHOLD = 0.5;
 
-/** Tells others whether a CPU is free here, if that has changed. */
+/** Sends this node's load report to several peers if the availability of a free CPU has changed. */
 export function announceFreeCpu(state: SchedulerState, now: number, rng: Rng): Step {
   const {
     localLoad: { sample },
@@ -41,7 +42,10 @@ export function announceFreeCpu(state: SchedulerState, now: number, rng: Rng): S
   };
 }
 
-/** Whom to gossip with: nodes with open streams if the agent told which, else any member. */
+/**
+ * Picks gossip peers among the nodes with an open stream, or among all members if the agent has sent no
+ * `peers` event.
+ */
 export function chooseGossipPeers(
   { members, changedMembers, peers }: SchedulerState,
   count: number,

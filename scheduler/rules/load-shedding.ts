@@ -1,5 +1,6 @@
-// A node with more tasks than CPUs sends processes away, several at a time for as long as it pays: the policy
-// chooses, the target is asked for room and decides.
+// The scheduler rule that migrates processes away from an overloaded or slow node, several at a time while
+// each migration pays off. The policy chooses the process and the target. The target then grants or refuses a
+// reservation.
 import { withChanges, type SchedulerState } from '../state/state';
 import type { PendingRequest } from '../state/pending-requests';
 import {
@@ -16,7 +17,10 @@ import type { Rng } from '../load-exchange/gossip-peers';
 import { getPolicy } from '../policies/registry';
 import { buildClusterView } from './cluster-view';
 
-/** Everything that should leave now, as far as may be under way at once; or why nothing does. */
+/**
+ * Starts as many migrations as the policy chooses and the concurrency limit allows. If none starts, a note
+ * may explain why.
+ */
 export function shedLoad(state: SchedulerState, now: number, rng: Rng): Step {
   if (!state.balance)
     return logCauseOnce(
@@ -27,7 +31,8 @@ export function shedLoad(state: SchedulerState, now: number, rng: Rng): Step {
   let step = shedOne(state, [], now, rng);
   while (startsMigration(step)) {
     const more = shedOne(step.state, [], now, rng);
-    if (!startsMigration(more)) break; // why the rest stays is no news after a move
+    // After a migration has started, the reason why the rest stay is not worth logging.
+    if (!startsMigration(more)) break;
     step = { state: more.state, decisions: [...step.decisions, ...more.decisions] };
   }
   return step;
@@ -37,7 +42,7 @@ function startsMigration({ decisions }: Step): boolean {
   return decisions.some(({ kind }) => kind === 'reserve' || kind === 'migrate');
 }
 
-/** Moves out of this node that are under way or asked for. */
+/** Returns the number of migrations from this node that are in progress or awaiting a reservation. */
 export function outboundCount({ activeMigrations, pendingRequests }: SchedulerState): number {
   return (
     activeMigrations.length +
@@ -46,8 +51,9 @@ export function outboundCount({ activeMigrations, pendingRequests }: SchedulerSt
 }
 
 /**
- * The target has answered. A yes counts if the move still pays by what the target has now; after a no another
- * is asked.
+ * Handles the target's reply to a reservation request for a migration. A granted migration starts only if it
+ * still pays off at the load in the reply. Otherwise another target is tried, up to `migrationAttempts`
+ * targets.
  */
 export function handleMigrationReply(
   state: SchedulerState,
@@ -64,20 +70,21 @@ export function handleMigrationReply(
   const next = reply.granted
     ? withReportedLoad(withChanges(rest, { lastMigrationAtMs: -Infinity }), request.to, reply.runnable, now)
     : withReservationRefused(rest, request, reply, now);
-  // The next look asks another, or again: this one rests.
+  // Eviction and the file-bound rule do not retry immediately. A later decision tries another node, or the
+  // same node after the backoff.
   if (request.cause === 'node-set' || request.cause === 'files') return withoutDecisions(next);
   return request.triedNodes.length + 1 < state.config.policy.migrationAttempts
     ? shedOne(next, [...request.triedNodes, request.to], now, rng)
     : withoutDecisions(next);
 }
 
-// One process, if any; `before` are the nodes asked for the same move.
+// Starts at most one migration. `triedNodes` are the targets already tried for this migration.
 function shedOne(state: SchedulerState, triedNodes: readonly number[], now: number, rng: Rng): Step {
   const policy = getPolicy(state.policyName);
   const { policy: config } = state.config;
   const view = buildClusterView(state);
   const sinceMigrationMs = now - state.lastMigrationAtMs;
-  // All of these pass by themselves within seconds and would only alternate in a log: no note.
+  // These conditions emit no note. Most clear within seconds, and would only alternate in the log.
   if (
     view === undefined ||
     !state.balance ||

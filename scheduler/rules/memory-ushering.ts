@@ -1,5 +1,6 @@
-// Memory ushering (Barak and Braverman): a node that runs short of memory sends away the smallest process
-// that cures it, to the node where it fits best, whatever the CPUs' load, before it swaps.
+// The scheduler rule for memory ushering (Barak and Braverman). Before a node that is short of memory starts
+// to swap, the node migrates the smallest process that ends the shortage. The target is the node whose free
+// memory fits best, regardless of CPU load.
 import { mayRunOn } from '../../proto/node-sets';
 import { requestReservation } from './reservations';
 import { hasMemoryFor, balanceTargets } from '../policies/balance-targets';
@@ -17,7 +18,10 @@ import type { Target } from '../policies/targets';
 import type { ClusterView } from '../policies/view';
 import { buildClusterView } from './cluster-view';
 
-/** Asks a node to take the process that cures the shortage, if there is one. */
+/**
+ * If this node is short of memory, requests a reservation for one process whose departure relieves the
+ * shortage.
+ */
 export function usherMemory(state: SchedulerState, now: number): Step {
   const { policy: config } = state.config;
   const { sample } = state.localLoad;
@@ -41,7 +45,8 @@ export function usherMemory(state: SchedulerState, now: number): Step {
   return withoutDecisions(state);
 }
 
-// Those that can go, the smallest that cures first; when none cures alone, the largest first.
+// Orders the migratable processes: first those large enough to end the shortage, smallest first, and then the
+// others, largest first.
 function rankByRelief(
   { processes, leaving, processBackoffs }: ClusterView,
   deficitBytes: number,
@@ -65,7 +70,8 @@ function rankByRelief(
   return [...enough, ...tooSmall];
 }
 
-// The node that has just enough: large ones stay free for large processes.
+// Picks the target with the least free memory that suffices, so that large nodes stay available for large
+// processes.
 function bestFit(
   process: ProcessSample,
   targets: readonly Target[],

@@ -1,4 +1,5 @@
-// The life of a move as the deciding node sees it: decided, under way, ended.
+// Tracks a migration in the source node's scheduler state, from the decision through the start to the result.
+// Failures put the process or the target into backoff.
 import { withChanges, type SchedulerState } from '../state/state';
 import { afterRefusal, afterSuccess } from '../state/backoff';
 import type { MigrationFinishedEvent } from '../state/events';
@@ -6,15 +7,21 @@ import { cancelArrival, expectArrival, withReportedRunnable, settleArrival } fro
 import { withReducedMean, withDepartureDecided, withoutProcess } from '../load/local-load';
 import type { ProcessSample } from '../load/samples';
 
-/** Refusals that tell more about the target than about the process. */
+/**
+ * Refusal codes that say more about the target than about the process, and so put the target into backoff.
+ */
 const NODE_BACKOFF_KINDS: ReadonlySet<string> = new Set(['unreachable', 'busy', 'no-room']);
 /**
- * Refusals after which this process might fare well elsewhere. Not `busy`: a target that is full says how
- * full, so it was the process that was busy, and tried again it would keep others waiting.
+ * Refusal codes that do not put the process into backoff, because another target may accept the process.
+ * `busy` is not listed: an overloaded target reports its load instead, so a plain `busy` means that the
+ * process was busy. Retrying that process would delay other processes.
  */
 const NO_PROCESS_BACKOFF_KINDS: ReadonlySet<string> = new Set(['unreachable']);
 
-/** What was decided: who goes where, with which demand, and what the target has then. */
+/**
+ * A decision to send a process to a target. `demand` is the process's runnable threads, and
+ * `expectedRunnable` is the target's load after the arrival.
+ */
 export interface Departure {
   readonly pid: number;
   readonly target: number;
@@ -22,7 +29,10 @@ export interface Departure {
   readonly expectedRunnable: number;
 }
 
-/** The state after deciding on a move or asking for one: the target counts as fuller, until news says so. */
+/**
+ * Records a decision to migrate a process or to request a reservation for it. The target counts as more
+ * loaded until a later load report replaces the assumption.
+ */
 export function withMigrationDecided(
   state: SchedulerState,
   { pid, target, demand, expectedRunnable }: Departure,
@@ -36,7 +46,7 @@ export function withMigrationDecided(
   });
 }
 
-/** The state after deciding that a program is born elsewhere, or asking for that. */
+/** Records a decision to start a program on another node, so that the target counts as more loaded. */
 export function withPlacementDecided(
   state: SchedulerState,
   { target, expectedRunnable }: Departure,
@@ -47,7 +57,7 @@ export function withPlacementDecided(
   });
 }
 
-/** The state after learning what a node has, by its own word. */
+/** Records the load that a target has reported directly, in a reply. */
 export function withReportedLoad(
   state: SchedulerState,
   target: number,
@@ -59,7 +69,7 @@ export function withReportedLoad(
   });
 }
 
-/** The state after a move that was decided on has begun. */
+/** Records the start of a migration. */
 export function withMigrationStarted(
   state: SchedulerState,
   pid: number,
@@ -73,7 +83,7 @@ export function withMigrationStarted(
   });
 }
 
-/** The state after a move of someone else's deciding has begun. */
+/** Records the start of a migration that this scheduler did not decide, such as a manual migration. */
 export function withExternalMigration(
   state: SchedulerState,
   pid: number,
@@ -89,7 +99,7 @@ export function withExternalMigration(
   );
 }
 
-/** The state after a move has ended, well or not. Reports of moves we know nothing of are taken as well. */
+/** Records the success or failure of a migration. Results of untracked migrations are accepted too. */
 export function withMigrationFinished(
   state: SchedulerState,
   event: MigrationFinishedEvent,
@@ -101,7 +111,10 @@ export function withMigrationFinished(
     : withMigrationFailed(withChanges(state, { activeMigrations }), event, now);
 }
 
-/** The state with moves that have taken too long written off, so that a lost report cannot stop balancing. */
+/**
+ * Treats migrations that have exceeded `migrationTimeoutMs` as failed, so that a lost result cannot block
+ * load balancing.
+ */
 export function expireMigrations(state: SchedulerState, now: number): SchedulerState {
   const timedOut = state.activeMigrations.filter(
     ({ startedAtMs }) => now - startedAtMs >= state.config.policy.migrationTimeoutMs,
@@ -113,7 +126,10 @@ export function expireMigrations(state: SchedulerState, now: number): SchedulerS
   );
 }
 
-/** The state after a target has refused, or has not answered: what is held against whom. */
+/**
+ * Records that a target refused or did not reply. If the target reported its load (`targetRunnable`), only
+ * that load is recorded. Otherwise `code` determines whether the process, the target or both go into backoff.
+ */
 export function withRefusal(
   state: SchedulerState,
   {
@@ -161,7 +177,7 @@ function findProcess({ processes }: SchedulerState, pid: number): ProcessSample 
   return processes.find((process) => process.pid === pid);
 }
 
-// Nothing was moved, so there is no effect to wait for: the next sample may try another target.
+// A failed migration has no effect on the load to wait for, so the next sample may try another target.
 function withMigrationFailed(
   state: SchedulerState,
   { pid, target, refusalKind = 'failed', targetRunnable }: MigrationFinishedEvent,

@@ -1,5 +1,6 @@
-// Where a program that is about to start is born: the policy says which node to ask, that node decides. After
-// the tries, or without an answer, it is born at home, for somebody waits for it.
+// Placement: decides on which node a new program starts. This rule runs on the program's home node. The
+// policy proposes a node, and that node grants or refuses a reservation. The program starts at home after too
+// many refusals or one missing reply, because a user is waiting.
 import { withChanges, type SchedulerState } from '../state/state';
 import { mayRunOn } from '../../proto/node-sets';
 import type { PendingRequest } from '../state/pending-requests';
@@ -18,19 +19,22 @@ import { assumedRunnableOf } from '../policies/targets';
 import { buildClusterView } from './cluster-view';
 
 /**
- * A birth counts as load here until the samples show it, or for so many ms: many programs end before they are
- * sampled.
+ * A local launch counts as load until a sample shows the program, but at most for this long. Many programs
+ * exit before they are sampled.
  */
 const UNSAMPLED_LAUNCH_TTL_MS = 2_500;
 
-/** A program is about to start. */
+/**
+ * Starts the placement of a new program. The `placed` decision follows immediately or after reservation
+ * replies.
+ */
 export function placeProgram(state: SchedulerState, { id, spec }: PlaceEvent, now: number, rng: Rng): Step {
   return tryNextNode(state, { id, spec }, [], now, rng);
 }
 
 /**
- * The node has answered. A yes counts if it is still better there by what the node has now; after a no
- * another is asked.
+ * Handles a node's reply to a reservation request for a new program. A grant places the program on that node.
+ * After a refusal, the next node is tried.
  */
 export function handlePlacementReply(
   state: SchedulerState,
@@ -44,7 +48,8 @@ export function handlePlacementReply(
   const rest = withoutPendingRequest(state, request);
   if (!reply.granted) {
     const refused = withReservationRefused(rest, request, reply, now);
-    // Whoever starts the program has waited for a silence long enough; a no takes a moment.
+    // A refusal arrives quickly, but after a timeout the user has waited long enough, so start the program
+    // locally.
     const isUnreachable =
       reply.refusalKind === 'unreachable' && mayRunOn(placement.spec, state.config.nodeId);
     if (isUnreachable)
@@ -89,7 +94,8 @@ function tryNextNode(
       `${state.config.nodeName} does not know its own load yet: launching locally`,
       now,
     );
-  const pinnedReason = spec.mode === 'best' ? undefined : localOnlyReason(state); // who asks for it moves it by hand
+  // An explicit request for the best node counts as a manual migration, which overrides the switches.
+  const pinnedReason = spec.mode === 'best' ? undefined : localOnlyReason(state);
   const choice =
     pinnedReason === undefined
       ? policy.choosePlacement(view, spec, triedNodes, now, state.config.policy, rng)
@@ -124,14 +130,14 @@ function localOnlyReason({ balance, switches, config: { nodeName } }: SchedulerS
     : undefined;
 }
 
-// Who asks for the best node has asked for it, as whoever says `migrate PID balance`: that nothing is born
-// away by itself does not count then.
+// A request for the best node is explicit, like `migrate PID balance`. If the current policy never places
+// programs remotely, the `balance` policy handles the request.
 function placementPolicy({ policyName }: SchedulerState, { mode }: PlacementSpec): Policy {
   const policy = getPolicy(policyName);
   return mode === 'best' && !policy.placesRemotely ? BALANCE : policy;
 }
 
-// What is born here is load at once, so that the next birth sees it.
+// A local launch counts as load immediately, so that the next placement takes it into account.
 function placeAtHome(
   state: SchedulerState,
   { id, spec }: NonNullable<PendingRequest['placement']>,

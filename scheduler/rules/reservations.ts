@@ -1,4 +1,6 @@
-// Questions for room and what becomes of them: granted, refused, or never answered.
+// The requesting side of reservations. Before a migration or a remote launch, the scheduler asks the target
+// to set capacity aside. This module tracks each request until it is granted, refused or timed out.
+// admission.ts is the target's side.
 import { withChanges, type SchedulerState } from '../state/state';
 import type { PendingRequest } from '../state/pending-requests';
 import type { ReserveReplyEvent } from '../state/events';
@@ -6,10 +8,13 @@ import { expectArrival } from '../state/assumed-load';
 import { withPlacementDecided, withMigrationDecided, withMigrationStarted, withRefusal } from './migrations';
 import type { Step } from '../state/step-outcome';
 
-/** So much above the limit counts as above it. */
+/** Amount by which a busy target's assumed load exceeds the request's limit, in runnable threads. */
 const MIN_EXCESS = 0.01;
 
-/** Asks a node; `runnableThen` is what it then has, as far as we know. */
+/**
+ * Emits a reservation request. `expectedRunnable` is the load that the target is assumed to have after the
+ * arrival.
+ */
 export function requestReservation(
   state: SchedulerState,
   request: Omit<PendingRequest, 'id' | 'sentAtMs'>,
@@ -32,7 +37,7 @@ export function requestReservation(
   };
 }
 
-/** The question an answer belongs to; undefined: it came too late, or is none of ours. */
+/** Returns the request that a reply belongs to, or undefined if the reply is late or unknown. */
 export function findPendingRequest(
   state: SchedulerState,
   { from, id }: { readonly from: number; readonly id: number },
@@ -40,7 +45,7 @@ export function findPendingRequest(
   return state.pendingRequests.find((pending) => pending.id === id && pending.to === from);
 }
 
-/** The state without a question that was answered. */
+/** Removes a request that has been answered. */
 export function withoutPendingRequest(state: SchedulerState, request: PendingRequest): SchedulerState {
   return withChanges(state, {
     pendingRequests: state.pendingRequests.filter((pending) => pending !== request),
@@ -48,8 +53,9 @@ export function withoutPendingRequest(state: SchedulerState, request: PendingReq
 }
 
 /**
- * The state after a no. A node that says how much it has is believed, one that is busy otherwise counts as
- * full until it is heard of again, one without an answer or room is left alone for a while.
+ * Records a refused reservation. For `busy`, the target's reported load is recorded, raised to just above the
+ * request's limit if necessary, until a newer report arrives. A target that is unreachable or lacks capacity
+ * goes into backoff.
  */
 export function withReservationRefused(
   state: SchedulerState,
@@ -68,7 +74,7 @@ export function withReservationRefused(
   );
 }
 
-/** A move begins on a reservation. */
+/** Emits the `migrate` decision for a granted reservation. */
 export function startReservedMigration(
   state: SchedulerState,
   request: PendingRequest,

@@ -1,5 +1,6 @@
-// Idle nodes ask the most loaded node they have heard of for work, and are given the process that gains most.
-// So a crowded node is emptied from many sides at once.
+// Both sides of work stealing in the scheduler. A node with a free CPU requests work from the most loaded
+// node in its load table, and that node (the donor) sends the process that gains most. Many idle nodes can
+// thus relieve an overloaded node concurrently.
 import { withChanges, localAdmission, statusOf, type SchedulerState } from '../state/state';
 import { runnableAfterArrival, EPSILON } from '../policies/balance-targets';
 import { findReservation, withReservation } from '../state/reservation-ledger';
@@ -26,7 +27,10 @@ import { isAliveAndFresh, type Target } from '../policies/targets';
 import type { ClusterView } from '../policies/view';
 import { buildClusterView } from './cluster-view';
 
-/** Asks for work if a CPU is free here and somebody has too much. */
+/**
+ * Requests work if this node has a free CPU and another node has a process that would gain from migrating
+ * here.
+ */
 export function requestWork(state: SchedulerState, now: number, rng: Rng): Step {
   const {
     stealing,
@@ -63,7 +67,10 @@ export function requestWork(state: SchedulerState, now: number, rng: Rng): Step 
   };
 }
 
-/** The answer to our question: room is held for what comes; after a no the next question waits longer. */
+/**
+ * Handles the donor's reply. If a process is coming, this node reserves capacity for the process. After a
+ * refusal, the next request is delayed with exponential backoff.
+ */
 export function withStealReply(
   state: SchedulerState,
   { from, id, pid }: StealReplyEvent,
@@ -97,7 +104,10 @@ export function withStealReply(
   });
 }
 
-/** An idle node asks: the process that gains most by going there goes, if one gains. */
+/**
+ * Handles an idle node's request by migrating the process that gains most on that node. Refuses if no process
+ * gains.
+ */
 export function handleStealRequest(
   state: SchedulerState,
   { from, id, report }: StealRequestEvent,
@@ -154,7 +164,7 @@ export function handleStealRequest(
   };
 }
 
-/** The state when a victim has not answered. */
+/** Treats a request that the donor has not answered within `replyTimeoutMs` as refused. */
 export function expireStealRequest(state: SchedulerState, now: number): SchedulerState {
   const { pending } = state.stealing;
   if (pending === undefined || now - pending.sentAtMs < state.config.policy.replyTimeoutMs) return state;
@@ -165,7 +175,10 @@ export function expireStealRequest(state: SchedulerState, now: number): Schedule
   );
 }
 
-/** The state when a process from `from` comes before the answer that announces it. */
+/**
+ * Handles a stolen process that starts to arrive from the node `from` before that node's reply does. The
+ * arrival counts as the reply.
+ */
 export function withEarlyStolenArrival(
   state: SchedulerState,
   from: number,
@@ -191,13 +204,14 @@ function mayDonateWork(state: SchedulerState): boolean {
   );
 }
 
-// A quiet node would have to say how loaded it is.
+// A node with the `quiet` switch does not request work, because the request would reveal its load.
 function mayRequestWork(state: SchedulerState): boolean {
   return mayDonateWork(state) && localAdmission(state) === 'open' && !state.switches.quiet;
 }
 
-// The most stretched of those whose oldest process would gain here; of near equals any, so that not all idle
-// nodes ask the same.
+// Picks the donor: the node with the highest stretch (slowdown) among the nodes whose longest-running process
+// would gain from migrating here. Near ties are broken at random, so that idle nodes do not all ask the same
+// donor.
 function mostLoadedNode(
   view: ClusterView,
   now: number,
@@ -212,7 +226,8 @@ function mostLoadedNode(
   const overloaded: { report: NodeReport; nodeStretch: number }[] = [];
   let maxStretch = 0;
   SortedLoadTable.of(view.loadTable).some((report, sampledAtMs) => {
-    if (now - sampledAtMs > config.maxReportAgeMs) return true; // and so are all that follow
+    // Stop the scan, because all remaining reports are older still.
+    if (now - sampledAtMs > config.maxReportAgeMs) return true;
     const { nodeId, exportAgeMs, runnable, interactive } = report;
     if (exportAgeMs <= 0) return false;
     const nodeStretch = stretch(runnable, effectiveCapacity(report, interactive, config));
@@ -232,7 +247,8 @@ function mostLoadedNode(
   return tied[Math.floor(rng() * tied.length)]?.report;
 }
 
-// What it says of itself counts, not what the board says of it.
+// Builds a target from the values in the request, which are fresher than the requester's entry in the load
+// table.
 function requesterAsTarget(
   nodeId: number,
   cached: LoadEntry | undefined,

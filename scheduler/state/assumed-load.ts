@@ -1,14 +1,15 @@
-// What must be assumed of a node that was just sent a process, until its own news shows the arrival. Without
-// it two decisions in a row would both see the old, low load and overshoot.
+// Tracks the load that the scheduler assumes for a node to which it has just sent a process, until that
+// node's load report shows the arrival. Without the assumption, consecutive decisions would all see the old,
+// low load and overload the node.
 import type { LoadEntry } from '../load-exchange/types';
 
-/** One node's assumed load. */
+/** The assumption about one node's load. */
 export interface AssumedLoad {
-  /** Its load is taken to be at least this many runnable tasks. */
+  /** Lower bound on the node's load, in runnable threads. */
   readonly minRunnable: number;
   /**
-   * News sampled from then on, in ms, shows the arrival and is believed; Infinity while the move is under
-   * way.
+   * A report sampled at or after this time replaces the assumption. Infinity while the migration is in
+   * progress.
    */
   readonly supersededAtMs: number;
 }
@@ -16,8 +17,8 @@ export interface AssumedLoad {
 export type AssumedLoads = ReadonlyMap<number, AssumedLoad>;
 
 /**
- * The load to reckon with: what the node told or what we sent it, whichever is more. The larger of the two,
- * not the sum: news from the middle of the arrival already holds part of it.
+ * Returns the greater of a node's reported load and its assumed load. The values are not added, because a
+ * report sampled during the arrival already includes part of the new load.
  */
 export function assumedRunnable(entry: LoadEntry, reported: number, assumedLoads: AssumedLoads): number {
   const assumed = assumedLoads.get(entry.nodeId);
@@ -26,13 +27,15 @@ export function assumedRunnable(entry: LoadEntry, reported: number, assumedLoads
 }
 
 /**
- * The expectations after deciding to send something to a node that will then have that many runnable tasks.
+ * Assumes that a node has at least `minRunnable` runnable threads, after a decision to send a process there.
  */
 export function expectArrival(assumedLoads: AssumedLoads, nodeId: number, minRunnable: number): AssumedLoads {
   return new Map(assumedLoads).set(nodeId, { minRunnable, supersededAtMs: Infinity });
 }
 
-/** The expectations once the process has arrived: news counts again from `believedFromMs` on. */
+/**
+ * Records that the process has arrived. Reports sampled at or after `supersededAtMs` replace the assumption.
+ */
 export function settleArrival(
   assumedLoads: AssumedLoads,
   nodeId: number,
@@ -44,7 +47,10 @@ export function settleArrival(
     : new Map(assumedLoads).set(nodeId, { ...assumed, supersededAtMs });
 }
 
-/** The expectations once a node has said what it has: that counts until news sampled later. */
+/**
+ * Records the load that a node gave in a direct reply. The value applies until a report sampled after `now`
+ * arrives.
+ */
 export function withReportedRunnable(
   assumedLoads: AssumedLoads,
   nodeId: number,
@@ -54,7 +60,7 @@ export function withReportedRunnable(
   return new Map(assumedLoads).set(nodeId, { minRunnable: runnable, supersededAtMs: now });
 }
 
-/** The expectations once the move has failed: nothing arrived, so the node's word counts at once. */
+/** Drops the assumption after a failed migration, so that the node's reported load applies immediately. */
 export function cancelArrival(assumedLoads: AssumedLoads, nodeId: number): AssumedLoads {
   return new Map([...assumedLoads].filter(([other]) => other !== nodeId));
 }

@@ -1,7 +1,9 @@
-// Exponential pauses after refusals, for processes and for nodes.
+// Exponential backoff after refused or failed migrations. The scheduler keeps one map for processes, keyed by
+// PID, and one for target nodes, keyed by node ID.
 
 /**
- * One key's record: how often in a row it was refused, until when it rests, and by whom it was refused last.
+ * The backoff of one process or node: the number of consecutive refusals, the end of the delay, and the node
+ * that refused last.
  */
 export interface Backoff {
   readonly failures: number;
@@ -11,12 +13,14 @@ export interface Backoff {
 
 export type Backoffs = ReadonlyMap<number, Backoff>;
 
-/** The length of the n-th pause in a row, in ms: first, 2 first, 4 first, ..., never above longest. */
+/**
+ * Returns the delay after `failures` consecutive failures: `initialMs * 2^(failures - 1)`, capped at `maxMs`.
+ */
 export function backoffMs(failures: number, initialMs: number, maxMs: number): number {
   return Math.min(maxMs, initialMs * 2 ** Math.min(failures - 1, 30));
 }
 
-/** The pauses after one more refusal of `key` by node `refusedBy`. */
+/** Records another refusal for `key` by the node `refusedBy`, and starts the next delay. */
 export function afterRefusal(
   backoffs: Backoffs,
   key: number,
@@ -29,18 +33,17 @@ export function afterRefusal(
   return new Map(backoffs).set(key, { failures, untilMs, refusedBy });
 }
 
-/** The pauses after `key` succeeded: its next refusal starts from the shortest pause again. */
+/** Clears the backoff of `key`, so that the next refusal starts from the shortest delay again. */
 export function afterSuccess(backoffs: Backoffs, key: number): Backoffs {
   if (!backoffs.has(key)) return backoffs;
   return new Map([...backoffs].filter(([other]) => other !== key));
 }
 
-/** True while `key` rests. */
 export function isBackingOff(backoffs: Backoffs, key: number, now: number): boolean {
   return (backoffs.get(key)?.untilMs ?? -Infinity) > now;
 }
 
-/** The pauses of those keys that still exist: a record must not outlive its process. */
+/** Removes the entries of processes or nodes that no longer exist. */
 export function pruneBackoffs(backoffs: Backoffs, exists: (key: number) => boolean): Backoffs {
   return backoffs.size === 0 ? backoffs : new Map([...backoffs].filter(([key]) => exists(key)));
 }

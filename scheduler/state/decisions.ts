@@ -1,25 +1,31 @@
-// What the scheduler wants done: together with events.ts its whole contract with the agent.
+// The scheduler's output: decisions that the agent executes. This file and events.ts form the whole interface
+// between the scheduler and the agent.
 import type { LoadUpdates, WireEntry } from '../load-exchange/types';
 import type { ResourceRequest, IdleNodeReport } from './requests';
 
-/** Move this process there; `migration-finished` tells how it went. At most two are under way at once. */
+/**
+ * Migrate a process to the target, and report the result with a `migration-finished` event. The `maxOutbound`
+ * setting limits the number of concurrent migrations.
+ */
 export interface MigrateDecision {
   readonly kind: 'migrate';
   readonly pid: number;
   readonly target: number;
   /**
-   * Without a reservation the target is to decline (`acceptArrival`) when it has more runnable tasks than
-   * this by then.
+   * Without a reservation, the target must refuse the process if the target's load exceeds this many runnable
+   * threads (see `acceptArrival`).
    */
   readonly limitRunnable: number;
   readonly reason: string;
-  /** The `id` of the reservation it travels on; undefined when the target holds none. */
+  /** ID of the reservation for this migration, or undefined if the target has none. */
   readonly reservation?: number | undefined;
-  /** It goes home for its files, and is better kept there. */
+  /**
+   * True if the process returns to its home node because it mostly waits for files, and should stay there.
+   */
   readonly forFiles?: boolean | undefined;
 }
 
-/** Send these entries to these peers. With `wantsReply` ask for theirs. */
+/** Send these load reports to these peers. With `wantsReply`, request the peers' reports in return. */
 export interface GossipDecision {
   readonly kind: 'gossip';
   readonly to: readonly number[];
@@ -27,14 +33,18 @@ export interface GossipDecision {
   readonly wantsReply: boolean;
 }
 
-/** Why nothing is done. Given once, when the cause changes, so that it can be logged as it comes. */
+/**
+ * Explains why no process migrates. The note is emitted only when the cause changes, so the agent can log
+ * every note.
+ */
 export interface NoteDecision {
   readonly kind: 'note';
   readonly reason: string;
 }
 
 /**
- * Ask this node to take something in; its answer is to come back as `reserve-answer`, its silence as well.
+ * Ask a node to reserve capacity. The agent must report the reply, or a timeout, as a `reserve-response`
+ * event.
  */
 export interface ReserveDecision extends ResourceRequest {
   readonly kind: 'reserve';
@@ -42,24 +52,24 @@ export interface ReserveDecision extends ResourceRequest {
   readonly id: number;
 }
 
-/** Our answer to `reserve-asked`. */
+/** Send this reply to a `reserve-request` event. */
 export interface ReserveReplyDecision {
   readonly kind: 'reserve-reply';
   readonly to: number;
   readonly id: number;
   readonly granted: boolean;
   readonly runnable: number;
-  /** Of a refusal: `busy` or `no-room`. */
+  /** Set only for a refusal. */
   readonly refusalKind?: 'busy' | 'no-room' | undefined;
   readonly reason: string;
   /**
-   * Our present load, and nodes that have room as far as we know: what the asker should know for its next
-   * question.
+   * This node's load report and reports of nodes with a free CPU, which help the requester choose its next
+   * target.
    */
   readonly hints: readonly WireEntry[];
 }
 
-/** Ask this node for work; its answer is to come back as `steal-answer`, its silence as well. */
+/** Ask a node for work. The agent must report the reply, or a timeout, as a `steal-response` event. */
 export interface StealDecision {
   readonly kind: 'steal';
   readonly to: number;
@@ -67,7 +77,7 @@ export interface StealDecision {
   readonly report: IdleNodeReport;
 }
 
-/** Our answer to `steal-asked`; PID 0: nothing goes. */
+/** Send this reply to a `steal-request` event. A `pid` of 0 means that no process is sent. */
 export interface StealReplyDecision {
   readonly kind: 'steal-reply';
   readonly to: number;
@@ -76,14 +86,17 @@ export interface StealReplyDecision {
   readonly reason: string;
 }
 
-/** The program of this `place` is to be born there. */
+/** Start the program of the `place` event with this `id` on the node `nodeId`. */
 export interface PlacedDecision {
   readonly kind: 'placed';
   readonly id: number;
   readonly nodeId: number;
-  /** The `id` of the reservation it travels on; undefined at home. */
+  /** ID of the reservation on that node. Undefined for a local start, or if reservations are off. */
   readonly reservation?: number | undefined;
-  /** More runnable tasks there than this and it is no better than here; undefined at home. */
+  /**
+   * The load above which that node is no better than this node, in runnable threads. Undefined for a local
+   * start.
+   */
   readonly limitRunnable?: number | undefined;
   readonly reason: string;
 }

@@ -1,4 +1,5 @@
-// What happens to the scheduler: together with decisions.ts its whole contract with the agent.
+// The scheduler's input: events that the agent delivers. This file and decisions.ts form the whole interface
+// between the scheduler and the agent.
 import type { RefusalKind } from '../../proto/errors';
 import type { Admission, LoadUpdates, WireEntry } from '../load-exchange/types';
 import type { NodeSwitches } from '../config/node-switches';
@@ -8,8 +9,8 @@ import type { PlacementSpec, ResourceRequest, IdleNodeReport } from './requests'
 import type { NodeSample, ProcessSample } from '../load/samples';
 
 /**
- * Once a second, or whenever the agent looks: this node and its processes. After it processes may be moved or
- * asked for.
+ * New measurements of this node and its processes, sent at least about once a second. A sample may trigger
+ * migrations or work stealing.
  */
 export interface SampleEvent {
   readonly kind: 'sample';
@@ -17,14 +18,20 @@ export interface SampleEvent {
   readonly processes: readonly ProcessSample[];
 }
 
-/** Time to gossip; every 200 to 1000 ms. Shorter means fresher news and better choices. */
+/**
+ * Triggers a gossip round, every 200 to 1000 ms. A shorter interval gives fresher load reports and better
+ * decisions.
+ */
 export interface GossipDueEvent {
   readonly kind: 'gossip-due';
-  /** To whom; by default chance decides. A peer that is written to anyway costs hardly more. */
+  /**
+   * The recipients, chosen at random if omitted. Gossip costs little extra for a peer that the agent is
+   * writing to anyway.
+   */
   readonly to?: readonly number[] | undefined;
 }
 
-/** A peer told us something. With `wantsReply` it expects our entries back. */
+/** Load reports from a peer. With `wantsReply`, the peer expects this node's reports in return. */
 export interface GossipEvent {
   readonly kind: 'gossip';
   readonly from: number;
@@ -33,15 +40,15 @@ export interface GossipEvent {
 }
 
 /**
- * The failure detector's word on all nodes but this one. Only living members are sent processes; a node not
- * named here is a stranger.
+ * The failure detector's status of all other nodes. Only live members receive processes, and a node that is
+ * not listed is not a member.
  */
 export interface MembersEvent {
   readonly kind: 'members';
   readonly syncMembers: readonly { readonly nodeId: number; readonly status: MemberStatus }[];
 }
 
-/** The failure detector's new word on one node. */
+/** The failure detector has changed the status of one node. */
 export interface MemberEvent {
   readonly kind: 'member';
   readonly nodeId: number;
@@ -49,45 +56,51 @@ export interface MemberEvent {
 }
 
 /**
- * The nodes to which streams are open: from now on gossip goes to them only. Without this event it goes to
- * any member.
+ * The nodes to which streams are open. From now on, gossip goes only to these nodes. Before the first such
+ * event, gossip goes to any member.
  */
 export interface PeersEvent {
   readonly kind: 'peers';
   readonly nodeIds: readonly number[];
 }
 
-/** This node's own failure detector has reason to doubt itself (Lifeguard), or no longer. Others are told. */
+/**
+ * The local failure detector has started or stopped rating this node as slow (Lifeguard's health score). The
+ * flag is published in the load report.
+ */
 export interface DegradedEvent {
   readonly kind: 'degraded';
   readonly degraded: boolean;
 }
 
-/** A process begins to leave this node by someone else's wish, a user's for example. */
+/** A migration from this node has started that the scheduler did not decide, such as a manual migration. */
 export interface MigrationStartedEvent {
   readonly kind: 'migration-started';
   readonly pid: number;
   readonly target: number;
 }
 
-/** A move away from this node has ended, whoever wished it. */
+/** A migration from this node has ended, whether or not the scheduler decided it. */
 export interface MigrationFinishedEvent {
   readonly kind: 'migration-finished';
   readonly pid: number;
   readonly target: number;
   readonly ok: boolean;
   /**
-   * Why it failed. `unreachable` and `busy` are held against the target, `no-room` against both, all others
-   * against the process.
+   * Why the migration failed. `unreachable` puts the target into backoff. `busy` and `no-room` put both the
+   * target and the process into backoff, and all other codes only the process.
    */
   readonly refusalKind?: RefusalKind | undefined;
-  /** The fact `runnable` of a target that declined because it was too loaded by then; held against nobody. */
+  /**
+   * The load reported by a target that refused because it was overloaded (the refusal's `runnable` fact).
+   * Such a refusal causes no backoff.
+   */
   readonly targetRunnable?: number | undefined;
 }
 
 /**
- * This node has begun to take in a process: others shall see the load before it is there. A reservation for
- * it is used up: the one named, else the one for this PID.
+ * A process has started to arrive on this node. The event lets other nodes see the load before the process
+ * runs. It consumes the reservation for this PID, or else the reservation that the event names.
  */
 export interface ArrivingEvent {
   readonly kind: 'arriving';
@@ -95,7 +108,10 @@ export interface ArrivingEvent {
   readonly reservation?: { readonly from: number; readonly id: number } | undefined;
 }
 
-/** A process that was arriving runs here now, or will not come. Without this event samples and time tell. */
+/**
+ * An arriving process now runs on this node (`ok`), or will not arrive. If this event is missing, samples or
+ * a timeout end the arrival.
+ */
 export interface ArrivedEvent {
   readonly kind: 'arrived';
   readonly pid: number;
@@ -103,27 +119,30 @@ export interface ArrivedEvent {
 }
 
 /**
- * A process of this node has ended, and the agent knows before the next sample. So the node finds work, and
- * others hear that a CPU is free, up to a sample period earlier.
+ * A local process has exited, and the agent noticed before the next sample. The node can then request work
+ * and announce a free CPU up to one sample period earlier.
  */
 export interface ExitedEvent {
   readonly kind: 'ended';
   readonly pid: number;
 }
 
-/** Balancing is switched on or off for processes of this node. */
+/** Turns load balancing on or off for the processes on this node. */
 export interface BalanceEvent {
   readonly kind: 'balance';
   readonly on: boolean;
 }
 
-/** This node is emptied, or no longer. */
+/** This node has started or stopped draining. */
 export interface AdmissionEvent {
   readonly kind: 'admission';
   readonly admission: Admission;
 }
 
-/** A node asks whether we take something in; answered by a `reserve-reply`. `id` is unique at the asker. */
+/**
+ * Another node requests a reservation. The scheduler answers with a `reserve-reply` decision. `id` is unique
+ * per requester.
+ */
 export interface ReserveRequestEvent extends ResourceRequest {
   readonly kind: 'reserve-request';
   readonly from: number;
@@ -131,23 +150,26 @@ export interface ReserveRequestEvent extends ResourceRequest {
 }
 
 /**
- * The answer to our `reserve`. For a node that does not answer within a second or so: `granted: false, code:
- * 'unreachable'`.
+ * The reply to a `reserve` decision. If the node does not reply within about a second, the agent sends this
+ * event with `granted: false` and `code: 'unreachable'`.
  */
 export interface ReserveReplyEvent {
   readonly kind: 'reserve-response';
   readonly from: number;
   readonly id: number;
   readonly granted: boolean;
-  /** What it has at the moment, promised ones included, this one not. */
+  /** The replying node's current load, including earlier reservations but not this reservation. */
   readonly runnable: number;
   readonly refusalKind?: RefusalKind | undefined;
   readonly reason: string;
-  /** What it told besides: its load, and nodes that it thinks have room. */
+  /** The replying node's load report, and reports of other nodes with a free CPU. */
   readonly hints?: readonly WireEntry[] | undefined;
 }
 
-/** An idle node asks for work; answered by a `steal-reply`, and by a `migrate` when something goes there. */
+/**
+ * An idle node requests work. The scheduler answers with a `steal-reply` decision, plus a `migrate` decision
+ * if it sends a process.
+ */
 export interface StealRequestEvent {
   readonly kind: 'steal-request';
   readonly from: number;
@@ -155,18 +177,19 @@ export interface StealRequestEvent {
   readonly report: IdleNodeReport;
 }
 
-/** The answer to our `steal`; a node that does not answer has PID 0 as well. */
+/** The reply to a `steal` decision. A timeout is reported like a refusal, with `pid` 0. */
 export interface StealReplyEvent {
   readonly kind: 'steal-response';
   readonly from: number;
   readonly id: number;
-  /** The process that comes; 0: none. */
+  /** The process that will migrate to this node, or 0 if none. */
   readonly pid: number;
   readonly reason: string;
 }
 
 /**
- * Where shall it be born? Answered by `placed` with this `id`, at once or after other nodes have been asked.
+ * Asks where a new program should start. The scheduler answers with a `placed` decision with the same `id`,
+ * either immediately or after asking other nodes.
  */
 export interface PlaceEvent {
   readonly kind: 'place';
@@ -174,12 +197,12 @@ export interface PlaceEvent {
   readonly spec: PlacementSpec;
 }
 
-/** Another policy, or other constants for it, from now on. */
+/** Changes the policy or its settings. */
 export interface ConfigureEvent {
   readonly kind: 'configure';
   readonly policy: PolicyName;
   readonly options: Partial<PolicyConfig>;
-  /** Of this node; undefined: as they are. */
+  /** This node's switches. Undefined leaves the switches unchanged. */
   readonly switches?: NodeSwitches;
 }
 

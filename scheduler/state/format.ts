@@ -1,8 +1,9 @@
-// Bytes, rates and times as a person reads them in a sentence.
+// Formats sizes, rates and durations for human-readable messages. The scheduler and several parts of the
+// agent use these functions.
 
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'] as const;
 
-/** Such as `512 KiB`, `1.5 GiB`: two digits at least, no more than needed. */
+/** Formats a size such as `512 KiB` or `1.5 GiB`. Values below 10 get one decimal, except in plain bytes. */
 export function formatBytes(bytes: number): string {
   const power = Math.min(UNITS.length - 1, Math.max(0, Math.floor(Math.log2(Math.max(1, bytes)) / 10)));
   return power === 0
@@ -10,17 +11,17 @@ export function formatBytes(bytes: number): string {
     : `${formatNumber(bytes / 1024 ** power)} ${UNITS[power] ?? ''}`;
 }
 
-/** Such as `512 MiB/s`. */
+/** Formats a rate such as `512 MiB/s`. */
 export function formatRate(bytesPerS: number): string {
   return `${formatBytes(bytesPerS)}/s`;
 }
 
-/** Such as `41 ms`, `2.0 s`. */
+/** Formats a duration such as `41 ms` or `2.0 s`. */
 export function formatMs(ms: number): string {
   return ms < 1000 ? `${ms < 9.95 ? ms.toFixed(1) : ms.toFixed(0)} ms` : `${formatNumber(ms / 1000)} s`;
 }
 
-/** Such as `1 CPU`, `4 CPUs`. */
+/** Formats a count such as `1 CPU` or `4 CPUs`. */
 export function formatCpus(cpus: number): string {
   return cpus === 1 ? '1 CPU' : `${cpus} CPUs`;
 }

@@ -1,16 +1,17 @@
-// Whether news is in no hurry: where everybody has a CPU to spare nothing is moved, pulled or born elsewhere,
-// so that nobody decides by it.
+// Detects an idle cluster, in which the agent can sample and gossip less often. While every node has a spare
+// CPU, no process is migrated, stolen or launched remotely for load reasons, so no decision depends on fresh
+// load reports.
 import type { NodeReport } from '../load-exchange/types';
 import { SortedLoadTable } from '../load-exchange/sorted-load-table';
 import { reservedRunnable } from './reservation-ledger';
 import type { SchedulerState } from './state';
 
-const MAX_REPORT_AGE_MS = 5_000; // older news are no news
-const SPARE_CPUS = 0.5; // runnable tasks below the number of CPUs: one more finds a CPU for itself
+const MAX_REPORT_AGE_MS = 5_000; // older reports are ignored
+const SPARE_CPUS = 0.5; // A node has a spare CPU if its load is at least this far below its CPU count.
 
 /**
- * True while this node and all it has heard of lately could take in one more task without anybody having to
- * wait. The first that cannot tells so at once, which puts all who hear it in a hurry again. `now` in ms.
+ * Returns whether this node and every node with a recent report have a spare CPU. A node that loses its last
+ * free CPU announces the change immediately, which ends the idle state on the recipients. `now` is in ms.
  */
 export function isClusterIdle(state: SchedulerState, now: number): boolean {
   const { sample, upperRunnable } = state.localLoad;

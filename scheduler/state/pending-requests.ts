@@ -1,34 +1,35 @@
-// What this node has asked others and has no answer to yet.
+// The reservation and work-stealing requests that this node's scheduler has sent to other nodes and that have
+// no reply yet.
 import type { PlacementSpec, ResourceRequest } from './requests';
 
-/** A reservation asked for. */
+/** A reservation request that awaits a reply. */
 export interface PendingRequest {
   readonly id: number;
   readonly to: number;
   readonly resources: ResourceRequest;
   /**
-   * `load`, `memory`, `exile` and `files`: one of our processes is to leave for that reason. `birth`: a program is
-   * about to start.
+   * The rule that made the request. `load`, `memory`, `node-set` and `files` migrate a process away from this
+   * node. `launch` places a new program.
    */
   readonly cause: 'load' | 'memory' | 'node-set' | 'files' | 'launch';
-  /** Of a birth: the id of its `place`, and what is to be born. */
+  /** For a launch, the ID of the `place` event and the program to start. */
   readonly placement?: { readonly id: number; readonly spec: PlacementSpec } | undefined;
   readonly sentAtMs: number;
-  /** Nodes asked before this one for the same thing. */
+  /** Nodes that were already tried for the same migration or launch. */
   readonly triedNodes: readonly number[];
-  /** The sentence for the move, if the answer is yes. */
+  /** The human-readable reason to attach to the decision if the request is granted. */
   readonly reason: string;
 }
 
-/** Work asked for by an idle node: at most one question at a time. */
+/** The work-stealing state of an idle node. At most one request is pending at a time. */
 export interface StealState {
   readonly pending: { readonly id: number; readonly to: number; readonly sentAtMs: number } | undefined;
   readonly nextAtMs: number;
-  /** The pause after the last refusal, in ms; 0 when there was none. */
+  /** The current delay after a refusal, or 0 if the last request was not refused. */
   readonly backoffMs: number;
 }
 
-/** What nobody answered in time. */
+/** Returns the requests that have had no reply for `timeoutMs`. */
 export function overdueRequests(
   requests: readonly PendingRequest[],
   now: number,

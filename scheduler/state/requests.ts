@@ -1,22 +1,23 @@
-// What nodes ask each other: to take something in, to give something away, and where a program is to be born.
+// The payloads of the scheduler's requests: reserving capacity on another node, stealing work from another
+// node, and placing a new program.
 import type { Capacity } from '../load/samples';
 
-/** What a process to be moved or born weighs. */
+/** The resources that a migrating process or a new program needs on the target. */
 export interface ResourceRequest {
   readonly purpose: 'move' | 'launch';
-  /** 0 for a birth whose PID is not known yet. */
+  /** 0 for a new program whose PID is not known yet. */
   readonly pid: number;
-  /** Runnable tasks that come with it. */
+  /** Number of runnable threads that the process adds to the target. */
   readonly demand: number;
   readonly rssBytes: number;
   /**
-   * Runnable tasks, promised ones included, that the target may have before it comes, at most, for it to pay.
-   * Infinity: any.
+   * The highest load, including reservations, that the target may have before the arrival for the transfer to
+   * pay off. Infinity means no limit.
    */
   readonly limitRunnable: number;
 }
 
-/** What an idle node says of itself when it asks for work. */
+/** The capacity and load that an idle node reports when it requests work. */
 export interface IdleNodeReport extends Capacity {
   readonly runnable: number;
   readonly freeMemoryBytes: number;
@@ -24,10 +25,13 @@ export interface IdleNodeReport extends Capacity {
 
 /** A program that is about to start. */
 export interface PlacementSpec {
-  /** `auto`: here unless all CPUs are taken; `best`: wherever it would run fastest. */
+  /**
+   * `auto` starts the program locally unless all CPUs are busy. `best` starts the program wherever it would
+   * run fastest.
+   */
   readonly mode: 'best' | 'auto';
   readonly rssBytes: number;
-  /** The PID it will have, if that is known. */
+  /** The program's future PID, if known. */
   readonly pid?: number | undefined;
   readonly allow?: readonly number[] | undefined;
   readonly deny?: readonly number[] | undefined;

@@ -1,10 +1,13 @@
-// What this node has promised to take in: reserved, arriving, arrived but not yet in the samples. So that
-// nobody is promised the same room twice.
+// The target node's ledger of capacity that is promised to incoming processes: reserved, arriving, or arrived
+// but not yet sampled. The scheduler counts these entries as load, so that the same capacity is never
+// promised twice.
 import type { ProcessSample } from '../load/samples';
 
 /**
- * One promise: `held` until who asked comes, `arriving` from the first message of the move on, `here` until
- * the samples show it. PID 0: not known yet, as of a birth.
+ * Capacity promised to one process. `pid` is 0 if not yet known, as for a new program. The phases are:
+ * - `reserved`: granted, and waiting for the process.
+ * - `arriving`: from the first message of the migration.
+ * - `here`: running on this node, until the samples show the process.
  */
 export interface Reservation {
   readonly from: number;
@@ -15,12 +18,13 @@ export interface Reservation {
   readonly rssBytes: number;
   readonly phase: 'reserved' | 'arriving' | 'here';
   readonly expiresAtMs: number;
-  /** Runnable tasks of it that the last sample shows. */
+  /** Number of the process's runnable threads that the last sample already includes. */
   readonly sampledRunnable: number;
 }
 
 /**
- * All bookings, and what became of those that were granted: granted = consumed + expired + those still held.
+ * All open entries, and counters of the granted reservations. Invariant: `granted` equals `consumed +
+ * expired` plus the number of entries in the `reserved` phase.
  */
 export interface ReservationLedger {
   readonly all: readonly Reservation[];
@@ -31,25 +35,28 @@ export interface ReservationLedger {
 
 export const EMPTY_LEDGER: ReservationLedger = { all: [], granted: 0, consumed: 0, expired: 0 };
 
-/** A sample shows this part of a process's demand: it has been counted whole, but for what it waits for. */
+/**
+ * A process counts as fully sampled once a sample shows this fraction of its demand. The remainder allows for
+ * time in which the process is blocked.
+ */
 const FULLY_SAMPLED_SHARE = 0.75;
 
-/** The runnable tasks that are promised and not in the last sample. */
+/** Returns the number of promised runnable threads that the last sample does not include. */
 export function reservedRunnable({ all }: ReservationLedger): number {
   return all.reduce((sum, { demand, sampledRunnable }) => sum + Math.max(0, demand - sampledRunnable), 0);
 }
 
-/** The memory that is promised and not taken yet, in bytes. */
+/** Returns the promised memory that is not in use yet, in bytes. */
 export function reservedBytes({ all }: ReservationLedger): number {
   return all.reduce((sum, { phase, rssBytes }) => sum + (phase === 'here' ? 0 : rssBytes), 0);
 }
 
-/** Moves to this node that are promised or under way. */
+/** Returns the number of migrations to this node that are reserved or in progress. */
 export function inboundCount({ all }: ReservationLedger): number {
   return all.reduce((sum, { purpose, phase }) => sum + (purpose === 'move' && phase !== 'here' ? 1 : 0), 0);
 }
 
-/** After a booking was granted. */
+/** Adds a newly granted reservation. */
 export function withReservation(
   ledger: ReservationLedger,
   reservation: Omit<Reservation, 'phase' | 'sampledRunnable'>,
@@ -61,7 +68,7 @@ export function withReservation(
   };
 }
 
-/** The booking a process comes on: the one named, else the one for its PID. */
+/** Finds an unused reservation for an incoming process: by PID, or else by `reference`. */
 export function findReservation(
   { all }: ReservationLedger,
   pid: number,
@@ -75,8 +82,8 @@ export function findReservation(
 }
 
 /**
- * After a process has begun to come, on a booking or without one; it counts until it is seen, or until
- * `untilMs`.
+ * Records that a process has started to arrive, and consumes its reservation if it has one. The process
+ * counts as load until a sample shows it, or until `expiresAtMs`.
  */
 export function withArriving(
   ledger: ReservationLedger,
@@ -97,8 +104,8 @@ export function withArriving(
 }
 
 /**
- * After a process has come, or will not. One that has come counts until the samples show it, or until
- * `untilMs`.
+ * Records that a process has arrived (`isHere`) or will not arrive. An arrived process counts as load until a
+ * sample shows it, or until `expiresAtMs`.
  */
 export function withArrived(
   ledger: ReservationLedger,
@@ -113,7 +120,10 @@ export function withArrived(
   return { ...ledger, all };
 }
 
-/** One that was born here without asking anybody. */
+/**
+ * Records a program that starts on this node without a reservation, so that the program counts as load before
+ * it is sampled.
+ */
 export function withLocalLaunch(
   ledger: ReservationLedger,
   pid: number,
@@ -135,7 +145,8 @@ export function withLocalLaunch(
 }
 
 /**
- * After time has passed: bookings nobody came for are over, and so are arrivals of which nothing was heard.
+ * Removes expired entries: reservations that were never used, and arrivals that were never confirmed or
+ * sampled.
  */
 export function withoutExpired(ledger: ReservationLedger, now: number): ReservationLedger {
   if (ledger.all.every(({ expiresAtMs }) => expiresAtMs > now)) return ledger;
@@ -150,8 +161,11 @@ export function withoutExpired(ledger: ReservationLedger, now: number): Reservat
 }
 
 /**
- * After a sample, `partOf` being each process's part in it: what it shows is promised no longer. The second
- * sample that shows a process has counted it for the whole time.
+ * Releases the promised load that a new sample already includes. An entry is removed once a sample shows most
+ * of its demand. The second sample that shows the process also removes the entry, because that sample covers
+ * a full period.
+ *
+ * @param runnableShareOf returns a process's contribution to the sampled load
  */
 export function withoutSampled(
   ledger: ReservationLedger,

@@ -1,4 +1,5 @@
-// All that the scheduler remembers, as one immutable value.
+// The complete state of one node's scheduler, as an immutable value, and the load report that the node
+// derives from the state. See scheduler/scheduler.ts for the state machine.
 import type { PendingRequest, StealState } from './pending-requests';
 import type { Backoffs } from './backoff';
 import type { Admission, LoadTable, LoadEntry } from '../load-exchange/types';
@@ -11,7 +12,7 @@ import { EMPTY_LEDGER, reservedRunnable, type ReservationLedger } from './reserv
 import { ALL_OFF, type NodeSwitches } from '../config/node-switches';
 import type { ProcessSample } from '../load/samples';
 
-/** A move away from this node that has not ended. */
+/** A migration from this node that is in progress. */
 export interface ActiveMigration {
   readonly pid: number;
   readonly target: number;
@@ -22,53 +23,60 @@ export interface SchedulerState {
   readonly config: SchedulerConfig;
   readonly policyName: PolicyName;
   readonly balance: boolean;
-  /** Whether the node is being emptied; what it takes in besides is `admissionHere`. */
+  /** Whether the node is draining. `localAdmission` combines this field with the `block` switch. */
   readonly admission: Admission;
   readonly switches: NodeSwitches;
   /**
-   * All members as last told at once, and who has changed since. The first may be shared by thousands of
-   * states.
+   * Member statuses from the last `members` event. Thousands of simulated nodes may share this map, so later
+   * changes go into `changedMembers`.
    */
   readonly members: Members;
   readonly changedMembers: ReadonlyMap<number, MemberStatus>;
-  /** Nodes with open streams; undefined: any may be told. */
+  /** Nodes with an open stream. If undefined, gossip may go to any member. */
   readonly peers: readonly number[] | undefined;
   readonly degraded: boolean;
   readonly loadTable: LoadTable;
   readonly localLoad: LocalLoad;
-  /** What was last told of this node, and the load it was made of: told again while nothing has changed. */
+  /**
+   * The last load report sent, and the load from which it was built. The report is reused while nothing
+   * changes.
+   */
   readonly lastAdvertised: { readonly localLoad: LocalLoad; readonly entry: LoadEntry } | undefined;
   readonly processes: readonly ProcessSample[];
   /** Smoothed CPU use by PID. */
   readonly smoothedLoads: ReadonlyMap<number, number>;
-  /** Moves of processes of ours that targets have been asked about and have not answered yet, and births. */
+  /** Reservation requests for migrations and launches that have no reply yet. */
   readonly pendingRequests: readonly PendingRequest[];
   readonly activeMigrations: readonly ActiveMigration[];
   readonly reservations: ReservationLedger;
-  /** The work we have asked for as an idle node, and when we may ask again. */
+  /** This node's pending work-stealing request, and the time of the next request. */
   readonly stealing: StealState;
-  /** When a move was last decided, and when news was last a reason to decide, in ms. */
+  /** When a migration was last decided or started. */
   readonly lastMigrationAtMs: number;
+  /** When the migration rules last ran. Limits how often gossip triggers a decision. */
   readonly lastDecisionAtMs: number;
-  /** When a birth was last asked for, by a launcher or another node, in ms. */
+  /** When a local launcher or another node last requested a placement. */
   readonly lastPlacementAtMs: number;
-  /** Pauses of processes, by PID. */
+  /** Backoff state of processes, by PID. */
   readonly processBackoffs: Backoffs;
-  /** Pauses of target nodes, by id. */
+  /** Backoff state of target nodes, by node ID. */
   readonly nodeBackoffs: Backoffs;
   readonly assumedLoads: AssumedLoads;
-  /** What was last told at once: whether a CPU is free here; and when, in ms. */
+  /**
+   * Whether the last urgent gossip message, sent at `lastUrgentAtMs`, announced a free CPU. Undefined before
+   * the first sample.
+   */
   readonly announcedFreeCpu: boolean | undefined;
   readonly lastUrgentAtMs: number;
-  /** The node whose turn was last (round-robin). */
+  /** The node that was chosen last, where the round-robin rotation continues. */
   readonly lastChosenNode: number;
-  /** The next number for what we ask. */
+  /** The ID for the next reservation or work-stealing request. */
   readonly nextId: number;
-  /** The cause of the last note; a new note is given only for another cause. */
+  /** The cause of the last `note` decision. A new note is emitted only for a different cause. */
   readonly lastCause: string | undefined;
 }
 
-/** A scheduler that has seen nothing yet. `members` may be shared by many. */
+/** Creates the initial state of a scheduler. Many simulated nodes may share one `members` map. */
 export function createScheduler(config: SchedulerConfig, members: Members = new Map()): SchedulerState {
   return {
     config,
@@ -103,7 +111,7 @@ export function createScheduler(config: SchedulerConfig, members: Members = new 
   };
 }
 
-/** Whether this node takes processes in: that it is being emptied counts before everything else. */
+/** Returns whether this node accepts processes. Draining takes precedence over the `block` switch. */
 export function localAdmission({
   admission,
   switches,
@@ -111,13 +119,16 @@ export function localAdmission({
   return admission === 'open' && switches.block ? 'blocked' : admission;
 }
 
-/** The same as others see it. */
+/**
+ * Returns the admission state that this node publishes. With the `quiet` switch, other nodes see `quiet`
+ * unless this node is draining.
+ */
 export function advertisedAdmission(state: Pick<SchedulerState, 'admission' | 'switches'>): Admission {
   const admission = localAdmission(state);
   return state.switches.quiet && admission !== 'draining' ? 'quiet' : admission;
 }
 
-/** What this node would tell about itself, or undefined before the first sample. */
+/** Builds this node's load report. Returns undefined before the first sample. */
 export function buildSelfEntry(state: SchedulerState): LoadEntry | undefined {
   const { localLoad, config, degraded, lastAdvertised } = state;
   const admission = advertisedAdmission(state);
@@ -149,7 +160,8 @@ export function buildSelfEntry(state: SchedulerState): LoadEntry | undefined {
     interactive: hasInteractiveUser,
     sampledAtMs: localLoad.sampledAtMs,
   };
-  // What is told of the memory shall keep nobody from coming home.
+  // A quiet node hides its load. The node reports all memory as free, so that the report never prevents a
+  // process from returning home.
   return state.switches.quiet
     ? {
         ...entry,
@@ -163,7 +175,7 @@ export function buildSelfEntry(state: SchedulerState): LoadEntry | undefined {
     : entry;
 }
 
-/** What the failure detector last said of a node; undefined: a stranger. */
+/** Returns the failure detector's latest status for a node, or undefined if the node is not a member. */
 export function statusOf(
   { members, changedMembers }: SchedulerState,
   nodeId: number,
@@ -171,12 +183,15 @@ export function statusOf(
   return changedMembers.get(nodeId) ?? members.get(nodeId);
 }
 
-/** Another state; the one given stays as it is. */
+/** Returns a copy of the state with some fields changed. */
 export function withChanges(state: SchedulerState, changes: Partial<SchedulerState>): SchedulerState {
   return Object.assign(copyState(state), changes);
 }
 
-/** The same for what changes most often by far, with every message. */
+/**
+ * Returns a copy of the state with a new load table. This is a fast path for the most frequent change, which
+ * occurs with every gossip message.
+ */
 export function withLoadTable(state: SchedulerState, loadTable: LoadTable): SchedulerState {
   const next: { -readonly [Field in keyof SchedulerState]: SchedulerState[Field] } = copyState(state);
   next.loadTable = loadTable;

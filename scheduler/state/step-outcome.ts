@@ -1,8 +1,8 @@
-// What a step comes to, and how small steps make a large one.
+// The result type of a scheduler step, and helpers that chain several rules into one step.
 import { withChanges, type SchedulerState } from './state';
 import type { Decision } from './decisions';
 
-/** The outcome of a step. */
+/** The next state, and the decisions for the agent to execute. */
 export interface Step {
   readonly state: SchedulerState;
   readonly decisions: readonly Decision[];
@@ -10,12 +10,11 @@ export interface Step {
 
 const NO_DECISIONS: readonly Decision[] = [];
 
-/** Nothing is to be done. */
 export function withoutDecisions(state: SchedulerState): Step {
   return { state, decisions: NO_DECISIONS };
 }
 
-/** The one step and then the other, with the decisions of both in their order. */
+/** Runs `next` on a step's resulting state, and concatenates the decisions of both steps in order. */
 export function andThen({ state, decisions }: Step, next: (state: SchedulerState) => Step): Step {
   const after = next(state);
   if (decisions.length === 0) return after;
@@ -24,7 +23,9 @@ export function andThen({ state, decisions }: Step, next: (state: SchedulerState
     : { state: after.state, decisions: [...decisions, ...after.decisions] };
 }
 
-/** Says why nothing is done, if the cause is another than the last one said. */
+/**
+ * Emits a `note` decision that explains why no process migrates, unless the previous note had the same cause.
+ */
 export function logCauseOnce(state: SchedulerState, cause: string, reason: () => string): Step {
   if (state.lastCause === cause) return withoutDecisions(state);
   return { state: withChanges(state, { lastCause: cause }), decisions: [{ kind: 'note', reason: reason() }] };

@@ -1,24 +1,34 @@
-// How often a running program is worth saving: Young's formula of 1974, with what saves cost it and how often its
-// node dies. Pure.
+// Computes how often a job (a process tree that krg checkpoints periodically) should be checkpointed. The
+// interval follows Young's formula (1974), which weighs the cost of a checkpoint against the node's failure
+// rate. The functions are pure; agent/checkpoint/jobs/jobs.ts calls them on the job's home node.
 
 const DAY_MS = 24 * 3_600_000;
-const PRIOR_UPTIME_DAYS = 30; // before anything is known of a node
+const PRIOR_UPTIME_DAYS = 30; // assumed MTBF of a node with no history
 const MIN_INTERVAL_MS = 5 * 60_000;
-const MAX_INTERVAL_MS = 30 * 60_000; // people hate to lose an hour more than to pay a thousandth
+// Users mind losing an hour of work more than they mind an overhead of 0.1%.
+const MAX_INTERVAL_MS = 30 * 60_000;
 
-/** What a node has been through. */
+/** A node's uptime and failure count, accumulated over all boots. */
 export interface NodeHistory {
   readonly upMs: number;
-  /** How often it went without notice: power, kernel, network for good. */
+  /** Number of unannounced failures, such as a power loss, a kernel crash or a permanent network loss. */
   readonly failures: number;
 }
 
-/** The mean time between two deaths of a node: those that died before do so again. */
+/**
+ * Estimates a node's mean time between failures (MTBF). The estimate starts from a prior of 30 days and falls
+ * with each recorded failure, because a node that has failed is likely to fail again.
+ */
 export function meanTimeBetweenFailuresMs({ upMs, failures }: NodeHistory): number {
   return (upMs + PRIOR_UPTIME_DAYS * DAY_MS) / (failures + 1);
 }
 
-/** The time from one save to the next, in ms. `costMs`: for how long one holds the program up. */
+/**
+ * Returns the interval between two checkpoints in ms: `sqrt(2 * costMs * MTBF)`, clamped to the range from 5
+ * to 30 minutes.
+ *
+ * @param costMs the downtime that one checkpoint causes
+ */
 export function checkpointIntervalMs(costMs: number, history: NodeHistory): number {
   return Math.min(
     MAX_INTERVAL_MS,

@@ -1,20 +1,22 @@
-// When each job of a node is saved next. What could not be saved is tried later and later. Pure.
+// Decides when each job (a process tree that krg checkpoints periodically) is due, and which due job is
+// checkpointed next. Failed checkpoints are retried with exponential backoff. The functions are pure;
+// agent/checkpoint/jobs/jobs.ts calls them on the job's home node.
 import { backoffMs } from '../../../scheduler/state/backoff';
 
 const INITIAL_BACKOFF_MS = 60_000;
 const MAX_BACKOFF_MS = 6 * 3_600_000;
-const BUSY_RETRY_MS = 10_000; // a move takes seconds
+const BUSY_RETRY_MS = 10_000; // a migration takes seconds
 
 export interface CheckpointSchedule {
   readonly dueMs: number;
-  /** How often in a row it could not be saved. */
+  /** Number of consecutive failed checkpoints. */
   readonly failures: number;
 }
 
-/** What became of a save. `busy`: the program was being moved. */
+/** The result of a checkpoint attempt. `busy` means that the job was migrating at the time. */
 export type CheckpointOutcome = 'saved' | 'failed' | 'busy';
 
-/** The plan after a save, which ended at `now`. */
+/** Returns a job's schedule after a checkpoint attempt that ended at `nowMs`. */
 export function scheduleAfter(
   { failures }: Pick<CheckpointSchedule, 'failures'>,
   outcome: CheckpointOutcome,
@@ -28,8 +30,12 @@ export function scheduleAfter(
 }
 
 /**
- * Whichever is next; undefined: none is. `served`: by user, when a job of his was saved last, Infinity while one is: who
- * has waited longest is next, however many jobs others have, and then what has been due for longest.
+ * Picks the next job to checkpoint among the jobs that are due. The user who has waited longest is served
+ * first, however many jobs other users have. Ties go to the most overdue job.
+ *
+ * @param lastServedByUser for each UID, when a job of that user was last checkpointed; Infinity while one is
+ *   being checkpointed, which excludes the user's other jobs
+ * @returns undefined if no job can be checkpointed now
  */
 export function pickNextJob<
   Job extends { readonly plan: CheckpointSchedule; readonly record: { readonly uid: number } },

@@ -1,65 +1,118 @@
-// The failure detector's constants, each with its reason.
+// Settings and defaults of the failure detector, which implements SWIM with the Lifeguard extensions. In the
+// formulas, N is the number of nodes that are alive or suspect, including this node. The health score is
+// Lifeguard's measure of this node's own slowness, where 0 means healthy. See docs/design/membership.md.
 
 export interface MembershipConfig {
   /**
-   * SWIM's period T', in ms: one member is probed in each. Above TCP's least retransmission time of 200 ms.
+   * Interval between probes, in ms (SWIM's protocol period T'). This node probes one member per interval, and
+   * a probe that has no ack after one interval fails. Both durations are multiplied by (health score + 1).
+   *
+   * A smaller value detects failures sooner and sends more messages. The value must stay above TCP's minimum
+   * retransmission timeout of 200 ms.
    */
   readonly probeIntervalMs: number;
   /**
-   * With at most three others this interval counts instead, in ms: there are too few probers to rely on
-   * chance.
+   * Probe interval for clusters with at most three other nodes, in ms. The interval is shorter than
+   * `probeIntervalMs`, because a small cluster has too few probers to rely on one of them picking a failed
+   * node soon.
    */
   readonly smallClusterProbeIntervalMs: number;
   /**
-   * How long a ping may take, in ms, before others are asked to try; times (health score + 1), at most T'.
+   * Time to wait for a direct ack before asking other nodes to probe the target, in ms:
+   *
+   *   timeout = min(probeIntervalMs, probeTimeoutMs * (health score + 1))
+   *
+   * A smaller value causes more indirect probes. A larger value leaves the indirect probes less time to
+   * succeed.
    */
   readonly probeTimeoutMs: number;
-  /** How many others are asked to ping a node that does not answer. */
+  /**
+   * Number of other nodes that are asked to ping a target that missed a direct ping. A larger value makes a
+   * false suspicion less likely and sends more messages.
+   */
   readonly indirectProbes: number;
-  /** A suspicion lasts at least this many T', times log10 of the cluster's size where that is above 1. */
+  /**
+   * Multiplier for the minimum suspicion timeout, which is the time that a suspect has to refute a suspicion
+   * before being declared dead:
+   *
+   *   minimum = max(suspicionMult * probeIntervalMs + suspicionGraceMs,
+   *                 suspicionMult * probeIntervalMs * log10(N))
+   *
+   * A larger value tolerates longer stalls and detects real failures later.
+   */
   readonly suspicionMult: number;
-  /** Without confirmations by others it lasts this many times longer. */
+  /**
+   * Upper bound of the suspicion timeout, as a multiple of the minimum. The timeout starts at this bound and
+   * falls as other nodes confirm the suspicion. A larger value means fewer false failures, and slower
+   * detection when confirmations do not arrive.
+   */
   readonly suspicionMaxMult: number;
-  /** So many other nodes have to suspect it too for the shortest time. */
+  /**
+   * Number of additional nodes that must confirm a suspicion before the timeout reaches its minimum. A
+   * cluster with fewer than `confirmations + 2` nodes always uses the minimum.
+   */
   readonly confirmations: number;
   /**
-   * Added to the shortest suspicion of all, in ms, so that who stalls two seconds is in time: more than the
-   * eighth of `probeTimeoutMs` after which a ping is sent again.
+   * Margin added to the floor of the suspicion timeout, in ms, so that a node that stalls for two seconds can
+   * still refute in time. The margin must exceed `probeTimeoutMs / 8`, the delay after which a ping is
+   * resent.
    */
   readonly suspicionGraceMs: number;
-  /** A rumour is passed on so many times ceil(log10(N + 1)). */
+  /**
+   * Multiplier for the number of messages in which this node repeats a rumor (a status update):
+   *
+   *   retransmits = retransmitMult * ceil(log10(N + 1))
+   *
+   * A larger value makes a rumor more likely to reach every node, and uses more bandwidth.
+   */
   readonly retransmitMult: number;
-  /** Rumours that ride on one ping or ack, and in a message of their own. */
+  /** Maximum number of rumors that piggyback on one ping or ack. */
   readonly maxPiggybackUpdates: number;
+  /**
+   * Maximum number of rumors in a dedicated `rumors` message. Also the most that are read from any probe
+   * message.
+   */
   readonly maxStandaloneUpdates: number;
-  /** Rumours waiting to be passed on; the most told are dropped, and anti-entropy brings them later. */
+  /**
+   * Capacity of the rumor queue. On overflow, the rumors that were sent most often are dropped, and a later
+   * full state exchange delivers their content.
+   */
   readonly maxRumors: number;
-  /** While there are rumours they go to `gossipFanout` peers at this interval, in ms. */
+  /**
+   * While the rumor queue is not empty, this node sends rumors to `gossipFanout` random peers every
+   * `gossipIntervalMs`. A shorter interval or a larger fanout spreads updates faster and sends messages at a
+   * higher rate.
+   */
   readonly gossipIntervalMs: number;
   readonly gossipFanout: number;
   /**
-   * Everything is exchanged with one peer this often, in ms; less often above 32 nodes (`syncIntervalMs()`).
+   * Interval between full state exchanges with one peer, in ms. The exchange repairs missed updates, so a
+   * smaller value repairs sooner and uses more bandwidth. `syncIntervalMs()` in dissemination.ts lengthens
+   * the interval above 32 nodes.
    */
   readonly syncIntervalMs: number;
-  /** A first exchange that was not answered is tried again after so long, in ms. */
+  /** Delay before retrying the first full state exchange after startup if no reply arrives, in ms. */
   readonly joinRetryMs: number;
   /**
-   * One of the dead is pinged this often, in ms, so that the halves of a healed partition find each other.
+   * Interval between pings to one dead member, in ms. These pings let the two sides of a healed partition
+   * find each other, so a larger value delays the reunion.
    */
   readonly deadProbeIntervalMs: number;
   /**
-   * A step so much later than due, in ms, means that this node itself stood still. Above the agent's tick.
+   * A step that runs more than this many ms after its due time means that this node itself stalled (see
+   * stall.ts). The value must exceed the agent's tick interval, or ordinary ticks would count as stalls.
    */
   readonly stallToleranceMs: number;
-  /** The largest Lifeguard score: at most (this + 1) times slower. */
-  readonly maxHealthScore: number;
   /**
-   * Probes of others that are served at one time, and own ones that are open; more are not answered, or not
-   * begun.
+   * Upper bound of the health score. An unhealthy node probes at most `maxHealthScore + 1` times more slowly
+   * than a healthy node.
    */
+  readonly maxHealthScore: number;
+  /** Maximum number of concurrent indirect probes on behalf of other nodes. Further requests are ignored. */
   readonly maxRelays: number;
+  /** Maximum number of this node's own unanswered probes. At the limit, no new probe starts. */
   readonly maxProbes: number;
-  /** Whether nodes that no `known` event named are taken in when others speak of them. */
+  /** Whether to accept updates about a node that is not in the table and that no `known` event has listed. */
   readonly acceptUnknownNodes: boolean;
 }
 

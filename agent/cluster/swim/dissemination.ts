@@ -1,4 +1,5 @@
-// How news gets round: rumours while there are any, everything now and then, and goodbye.
+// Spreads membership updates for the SWIM failure detector in three ways: gossip while rumors are queued, a
+// periodic full state exchange (anti-entropy), and the announcement of a graceful leave.
 import { applyUpdate } from './member-updates';
 import { MAX_NODE_ID, type MembershipConfig } from './config';
 import type { MemberUpdate, SyncMessage } from './messages';
@@ -8,18 +9,21 @@ import { newRumor } from './rumors';
 import { selfUpdate } from './state';
 import { liveCount, pickPeers, rumorsFor, sendMessage, type StepContext } from './step-context';
 
-/** Who goes tells so many nodes itself; they tell the rest. */
+/** Number of peers that a leaving node notifies directly. Those peers notify the rest. */
 const LEAVE_FANOUT = 32;
 
 /**
- * How often everything is exchanged, in ms, in a cluster of `size`: memberlist's pushPullScale, rarer above
- * 32 nodes.
+ * Returns the interval between full state exchanges in a cluster of `size` nodes, in ms. The interval grows
+ * logarithmically above 32 nodes, like memberlist's `pushPullScale`.
  */
 export function syncIntervalMs(size: number, config: MembershipConfig): number {
   return config.syncIntervalMs * (size <= 32 ? 1 : Math.ceil(Math.log2(size) - 5) + 1);
 }
 
-/** Passes rumours on, at once when they are the first for a while. */
+/**
+ * Sends queued rumors to random peers, at most once per gossip interval. The first rumor after a quiet period
+ * is sent immediately.
+ */
 export function broadcastRumors(context: StepContext): void {
   const { draft, now } = context;
   if (draft.rumors.length === 0 || draft.gossipAtMs > now) return;
@@ -31,8 +35,8 @@ export function broadcastRumors(context: StepContext): void {
 }
 
 /**
- * Exchanges everything with one peer when it is time. The first exchange is at once, and tried until it is
- * answered.
+ * Starts a full state exchange with one peer if an exchange is due. The first exchange starts immediately and
+ * is retried until a peer replies.
  */
 export function syncWhenDue(context: StepContext): void {
   const { draft, now } = context;
@@ -45,14 +49,15 @@ export function syncWhenDue(context: StepContext): void {
   if (peer !== undefined) sendSync(context, peer, true);
 }
 
-/** Sends everything to a node. */
+/** Sends the whole member table to a node. */
 export function sendSync(context: StepContext, to: number, wantsReply: boolean): void {
   sendMessage(context, to, { kind: 'sync', wantsReply, members: allMembers(context.draft.table) });
 }
 
 /**
- * Takes in everything a peer knows. Whom it believes dead and we do not is only suspected, and can object:
- * after a partition each half would otherwise bury the other.
+ * Merges a peer's member table into the local table. If the peer reports a node as dead that is alive or
+ * suspect here, the node only becomes suspect and can refute. Otherwise, after a partition heals, each side
+ * would make the other side declare its own live nodes dead.
  */
 export function receiveSync(context: StepContext, from: number, { members, wantsReply }: SyncMessage): void {
   const { draft } = context;
@@ -66,7 +71,10 @@ export function receiveSync(context: StepContext, from: number, { members, wants
   if (wantsReply) sendSync(context, from, false);
 }
 
-/** Says goodbye: to all peers at once, for there may be no time to pass it on. */
+/**
+ * Announces that this node is leaving. The announcement goes directly to up to `LEAVE_FANOUT` peers, because
+ * the agent may exit before gossip could spread it.
+ */
 export function announceLeave(context: StepContext): void {
   const { draft } = context;
   const leaveUpdate: MemberUpdate = { ...selfUpdate(draft), status: 'left' };
@@ -80,7 +88,8 @@ export function announceLeave(context: StepContext): void {
     sendMessage(context, peer, { kind: 'rumors', updates: [leaveUpdate] });
 }
 
-// Who started together would otherwise all exchange everything at the same time, for ever.
+// The next exchange gets a random delay. Otherwise nodes that started together would exchange state at the
+// same moments forever.
 function markJoined({ draft, now, rng }: StepContext): void {
   draft.joined = true;
   draft.syncAtMs = now + rng() * draft.config.syncIntervalMs;
@@ -94,7 +103,9 @@ function downgradeDeadToSuspect(member: MemberUpdate, current: MemberUpdate | un
   return member.status === 'dead' && isDisputed ? { ...member, status: 'suspect' } : member;
 }
 
-// A newcomer that learns of everybody has nothing to tell anybody; of a difference others should hear.
+// Decides whether an update from a state exchange is also gossiped. A joining node learns about every member,
+// and none of that is new to the others. Only the sender's own entry and changes of status are worth
+// spreading.
 function syncOrigin(
   { nodeId, status, by }: MemberUpdate,
   current: MemberUpdate | undefined,
@@ -107,7 +118,8 @@ function syncOrigin(
   };
 }
 
-// Everybody seems dead: it may be us who were cut off, and one of them may be back.
+// Fallback for when every other member appears dead. This node may have been the one that was partitioned,
+// and any member may be reachable again.
 function pickAnyMember({ draft, rng }: StepContext): number | undefined {
   const nodeId = idAt(draft.table, Math.floor(rng() * sizeOf(draft.table)));
   return nodeId === draft.selfId || nodeId === 0 ? undefined : nodeId;

@@ -1,5 +1,7 @@
-// The failure detector: SWIM with Lifeguard's refinements as a state machine, an event in, the next state and
-// effects out. Time and chance are arguments, so that the simulator runs the same code.
+// Entry point of the failure detector: SWIM with the Lifeguard extensions, as a pure state machine. A step
+// takes an event and returns the next state and a list of effects. Every agent runs one detector through
+// agent/cluster/gossip/failure-detector.ts. The time and the random source are arguments, so that the
+// simulator can run the same code. See docs/design/membership.md.
 import { handlePing, handlePingRequest, forwardAck, expireRelays } from './probe-replies';
 import { declareOverdueDead, applyUpdate, suspectNode } from './member-updates';
 import { recordMutualContact } from './small-cluster';
@@ -29,18 +31,23 @@ import { createDraft, liveCount, isAliveOrSuspect, sendMessage, type StepContext
 
 export interface MembershipStep {
   readonly state: MembershipState;
-  /** In the order in which they are to be carried out. */
+  /** The caller must execute the effects in this order. */
   readonly effects: readonly MembershipEffect[];
   /**
-   * When a `tick` is due at the latest, in ms of `now`; at once when that is in the past, never when it is
-   * Infinity.
+   * Deadline for the next `tick` event, in ms on the clock of `now`. A time in the past means immediately,
+   * and Infinity means that no tick is needed.
    */
   readonly nextDueMs: number;
 }
 
 const NO_EFFECTS: readonly MembershipEffect[] = Object.freeze([]);
 
-/** One step at `now`, in ms of a clock that never runs backwards; `rng` returns numbers in [0, 1). */
+/**
+ * Applies one event to the failure detector. The given state is not modified.
+ *
+ * @param now the time in ms on a monotonic clock
+ * @param rng returns random numbers in [0, 1)
+ */
 export function membershipStep(
   state: MembershipState,
   event: MembershipEvent,
@@ -88,7 +95,8 @@ function handleTick(context: StepContext): void {
   syncWhenDue(context);
 }
 
-// Nodes that start together must not go on in step: each waits a random part of every interval first.
+// Each timer starts with a random fraction of its interval, so that nodes that start together do not stay
+// synchronized.
 function startTimers(context: StepContext): void {
   const { draft, now, rng } = context;
   draft.probeAtMs = now + rng() * draft.config.probeIntervalMs;
@@ -124,14 +132,15 @@ function receiveUpdate(context: StepContext, from: number, update: MemberUpdate)
     reason: `node ${from} reports node ${nodeId} as ${status}, ${source}`,
     shouldBroadcast: true,
   });
-  // It was not dead but cut off, and may have buried us and others: both compare what they know.
+  // A node that returns from `dead` with the same epoch was partitioned, not dead. That node may have
+  // declared this node and others dead, so both sides exchange their full state.
   const hasRejoined =
     before?.status === 'dead' && before.bootEpoch === update.bootEpoch && isAliveOrSuspect(context, nodeId);
   if (hasRejoined && nodeId === from) sendSync(context, from, true);
 }
 
-// Who believes of us what we refuted long ago has missed it, and would go on believing it: nobody spreads it
-// any more.
+// The sender may still spread a suspicion of this node that was refuted long ago. The sender has then missed
+// the refutation, which is no longer being gossiped, so send the refutation directly.
 function resendRefutation(context: StepContext, from: number, updates: readonly MemberUpdate[]): void {
   const selfState = selfUpdate(context.draft);
   const isStale = ({ nodeId, status, generation, bootEpoch }: MemberUpdate): boolean =>

@@ -1,5 +1,6 @@
-// All members, as a value that shares its pieces: ten thousand simulated nodes that agree share one table,
-// and a difference costs one piece.
+// The SWIM failure detector's table of members, as an immutable value with structural sharing. Ten thousand
+// simulated nodes that agree can share one table, and changing one member copies only one chunk of 64
+// entries.
 import type { MemberStatus, MemberUpdate } from './messages';
 
 const CHUNK_BITS = 6;
@@ -8,18 +9,18 @@ const CHUNK_SIZE = 1 << CHUNK_BITS;
 type Chunk = ReadonlyArray<MemberUpdate | undefined>;
 
 export interface MemberTable {
-  /** The update of node i is in piece i / 64 at i % 64. */
+  /** The entry for node i is `chunks[floor(i / 64)][i % 64]`. */
   readonly chunks: ReadonlyArray<Chunk | undefined>;
-  /** The ids it was made with, ascending; shared. */
+  /** The node IDs that the table was created with, in ascending order. Derived tables share this array. */
   readonly baseIds: readonly number[];
-  /** Ids that came later, in the order they came. */
+  /** Node IDs that were added later, in order of arrival. */
   readonly addedIds: readonly number[];
   readonly counts: Readonly<Record<MemberStatus, number>>;
-  /** All updates where somebody has listed them already; only of a base. */
+  /** Cached result of `allMembers`. Only a table returned by `createMemberBase` has this field. */
   readonly list?: readonly MemberUpdate[];
 }
 
-/** A table to start from, made once and shared by many nodes. */
+/** An initial table that is built once and can be shared by many nodes. */
 export type MemberBase = MemberTable;
 
 const EMPTY: MemberTable = {
@@ -29,7 +30,7 @@ const EMPTY: MemberTable = {
   counts: { alive: 0, suspect: 0, dead: 0, left: 0 },
 };
 
-/** A base of these updates; of two about one node the later counts. */
+/** Builds an initial table. If two updates describe the same node, the later one in the array wins. */
 export function createMemberBase(updates: readonly MemberUpdate[]): MemberBase {
   const byId = new Map(updates.map((update) => [update.nodeId, update]));
   const baseIds = [...byId.keys()].sort((left, right) => left - right);
@@ -44,12 +45,12 @@ export function createMemberBase(updates: readonly MemberUpdate[]): MemberBase {
   return { ...base, list: allMembers(base) };
 }
 
-/** What is known of a node; undefined when nobody has spoken of it. */
+/** Returns the latest update about a node, or undefined if the node is unknown. */
 export function memberAt(table: MemberTable, nodeId: number): MemberUpdate | undefined {
   return table.chunks[nodeId >> CHUNK_BITS]?.[nodeId & (CHUNK_SIZE - 1)];
 }
 
-/** The table with this update in place of the one about the same node. */
+/** Returns a copy of the table in which `update` replaces any entry for the same node. */
 export function withMember(table: MemberTable, update: MemberUpdate): MemberTable {
   const index = update.nodeId >> CHUNK_BITS;
   const previous = memberAt(table, update.nodeId);
@@ -67,17 +68,20 @@ export function withMember(table: MemberTable, update: MemberUpdate): MemberTabl
   };
 }
 
-/** How many nodes are in the table, whatever their status. */
+/** Returns the number of nodes in the table, regardless of status. */
 export function sizeOf(table: MemberTable): number {
   return table.baseIds.length + table.addedIds.length;
 }
 
-/** The id at a position from 0 to `sizeOf(table) - 1`; 0, which is nobody, beyond. */
+/**
+ * Returns the node ID at a position from 0 to `sizeOf(table) - 1`. A position out of range returns 0, which
+ * is not a valid node ID.
+ */
 export function idAt({ baseIds, addedIds }: MemberTable, position: number): number {
   return (position < baseIds.length ? baseIds[position] : addedIds[position - baseIds.length]) ?? 0;
 }
 
-/** All updates, in the order of `idAt`. */
+/** Returns all entries, in the order of `idAt`. */
 export function allMembers(table: MemberTable): readonly MemberUpdate[] {
   if (table.list !== undefined) return table.list;
   const members: MemberUpdate[] = [];

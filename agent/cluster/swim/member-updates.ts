@@ -1,4 +1,5 @@
-// What becomes of a rumour: believed or not, passed on or not, and refuted when it is about ourselves.
+// Applies membership updates in the SWIM failure detector. An update that takes precedence over the table's
+// entry is accepted and may be gossiped further. A wrong update about this node itself is refuted.
 import type { MemberUpdate } from './messages';
 import { memberAt, withMember } from './member-table';
 import { comparePrecedence, isValidUpdate } from './precedence';
@@ -7,16 +8,22 @@ import { selfUpdate } from './state';
 import { withConfirmation, newSuspicion } from './suspicion';
 import { adjustHealthScore, liveCount, type StepContext } from './step-context';
 
-const MAX_INCARNATION = 2 ** 32 - 1; // on the wire
+const MAX_INCARNATION = 2 ** 32 - 1; // limit of the wire format
 
 export interface UpdateOrigin {
-  /** Why it is so, for people: one sentence about "node 7". */
+  /**
+   * Human-readable explanation. Nodes must be written as "node 7", because the agent replaces that pattern
+   * with the node's name.
+   */
   readonly reason: string;
-  /** Whether to pass it on. */
+  /** Whether to gossip the update to other nodes. */
   readonly shouldBroadcast: boolean;
 }
 
-/** Believes an update if it counts more than what is known. */
+/**
+ * Accepts an update if it takes precedence over the table's entry. A repeated suspicion counts as a
+ * confirmation, and an update about this node is refuted if necessary.
+ */
 export function applyUpdate(context: StepContext, update: MemberUpdate, origin: UpdateOrigin): void {
   const { draft } = context;
   const current = memberAt(draft.table, update.nodeId);
@@ -30,8 +37,9 @@ export function applyUpdate(context: StepContext, update: MemberUpdate, origin: 
 }
 
 /**
- * The word that a node is suspect, the first of it or one more: our own, or that of `by`, who told us that it
- * hears nothing of it.
+ * Marks a node as suspect, or confirms an existing suspicion.
+ *
+ * @param by the node that failed to reach the suspect: this node, or a helper that sent a nack
  */
 export function suspectNode(
   context: StepContext,
@@ -45,7 +53,7 @@ export function suspectNode(
   applyUpdate(context, { ...current, status: 'suspect', by }, { reason, shouldBroadcast: true });
 }
 
-/** Declares those dead whose time to object is over. */
+/** Declares dead every suspect whose suspicion timeout has expired. */
 export function declareOverdueDead(context: StepContext): void {
   const { draft, now } = context;
   for (const { nodeId, sinceMs, suspectedBy } of draft.suspicions.filter(({ deadAtMs }) => deadAtMs <= now)) {
@@ -61,7 +69,7 @@ export function declareOverdueDead(context: StepContext): void {
   }
 }
 
-/** Such as `node 4`, `nodes 4 and 7`, `nodes 4, 7 and 9`. */
+/** Formats node IDs as `node 4`, `nodes 4 and 7` or `nodes 4, 7 and 9`. */
 export function formatNodeIds(ids: readonly number[]): string {
   if (ids.length <= 1) return `node ${ids.join('')}`;
   return `nodes ${ids.slice(0, -1).join(', ')} and ${ids.at(-1) ?? ''}`;
@@ -105,8 +113,9 @@ function confirmSuspicion(context: StepContext, update: MemberUpdate): void {
   draft.rumors = enqueueRumor(draft.rumors, update, draft.config);
 }
 
-// Whatever counts more than our own word is overruled by a higher incarnation, or a new epoch where none is
-// higher. To be suspected by mistake means that we were late, so it counts against our health (Lifeguard).
+// Refutes an update about this node that takes precedence over this node's own entry. The refutation has a
+// higher incarnation number, or a new epoch if the incarnation number is at its maximum. A false suspicion
+// means that this node responded late, so it also worsens the local health score (Lifeguard).
 function refuteUpdate(context: StepContext, update: MemberUpdate): void {
   const { draft } = context;
   const selfState = selfUpdate(draft);

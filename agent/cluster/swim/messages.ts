@@ -1,35 +1,39 @@
-// What happens to the failure detector and what it answers: its whole contract with the agent and the
-// simulator.
+// The messages, events and effects of the SWIM failure detector. These types are the detector's whole
+// interface to the agent and the simulator.
 
 import type { MemberStatus } from '../../../proto/member-status';
 
 export type { MemberStatus };
 
 /**
- * A rumour about a node; precedence.ts says which of two counts. Simulated nodes share these values: never
- * change one.
+ * A statement about one node's status. precedence.ts decides which of two updates wins. Never modify an
+ * update, because simulated nodes share these objects.
  */
 export interface MemberUpdate {
   /** A small positive integer, below `MAX_NODE_ID`. */
   readonly nodeId: number;
   readonly status: MemberStatus;
-  /** Only the node itself makes it larger: to say "I am alive" to who believed otherwise. */
+  /**
+   * SWIM's incarnation number. Only the node itself increments the number, to refute a suspicion or a report
+   * of its death.
+   */
   readonly generation: number;
-  /** Larger at each start of the node's agent; 0 while nobody has heard from it. */
+  /** Increases at each start of the node's agent. 0 until some node has heard from the agent. */
   readonly bootEpoch: number;
   /**
-   * The kernel's boot id: a new one means that the node was rebooted. Empty while nobody has heard from it.
+   * The kernel's boot ID. A changed value means that the node rebooted. Empty until some node has heard from
+   * the agent.
    */
   readonly bootId: string;
-  /** Who says so. Suspicions of different nodes confirm each other. */
+  /** The node that originated this update. Suspicions from different nodes confirm each other. */
   readonly by: number;
 }
 
 export interface PingMessage {
   readonly kind: 'ping';
-  /** Unique at the sender; the ack names it. */
+  /** Sequence number, unique per sender. The ack repeats it. */
   readonly seq: number;
-  /** The receiver answered the sender's last ping: each hears the other. */
+  /** True if the receiver acked the sender's previous ping, which proves that both directions work. */
   readonly answered?: boolean;
   readonly updates: readonly MemberUpdate[];
 }
@@ -40,7 +44,10 @@ export interface AckMessage {
   readonly updates: readonly MemberUpdate[];
 }
 
-/** Ping `target` for me; answer with an ack of my `seq`, or with a nack when it keeps silent. */
+/**
+ * Requests an indirect probe. The receiver pings `target`, then replies with an ack for `seq`, or with a nack
+ * if the target does not respond.
+ */
 export interface PingRequestMessage {
   readonly kind: 'ping-req';
   readonly seq: number;
@@ -56,14 +63,17 @@ export interface NackMessage {
 }
 
 /**
- * News that does not wait for a probe to ride on. Only sent while there is any: a quiet cluster sends none.
+ * Carries updates without waiting for a probe to piggyback on. A cluster with no status changes sends no such
+ * messages.
  */
 export interface RumorsMessage {
   readonly kind: 'rumors';
   readonly updates: readonly MemberUpdate[];
 }
 
-/** Anti-entropy: everything the sender knows, itself included. */
+/**
+ * A full state exchange (anti-entropy): the sender's whole member table, including the sender's own entry.
+ */
 export interface SyncMessage {
   readonly kind: 'sync';
   readonly wantsReply: boolean;
@@ -74,18 +84,24 @@ export type MembershipMessage =
   PingMessage | AckMessage | PingRequestMessage | NackMessage | RumorsMessage | SyncMessage;
 
 export type MembershipEvent =
-  /** Time has passed. To be called at `nextDueMs` of the last step, or every 50 to 100 ms. */
+  /** Runs the timers. Send this event at the last step's `nextDueMs`, or every 50 to 100 ms. */
   | { readonly kind: 'tick' }
   | { readonly kind: 'message'; readonly from: number; readonly message: MembershipMessage }
-  /** The connection to it was reset or refused, not closed in order: it is suspected and probed at once. */
+  /**
+   * The connection to the node was reset or refused, as opposed to closed gracefully. The node is immediately
+   * suspected and probed.
+   */
   | { readonly kind: 'reset'; readonly nodeId: number }
-  /** All nodes of the configuration; new ones count as alive until proven otherwise. */
+  /** The complete list of configured nodes. New nodes count as alive until a probe fails. */
   | { readonly kind: 'known'; readonly nodeIds: readonly number[] }
-  /** The nodes with which a stream is open (peer-view.ts): rumours, indirect probes and syncs go to these. */
+  /**
+   * The nodes to which a stream is open (see peer-view.ts). Rumors, indirect probe requests and state
+   * exchanges go to these nodes.
+   */
   | { readonly kind: 'peers'; readonly nodeIds: readonly number[] }
   /**
-   * We go: announce it. After it only `message` events are answered, so that nobody takes us for dead
-   * meanwhile.
+   * Announces that this node is leaving. Afterwards the detector handles only `message` events, so that it
+   * still acks pings and is not declared dead during shutdown.
    */
   | { readonly kind: 'leave' };
 
@@ -96,11 +112,12 @@ export type MembershipEffect =
       readonly nodeId: number;
       readonly status: MemberStatus;
       /**
-       * Undefined for a node nobody had spoken of. Equal to `status` when only its agent was started anew.
+       * The previous status, or undefined if the node was unknown. Equal to `status` if the only change is a
+       * restart of the node's agent.
        */
       readonly previous: MemberStatus | undefined;
-      /** Its kernel was started anew since it was heard of last. */
+      /** True if the node's boot ID has changed since the previous update. */
       readonly rebooted: boolean;
-      /** One sentence without a full stop, about "node 7". */
+      /** Human-readable explanation without a final period. Nodes are written as "node 7". */
       readonly reason: string;
     };

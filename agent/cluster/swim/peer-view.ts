@@ -1,12 +1,22 @@
-// With which nodes a stream is kept: all of a small cluster, a slowly changing few of a large one. When both
-// ends open one at once, that of the node with the lower id stays.
+// Chooses the peers to which this node keeps a gossip stream: every node in a small cluster, or a slowly
+// rotating subset in a large cluster. The functions are pure; agent/cluster/gossip/gossip.ts opens and closes
+// the streams. If both ends open a stream simultaneously, the stream from the lower node ID survives.
 
 export interface PeerViewConfig {
-  /** Streams at most, whoever opened them. */
+  /**
+   * Maximum number of streams, inbound and outbound together. A cluster with at most this many other nodes
+   * forms a full mesh. Each stream costs memory at both ends.
+   */
   readonly maxStreams: number;
-  /** Streams are opened while there are fewer than this, so that others find room for theirs. */
+  /**
+   * In a cluster too large for a full mesh, this node opens streams until it has this many. The gap up to
+   * `maxStreams` leaves capacity for inbound streams.
+   */
   readonly targetStreams: number;
-  /** One stream is replaced this often, in ms, so that in time everybody is heard first hand. */
+  /**
+   * Interval at which one stream is replaced in a cluster too large for a full mesh, in ms. Over time,
+   * rotation gives this node direct contact with every other node.
+   */
   readonly rotateIntervalMs: number;
 }
 
@@ -19,37 +29,43 @@ export const DEFAULT_PEER_VIEW: PeerViewConfig = {
 export interface PeerView {
   readonly config: PeerViewConfig;
   readonly selfId: number;
-  /** Nodes with a stream, open or being opened. */
+  /** Nodes to which a stream is open or being opened. */
   readonly streams: readonly number[];
   readonly rotateAtMs: number;
 }
 
-/** The other nodes that a stream may be kept with, by position, so that ten thousand need not be listed. */
+/**
+ * The possible peers. Access is by position, so that the caller need not build a list of ten thousand nodes.
+ */
 export interface Candidates {
   readonly size: number;
-  /** The node at a position from 0 to `size - 1`. */
+  /** Returns the node ID at a position from 0 to `size - 1`. */
   idAt(position: number): number;
-  /** Whether a stream makes sense: not for oneself, the dead and those who left. */
+  /** Whether a stream to the node is useful. False for this node, dead nodes and nodes that have left. */
   isWanted(nodeId: number): boolean;
 }
 
-/** What is to be done, in this order. */
+/** The new view, and the node IDs whose streams the caller must first close and then open. */
 export interface PeerViewStep {
   readonly view: PeerView;
   readonly close: readonly number[];
   readonly open: readonly number[];
 }
 
+/** Creates a view with no streams. */
 export function createPeerView(selfId: number, config: PeerViewConfig = DEFAULT_PEER_VIEW): PeerView {
   return { config, selfId, streams: [], rotateAtMs: -Infinity };
 }
 
-/** Positions tried to find one more node: a bound on work where hardly anybody is wanted. */
+/** Maximum number of positions tried per review. This bounds the work when few candidates are wanted. */
 const MAX_DRAWS = 128;
 
 /**
- * To be called once a second or so: drops streams to those not wanted any more, opens what is missing, and
- * replaces one every `rotateMs`. `now` is in ms; `rng` returns numbers in [0, 1).
+ * Closes streams to nodes that are no longer wanted, opens missing streams, and in a large cluster replaces
+ * one stream every `rotateIntervalMs`. Call this function about once a second.
+ *
+ * @param now the time in ms
+ * @param rng returns random numbers in [0, 1)
  */
 export function reviewPeers(
   view: PeerView,
@@ -76,7 +92,10 @@ export function reviewPeers(
   };
 }
 
-/** Another node opened a stream to us; false: there is no room, and it is to be closed in order. */
+/**
+ * Decides whether to keep a stream that another node has opened. If `admitted` is false, this node has no
+ * capacity and the caller must close the stream gracefully.
+ */
 export function admitPeer(
   view: PeerView,
   nodeId: number,
@@ -87,13 +106,13 @@ export function admitPeer(
   return { view: { ...view, streams: [...view.streams, nodeId] }, admitted: true };
 }
 
-/** A stream has ended, or could not be opened. */
+/** Removes a peer whose stream has ended or could not be opened. */
 export function removePeer(view: PeerView, nodeId: number): PeerView {
   if (!view.streams.includes(nodeId)) return view;
   return { ...view, streams: view.streams.filter((other) => other !== nodeId) };
 }
 
-// The list of candidates holds this node, too.
+// `size` includes this node.
 function fitsFullMesh({ config }: PeerView, { size }: Candidates): boolean {
   return size - 1 <= config.maxStreams;
 }
@@ -106,7 +125,8 @@ function pickNewPeers(
   rng: () => number,
 ): readonly number[] {
   const isFullMesh = fitsFullMesh(view, candidates);
-  // Who is replaced is replaced, however many streams others have opened here.
+  // A stream that is rotated out always gets a replacement, even if inbound streams already exceed the target
+  // count.
   const minStreams =
     except === undefined
       ? view.config.targetStreams

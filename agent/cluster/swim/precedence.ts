@@ -1,13 +1,15 @@
-// Which of two rumours about one node counts. The order is the same everywhere, so that all nodes end with
-// the same belief whatever they heard first.
+// Orders and validates the membership updates of the SWIM failure detector. Every node uses the same order,
+// so all nodes converge on the same status regardless of the order in which updates arrive.
 import { MAX_NODE_ID } from './config';
 import type { MemberStatus, MemberUpdate } from './messages';
 
 const RANK: Readonly<Record<MemberStatus, number>> = { alive: 0, suspect: 1, dead: 2, left: 3 };
 
 /**
- * Above 0 when `left` counts more than `right`, 0 when they say the same. A new start of the agent counts
- * more than any incarnation before it, then a higher incarnation, then the worse word.
+ * Compares two updates about the same node: by agent epoch, then by incarnation number, then by status (alive
+ * < suspect < dead < left).
+ *
+ * @returns a positive number if `left` takes precedence, a negative number if `right` does, and 0 for a tie
  */
 export function comparePrecedence(left: MemberUpdate, right: MemberUpdate): number {
   return (
@@ -17,7 +19,7 @@ export function comparePrecedence(left: MemberUpdate, right: MemberUpdate): numb
   );
 }
 
-/** Whether an update can be reckoned with; anything else in a message is passed over. */
+/** Returns whether an update's fields are well-formed and in range. Invalid updates are ignored. */
 export function isValidUpdate({ nodeId, status, generation, bootEpoch, bootId }: MemberUpdate): boolean {
   return (
     Number.isInteger(nodeId) &&

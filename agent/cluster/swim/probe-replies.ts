@@ -1,19 +1,24 @@
-// What others ask of us: pings, and pings of a third node on their behalf.
+// The responding side of SWIM probes. This module acks pings, and pings a third node on a requester's behalf
+// (an indirect probe, tracked as a `Relay`).
 import type { AckMessage, PingRequestMessage } from './messages';
 import { memberAt } from './member-table';
 import { nextSeq, piggyback, sendMessage, type StepContext } from './step-context';
 
 /**
- * The part of the asker's remaining time after which it is told of silence: a nack must arrive before it
- * gives up.
+ * Fraction of the requester's remaining probe time after which this node sends a nack. The nack must arrive
+ * before the requester's probe fails.
  */
 const NACK_DELAY_FRACTION = 0.8;
 
+/** Replies to a ping with an ack. */
 export function handlePing(context: StepContext, from: number, seq: number): void {
   sendMessage(context, from, { kind: 'ack', seq, updates: piggyback(context, from) });
 }
 
-/** Pings the target for the asker. More than `maxRelays` at a time are left to other helpers. */
+/**
+ * Pings the target on the requester's behalf. If `maxRelays` indirect probes are already open, the request is
+ * ignored and left to the other helpers.
+ */
 export function handlePingRequest(
   context: StepContext,
   requester: number,
@@ -30,7 +35,7 @@ export function handlePingRequest(
   sendMessage(context, target, { kind: 'ping', seq, updates: piggyback(context, target) });
 }
 
-/** Passes on the answer to a ping that was sent for somebody else. */
+/** Forwards the target's ack to the node that requested the indirect probe. */
 export function forwardAck(context: StepContext, { seq }: AckMessage): void {
   const { draft } = context;
   const relay = draft.relays.find((pending) => pending.seq === seq);
@@ -43,7 +48,10 @@ export function forwardAck(context: StepContext, { seq }: AckMessage): void {
   });
 }
 
-/** Tells askers that their target keeps silent, and forgets what nobody waits for any more. */
+/**
+ * Sends a nack for each indirect probe whose target has not responded in time, and drops indirect probes that
+ * the requester no longer waits for.
+ */
 export function expireRelays(context: StepContext): void {
   const { draft, now } = context;
   if (!draft.relays.some(({ nackAtMs, expiresAtMs }) => Math.min(nackAtMs, expiresAtMs) <= now)) return;

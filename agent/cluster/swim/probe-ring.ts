@@ -1,29 +1,32 @@
-// Who watches whom: all nodes stand in one circle, and each asks the next in it every other time. So nobody
-// waits for long until somebody asks it, which chance alone cannot promise.
+// Arranges all nodes in a fixed ring for the SWIM failure detector. Each node sends every second probe to its
+// successor in the ring. This bounds the time until a node is probed, which random selection alone cannot
+// guarantee.
 import { memberAt, type MemberTable } from './member-table';
 
 /**
- * The node that this one watches, as it was found in a table: it is looked for anew when something has
- * changed.
+ * This node's successor, cached together with the table from which it was computed. The successor is
+ * recomputed when the table changes.
  */
 export interface RingSuccessor {
   readonly table: MemberTable;
-  /** 0: nobody. */
+  /** 0 if no other node is alive. */
   readonly nodeId: number;
 }
 
-// ids in a piece of the table: the circle grows by whole ones, so that newcomers seldom change it
+// Number of IDs in one chunk of the member table. The ring grows by whole chunks, so that a joining node
+// rarely changes the order.
 const CHUNK_SIZE = 64;
 const GOLDEN_RATIO_CONJUGATE = (Math.sqrt(5) - 1) / 2;
 
 /**
- * Whom a node watches: the next in the circle that is believed alive. The circle steps over ids by the golden
- * section, since neighbours by number share a rack and a plug.
+ * Finds the next alive node after `selfId` in the ring. The ring steps through the IDs with a golden-ratio
+ * stride, because nodes with adjacent IDs tend to share a rack and a power supply, and so fail together.
  */
 export function findRingSuccessor(selfId: number, table: MemberTable): RingSuccessor {
   let size = CHUNK_SIZE;
   while (size < table.chunks.length * CHUNK_SIZE) size *= 2;
-  const step = Math.floor(GOLDEN_RATIO_CONJUGATE * size) | 1; // odd, so that the circle passes all ids before it closes
+  // The size is a power of two, so an odd stride visits every ID before the ring closes.
+  const step = Math.floor(GOLDEN_RATIO_CONJUGATE * size) | 1;
   for (let id = (selfId + step) % size; id !== selfId; id = (id + step) % size) {
     if (memberAt(table, id)?.status === 'alive') return { table, nodeId: id };
   }

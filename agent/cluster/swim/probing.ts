@@ -1,4 +1,5 @@
-// Our own pings: whom in each period, whom to ask for help, and what silence means.
+// The probing side of the SWIM failure detector. This module chooses the node to ping in each period,
+// requests indirect probes when an ack is late, and suspects the target when a probe fails.
 import {
   adjustHealthScore,
   isAliveOrSuspect,
@@ -25,10 +26,16 @@ import type { Probe, ProbeRound } from './state';
 import { finalPingMs } from './suspicion';
 import { findRingSuccessor } from './probe-ring';
 
-/** Positions passed over in one period on the way to a living node: a bound on work where most are dead. */
+/**
+ * Maximum number of table positions scanned in one search for a target. This bounds the work when few nodes
+ * qualify.
+ */
 const MAX_SKIPPED = 1_024;
 
-/** Asks for help with pings that take long, and judges those that failed. */
+/**
+ * Runs the timers of open probes: resends pings, requests indirect probes, and handles probes that have
+ * failed.
+ */
 export function advanceProbes(context: StepContext): void {
   const { draft, now } = context;
   if (
@@ -44,7 +51,7 @@ export function advanceProbes(context: StepContext): void {
   for (const probe of failed) handleFailedProbe(context, probe);
 }
 
-/** Begins the probe of this period, and says when the next is due. */
+/** Starts this period's probe if it is due, and schedules the next probe. */
 export function probeNext(context: StepContext): void {
   const { draft, now } = context;
   if (draft.probeAtMs > now) return;
@@ -58,7 +65,8 @@ export function probeNext(context: StepContext): void {
   if (target !== 0) probeNode(context, target);
 }
 
-// Each at its own time. One that fails is asked again by then, too.
+// In a small cluster, each peer has its own probe schedule. The next probe is scheduled on sending, so a peer
+// that does not ack is probed again on time.
 function probeSmallCluster(context: StepContext): void {
   for (const target of dueNodes(context)) {
     recordProbeSent(context, target);
@@ -67,7 +75,9 @@ function probeSmallCluster(context: StepContext): void {
   context.draft.probeAtMs = nextProbeMs(context);
 }
 
-/** Pings a node and remembers to look for the answer. */
+/**
+ * Pings a node and tracks the probe until it is acked or fails. Does nothing if `maxProbes` probes are open.
+ */
 export function probeNode(context: StepContext, target: number): void {
   const { draft, now } = context;
   const { config, healthScore } = draft;
@@ -90,14 +100,18 @@ export function probeNode(context: StepContext, target: number): void {
   sendMessage(context, target, buildPing(context, seq, target));
 }
 
-/** A ping whose answer nobody waits for: it carries what we believe of the node, so that it can object. */
+/**
+ * Sends a ping without waiting for an ack. The ping tells a suspect or dead target about its status, so that
+ * the target can refute.
+ */
 export function sendUntrackedPing(context: StepContext, target: number): void {
   sendMessage(context, target, { kind: 'ping', seq: nextSeq(context), updates: piggyback(context, target) });
 }
 
 /**
- * Asks those who are soon declared dead a last time: an objection may have reached all others and not us, as
- * rumours do not always get everywhere. Where there is no stream the many others have to do.
+ * Pings each suspect one last time shortly before it would be declared dead. Gossip does not always reach
+ * every node, so this node may have missed a refutation. Suspects without an open stream are skipped; in that
+ * case this node relies on gossip from its many other peers.
  */
 export function pingSuspectsBeforeDeadline(context: StepContext): void {
   const { draft, now } = context;
@@ -110,9 +124,7 @@ export function pingSuspectsBeforeDeadline(context: StepContext): void {
     if (draft.peers.length === 0 || draft.peers.includes(nodeId)) sendUntrackedPing(context, nodeId);
 }
 
-/**
- * Pings one of the dead now and then: the one way for the halves of a healed partition to find each other.
- */
+/** Periodically pings one random dead member, so that the two sides of a healed partition find each other. */
 export function pingDead(context: StepContext): void {
   const { draft, now, rng } = context;
   if (draft.deadProbeAtMs > now) return;
@@ -125,7 +137,11 @@ export function pingDead(context: StepContext): void {
   }
 }
 
-/** The target answered, to us or to a helper. Whether it did is returned: false when we had not asked. */
+/**
+ * Completes the probe that a direct or forwarded ack belongs to.
+ *
+ * @returns false if the ack matches none of this node's own probes
+ */
 export function receiveAck(context: StepContext, { seq }: AckMessage): boolean {
   const { draft } = context;
   if (!draft.probes.some((pending) => pending.seq === seq)) return false;
@@ -136,7 +152,10 @@ export function receiveAck(context: StepContext, { seq }: AckMessage): boolean {
   return true;
 }
 
-/** A helper says that the target keeps silent to it, too: so it is not our own network or slowness. */
+/**
+ * Records that a helper could not reach the target either. A nack shows that the fault is not this node's own
+ * network or slowness.
+ */
 export function receiveNack(context: StepContext, from: number, { seq }: NackMessage): void {
   const { draft } = context;
   draft.probes = draft.probes.map((pending) =>
@@ -155,7 +174,8 @@ function buildPing(context: StepContext, seq: number, target: number): PingMessa
   };
 }
 
-// A stall of the target that begins just after a lost message would count from that message on.
+// Sends an unanswered ping a second time. Without the resend, a stall of the target that begins just after a
+// lost ping would be timed from that ping, and would appear longer than it is.
 function resendIfDue(context: StepContext, pending: Probe): Probe {
   if (pending.resendAtMs > context.now) return pending;
   sendMessage(context, pending.target, buildPing(context, pending.seq, pending.target));
@@ -172,20 +192,20 @@ function probeIndirectlyIfDue(context: StepContext, pending: Probe): Probe {
   return { ...pending, indirectAtMs: Infinity, helpers };
 }
 
-// Helpers that answered neither way speak against ourselves; where nobody could be asked, the failure itself
-// does.
+// Suspects the target of a failed probe. Each helper that sent neither an ack nor a nack points to a local
+// problem, and adds one to the health score. If there were no helpers, the failure itself adds one.
 function handleFailedProbe(context: StepContext, { target, helpers, nacks }: Probe): void {
   recordProbeResult(context, target, false);
   if (!isAliveOrSuspect(context, target)) return;
   adjustHealthScore(context, helpers.length > 0 ? helpers.length - nacks.length : 1);
   const viaText = helpers.length > 0 ? ` or indirect probes through ${formatNodeIds(helpers)}` : '';
   const reason = `node ${target} did not answer a probe from node ${context.draft.selfId}${viaText}`;
-  // helpers that heard nothing either confirm it
+  // Each helper that sent a nack counts as a confirmation of the suspicion.
   for (const by of [context.draft.selfId, ...nacks]) suspectNode(context, target, reason, by);
   sendUntrackedPing(context, target);
 }
 
-// Every other time the one that this node watches; 0 where it is another's turn.
+// Returns the ring successor on every second call, and 0 on the other calls.
 function ringTarget({ draft }: StepContext): number {
   draft.probedSuccessorLast = !draft.probedSuccessorLast;
   if (!draft.probedSuccessorLast) return 0;
@@ -194,8 +214,9 @@ function ringTarget({ draft }: StepContext): number {
   return draft.ringSuccessor.nodeId;
 }
 
-// The next living node of the round, in a random order that stays the same: so each other is probed exactly
-// once in N - 1 periods, where a new shuffle would let up to 2N - 3 pass.
+// Returns the next alive or suspect node in the probe round, or 0 if none is found. The order is random but
+// stays the same between rounds, so each node comes up exactly once in N - 1 calls. Reshuffling after each
+// round would allow gaps of up to 2N - 3.
 function nextTarget(context: StepContext): number {
   const { draft, rng } = context;
   const size = sizeOf(draft.table);

@@ -1,10 +1,11 @@
-// News that is still to be passed on: the least told first, each a bounded number of times.
+// The SWIM failure detector's queue of rumors, which are membership updates that this node still has to
+// gossip. The rumors that were sent least often go first, and each rumor is sent a bounded number of times.
 import type { MembershipConfig } from './config';
 import type { MemberUpdate } from './messages';
 
 export interface Rumor {
   readonly update: MemberUpdate;
-  /** In how many messages it was. */
+  /** Number of messages that have carried this rumor. */
   readonly transmits: number;
 }
 
@@ -15,8 +16,9 @@ export function newRumor(update: MemberUpdate): Rumor {
 }
 
 /**
- * The queue with one more rumour, in front, for who is suspected has little time. It replaces all others
- * about the node, but for suspicions by other nodes, which confirm each other.
+ * Adds a rumor at the front of the queue, because a suspect has little time to refute. The rumor replaces all
+ * queued rumors about the same node, except that suspicions from different nodes are kept because they
+ * confirm each other.
  */
 export function enqueueRumor(
   rumors: readonly Rumor[],
@@ -28,16 +30,19 @@ export function enqueueRumor(
 }
 
 /**
- * How often each rumour is passed on in a cluster of `size` nodes: 4 times ceil(log10(N + 1)), as memberlist
- * does.
+ * Returns how many times each rumor is sent in a cluster of `size` nodes: `retransmitMult * ceil(log10(size +
+ * 1))`, as in hashicorp/memberlist.
  */
 export function retransmitLimit(size: number, config: MembershipConfig): number {
   return config.retransmitMult * Math.ceil(Math.log10(size + 1));
 }
 
 /**
- * The next rumours for a message, `urgent` (about its receiver) first and whether or not they are in the
- * queue, and the queue after it. Rumours about the node `spared` do not count as told.
+ * Takes up to `limits.count` updates for one message, and returns them together with the updated queue. A
+ * rumor leaves the queue after `limits.retransmits` transmissions. Rumors about `limits.uncountedNode` are
+ * sent without counting the transmission.
+ *
+ * @param urgent an update about the message's recipient, which goes first whether or not it is queued
  */
 export function takeRumors(
   rumors: readonly Rumor[],
@@ -61,7 +66,7 @@ export function takeRumors(
   };
 }
 
-// Both are ordered by how often they were told; of equals those that waited longer come first.
+// Merges both lists by ascending transmit count. On a tie, rumors that have waited longer come first.
 function sortByTransmits(waiting: readonly Rumor[], sent: readonly Rumor[]): readonly Rumor[] {
   return [...waiting, ...sent].sort((left, right) => left.transmits - right.transmits);
 }

@@ -1,10 +1,12 @@
-// When this node itself stood still (starved, stopped, collecting garbage), which a step much later than due
-// tells, nobody else is to blame for what was not heard meanwhile.
+// Handles stalls of the local agent, such as CPU starvation, SIGSTOP or garbage collection, in the SWIM
+// failure detector. A step that runs much later than its due time reveals a stall. Other nodes must not be
+// suspected for messages that this node failed to read during the stall.
 import { adjustHealthScore, type StepContext } from './step-context';
 
 /**
- * Makes void what a stall has spoilt: own probes and relays, whose answers may still wait to be read, and the
- * time that suspects had to object, of which at least one period is given again. Counts against our health.
+ * If this node has stalled, discards its open direct and indirect probes, whose acks may still be unread.
+ * Also extends each suspicion by the length of the stall, leaving the suspect at least one probe interval to
+ * refute, and worsens the local health score.
  */
 export function compensateForStall(context: StepContext): void {
   const { draft, now } = context;

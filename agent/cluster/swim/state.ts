@@ -1,4 +1,5 @@
-// What one node's failure detector remembers, as one immutable value made of small pieces that steps share.
+// The state of one node's SWIM failure detector. The state is immutable, and successive states share their
+// unchanged parts.
 import type { MembershipConfig } from './config';
 import type { MemberStatus, MemberUpdate } from './messages';
 import { createMemberBase, memberAt, withMember, type MemberBase, type MemberTable } from './member-table';
@@ -6,93 +7,99 @@ import { comparePrecedence } from './precedence';
 import { newRumor, type Rumor } from './rumors';
 import type { RingSuccessor } from './probe-ring';
 
-/** Who a node is, as it tells others. */
+/** The identity that a node announces to other nodes. */
 export interface Identity {
   readonly nodeId: number;
-  /** Larger at each start of the agent, such as the time of day in ms; above 0. */
+  /** A positive number that increases at each start of the agent, such as the wall-clock time in ms. */
   readonly bootEpoch: number;
   readonly bootId: string;
 }
 
-/** A ping of our own that has not been answered. Times in ms of `now`. */
+/** A ping that this node has sent and that has no ack yet. Times are in ms on the clock of `now`. */
 export interface Probe {
   readonly seq: number;
   readonly target: number;
-  /** When the same ping is sent once more, for the first may be lost; Infinity once it was. */
+  /** When to resend the ping in case the first was lost. Infinity after the resend. */
   readonly resendAtMs: number;
-  /** When others are asked to help; Infinity once they were, or where nobody can be. */
+  /** When to request indirect probes. Infinity after that step, even if no helper was available. */
   readonly indirectAtMs: number;
-  /** When it has failed. */
+  /** When the probe counts as failed. */
   readonly failsAtMs: number;
   readonly helpers: readonly number[];
-  /** Which of the helpers said that it keeps silent to them too. */
+  /** The helpers that reported that they cannot reach the target either. */
   readonly nacks: readonly number[];
 }
 
-/** A ping sent for somebody else. */
+/** An indirect probe: a ping that this node has sent on another node's behalf. */
 export interface Relay {
-  /** Of our ping to the target. */
+  /** Sequence number of this node's ping to the target. */
   readonly seq: number;
   readonly target: number;
   readonly requester: number;
   readonly requesterSeq: number;
-  /** When the asker is told that the target keeps silent; Infinity once it was. */
+  /** When to send a nack to the requester. Infinity after the nack is sent. */
   readonly nackAtMs: number;
-  /** When an answer is of no use any more. */
+  /** When an ack becomes useless to the requester. */
   readonly expiresAtMs: number;
 }
 
-/** A node we take for dead unless it objects in time. */
+/** A node that will be declared dead unless it refutes the suspicion in time. */
 export interface Suspicion {
   readonly nodeId: number;
   readonly sinceMs: number;
-  /** When it is declared dead; nearer with each node that confirms it. */
+  /** When the node is declared dead. Each confirmation moves this deadline earlier. */
   readonly deadAtMs: number;
-  /** Nodes that suspect it, the first included. */
+  /** The nodes that suspect this member, including the first. */
   readonly suspectedBy: readonly number[];
-  /** Whether it was asked a last time. */
+  /** Whether the last ping before the deadline has been sent. */
   readonly finalPingSent: boolean;
 }
 
 export interface MembershipState {
   readonly config: MembershipConfig;
   readonly selfId: number;
-  /** Whether we said goodbye. */
+  /** Whether this node has announced that it is leaving. */
   readonly leaving: boolean;
-  /** Nodes this one may be told of by others, where strangers are not accepted. Undefined: not told yet. */
+  /** The latest update about every known node, including this node. */
   readonly table: MemberTable;
+  /**
+   * The nodes of the last `known` event. Unless `acceptUnknownNodes` is set, only these can be added to the
+   * table.
+   */
   readonly configured: ReadonlySet<number>;
-  /** Nodes with an open stream; empty when the caller does not say. */
+  /** Nodes with an open stream. Empty if the caller sends no `peers` events. */
   readonly peers: readonly number[];
   readonly suspicions: readonly Suspicion[];
   readonly rumors: readonly Rumor[];
   readonly probes: readonly Probe[];
   readonly relays: readonly Relay[];
-  /** Of few others: when each is asked next (checks.ts). */
+  /** Per-peer probe schedules, used only in small clusters (see small-cluster.ts). */
   readonly probeSchedules: readonly ProbeSchedule[];
   /** The last `seq` used. */
   readonly seq: number;
-  /** Lifeguard's score of our own health: 0 is well, `maxHealthScore` worst. */
+  /** Lifeguard's local health score, from 0 (healthy) to `maxHealthScore`. */
   readonly healthScore: number;
-  /** Where in the round of probes we are; undefined before the first tick, and after nodes came. */
+  /** Position in the random probe order. Undefined before first use, and replaced when the table grows. */
   readonly round: ProbeRound | undefined;
-  /** The node that is asked every other time; undefined before the first. */
+  /** The node that receives every second probe (see probe-ring.ts). Undefined before first use. */
   readonly ringSuccessor: RingSuccessor | undefined;
-  /** Whether it was asked last. */
+  /** Whether the latest probe was the ring successor's turn. */
   readonly probedSuccessorLast: boolean;
   readonly probeAtMs: number;
   readonly deadProbeAtMs: number;
   readonly gossipAtMs: number;
   readonly syncAtMs: number;
-  /** Whether an exchange of everything was answered since the start. */
+  /**
+   * Whether this node has received a peer's full state since startup, or was already in the initial table.
+   */
   readonly joined: boolean;
   /** When the next step is due. */
   readonly dueMs: number;
 }
 
 /**
- * A random order of all positions of the table without storing it: position = (offset + turn * stride) %
- * size.
+ * A random permutation of the table's positions that needs no array: `position = (offset + index * stride) %
+ * size`, where `stride` and `size` are coprime.
  */
 export interface ProbeRound {
   readonly size: number;
@@ -102,8 +109,10 @@ export interface ProbeRound {
 }
 
 /**
- * A detector that has heard nothing yet, at `now` (ms of a monotonic clock). With a `base` the cluster is
- * known from the start, shared with every other node that is given the same value.
+ * Creates the initial state of a failure detector.
+ *
+ * @param now the time in ms on a monotonic clock
+ * @param base members that are known from the start; many simulated nodes can share one base
  */
 export function createMembership(
   config: MembershipConfig,
@@ -113,7 +122,8 @@ export function createMembership(
 ): MembershipState {
   const selfState: MemberUpdate = { ...self, status: 'alive', generation: 0, by: self.nodeId };
   const current = memberAt(base, self.nodeId);
-  // Who is in the base as it is needs no announcement: ten thousand of them at once would drown each other.
+  // A node that the base already describes correctly does not announce itself. Ten thousand simultaneous
+  // announcements would crowd each other out.
   const needsAnnouncement =
     current === undefined || current.bootId !== self.bootId || comparePrecedence(current, selfState) !== 0;
   return {
@@ -142,12 +152,12 @@ export function createMembership(
   };
 }
 
-/** What is believed of a node; undefined when nobody has spoken of it. */
+/** Returns a node's status, or undefined if the node is unknown. */
 export function statusOf(state: MembershipState, nodeId: number): MemberStatus | undefined {
   return memberAt(state.table, nodeId)?.status;
 }
 
-/** Our own entry: what we say of ourselves. */
+/** Returns this node's own entry in the member table. */
 export function selfUpdate(state: MembershipState): MemberUpdate {
   const selfState = memberAt(state.table, state.selfId);
   if (selfState === undefined)
@@ -155,16 +165,16 @@ export function selfUpdate(state: MembershipState): MemberUpdate {
   return selfState;
 }
 
-/** Whether this node has reason to mistrust its own timing (Lifeguard's score is above 0). */
+/** Returns whether this node has reason to distrust its own timing (Lifeguard's health score is above 0). */
 export function isDegraded(state: MembershipState): boolean {
   return state.healthScore > 0;
 }
 
-/** What is known of the way to another node and back. */
+/** The probe schedule of one peer in a small cluster. */
 export interface ProbeSchedule {
   readonly nodeId: number;
-  /** When it is asked next, in ms of `now`. */
+  /** When to probe the peer next, in ms on the clock of `now`. */
   readonly dueMs: number;
-  /** Whether it answered when we asked last. */
+  /** Whether the peer acked the latest probe. */
   readonly answered: boolean;
 }

@@ -1,5 +1,6 @@
-// One step of the failure detector while it is being made. Its draft is a copy nobody else holds, so its
-// fields may be set; what they hold is never changed, only replaced.
+// The working context of one step of the SWIM failure detector, and helpers that all parts of the detector
+// share. The draft is a private shallow copy of the state. A step may assign the draft's fields, but must
+// never modify the objects that the fields refer to.
 import type { MembershipEffect, MembershipMessage, MemberUpdate } from './messages';
 import { idAt, memberAt, sizeOf } from './member-table';
 import { retransmitLimit, takeRumors } from './rumors';
@@ -15,8 +16,8 @@ export interface StepContext {
 }
 
 /**
- * A copy to be changed. Field by field, which takes a tenth of the time of a spread
- * (scheduler/state/state.ts says why).
+ * Returns a mutable shallow copy of the state. Copying field by field takes a tenth of the time of an object
+ * spread.
  */
 export function createDraft(state: MembershipState): Draft {
   return {
@@ -45,24 +46,27 @@ export function createDraft(state: MembershipState): Draft {
   };
 }
 
-/** Random positions tried for one node to be found: a bound on work where almost everybody is dead. */
+/**
+ * Maximum number of positions tried when picking nodes. This bounds the work when almost all nodes are dead.
+ */
 const MAX_DRAWS = 64;
 
+/** Appends a `send` effect to the step's result. */
 export function sendMessage({ effects }: StepContext, to: number, message: MembershipMessage): void {
   effects.push({ kind: 'send', to, message });
 }
 
 /**
- * Members that count for the length of a suspicion and of a rumour: those who may be alive, ourselves
- * included.
+ * Returns the number of alive or suspect members, including this node. Suspicion timeouts and retransmit
+ * limits scale with this number.
  */
 export function liveCount({ draft }: StepContext): number {
   return draft.table.counts.alive + draft.table.counts.suspect;
 }
 
 /**
- * The rumours to put on a message to a node. Who is suspected or thought dead is told so first (Lifeguard's
- * buddy).
+ * Takes up to `count` updates for a message to the node `to`. If the recipient is suspect or dead, that
+ * update goes first, so that the recipient can refute (Lifeguard's buddy system).
  */
 export function rumorsFor(context: StepContext, to: number, count: number): readonly MemberUpdate[] {
   const { draft } = context;
@@ -70,38 +74,40 @@ export function rumorsFor(context: StepContext, to: number, count: number): read
   const urgent =
     recipientState?.status === 'suspect' || recipientState?.status === 'dead' ? recipientState : undefined;
   const retransmits = retransmitLimit(liveCount(context), draft.config);
-  // To tell a node of itself passes nothing on, and it may not hear: the others would never learn what it can object to.
+  // Sending a rumor to its own subject does not spread the rumor, and the subject may be unreachable. If such
+  // messages counted as transmissions, the rumor could expire before any third node received it.
   const uncountedNode = liveCount(context) > 2 ? to : 0;
   const taken = takeRumors(draft.rumors, urgent, { count, retransmits, uncountedNode });
   draft.rumors = taken.rumors;
   return taken.updates;
 }
 
-/** What a ping or an ack to a node carries. */
+/** Takes the updates to piggyback on a probe message to the node `to`. */
 export function piggyback(context: StepContext, to: number): readonly MemberUpdate[] {
   return rumorsFor(context, to, context.draft.config.maxPiggybackUpdates);
 }
 
-/** A number for a ping of ours. */
+/** Allocates the sequence number for a new ping. */
 export function nextSeq({ draft }: StepContext): number {
   draft.seq += 1;
   return draft.seq;
 }
 
-/** Adds to Lifeguard's score of our own health, within its bounds. */
+/**
+ * Adds `points` to Lifeguard's local health score, clamped to the range from 0 (healthy) to `maxHealthScore`.
+ */
 export function adjustHealthScore({ draft }: StepContext, points: number): void {
   draft.healthScore = Math.min(draft.config.maxHealthScore, Math.max(0, draft.healthScore + points));
 }
 
-/** Whether a node may be alive. */
 export function isAliveOrSuspect({ draft }: StepContext, nodeId: number): boolean {
   const status = memberAt(draft.table, nodeId)?.status;
   return status === 'alive' || status === 'suspect';
 }
 
 /**
- * Up to `count` different random nodes to talk to: living ones with an open stream, or where there is none
- * any.
+ * Picks up to `count` distinct random nodes that are alive or suspect. The nodes come from the peers with an
+ * open stream, or from the whole table if no such peer qualifies.
  */
 export function pickPeers(context: StepContext, count: number, except = 0): readonly number[] {
   const { peers, table } = context.draft;
@@ -121,7 +127,7 @@ function pickNodes(
   const { draft, rng } = context;
   const picked: number[] = [];
   const start = Math.floor(rng() * size);
-  // All of a few, in a random order of rotation; of many by chance.
+  // Scan a short list completely from a random starting point. Sample a long list at random.
   for (let tried = 0; tried < Math.min(size, MAX_DRAWS) && picked.length < count; tried += 1) {
     const position = size <= MAX_DRAWS ? (start + tried) % size : Math.floor(rng() * size);
     const nodeId = idAtPosition(position);

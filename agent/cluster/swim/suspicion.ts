@@ -1,18 +1,25 @@
-// How long a node stays suspected before it is declared dead: the arithmetic of memberlist's suspicion.go and
-// of Lifeguard (LHA-Suspicion).
+// Computes how long a node stays suspect before the SWIM failure detector declares the node dead. The
+// formulas are those of suspicion.go in hashicorp/memberlist and of Lifeguard's LHA-Suspicion.
 import type { MembershipConfig } from './config';
 import type { Suspicion } from './state';
 
 /**
- * Confirmations wanted in a cluster of `size`: none where too few others are left to give them (memberlist).
+ * Returns the number of confirmations that reduce the timeout to its minimum in a cluster of `size` nodes. As
+ * in memberlist, the result is 0 if the cluster has too few other nodes to confirm.
  */
 export function requiredConfirmations(size: number, config: MembershipConfig): number {
   return size - 2 < config.confirmations ? 0 : config.confirmations;
 }
 
 /**
- * How long a suspicion lasts, in ms, with `confirmed` nodes that suspect too besides the first: max(min, max
- * - ln(c + 1) / ln(k + 1) * (max - min)), with min = mult * max(1, log10 N) * T' and max a multiple of it.
+ * Returns the suspicion timeout in ms:
+ *
+ *   timeout = max(min, max - ln(c + 1) / ln(k + 1) * (max - min))
+ *   min     = max(mult * T' + grace, mult * log10(size) * T')
+ *   max     = suspicionMaxMult * min
+ *
+ * Here c is `confirmationCount`, which excludes the first node to suspect, k is the required number of
+ * confirmations, and T' is the probe interval.
  */
 export function suspicionTimeoutMs(
   confirmationCount: number,
@@ -31,7 +38,7 @@ export function suspicionTimeoutMs(
   return Math.max(minMs, maxMs - fraction * (maxMs - minMs));
 }
 
-/** A suspicion that begins now, in a cluster of `size`. */
+/** Creates a suspicion of `nodeId`, raised by the node `by`, in a cluster of `size` nodes. */
 export function newSuspicion(
   nodeId: number,
   by: number,
@@ -48,7 +55,10 @@ export function newSuspicion(
   };
 }
 
-/** When a suspect is asked a last time, in time for its answer; Infinity once it was. */
+/**
+ * Returns when to ping a suspect for the last time, early enough for an ack to arrive before the deadline.
+ * Returns Infinity if that ping has been sent.
+ */
 export function finalPingMs(
   { finalPingSent, deadAtMs }: Suspicion,
   { probeTimeoutMs }: MembershipConfig,
@@ -56,7 +66,11 @@ export function finalPingMs(
   return finalPingSent ? Infinity : deadAtMs - probeTimeoutMs;
 }
 
-/** The suspicion confirmed by one more node; undefined when that changes nothing. */
+/**
+ * Adds a confirmation from the node `by` and shortens the deadline.
+ *
+ * @returns undefined if that node has already confirmed, or if no more confirmations are needed
+ */
 export function withConfirmation(
   suspicion: Suspicion,
   by: number,

@@ -1,10 +1,12 @@
-// When the rounds of a pre-copy have done their work, and when they never will.
+// Decides when pre-copy should stop. Pre-copy sends a process tree's memory in rounds while the tree runs,
+// and each round sends the pages written since the previous round. The functions are pure; the node that runs
+// the tree calls them for migrations and checkpoints. See docs/design/memory-transfer.md.
 import { MAX_PRECOPY_MS, PRECOPY_RATIO } from './transfer-mode';
 import { formatBytes, formatMs, formatRate } from '../../../scheduler/state/format';
 
 /**
- * What one round found written since the round before it (the first: all there is), and how long before it
- * that round was.
+ * A completed pre-copy round. `bytes` is the memory written since the previous round, or all memory in the
+ * first round. `intervalMs` is the time since the previous round.
  */
 export interface Round {
   readonly bytes: number;
@@ -13,15 +15,17 @@ export interface Round {
 
 export interface RoundsInput {
   readonly bandwidthBytesPerS: number;
-  /** What is across within this time, in ms, is left to the move itself. */
+  /** Memory that can be sent within this many ms is left to the final dump. */
   readonly copyWithinMs: number;
-  /** Since the first round began. */
+  /** Time since the first round began. */
   readonly elapsedMs: number;
 }
 
 /**
- * `round`: one more. `final`: the move itself, with what is left. `give-up`: the rounds gain nothing, another
- * way is better.
+ * The next step of pre-copy:
+ * - `round`: run another round.
+ * - `final`: freeze the tree and send the remaining memory.
+ * - `give-up`: the rounds do not converge, so another transfer mode is better.
  */
 export interface NextRound {
   readonly kind: 'round' | 'final' | 'give-up';
@@ -30,12 +34,12 @@ export interface NextRound {
 
 export const MAX_ROUNDS = 6;
 /**
- * A round that leaves more than this part of what the one before it left does not shrink: each costs the
- * program a short stop.
+ * A round that is larger than this fraction of the previous round counts as not converging. Further rounds
+ * are not free, because each round stops the program briefly.
  */
 const MAX_SHRINK_RATIO = 0.75;
 
-/** What comes after these rounds. */
+/** Decides the next step, given the completed rounds in order. */
 export function decideNextRound(rounds: readonly Round[], input: RoundsInput): NextRound {
   const last = rounds.at(-1);
   if (last === undefined) return { kind: 'round', reason: 'no round has run yet' };
@@ -56,7 +60,8 @@ export function decideNextRound(rounds: readonly Round[], input: RoundsInput): N
   return { kind: 'round', reason: `${summary} (${formatMs(copyMs)} of transfer)` };
 }
 
-// Little enough is gained only when much less is left than there was.
+// Called when no further round will run. Pre-copy has paid off only if the last round is much smaller than
+// the first.
 function finishOrAbandon(rounds: readonly Round[], reason: string): NextRound {
   const [first, last] = [rounds[0], rounds.at(-1)];
   const isWorthwhile = first !== undefined && last !== undefined && last.bytes <= PRECOPY_RATIO * first.bytes;
@@ -69,7 +74,10 @@ function finishOrAbandon(rounds: readonly Round[], reason: string): NextRound {
       };
 }
 
-/** Bytes a second written anew, by the last round that can tell; undefined before the second. */
+/**
+ * Returns the rate at which the tree dirties memory, in bytes per second, measured over the last round.
+ * Undefined before the second round.
+ */
 export function dirtyRate(rounds: readonly Round[]): number | undefined {
   const last = rounds.at(-1);
   return rounds.length < 2 || last === undefined || !(last.intervalMs > 0)

@@ -1,40 +1,47 @@
-// Which way a unit moves: held until its memory is across, run at once with the memory following, or copied
-// ahead while it runs.
+// Chooses how a migration transfers a process tree's memory. The functions are pure and run on the source
+// node. See docs/design/memory-transfer.md.
+//
+// - `copy`: the tree stays frozen until all memory has arrived.
+// - `postcopy`: the tree resumes on the target immediately, and the memory follows.
+// - `precopy`: the memory is sent in rounds while the tree still runs on the source.
 import { ok, type MigrationMode, type Result, type RequestedMode } from '../../../proto';
 import { refuse } from '../../../proto/errors';
 import { formatBytes, formatMs, formatRate } from '../../../scheduler/state/format';
 
-/** What the administrator of the source says about choosing. */
+/** The source node's configuration for choosing a mode. */
 export interface ModePolicy {
-  /** What is meant when a request says `auto`. */
+  /** The mode to use when a request specifies `auto`. */
   readonly mode: RequestedMode;
   /**
-   * `never`: post-copy only when a request or `mode` says so, because meanwhile a program depends on two
-   * machines.
+   * With `never`, post-copy is used only if the request or `mode` names it. During post-copy, a program
+   * depends on two machines.
    */
   readonly postcopy: 'auto' | 'never';
-  /** With less than this a unit is rather held than sent by post-copy; in bytes. */
+  /** Minimum `lazyBytes` for post-copy to be chosen automatically. */
   readonly postcopyMinBytes: number;
-  /** What is across within this time, in ms, is not worth any other way than copying it. */
+  /** Memory that can be sent within this many ms is simply copied, because no other mode is worthwhile. */
   readonly copyWithinMs: number;
 }
 
 export interface ModeInput {
-  /** Who moves, for a refusal: `65601 (awk)`. */
+  /** The process, as named in a refusal message: `65601 (awk)`. */
   readonly subject: string;
-  /** What the request says. */
+  /** The mode that the request specifies. */
   readonly wanted: RequestedMode;
-  /** Memory that could follow later or go ahead. */
+  /** Memory that pre-copy or post-copy could transfer while the tree runs. */
   readonly lazyBytes: number;
-  /** All the rest: it goes while the unit is held, whatever the mode. */
+  /** All other memory, which is transferred during the downtime in every mode. */
   readonly eagerBytes: number;
-  /** How fast the unit writes to pages it has not written to lately; undefined: never measured. */
+  /** The rate at which the tree dirties clean pages, or undefined if never measured. */
   readonly dirtyBytesPerS: number | undefined;
-  /** What the way to the target carries. */
+  /** Estimated throughput from the source to the target. */
   readonly bandwidthBytesPerS: number;
-  /** Whether the source's kernel tells which pages were written to. */
+  /** Whether the source's kernel can track dirty pages, which pre-copy requires. */
   readonly dirtyTracking: boolean;
-  /** Why memory cannot follow on this pair of nodes, a sentence without an end; undefined: it can. */
+  /**
+   * Why post-copy is impossible between these two nodes, without a final period. Undefined if post-copy is
+   * possible.
+   */
   readonly noPostcopyReason?: string | undefined;
   readonly policy: ModePolicy;
 }
@@ -42,35 +49,43 @@ export interface ModeInput {
 export interface ModeChoice {
   readonly mode: MigrationMode;
   /**
-   * A sentence without mode and end, such as `1.0 GiB would be frozen for 2.0 s at 512 MiB/s; expected gap:
-   * copy 2.1 s, postcopy 60 ms`.
+   * Human-readable explanation of the choice, followed by the expected downtime of each possible mode. The
+   * text has no final period and does not start with the chosen mode.
    */
   readonly reason: string;
-  /** For how long the program is expected not to run, by each way that is possible here. */
+  /** Expected downtime of each mode that is possible between these nodes. */
   readonly downtimesMs: Partial<Readonly<Record<MigrationMode, number>>>;
 }
 
-/** A move without any memory stops a program about so long: CRIU's two starts, the checks, the messages. */
+/**
+ * Approximate downtime of a migration with no memory to transfer: two CRIU startups, the checks and the
+ * messages.
+ */
 export const BASE_DOWNTIME_MS = 60;
 /**
- * Pre-copy pays when a round leaves at most this part of the one before it: three rounds then leave an
- * eighth.
+ * Pre-copy pays off if each round is at most this fraction of the previous round. Three rounds then leave an
+ * eighth of the memory.
  */
 export const PRECOPY_RATIO = 0.5;
 /**
- * A unit whose memory takes longer than this to send, in ms, is not sent ahead: whoever asked for the move
- * waits for it, and the target holds the images.
+ * Time limit for pre-copy. Pre-copy is not chosen if sending the memory once would take longer, because the
+ * caller waits for the migration and the target must store the images meanwhile.
  */
 export const MAX_PRECOPY_MS = 90_000;
 const EXPECTED_ROUNDS = 4;
-/** What was sent ahead CRIU still has to put in its place while the program is held: that is why memory rather follows. */
+/**
+ * Rate at which CRIU loads pre-copied pages into the restored process. Loading counts as downtime, which is
+ * why post-copy is preferred.
+ */
 const RESTORED_BYTES_PER_S = 1 << 30;
 const NO_TRACKING_MESSAGE =
   'the kernel of the source node has no dirty page tracking (available in Linux 6.7 and later)';
 
 /**
- * The way a unit moves. Refuses only what was asked for by name and is not possible here, and says what would
- * be.
+ * Chooses the transfer mode for a migration.
+ *
+ * @returns the refusal `mode-unavailable`, which lists the alternatives, only if the request names a mode
+ *   that is impossible between these nodes
  */
 export function chooseMode(input: ModeInput): Result<ModeChoice> {
   const { wanted } = input;
@@ -79,7 +94,8 @@ export function chooseMode(input: ModeInput): Result<ModeChoice> {
   if (configured === 'auto') return ok(buildChoice(input, ...bestMode(input)));
   const configuredChoice = useRequestedMode(input, configured);
   if (configuredChoice.ok) return configuredChoice;
-  // A configuration is for all moves of a node: it must not keep those from moving that it does not suit.
+  // The configured mode applies to all of a node's migrations. If that mode is impossible for this migration,
+  // fall back instead of refusing.
   const [mode, explanation] = bestMode(input);
   return ok(
     buildChoice(
@@ -106,7 +122,7 @@ function useRequestedMode(input: ModeInput, mode: MigrationMode): Result<ModeCho
   );
 }
 
-// Why a mode is not possible at all on this pair of nodes.
+// Returns why a mode is impossible between these two nodes, or undefined if the mode is possible.
 function whyModeImpossible(input: ModeInput, mode: MigrationMode): string | undefined {
   if (mode === 'precopy' && !input.dirtyTracking) return NO_TRACKING_MESSAGE;
   return mode === 'postcopy' ? input.noPostcopyReason : undefined;
@@ -144,8 +160,8 @@ function whyNoPostcopy({ lazyBytes, noPostcopyReason, policy }: ModeInput): stri
 }
 
 /**
- * Whether sending ahead gets anywhere. Unknown counts as yes: the rounds find out, and are given up when they
- * do not shrink.
+ * Returns whether the dirty rate is low enough for the pre-copy rounds to shrink. An unknown rate counts as
+ * low enough, because the rounds measure the rate and are abandoned if they do not shrink.
  */
 export function precopyConverges({
   dirtyBytesPerS,
@@ -166,7 +182,7 @@ function buildChoice(input: ModeInput, mode: MigrationMode, explanation: string)
   return { mode, downtimesMs, reason: `${explanation}; expected downtime: ${downtimes.join(', ')}` };
 }
 
-/** For how long the program would not run, by each way that is possible. */
+/** Returns the expected downtime in ms of each mode that is possible between these nodes. */
 export function predictDowntimes(input: ModeInput): Partial<Record<MigrationMode, number>> {
   const { lazyBytes, eagerBytes, bandwidthBytesPerS } = input;
   const minMs = BASE_DOWNTIME_MS + transferMs(eagerBytes, bandwidthBytesPerS);
@@ -184,7 +200,7 @@ export function predictDowntimes(input: ModeInput): Partial<Record<MigrationMode
   };
 }
 
-// Each round leaves what was written while it was under way, and never more than there is.
+// Each round leaves the memory that was dirtied during that round, but never more than the total.
 function bytesLeftAfterRounds({ lazyBytes, dirtyBytesPerS = 0, bandwidthBytesPerS }: ModeInput): number {
   return lazyBytes * Math.min(1, dirtyBytesPerS / bandwidthBytesPerS) ** EXPECTED_ROUNDS;
 }

@@ -1,8 +1,13 @@
-// The home's record of a unit as an automaton: incarnation n on a node, a move under way or not,
-// compare-and-set to n + 1 elsewhere. This record alone decides where a unit is.
+// The rules for the home record, which the home node (where a process tree started) keeps for each migrated
+// tree. The record says "generation n runs on node x", and is the only authority on the tree's location. A
+// migration commits with a compare-and-set to generation n + 1 on the target. The functions are pure; the
+// code in agent/migration/home calls them. See docs/design/migration-protocol.md.
 import type { TreeCopy, HomeAnswer, TreeRef } from './types';
 
-/** A move of a unit: what it is before and what it will be after, if it is committed. */
+/**
+ * A planned migration. `before` identifies the tree's current generation, and `after` the generation that a
+ * commit creates.
+ */
 export interface MigrationPlan {
   readonly source: number;
   readonly target: number;
@@ -10,24 +15,31 @@ export interface MigrationPlan {
   readonly after: TreeRef;
 }
 
-// so many attempts a millisecond can be told apart; 2^53 then lasts until the year 2248
+// Number of distinct migration IDs per millisecond. With this factor, IDs stay below 2^53 until the year
+// 2248.
 const IDS_PER_MS = 1024;
 
 /**
- * Number of the next attempt to move anything from this home: higher than `last`, and higher than those of an
- * earlier agent as long as the wall clock (`wallMs`) does not go backwards. `chance`, in [0, 1), keeps them
- * apart even then.
+ * Returns the ID for this home node's next migration attempt. The ID is higher than `last`. It is also higher
+ * than the IDs of earlier agent runs, unless the wall clock (`wallMs`) has been set back. In that case
+ * `random`, a number in [0, 1), makes a collision unlikely.
  */
 export function nextMigrationId(last: number, wallMs: number, random: number): number {
   return Math.max(last + 1, Math.floor(wallMs) * IDS_PER_MS + Math.floor(random * IDS_PER_MS));
 }
 
-/** Where the home says a unit is: the last commit, and whether a move is under way. */
+/**
+ * Builds the home node's reply to `Locate`: the node and generation of the last commit (both 0 without a
+ * record), and whether a migration is in progress.
+ */
 export function locate(record: TreeCopy | undefined, isMigrating: boolean): HomeAnswer {
   return { node: record?.node ?? 0, generation: record?.generation ?? 0, migrating: isMigrating };
 }
 
-/** A move from where the record says it is; one that was never away is at `self` in incarnation 0. */
+/**
+ * Plans a migration from the location in the record. A tree without a record has never migrated, and is on
+ * the home node `self` in generation 0.
+ */
 export function planMigration(
   self: number,
   record: TreeCopy | undefined,
@@ -47,8 +59,8 @@ export function planMigration(
 }
 
 /**
- * Whether the record is still the one the move began with: otherwise somebody else has decided meanwhile, and
- * it must not be committed.
+ * Returns whether the record is unchanged since the migration was planned. If the record has changed, another
+ * decision was made in the meantime and this migration must not commit.
  */
 export function mayCommit(
   record: TreeCopy | undefined,
@@ -59,16 +71,19 @@ export function mayCommit(
 }
 
 /**
- * What becomes of the source's copy after the commit: the first one was born here and leaves deputies, of a
- * body nothing stays.
+ * Returns what happens to the source copy after the commit. The original processes on the home node become
+ * deputies, the relays that keep their PIDs. A guest (a copy from an earlier migration) is discarded.
  */
 export function sourceCleanupKind({ before }: Pick<MigrationPlan, 'before'>): 'deputies' | 'discard' {
   return before.generation === 0 ? 'deputies' : 'discard';
 }
 
 /**
- * The node that may still hold a frozen copy of the incarnation before, to be told once more by a home that
- * was started again.
+ * Returns the source of the last migration, which may still have a frozen copy of the previous generation. A
+ * restarted home agent resends `Discard` to that node.
+ *
+ * @param node the tree's current node
+ * @param visited the nodes on which the tree has run, in order
  */
 export function previousSourceNode(node: number, visited: readonly number[]): number | undefined {
   const source = visited.at(-2);

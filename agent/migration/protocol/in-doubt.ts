@@ -1,33 +1,46 @@
-// What a node does with a unit whose move it lost sight of, given what the home says: pure, and a table in
-// its test. Two rules make it safe: only the home's record decides, and who has no answer lets nothing run.
+// Decides what a node does with its copy of a process tree when the node does not know the outcome of a
+// migration, or has lost contact with the tree's home node. The node queries the home node and passes the
+// reply to these pure functions, whose unit tests list the cases as a table.
+//
+// Two rules ensure that at most one copy runs: only the home node's record decides, and a node without a
+// reply never starts a copy. See docs/design/migration-protocol.md.
 import type { TreeCopy, HomeAnswer } from './types';
 
 export type FrozenVerdict = 'wait' | 'thaw' | 'end';
 export type PausedVerdict = 'wait' | 'resume' | 'abort';
-/** `wait`: it goes on running, or standing still, as it does. */
+/**
+ * The action for a guest. `wait` leaves the guest running or suspended as it is. Both `end-` verdicts kill
+ * the guest, because the home node no longer lists the guest or has been silent too long.
+ */
 export type GuestVerdict = 'wait' | 'run' | 'suspend' | 'end-unknown' | 'end-silent';
 
 /**
- * A node that was silent for so long is taken for gone for good, with all that could wait for the program, or
- * with the program. A busy one, a stopped agent, a cable that is out for the night are not.
+ * After this much silence, a node counts as permanently gone: a home node together with every process that
+ * could be waiting for the program, or a remote node together with the program. The timeout is long, so that
+ * an overloaded node, a stopped agent or a cable unplugged overnight does not count.
  */
 export const PERMANENT_FAILURE_MS = 24 * 3_600_000;
 
 /**
- * The source's copy, frozen and dumped. `answer` undefined: the home could not be asked.
- * A unit that was never away has no record at its home: that reads as incarnation 0, which is then its own.
+ * Decides what the source does with a frozen, dumped copy. A tree that has never migrated has no home record.
+ * The home node then reports generation 0, which matches the copy's own generation.
+ *
+ * @param answer the home node's reply, or undefined if the home node is unreachable
  */
 export function decideFrozen(copy: TreeCopy, answer: HomeAnswer | undefined): FrozenVerdict {
   if (answer === undefined || answer.migrating) return 'wait';
-  // committed elsewhere, or the home has forgotten it
+  // The migration has committed, or the home node no longer has a record of the tree.
   if (answer.generation !== copy.generation) return 'end';
   return copy.generation === 0 || answer.node === copy.node ? 'thaw' : 'end';
 }
 
 /**
- * The target's copy, arriving or restored and held; `silentMs` is how long its home could not be asked. One
- * that is not held cannot be what the home has committed to: that one ran already and is gone. One that is may
- * be the only copy.
+ * Decides what the target does with a copy that is still arriving, or is restored and paused. A paused copy
+ * may be the only copy, so it outlasts a much longer silence. A copy that is not paused cannot be the
+ * committed copy, even if the record matches: the committed copy has already run and is gone.
+ *
+ * @param answer the home node's reply, or undefined if the home node is unreachable
+ * @param silentMs how long the home node has been unreachable
  */
 export function decidePaused(
   copy: TreeCopy & { readonly isPaused: boolean },
@@ -40,15 +53,22 @@ export function decidePaused(
       ? 'abort'
       : 'wait';
   if (answer.node === copy.node && answer.generation === copy.generation)
-    return copy.isPaused ? 'resume' : 'abort'; // committed: a later move begins only when this one runs
+    // The migration has committed. `migrating` is irrelevant, because a later migration starts only after
+    // this copy runs.
+    return copy.isPaused ? 'resume' : 'abort';
   return answer.migrating ? 'wait' : 'abort';
 }
 
 /**
- * A body that nobody has joined to its home for `aloneMs`, or that stands still. Its home may have given it up
- * after `homeLostMs`, and begun it anew: from then on it runs only by its home's word. One that is frozen for a
- * move is `judgeFrozen`'s, which knows that others may still need its memory; only the end of its home ends it
- * here. One that is being saved nobody needs but the home that has asked for that.
+ * Decides what a remote node does with a guest (a migrated tree) that is suspended, or has had no relay
+ * connection from its home node for `detachedMs`. After `homeTimeoutMs`, the home node may have declared the
+ * guest lost and restarted the program, so the guest is suspended until the home node confirms it.
+ *
+ * A guest that is frozen for a migration is left to `decideFrozen`, because the target may still need the
+ * guest's memory. This function kills such a guest only if the home node is permanently gone. A guest that is
+ * frozen for a checkpoint has no such protection, because only the home node needs the checkpoint.
+ *
+ * @param answer the home node's reply, or undefined if the home node is unreachable
  */
 export function decideGuest(
   copy: TreeCopy & { readonly isFrozen: boolean; readonly isCheckpointing?: boolean },
@@ -66,9 +86,12 @@ export function decideGuest(
 }
 
 /**
- * Whether the home gives up a host whose agent has not answered for `silentMs`, with the programs there. They
- * run on without an agent, so one that is stopped or busy is waited for while its machine still takes
- * connections, which it did last `unseenMs` ago.
+ * Returns whether the home node should declare a remote node dead, together with the guests on that node.
+ * Guests keep running without an agent, so the home node waits for a stopped or overloaded agent as long as
+ * the machine still accepts connections, up to `PERMANENT_FAILURE_MS`.
+ *
+ * @param silentMs how long the remote agent has not replied
+ * @param unreachableMs how long the remote machine has not accepted a connection
  */
 export function isRemoteNodeDead(silentMs: number, unreachableMs: number, remoteTimeoutMs: number): boolean {
   return (
@@ -78,8 +101,8 @@ export function isRemoteNodeDead(silentMs: number, unreachableMs: number, remote
 }
 
 /**
- * Whether the memory that is left of `copy` here is of use to nobody: the program is not where, and what,
- * needed it any more.
+ * Returns whether the source can release the memory that it retains for post-copy. The memory is obsolete
+ * once the home record no longer names the target and the generation that the migration created.
  */
 export function isRetainedMemoryObsolete(
   copy: { readonly target: number; readonly generation: number },

@@ -1,30 +1,44 @@
-// The lease by which a program that is begun again elsewhere never runs twice (Gray and Cheriton, Leases, 1989). Pure.
+// Timing of the lease that keeps a job from running twice when the job's home node restarts it from a
+// checkpoint (Gray and Cheriton, "Leases", 1989). A job on a remote node may run only while the home node
+// keeps renewing the lease. The functions are pure and run on the home node. See
+// docs/design/fault-tolerance.md.
 
 /**
- * In ms. The host, native/shim/lease.c, asks the home every `askMs` whether its program may go on, and has it stand still
- * `hostMs` after the last question that was answered; the home begins it again at the earliest `homeMs` after its last
- * answer. No clocks are compared, only how fast they go, and an answer that was long under way counts from its question.
+ * The lease durations, in ms. On the remote node, native/shim/lease.c requests a renewal every
+ * `renewIntervalMs`, and freezes the job `remoteExpiryMs` after sending the last request that was granted.
+ * The home node restarts the job no earlier than `homeExpiryMs` after its last grant.
+ *
+ * Only the rates of the two clocks matter; their readings are never compared. A delayed grant is safe,
+ * because the remote node counts from the time of the request.
  */
 export const LEASE = {
   renewIntervalMs: 5_000,
   remoteExpiryMs: 20_000,
-  /** More by what clocks drift apart in that time (10 ms) and by how long a busy host takes to freeze a program. */
+  /**
+   * Exceeds `remoteExpiryMs` to allow for clock drift over that period (10 ms) and for the time that a busy
+   * node needs to freeze a program.
+   */
   homeExpiryMs: 26_000,
 } as const;
 
-/** What the home knows of a host that has a lease. Times in ms, of its own clock. */
+/**
+ * The home node's information about a remote node that holds a lease. Times are in ms on the home node's
+ * clock.
+ */
 export interface LeaseView {
-  /** Its last answer to the host. */
+  /** When the home node last granted a renewal. */
   readonly leaseRenewedMs: number;
-  /** For so long the host's agent has not answered. */
+  /** How long the remote agent has not replied. */
   readonly silentMs: number;
-  /** For so long its machine has taken no connection. */
+  /** How long the remote machine has not accepted a connection. */
   readonly unreachableMs: number;
 }
 
 /**
- * In how many ms the home may begin the program again, if nothing is heard until then. One whose agent alone is silent
- * has stopped sooner, but is waited for: what it has done since it was saved would be lost.
+ * Returns the time in ms until the home node may restart the job, assuming that the silence continues. The
+ * lease must have expired in every case. If only the agent is silent and the machine is reachable, the home
+ * node also waits for `remoteTimeoutMs`. The job is frozen by then, but a restart would lose all work since
+ * the last checkpoint.
  */
 export function msUntilRestart(
   { leaseRenewedMs, silentMs, unreachableMs }: LeaseView,
@@ -38,7 +52,7 @@ export function msUntilRestart(
   );
 }
 
-/** Whether it may do so now. */
+/** Returns whether the home node may restart the job now. */
 export function mayRestart(view: LeaseView, nowMs: number, remoteTimeoutMs: number): boolean {
   return msUntilRestart(view, nowMs, remoteTimeoutMs) < 0;
 }

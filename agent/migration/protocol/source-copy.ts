@@ -1,20 +1,28 @@
-// Which words about its frozen copy the source listens to: those of the attempt that froze it, and only while
-// it waits. Asking when nobody says anything is doubt.ts.
+// Decides which requests a migration's source node accepts for a process tree: `Dump`, `Thaw` and `Discard`.
+// Messages can be delayed or duplicated, so a thaw must belong to the attempt that froze the tree, and both
+// outcomes are accepted only while the tree awaits a decision. The functions are pure. in-doubt.ts covers the
+// case in which no decision arrives.
 import type { TreeRef } from './types';
 
-/** A copy that is frozen here. */
+/** A copy of a process tree that is frozen on this node. */
 export interface FrozenRef extends TreeRef {
-  /** Frozen where it was born: it becomes deputies. Otherwise a body, of which nothing stays. */
+  /**
+   * True for the original processes on the home node, which become deputies (relays) after the commit. False
+   * for a guest from an earlier migration, which is discarded.
+   */
   readonly isOriginal: boolean;
   /**
-   * It is dumped and sent, and somebody must decide. Otherwise it is being dumped, thawed or ended right now.
+   * True if the tree has been dumped and sent, and awaits the home node's decision. False while the tree is
+   * being dumped, thawed or terminated.
    */
   readonly isInDoubt: boolean;
 }
 
 /**
- * Whether a unit may be frozen for a move: the incarnation that is asked for is what runs here (`running`; 0:
- * born here), and nothing of it is frozen.
+ * Decides whether a tree may be frozen and dumped. The requested generation must be running on this node, and
+ * no copy of the tree may be frozen already.
+ *
+ * @param running the generation that runs on this node; 0 for a tree that has never migrated
  */
 export function decideDump(
   running: number | undefined,
@@ -26,8 +34,9 @@ export function decideDump(
 }
 
 /**
- * Before the commit: the unit goes on here. A word about another attempt is not heard, nor one that comes
- * while it is being dumped: then it asks later.
+ * Returns whether to accept `Thaw`, which rolls back an uncommitted migration. A request from another attempt
+ * is ignored. A request that arrives during the dump is also ignored, and the source later queries the home
+ * node instead.
  */
 export function acceptsThaw(frozen: FrozenRef | undefined, requested: TreeRef): boolean {
   return (
@@ -38,8 +47,8 @@ export function acceptsThaw(frozen: FrozenRef | undefined, requested: TreeRef): 
 }
 
 /**
- * After the commit: what is left of this incarnation of a body ends. Nobody says so before, whichever attempt
- * was committed.
+ * Returns whether to accept `Discard`, which kills a frozen guest of this generation. The migration ID is not
+ * checked, because the home node sends `Discard` only after some attempt has committed.
  */
 export function acceptsDiscard(frozen: FrozenRef | undefined, generation: number): boolean {
   return frozen?.isInDoubt === true && !frozen.isOriginal && frozen.generation === generation;

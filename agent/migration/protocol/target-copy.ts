@@ -1,16 +1,20 @@
-// Which words about a unit on its way here the target listens to, and what it makes of them. Asking when
-// nobody says anything is doubt.ts.
+// Decides which requests a migration's target node accepts for an incoming process tree, given that messages
+// can be delayed or duplicated. The functions are pure; the code in agent/migration/target calls them.
+// in-doubt.ts covers the case in which no decision arrives. See docs/design/migration-protocol.md.
 import type { TreeRef } from './types';
 
-/** A unit on its way here, from Prepare until it runs or is given up. */
+/** An incoming tree, from `Prepare` until the tree resumes or the migration is aborted. */
 export interface PendingRef extends TreeRef {
-  /** It is complete, on record, and what holds it lives. */
+  /**
+   * The tree is fully restored and recorded on disk, and the shim (its parent, which keeps it paused) is
+   * alive.
+   */
   readonly isPaused: boolean;
-  /** It is being taken back. */
+  /** The migration is being rolled back. */
   readonly isRolledBack: boolean;
 }
 
-/** Whether what is said of `asked` is meant for this unit. */
+/** Returns whether a request refers to the pending tree. A `migrationId` of 0 matches any attempt. */
 export function matchesPending(pending: PendingRef | undefined, requested: TreeRef): boolean {
   return (
     pending !== undefined &&
@@ -21,9 +25,11 @@ export function matchesPending(pending: PendingRef | undefined, requested: TreeR
 }
 
 /**
- * A move hither is announced while `earlier` is on its way: `replace` when its home has begun anew, so that
- * the earlier one was not committed; `stale` when the announcement is the older one, held up by the network:
- * the other may be committed already.
+ * Decides how to handle `Prepare`, given any `earlier` incoming migration of the same tree.
+ *
+ * @returns `take` if there is no earlier migration; `replace` if the request is newer, which means that the
+ *   home node started over without committing `earlier`; `stale` if the request is older and was delayed in
+ *   the network, in which case `earlier` may already be committed
  */
 export function decidePrepare(
   earlier: TreeRef | undefined,
@@ -36,8 +42,11 @@ export function decidePrepare(
 }
 
 /**
- * After the commit: whether a held body is to run now. Asked again for one that runs already (`running`: its
- * incarnation), it does.
+ * Decides how to handle `Resume`, which the home node sends after the commit. The request is idempotent.
+ *
+ * @param running the generation of the tree that runs on this node, if any
+ * @returns `runs` if the requested generation is already running, `resume` if that generation is paused and
+ *   should start, and `not-paused` otherwise
  */
 export function decideResume(
   running: number | undefined,
@@ -49,9 +58,13 @@ export function decideResume(
 }
 
 /**
- * The home joins its relay to an incarnation, which it does only after the commit: as good as Go. `frozen`:
- * it may have asked before it froze the unit, so that says nothing about the move. `gone`: there is no such
- * body here, for good.
+ * Decides how to handle a relay connection, which carries a guest's streams and signals from the home node.
+ * The home node connects to a generation only after committing it, so the connection also counts as `Resume`.
+ *
+ * @param frozen the generation of the tree that is frozen on this node, if any
+ * @returns `join` to accept the connection; `frozen` if that generation is frozen here, in which case the
+ *   connection may predate the freeze and says nothing about the migration's outcome; `gone` if the guest is
+ *   permanently absent from this node
  */
 export function decideJoin(
   frozen: number | undefined,

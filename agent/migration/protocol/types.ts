@@ -1,24 +1,25 @@
-// Types that all parts of a hand-off share.
+// Types shared by the home, source and target sides of the migration protocol. A generation counts the
+// committed migrations of a process tree. See docs/design/migration-protocol.md.
 
-/** A unit in one incarnation, and the attempt to move it that is spoken of. */
+/** Identifies one generation of a process tree, and the migration attempt that a message belongs to. */
 export interface TreeRef {
   readonly pid: number;
   readonly generation: number;
-  /** Number of the attempt; later ones of the same home are higher. 0: whichever. */
+  /** ID of the attempt. Later attempts by the same home node have higher IDs. 0 matches any attempt. */
   readonly migrationId: number;
 }
 
-/** One incarnation of a unit on one node. */
+/** One generation of a process tree on one node. */
 export interface TreeCopy {
   readonly node: number;
   readonly generation: number;
 }
 
 /**
- * What the home says of a unit, as in `Location`: the node and incarnation of the last commit (0: it knows no
- * such unit).
+ * The home node's reply to `Locate` (the `Location` message): the node and generation of the last commit.
+ * Both are 0 if the home node has no record of the tree.
  */
 export interface HomeAnswer extends TreeCopy {
-  /** A move is under way and not decided. */
+  /** True while a migration is in progress and undecided. */
   readonly migrating: boolean;
 }

@@ -1,4 +1,9 @@
-/* How long files were to which programs of the room append, when each of these was saved. */
+/*
+ * Undo log for appends, in the homefs file server on the home node. At each checkpoint of a remote process
+ * tree, the agent sets a savepoint (see savepoints.h). This module records each file's length before the
+ * first append after a savepoint, so that a rollback can truncate the file. Otherwise a tree that restarts
+ * from the checkpoint would append the same data twice.
+ */
 #include "homefs/home/append-log.h"
 
 #include "homefs/home/content-log.h"
@@ -22,19 +27,24 @@ struct length_record {
 static const struct length_record UNKNOWN_LENGTH;
 
 struct appended_file {
-    uint64_t dev, ino; /* 0: none */
+    uint64_t dev, ino; /* ino 0: the slot is free */
     uint32_t node;
-    uint32_t tree_pid;              /* who has appended last */
-    uint64_t end;                   /* of what was appended last */
-    struct timespec last_mtime;     /* by that */
-    uint64_t interleaved_savepoint; /* the last mark since which others wrote in between */
-    uint64_t count; /* of lengths, the last ones of which are kept: before the first append since a mark */
+    uint32_t tree_pid;              /* the process tree that appended last */
+    uint64_t end;                   /* file offset at which the last append ended */
+    struct timespec last_mtime;     /* mtime after the last append */
+    /* The latest savepoint after which another writer's data was interleaved with the appends. */
+    uint64_t interleaved_savepoint;
+    /*
+     * Number of lengths ever recorded. `lengths` is a ring buffer of the most recent records, each taken
+     * before the first append after a savepoint.
+     */
+    uint64_t count;
     struct length_record lengths[MAX_LENGTHS];
 };
 
 static struct {
     struct appended_file files[MAX_FILES];
-} *append_log; /* shared */
+} *append_log; /* shared memory; outlives a killed worker process */
 static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
 
 void init_append_log(void) {
@@ -51,7 +61,7 @@ static void release_file(struct appended_file *file) {
     file->ino = 0;
 }
 
-/* Its place, or that of another one, which is forgotten. */
+/* Returns the file's slot, or else a free slot, or else another file's slot, which the caller evicts. */
 static struct appended_file *find_file(uint64_t dev, uint64_t ino) {
     struct appended_file *found = NULL;
     for (unsigned i = 0; i < PROBE_SLOTS; i++) {
@@ -77,7 +87,7 @@ void log_append(uint32_t tree_pid, int fd, const struct stat *before, size_t siz
         if (file->ino != 0) mark_incomplete(file->tree_pid, last_length(file)->savepoint);
         release_file(file);
         *file = (struct appended_file){.dev = dev, .node = id};
-        if (pin_node(id) >= 0) file->ino = ino; /* held, so that it is found again */
+        if (pin_node(id) >= 0) file->ino = ino; /* pinned, so that a rollback can find the file */
     }
     const struct length_record *last = last_length(file);
     bool is_new_writer = file->count > 0 && file->tree_pid != tree_pid;
@@ -103,7 +113,10 @@ void forget_appends(uint32_t tree_pid, const struct stat *removed) {
     pthread_mutex_unlock(&state_lock);
 }
 
-/* How long it was then; NULL: nothing came since, UNKNOWN: too much was saved since. */
+/*
+ * Returns the file's length at `savepoint`. Returns NULL if nothing was appended since, and &UNKNOWN_LENGTH
+ * if records of later savepoints may have overwritten the record.
+ */
 static const struct length_record *length_at(const struct appended_file *file, uint64_t savepoint) {
     uint64_t first = file->count > MAX_LENGTHS ? file->count - MAX_LENGTHS : 0;
     for (uint64_t i = first; i < file->count; i++)
@@ -112,7 +125,10 @@ static const struct length_record *length_at(const struct appended_file *file, u
     return NULL;
 }
 
-/* Returns whether it has that length. */
+/*
+ * Truncates the file to the recorded length, unless another writer has appended behind the tree's data.
+ * Returns true if the file is now no longer than the target.
+ */
 static bool truncate_file(struct appended_file *file, struct length_record target) {
     struct stat now;
     char name[NAME_MAX + 1];
@@ -122,15 +138,19 @@ static bool truncate_file(struct appended_file *file, struct length_record targe
     identify_node(file->node, &dev, &ino);
     int writer = dev == file->dev && ino == file->ino ? reopen(node, O_WRONLY | O_CLOEXEC) : -1;
     unpin_node(file->node);
-    /* Not if others have put another one in its place. */
+    /* Fail if a process outside the sandbox has deleted or replaced the file. */
     bool is_present =
         writer >= 0 && fstat(writer, &now) == 0 && (now.st_nlink > 0 || name_of_node(file->node, name) == 0);
-    bool longer = is_present && (uint64_t)now.st_size > target.size; /* else another server has cut it */
+    /* A file that is short enough has already been truncated by another sandbox's file server. */
+    bool longer = is_present && (uint64_t)now.st_size > target.size;
     bool done =
         is_present &&
         (!longer || ((uint64_t)now.st_size == file->end && ftruncate(writer, (off_t)target.size) == 0));
     if (done && longer) {
-        /* Whoever looks whether others have changed it goes by its time, also where it was before. */
+        /*
+         * Restore the mtime too. File servers detect changes by other writers from the mtime, including the
+         * server of the sandbox in which the tree ran earlier.
+         */
         bool is_own_mtime = is_same_time(&now.st_mtim, &file->last_mtime);
         futimens(writer,
                  (struct timespec[]){{.tv_nsec = UTIME_OMIT}, is_own_mtime ? target.modified : now.st_mtim});

@@ -1,20 +1,27 @@
-/* How long files were to which programs of the room append, when each of these was saved. Begun again from
- * there they append the same once more. */
+/*
+ * Undo log for appends, in the homefs file server on the home node. Records the length that each file had at
+ * a savepoint, which marks a checkpoint of a remote process tree (see savepoints.h). A rollback truncates the
+ * files, because a tree that restarts from the checkpoint appends the same data again.
+ */
 #pragma once
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/stat.h>
 
+/* Allocates the log in shared memory. Call before supervise_worker(). */
 void init_append_log(void);
 
-/* A program has appended so much to this open file, which was like that before. */
+/* Records that a tree has appended `size` bytes to the open `file`, whose previous status was `before`. */
 void log_append(uint32_t tree_pid, int file, const struct stat *before, size_t size);
 
-/* The program has removed its last name, and it is not kept. */
+/*
+ * Drops a file's records. Call when the tree has removed the file's last name and the name log does not
+ * retain the file.
+ */
 void forget_appends(uint32_t tree_pid, const struct stat *file);
 
-/* In each worker. */
+/* Pins the logged files again. Call at the start of each worker process. */
 void recover_append_log(void);
 
-/* CUT: gives the files their lengths back where nobody else wrote behind. */
+/* Truncates the files of the trees that are being rolled back, unless another writer has appended since. */
 void roll_back_appends(void);

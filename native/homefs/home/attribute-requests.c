@@ -1,4 +1,8 @@
-/* Requests about what files are: attributes, rights, extended attributes. */
+/*
+ * FUSE handlers for file metadata: attributes, access checks, symbolic links, statfs and extended attributes.
+ * Part of the homefs file server, which runs on the home node with the user's credentials. See requests.h for
+ * the handlers' calling convention.
+ */
 #include "homefs/home/content-log.h"
 #include "homefs/home/entries.h"
 #include "homefs/home/handles.h"
@@ -48,7 +52,7 @@ static struct timespec time_to_set(uint32_t valid, uint32_t given, uint32_t now,
     return (struct timespec){(time_t)s, (valid & now) != 0 ? UTIME_NOW : (long)ns};
 }
 
-/* Returns as a system call does. */
+/* Applies a FUSE_SETATTR request. Returns 0, or -1 with errno. */
 static int change_attributes(const struct fuse_setattr_in *in, uint32_t tree_pid, int fd) {
     uid_t uid = (in->valid & FATTR_UID) != 0 ? in->uid : (uid_t)-1;
     gid_t gid = (in->valid & FATTR_GID) != 0 ? in->gid : (gid_t)-1;
@@ -113,7 +117,7 @@ int do_statfs(struct request *request) {
 }
 
 int do_setxattr(struct request *request) {
-    /* The short form, for the long one is not asked for. */
+    /* The request has the short, compatible layout, because do_init() does not ask for FUSE_SETXATTR_EXT. */
     const struct fuse_setxattr_in *in = (const void *)request->argument;
     const char *value = request->name + strlen(request->name) + 1;
     if (value > request->argument + request->size ||
@@ -126,7 +130,7 @@ int do_setxattr(struct request *request) {
     return request->is_in_doubt && result == -EEXIST ? 0 : result;
 }
 
-/* FUSE_GETXATTR and FUSE_LISTXATTR; with size 0 they ask how long it is. */
+/* Handles FUSE_GETXATTR and FUSE_LISTXATTR. A request with size 0 asks only for the length of the result. */
 int do_getxattr(struct request *request) {
     const struct fuse_getxattr_in *in = (const void *)request->argument;
     size_t capacity = in->size < XATTR_SIZE_MAX ? in->size : XATTR_SIZE_MAX;

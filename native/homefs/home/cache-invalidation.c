@@ -1,4 +1,9 @@
-/* What others change at home, told to the other kernel, which believes all else for long. */
+/*
+ * Cache invalidation, in the homefs file server on the home node. The remote node's kernel caches names,
+ * attributes and data for an hour. This module watches the home's directories with fanotify and sends a FUSE
+ * invalidation when any process other than this server changes a file. Invalidations are numbered and kept in
+ * a replay buffer, so that a reconnection loses none.
+ */
 #include "homefs/home/cache-invalidation.h"
 
 #include "homefs/home/content-log.h"
@@ -17,13 +22,16 @@
 #include <unistd.h>
 
 enum {
-    HANDLE_BYTES = 48, /* as of Linux 6.18 the longest are those of btrfs, 40 */
+    HANDLE_BYTES = 48, /* as of Linux 6.18, btrfs has the longest file handles: 40 bytes */
     BUCKETS = 1 << 16,
-    /* As many may be under way when a connection breaks. */
+    /* Size of the replay buffer. This many invalidations may be in transit when a connection breaks. */
     MAX_INVALIDATIONS = 1 << 14,
     MAX_NEGATIVE_ENTRIES = 1 << 16,
     MAX_RECENT = 256,
-    /* Linux 6.5: a handle that need not lead back to the file, which overlays have too. */
+    /*
+     * AT_HANDLE_FID (Linux 6.5): requests a handle that identifies a file but need not be able to open the
+     * file. Overlay file systems support such handles too.
+     */
     HANDLE_FID = 0x200,
 };
 
@@ -32,23 +40,27 @@ static const uint64_t WATCHED_EVENTS = FAN_CREATE | FAN_DELETE | FAN_MOVED_FROM 
 static const uint64_t NAME_EVENTS = FAN_CREATE | FAN_DELETE | FAN_MOVED_FROM | FAN_MOVED_TO;
 
 struct watch {
-    bool is_active; /* of what changes there */
+    bool is_active; /* fanotify reports changes to this inode */
     uint32_t next, length;
     unsigned char handle[HANDLE_BYTES];
 };
 
-/* A name that was looked for and not found. */
+/* A name whose lookup failed, and whose absence the remote kernel has cached. */
 struct negative_entry {
     uint32_t directory;
-    char name[60]; /* longer ones are looked for each time */
+    char name[60]; /* the absence of a longer name is not cached */
 };
 
 struct invalidation_state {
     uint64_t count, invalidation_count;
-    uint32_t recent[MAX_RECENT]; /* what has changed, by the count; 0: nobody knows what */
+    /*
+     * Ring buffer of the FUSE node IDs that changed last, indexed by `count`. 0 means that anything may have
+     * changed.
+     */
+    uint32_t recent[MAX_RECENT];
     uint32_t next_negative_entry;
     struct negative_entry negative_entries[MAX_NEGATIVE_ENTRIES];
-    struct watch watches[MAX_NODES]; /* by the number of the directory */
+    struct watch watches[MAX_NODES]; /* indexed by FUSE node ID */
 };
 
 struct invalidation {
@@ -62,12 +74,12 @@ struct invalidation {
     };
 };
 
-static struct invalidation_state *state; /* shared */
-static int fanotify_fd;                  /* of fanotify */
+static struct invalidation_state *state; /* shared memory; outlives a killed worker process */
+static int fanotify_fd;
 static uint32_t buckets[BUCKETS];
 static pthread_mutex_t watch_lock = PTHREAD_MUTEX_INITIALIZER, invalidation_lock = PTHREAD_MUTEX_INITIALIZER;
-static struct invalidation replay_buffer[MAX_INVALIDATIONS]; /* by their number */
-static uint64_t oldest_invalidation;                         /* that is there */
+static struct invalidation replay_buffer[MAX_INVALIDATIONS]; /* indexed by sequence number */
+static uint64_t oldest_invalidation;                         /* lowest sequence number in replay_buffer */
 
 bool init_invalidation(void) {
     state = allocate_shared(sizeof *state, false);
@@ -149,7 +161,7 @@ bool has_changed(uint64_t since, uint32_t id) {
     return false;
 }
 
-/* Several threads may find that all has changed. */
+/* Needs a lock although only one thread reads events, because other threads call invalidate_all(). */
 static void record_change(uint32_t id) {
     static pthread_mutex_t count_lock = PTHREAD_MUTEX_INITIALIZER;
     pthread_mutex_lock(&count_lock);
@@ -163,7 +175,10 @@ int fanotify_descriptor(void) {
     return fanotify_fd;
 }
 
-/* Notices are sent in the order of their numbers, and kept until others take their place. */
+/*
+ * Numbers an invalidation, stores a copy in the replay buffer, and sends the invalidation. The lock keeps the
+ * messages in sequence order.
+ */
 static void send_invalidation(struct invalidation *invalidation, int code, size_t size) {
     invalidation->head =
         (struct fuse_out_header){.len = (uint32_t)(sizeof invalidation->head + size), .error = code};
@@ -181,7 +196,10 @@ static void invalidate_inode(uint32_t id, bool data) {
     send_invalidation(&invalidation, FUSE_NOTIFY_INVAL_INODE, sizeof invalidation.inode);
 }
 
-/* The name is only asked for again: what is mounted on it there, or has it as working directory, stays. */
+/*
+ * Uses FUSE_EXPIRE_ONLY, so that the remote kernel revalidates the name instead of dropping the dentry.
+ * Mounts on that name and working directories therefore stay intact.
+ */
 static void invalidate_entry(uint32_t directory, const char *name) {
     size_t length = strnlen(name, NAME_MAX);
     struct invalidation invalidation = {
@@ -190,8 +208,11 @@ static void invalidate_entry(uint32_t directory, const char *name) {
     send_invalidation(&invalidation, FUSE_NOTIFY_INVAL_ENTRY, sizeof invalidation.entry + length + 1);
 }
 
-/* By the name as well, where the kernel waits until whoever looks for it has what he was told: what is said
- * of a file that it does not know yet is lost. */
+/*
+ * Invalidates both a file's name and its inode. The kernel ignores an invalidation for an inode that it does
+ * not know yet, as during a lookup in progress. Invalidating the name first closes this race, because the
+ * kernel waits for the lookup to finish.
+ */
 static void invalidate_file(uint32_t id, bool data) {
     char name[NAME_MAX + 1];
     uint32_t directory = name_of_node(id, name);
@@ -227,8 +248,9 @@ static void invalidate_child(uint32_t directory, const char *name, uint64_t even
         invalidate_inode(directory, false);
         return;
     }
-    invalidate_entry(directory, name);                                      /* as above */
-    if ((event_mask & NAME_EVENTS) != 0) invalidate_inode(directory, true); /* its listing */
+    /* The name goes before the inode; see invalidate_file(). */
+    invalidate_entry(directory, name);
+    if ((event_mask & NAME_EVENTS) != 0) invalidate_inode(directory, true); /* the cached listing */
     int fd = pin_node(directory);
     if (fd < 0) return;
     bool found = fstatat(fd, name, &file, AT_SYMLINK_NOFOLLOW) == 0;
@@ -257,9 +279,9 @@ static void handle_event(const struct fanotify_event_metadata *event, pid_t self
         log_foreign_change(NO_TREE, NULL);
         invalidate_all();
     }
-    /* What the programs of the room do themselves their kernel knows. */
+    /* The remote kernel already knows about changes that this server made on its behalf. */
     if (event->pid == self) return;
-    /* The directory with the name in it, and the file: either may be watched. */
+    /* An event identifies both the parent directory, with the name, and the file. Either may be watched. */
     for (; at + sizeof *info < end; at += info->hdr.len) {
         info = (const void *)at;
         const struct file_handle *handle = (const void *)info->handle;
@@ -274,7 +296,7 @@ static void handle_event(const struct fanotify_event_metadata *event, pid_t self
     }
 }
 
-/* Events are as long as their names, and so lie anywhere. */
+/* Events have variable length and may be misaligned in the buffer, so each event is copied first. */
 static void handle_events(const char *at, const char *end, pid_t self) {
     _Alignas(8) char copy[1024];
     struct fanotify_event_metadata *event = (void *)copy;
@@ -301,11 +323,16 @@ void start_invalidation(bool is_restart) {
         if (state->watches[id].is_active) index_watch(id);
     if (!state->watches[FUSE_ROOT_ID].is_active) {
         int root = pin_node(FUSE_ROOT_ID);
-        fanotify_mark(fanotify_fd, FAN_MARK_FLUSH, 0, AT_FDCWD, NULL); /* those of an earlier session */
+        /* Remove any marks from before a reset_worker(), which cleared the table of watches. */
+        fanotify_mark(fanotify_fd, FAN_MARK_FLUSH, 0, AT_FDCWD, NULL);
         watch_node(FUSE_ROOT_ID, root);
         unpin_node(FUSE_ROOT_ID);
     }
-    state->invalidation_count += is_restart; /* one that nobody has heard */
+    /*
+     * A killed worker may have lost events. Skipping a sequence number makes a replay impossible, so the next
+     * connection invalidates everything.
+     */
+    state->invalidation_count += is_restart;
     oldest_invalidation = state->invalidation_count + 1;
     if (pthread_create(&thread, NULL, read_events, NULL) != 0) die(EXIT_REFUSED, "cannot create a thread");
 }

@@ -1,4 +1,8 @@
-/* What others change at home, told to the other kernel, which believes all else for long. */
+/*
+ * Cache invalidation, in the homefs file server on the home node. The remote node's kernel caches names,
+ * attributes and data for an hour. This module watches files with fanotify and sends FUSE invalidations when
+ * other processes change them. Every `id` and `directory` is a FUSE node ID (see inodes.h).
+ */
 #pragma once
 #include "homefs/protocol.h"
 #include "homefs/tls-link.h"
@@ -6,35 +10,55 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* As root, before the keeper. False with errno: this kernel cannot watch directories. */
+/*
+ * Creates the fanotify group. Call as root, before supervise_worker(). Returns false with errno if this
+ * kernel cannot watch directories.
+ */
 bool init_invalidation(void);
 
-/* In each worker; `again`: one was killed before, and with it what it had heard. */
+/*
+ * Starts the event thread; call in each worker process. `is_restart` means that the previous worker was
+ * killed, and that the events it had read are lost.
+ */
 void start_invalidation(bool is_restart);
 
-/* Watches what is in a directory, or one file by whatever name; `fd` is open with O_PATH. */
+/* Watches a directory's entries, or a single file under any of its names. `fd` is an O_PATH descriptor. */
 void watch_node(uint32_t id, int fd);
 
-/* Under the lock of the nodes, before one is forgotten. */
+/* Stops watching an inode that is about to be freed. The caller holds the inode table's lock. */
 void unwatch_node(uint32_t id, int fd);
 
-/* Whether names and attributes in this directory, or those of this file, may be believed for long. */
+/*
+ * Whether changes to this file, or within this directory, are reported. If so, long cache timeouts are safe.
+ */
 bool is_watched(uint32_t id);
 
-/* Grows with every change, before the notice of it is sent. */
+/* Returns a counter that increases with every change, before the change's invalidation is sent. */
 uint64_t current_change_count(void);
 
-/* Whether this file, or something in this directory, may have changed since there were so many. */
+/*
+ * Whether this file, or an entry of this directory, may have changed since current_change_count() returned
+ * `since`.
+ */
 bool has_changed(uint64_t since, uint32_t id);
 
-/* Too much has changed, or nobody knows what: nothing is believed any more. */
+/*
+ * Invalidates everything that the remote kernel has cached. Used when there are too many changes, or when the
+ * changes are unknown.
+ */
 void invalidate_all(void);
 
-/* Whether it may be believed for long that there is nothing of that name. */
+/*
+ * Remembers that `name` does not exist in `directory`. Returns true if the remote kernel may cache the
+ * negative entry with a long timeout.
+ */
 bool track_negative_entry(uint32_t directory, const char *name);
 
-/* Answers the hello of a new connection, which is used from then on, and tells what was not heard over the
- * last one. False: it is broken. */
+/*
+ * Replies to the hello of a new connection, makes the connection current, and replays the invalidations that
+ * the remote end missed. Invalidates everything if a replay is impossible. Returns false if the connection is
+ * broken.
+ */
 bool resume_session(struct tls_link *connection, struct hello *hello);
 
 int fanotify_descriptor(void);

@@ -1,4 +1,12 @@
-/* What was in files that programs of the room have written over since each was saved. */
+/*
+ * Undo log for file contents, in the homefs file server on the home node. At each checkpoint of a remote
+ * process tree, the agent sets a savepoint (see savepoints.h). Before the tree first overwrites a block after
+ * a savepoint, this module copies the block to a temporary file, so that a rollback can restore the contents
+ * that the checkpoint expects.
+ *
+ * A "foreign" change is a change by any process outside the tree. A rollback would destroy foreign changes,
+ * so a tree's contents are not rolled back if one of the files has any.
+ */
 #include "homefs/home/content-log.h"
 
 #include "homefs/home/cache-invalidation.h"
@@ -16,33 +24,37 @@
 
 enum { BLOCK_BYTES = 1 << 16, MAX_CHANGES = 4096, BUCKETS = 4096 };
 
-static const uint32_t ANY_TREE = UINT32_MAX; /* program */
+static const uint32_t ANY_TREE = UINT32_MAX; /* wildcard for a tree PID */
 static const uint64_t WHOLE_FILE = UINT64_MAX, MAX_TRUNCATED_BYTES = 1 << 26;
 
 struct change {
-    uint64_t dev, ino; /* 0: none */
+    uint64_t dev, ino; /* ino 0: the record is free */
     uint64_t savepoint;
-    uint64_t offset; /* of the block; WHOLE: of the file as a whole, noted before its blocks */
+    /*
+     * Offset of the saved block. WHOLE_FILE marks the record of the file's size and mtime, which precedes the
+     * records of the file's blocks.
+     */
+    uint64_t offset;
     uint64_t size;
     struct timespec modified;
     struct timespec
-        last_mtime;           /* by the program, for the last time: of the last one of the file as a whole */
-    uint32_t active_requests; /* requests of the room that are changing it */
+        last_mtime;           /* mtime after the tree's last change; in the latest WHOLE_FILE record */
+    uint32_t active_requests; /* FUSE requests that are changing the file right now */
     uint64_t
-        foreign_change_ms; /* when somebody else has changed it, for the first time since; 0: nobody has */
+        foreign_change_ms; /* Unix time of the first foreign change since this record; 0: none */
     uint32_t node, tree_pid;
-    bool is_pinned;      /* the node, so that the file is found again */
-    uint32_t next;       /* in its bucket: 1 + its index */
-    bool skips_rollback; /* nothing of it is put back: it is new, or is made anew each time */
+    bool is_pinned;      /* the inode is pinned, so that a rollback can find the file */
+    uint32_t next;       /* next record in the hash bucket, as index + 1 */
+    bool skips_rollback; /* not restored, because the file is new or is rewritten from scratch each time */
 };
 
-/* The last ones, each of which has a block in the store. */
+/* Ring buffer of the most recent records. Each slot owns one block of `store_fd`. */
 static struct {
     uint64_t count;
     struct change records[MAX_CHANGES];
-} *content_log; /* shared */
+} *content_log; /* shared memory; outlives a killed worker process */
 static uint32_t buckets[BUCKETS];
-static int store_fd = -1; /* a file without a name */
+static int store_fd = -1; /* unnamed temporary file that holds the saved blocks */
 static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
 
 void init_content_log(void) {
@@ -66,7 +78,7 @@ static void index_change(struct change *change) {
 }
 
 void recover_content_log(void) {
-    /* A killed worker may have written half of the next one. */
+    /* A killed worker may have left the next record half written. */
     struct change *next = &content_log->records[content_log->count % MAX_CHANGES];
     if (next->ino != 0) mark_unrecoverable(next->tree_pid, next->savepoint);
     next->ino = 0;
@@ -86,7 +98,7 @@ static bool is_change_of(const struct change *change, const struct stat *file) {
     return change->ino == file->st_ino && change->dev == file->st_dev;
 }
 
-/* The last of this program, file and place. */
+/* Returns the most recent record for this tree, file and offset, or NULL. */
 static struct change *find_change(uint32_t tree_pid, const struct stat *file, uint64_t offset) {
     for (uint32_t at = *bucket_of(file->st_ino, offset); at != 0; at = content_log->records[at - 1].next) {
         struct change *change = &content_log->records[at - 1];
@@ -107,16 +119,22 @@ bool is_same_time(const struct timespec *left, const struct timespec *right) {
     return left->tv_sec == right->tv_sec && left->tv_nsec == right->tv_nsec;
 }
 
-/* What somebody writes would be lost with what another program has written. The one before that has been told
- * when that wrote. */
+/*
+ * Records that `tree_pid` changes a file that another tree changed last. Rolling back the other tree would
+ * destroy this change. Only the latest record needs the flag, because earlier trees were flagged when their
+ * successors wrote.
+ */
 static void log_foreign_change_locked(uint32_t tree_pid, const struct stat *file) {
     struct change *latest = find_change(ANY_TREE, file, WHOLE_FILE);
     if (latest != NULL && latest->tree_pid != tree_pid && latest->foreign_change_ms == 0)
         latest->foreign_change_ms = wall_clock_ms();
 }
 
-/* The last one of this file if it is of the program that changes it now: what others have done by way of
- * mappings nobody tells. */
+/*
+ * Registers the start of a change. Returns the file's latest WHOLE_FILE record if the record belongs to this
+ * tree, and otherwise NULL. Also compares the mtime, because fanotify does not report foreign writes through
+ * a memory mapping.
+ */
 static struct change *begin_file_change(uint32_t tree_pid, const struct stat *file) {
     log_foreign_change_locked(tree_pid, file);
     struct change *latest = find_change(ANY_TREE, file, WHOLE_FILE);
@@ -170,7 +188,7 @@ static bool store_block(const struct change *file_change, int reader, uint64_t o
     return true;
 }
 
-/* As it was before its first change since the last mark. */
+/* Builds the WHOLE_FILE record, which describes a file before its first change after the latest savepoint. */
 static struct change make_file_change(uint32_t id, uint32_t tree_pid, const struct stat *file,
                                       bool skips_rollback) {
     return (struct change){.dev = file->st_dev,
@@ -186,8 +204,10 @@ static struct change make_file_change(uint32_t id, uint32_t tree_pid, const stru
                            .skips_rollback = skips_rollback};
 }
 
-/* Returns the file as it was at its first change since the last mark, which this may be; NULL: that need not
- * be known, or cannot. */
+/*
+ * Returns the file's WHOLE_FILE record for the latest savepoint, and creates the record if this is the first
+ * change. Returns NULL if the change need not or cannot be logged.
+ */
 static const struct change *log_file_state(uint32_t tree_pid, const struct stat *file, uint64_t from,
                                            uint64_t to) {
     uint32_t id = find_node(file);
@@ -196,7 +216,7 @@ static const struct change *log_file_state(uint32_t tree_pid, const struct stat 
     uint64_t size = (uint64_t)file->st_size;
     bool is_monitored = store_fd >= 0 && file->st_nlink <= 1 && is_watched(parent_of_node(id));
     bool truncates = to == END_OF_FILE;
-    /* What others have put in a new file is theirs, as in any other. */
+    /* Data that other processes have written to a new file needs the same protection as in any other file. */
     bool has_foreign_change =
         existing != NULL && existing->skips_rollback && existing->foreign_change_ms != 0 && from < size;
     if (existing != NULL && existing->savepoint == latest_savepoint() && !has_foreign_change) return existing;
@@ -216,7 +236,7 @@ static void log_overwrite_locked(uint32_t tree_pid, int file, uint64_t from, uin
     struct stat now;
     const struct change *existing = fstat(file, &now) == 0 ? log_file_state(tree_pid, &now, from, to) : NULL;
     if (existing == NULL || existing->skips_rollback) return;
-    const struct change file_change = *existing; /* its place may be taken */
+    const struct change file_change = *existing; /* copied, because store_block() may reuse the slot */
     uint64_t end = to < file_change.size ? to : file_change.size;
     int reader = from < end ? reopen(file, O_RDONLY) : -1;
     for (uint64_t at = from - from % BLOCK_BYTES; from < end && at < end && is_undo_logged(tree_pid);
@@ -230,7 +250,10 @@ static void log_overwrite_locked(uint32_t tree_pid, int file, uint64_t from, uin
 }
 
 void log_overwrite(uint32_t tree_pid, int file, uint64_t from, uint64_t to) {
-    /* A host can ask for what it may not: whoever only reads has nothing put back. */
+    /*
+     * An untrusted remote node can request a write through a read-only handle. Log nothing in that case, so
+     * that a rollback never writes to a file that the node may only read.
+     */
     if (latest_savepoint() == 0 || (fcntl(file, F_GETFL) & (O_PATH | O_ACCMODE)) == O_RDONLY) return;
     pthread_mutex_lock(&state_lock);
     log_overwrite_locked(tree_pid, file, from, to);
@@ -272,11 +295,11 @@ void forget_contents(uint32_t tree_pid, const struct stat *file) {
     for (struct change *at = content_log->records; existing && at < content_log->records + MAX_CHANGES;
          at++) {
         if (!is_change_of(at, file)) continue;
-        /* Another one would not find what it has written over. */
+        /* Another tree that overwrote this file can no longer get the old contents back. */
         if (at->tree_pid != tree_pid && !at->skips_rollback) mark_unrecoverable(at->tree_pid, at->savepoint);
         drop_change(at);
     }
-    /* Files that come and go, as the journals of a database do, push nothing out. */
+    /* Reclaim trailing free slots, so that short-lived files such as database journals evict no records. */
     while (content_log->count > 0 && content_log->records[(content_log->count - 1) % MAX_CHANGES].ino == 0)
         content_log->count--;
     pthread_mutex_unlock(&state_lock);
@@ -290,7 +313,7 @@ void log_foreign_change(uint32_t tree_pid, const struct stat *file) {
     pthread_mutex_unlock(&state_lock);
 }
 
-/* Until put_node(); below 0: it is not there any more. */
+/* Returns an O_PATH descriptor that is valid until unpin_node(), or -errno if the file is gone. */
 static int pin_changed_file(const struct change *change) {
     uint64_t dev, ino;
     int fd = pin_node(change->node);
@@ -301,8 +324,10 @@ static int pin_changed_file(const struct change *change) {
     return -ESTALE;
 }
 
-/* Another program has died in the middle of a change of this database, or is in it: SQLite would play that
- * journal into what is put back. */
+/*
+ * Whether the file is an SQLite database with a rollback journal from another process, which is in a
+ * transaction or died in one. SQLite would apply that journal to the restored contents.
+ */
 static bool has_foreign_journal(uint32_t tree_pid, int directory, const char *name) {
     char journal_name[NAME_MAX + sizeof "-journal"];
     struct stat found;
@@ -313,7 +338,11 @@ static bool has_foreign_journal(uint32_t tree_pid, int directory, const char *na
     return latest == NULL || latest->tree_pid != tree_pid;
 }
 
-/* Unless the room has removed it. Whoever has moved it may have changed it where nobody tells of that. */
+/*
+ * Whether the file still has the name known to this server, and has no foreign SQLite journal. A file that
+ * the sandbox itself removed also passes. A file that another process moved may have been changed in an
+ * unwatched directory.
+ */
 static bool is_in_place(const struct change *change, const struct stat *file) {
     struct stat found;
     char name[NAME_MAX + 1];
@@ -327,7 +356,10 @@ static bool is_in_place(const struct change *change, const struct stat *file) {
     return same;
 }
 
-/* As the program has left it: what the servers of the next ones have put back has its time again. */
+/*
+ * Whether the file is as the tree left it at `departed_ms`. Later writes by the tree from other sandboxes do
+ * not matter, because their file servers restore the mtime when they roll those writes back.
+ */
 static bool is_unmodified_by_others(const struct change *change, const struct stat *now,
                                     uint64_t departed_ms) {
     return (change->foreign_change_ms == 0 || change->foreign_change_ms >= departed_ms) &&
@@ -381,7 +413,7 @@ static bool roll_back_change(const struct change *change) {
     bool done = writer >= 0;
     if (done && change->offset == WHOLE_FILE) {
         done = ftruncate(writer, (off_t)change->size) == 0;
-        futimens(writer, times); /* if it is the user's own */
+        futimens(writer, times); /* succeeds only if the user owns the file */
     } else if (done) {
         ssize_t size = (ssize_t)change->size;
         done = pread(store_fd, block, change->size, store_offset(change)) == size &&

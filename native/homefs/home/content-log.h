@@ -1,6 +1,11 @@
-/* What was in files that programs of the room have written over since each was saved: begun again from there
- * they must find it as it was. Only where this node is told when others change the file, whose work would be
- * lost. */
+/*
+ * Undo log for file contents, in the homefs file server on the home node. Keeps the blocks that a remote
+ * process tree has overwritten since a savepoint (see savepoints.h), because a tree that restarts from the
+ * matching checkpoint must find the old contents.
+ *
+ * A "foreign" change is a change by any process outside the tree. A rollback would destroy foreign changes,
+ * so only files in which fanotify can detect such changes are logged.
+ */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
@@ -8,46 +13,70 @@
 
 enum { END_OF_FILE = INT64_MAX };
 
-/* With the rights of the user, whose disk it takes. */
+/*
+ * Creates the log and its block store in /var/tmp. Call with the user's credentials, so that the disk space
+ * is charged to the user.
+ */
 void init_content_log(void);
 
-/* In each worker. */
+/* Rebuilds the index and pins the logged files. Call at the start of each worker process. */
 void recover_content_log(void);
 
 int content_store_descriptor(void);
 
-/* A program is about to change this open file from one place to another, or to cut it off there (TO_THE_END).
- * Which file that is its descriptor says, never the host. */
+/*
+ * Call before a tree overwrites the bytes [from, to) of an open file, or truncates the file at `from` (`to`
+ * is END_OF_FILE). The file is identified by its descriptor, never by data from the remote node.
+ */
 void log_overwrite(uint32_t tree_pid, int file, uint64_t from, uint64_t to);
 
-/* It has made this one. */
+/* Records that a tree has created a file, so that the file has no old contents to save. */
 void log_new_file(uint32_t tree_pid, const struct stat *file);
 
-/* After each of these: it has changed this file. What is found there otherwise others have done. */
+/*
+ * Call after every change announced by log_overwrite() or log_growth(). Records the new mtime; any other
+ * mtime found later indicates a foreign change.
+ */
 void finish_file_change(uint32_t tree_pid, int file);
 
-/* It is about to append, or to set its time. False: how long the file was is for others to know (appended.h).
+/*
+ * Call before a tree appends to a file or sets the file's mtime. Returns false if this log does not track the
+ * file's length, in which case the append log must (append-log.h).
  */
 bool log_growth(uint32_t tree_pid, int file);
 
 bool is_same_time(const struct timespec *left, const struct timespec *right);
 
-/* The program has removed its last name, and it is not kept. */
+/*
+ * Drops a file's records. Call when the tree has removed the file's last name and the name log does not
+ * retain the file.
+ */
 void forget_contents(uint32_t tree_pid, const struct stat *file);
 
-/* Somebody has changed this file or its name (NO_PROGRAM: not in the room): that is the work of others to all
- * programs but this one. NULL: any file, perhaps. */
+/*
+ * Records a change to a file or its name, which is foreign to every tree except `tree_pid`. Pass NO_TREE for
+ * a process outside the sandbox, and a NULL `file` if any file may have changed.
+ */
 void log_foreign_change(uint32_t tree_pid, const struct stat *file);
 
-/* Whether nobody else has changed this file since the program has made it. */
+/*
+ * Whether the log has a record of this tree for the file, and no foreign change has followed. See
+ * roll_back_contents() for `departed_ms`.
+ */
 bool is_changed_only_by(uint32_t tree_pid, const struct stat *file, uint64_t departed_ms);
 
-/* Whether somebody else has changed it since the program has made it or written over it. */
+/* Whether a foreign change has followed since the tree created or overwrote the file. */
 bool has_foreign_changes(uint32_t tree_pid, const struct stat *file, uint64_t departed_ms);
 
-/* This file has its place, and is as it was. */
+/*
+ * Transfers the latest WHOLE_FILE record of a removed `file` to the identical `copy` that has replaced the
+ * file.
+ */
 void log_replacement(const struct stat *file, const struct stat *copy);
 
-/* CUT, before all else is undone. `until_ms`: when the programs have left this room (Unix time): what others
- * have changed later is for the servers of the next ones to know. */
+/*
+ * Restores the overwritten blocks of the trees that are being rolled back. Call before the rollback of
+ * appends and names. `departed_ms` is the Unix time at which the trees left this sandbox; later changes are
+ * the concern of the file servers of their next sandboxes.
+ */
 void roll_back_contents(uint64_t departed_ms);

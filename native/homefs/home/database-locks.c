@@ -1,7 +1,14 @@
-/* Databases whose programs share memory, LMDB's and SQLite's with journal_mode=wal. The latter as its
- * os_unix.c locks them: whoever has one open has a lock for reading on a byte of NAME-shm, and who opens it
- * gets one on a byte of the database for a moment. The room locks both for writing, and its programs, which
- * do share memory, arbitrate these bytes elsewhere. */
+/*
+ * Locking for SQLite databases in WAL mode and for LMDB databases, in the homefs file server on the home
+ * node. The processes that use such a database share memory through a mapped file, which FUSE cannot keep
+ * coherent across nodes. A sandbox (one user's processes on one remote node) must therefore use the database
+ * exclusively or not at all.
+ *
+ * SQLite's locking is defined in its os_unix.c. Every process with an open database holds a read lock on the
+ * DMS byte of NAME-shm, and a process that opens the database briefly locks the PENDING byte of the database
+ * file. This server write-locks both bytes for the whole sandbox. The sandbox's processes do share memory,
+ * and lock against each other in a shadow range (SHADOW_OFFSET).
+ */
 #include "homefs/home/database-locks.h"
 
 #include "homefs/home/hidden-paths.h"
@@ -16,10 +23,13 @@
 #include <string.h>
 #include <unistd.h>
 
-/* UNIX_SHM_BASE and PENDING_BYTE there. */
+/* UNIX_SHM_BASE and PENDING_BYTE in SQLite's source. */
 enum { SHM_LOCK_BASE = 120, PENDING_BYTE = 0x40000000 };
 static const char SHM_SUFFIX[] = "-shm";
-/* A program that has left home lets go there when it has begun here. */
+/*
+ * How long to wait for the original of a migrated process to release its locks at home, which happens once
+ * the process has resumed in the sandbox.
+ */
 static const long long HANDOVER_TIMEOUT_US = 5000000;
 
 static bool lock_byte(int fd, short type, off_t at) {
@@ -27,7 +37,7 @@ static bool lock_byte(int fd, short type, off_t at) {
     return fcntl(fd, F_OFD_SETLK, &range) == 0;
 }
 
-/* Where the name of a database's memory ends but for "-shm"; NULL: it is none. */
+/* Returns a pointer to the "-shm" suffix of `name`, or NULL if the name has no such suffix. */
 static char *find_shm_suffix(char *name) {
     size_t length = strlen(name), suffix = sizeof SHM_SUFFIX - 1;
     return length > suffix && strcmp(name + length - suffix, SHM_SUFFIX) == 0 ? name + length - suffix : NULL;
@@ -42,7 +52,7 @@ static bool is_shm_lock(uint64_t node, const struct flock *range) {
            (name_of_node((uint32_t)node, name) != 0 && find_shm_suffix(name) != NULL);
 }
 
-/* -1: there is no such file, or it cannot be opened so. */
+/* Opens a regular file. Returns -1 if the file is missing, is hidden, or cannot be opened with `flags`. */
 static int open_in(uint32_t directory, const char *name, int flags) {
     struct stat file;
     uint64_t dev, ino;
@@ -58,7 +68,10 @@ static int open_in(uint32_t directory, const char *name, int flags) {
     return fd;
 }
 
-/* Locks by which the room has had this file elsewhere come with the program. */
+/*
+ * Adds a sandbox-wide lock owner, which takes over `fd`. If the process brought its previous sandbox's lock
+ * on this file, the owner uses the descriptor of that lock instead.
+ */
 static struct owner *add_sandbox_owner(uint32_t pid, enum owner_kind kind, int fd) {
     struct stat file;
     if (fd < 0 || fstat(fd, &file) != 0) return NULL;
@@ -67,7 +80,7 @@ static struct owner *add_sandbox_owner(uint32_t pid, enum owner_kind kind, int f
     return add_owner(&(struct owner){.node = find_node(&file), .kind = kind}, copy >= 0 ? copy : fd);
 }
 
-/* From then on nobody at home has it open, or opens it. */
+/* Tries to write-lock both bytes. After success, no process at home has the database open or can open it. */
 static bool lock_exclusively(struct owner *shm) {
     const struct owner *database = find_sandbox_owner(shm->database, OWNER_SQLITE_DATABASE);
     shm->is_exclusive = (database == NULL || lock_byte(database->fd, F_WRLCK, PENDING_BYTE)) &&
@@ -82,7 +95,10 @@ static void drop_database(struct owner *shm) {
     if (database != NULL) drop_owner(database);
 }
 
-/* What a program has frozen at home holds still belongs to it: `arrives`. */
+/*
+ * Locks a SQLite database for the sandbox; returns NULL on failure. If `is_restoring`, a read lock is enough
+ * for now, because the frozen original of the process still holds its own lock at home.
+ */
 static struct owner *acquire_database(uint64_t node, uint32_t pid, bool is_restoring) {
     char name[NAME_MAX + 1];
     uint32_t directory = name_of_node((uint32_t)node, name);
@@ -105,14 +121,17 @@ static int prepare_shm_lock(uint64_t node, uint32_t pid, bool has_locks, bool is
     struct owner *shm = find_sandbox_owner(node, OWNER_SQLITE_SHM);
     if (shm == NULL) shm = acquire_database(node, pid, is_restoring);
     if (shm == NULL) return -EAGAIN;
-    /* Who should have gone with it has stayed, if he asks for more. */
+    /* A lock holder that requests more locks has not migrated away after all. */
     if (has_locks && shm->is_migrating) shm->is_migrating = shm->is_exclusive = false;
     if (is_restoring || (!shm->is_migrating && (shm->is_exclusive || lock_exclusively(shm)))) return 0;
     if (shm->wait_started_us == 0) shm->wait_started_us = now_us();
     return now_us() - shm->wait_started_us < HANDOVER_TIMEOUT_US ? RETRY_LATER : -EAGAIN;
 }
 
-/* One without a journal of that kind has no such memory. */
+/*
+ * Whether a process outside this sandbox has the database open in WAL mode. A database in another journal
+ * mode has no -shm file.
+ */
 static bool is_used_at_home(uint64_t node) {
     struct flock range = {.l_type = F_WRLCK, .l_whence = SEEK_SET, .l_start = SQLITE_DMS_OFFSET, .l_len = 1};
     char name[NAME_MAX + sizeof SHM_SUFFIX];
@@ -123,8 +142,11 @@ static bool is_used_at_home(uint64_t node) {
     return used;
 }
 
-/* LMDB's programs share memory through a file as well, and whoever has an environment open has a lock for
- * reading on its first byte (mdb_env_setup_locks); a process that reads, one on the byte of its number. */
+/*
+ * Whether this is one of LMDB's locks on its lock file, which is also its shared memory. Every process with
+ * an open environment read-locks the first byte (mdb_env_setup_locks), and a process with a reader also locks
+ * the byte whose offset is its PID.
+ */
 static bool is_lmdb_lock(uint64_t node, const struct flock *range, uint32_t pid) {
     static const char LMDB_LOCK_NAME[] = "lock.mdb", LMDB_LOCK_SUFFIX[] = "-lock";
     char name[NAME_MAX + 1];
@@ -138,14 +160,18 @@ static bool is_lmdb_lock(uint64_t node, const struct flock *range, uint32_t pid)
            (strcmp(name, LMDB_LOCK_NAME) == 0 || strcmp(name + length - suffix, LMDB_LOCK_SUFFIX) == 0);
 }
 
-/* Whose number this is, if he has locks on the file. */
+/* Returns `number` if a process with that PID holds locks on the file, and otherwise 0. */
 static uint32_t find_lock_holder(uint64_t node, off_t number) {
     for (const struct owner *at = NULL; (at = next_owner((struct owner *)(uintptr_t)at)) != NULL;)
         if (at->kind == OWNER_PROCESS && at->node == node && (off_t)at->pid == number) return at->pid;
     return 0;
 }
 
-/* It tries for writing first, and then would wait for as long as others have it open. */
+/*
+ * Locks an LMDB environment for the sandbox, and shifts `range` into the shadow range. LMDB first tries a
+ * write lock and then falls back to a blocking read lock. The fallback gets EDEADLK, because it would
+ * otherwise wait for as long as other processes have the database open.
+ */
 static int prepare_lmdb_lock(uint64_t node, uint32_t pid, struct flock *range) {
     char name[NAME_MAX + 1];
     struct owner *environment = find_sandbox_owner(node, OWNER_LMDB);
@@ -153,7 +179,7 @@ static int prepare_lmdb_lock(uint64_t node, uint32_t pid, struct flock *range) {
         uint32_t directory = name_of_node((uint32_t)node, name);
         environment =
             add_sandbox_owner(pid, OWNER_LMDB, directory != 0 ? open_in(directory, name, O_RDWR) : -1);
-        if (environment == NULL) return 0; /* who may not write there harms nobody */
+        if (environment == NULL) return 0; /* a process without write access can do no harm */
         if (environment->node != node || !lock_byte(environment->fd, F_WRLCK, 0)) {
             drop_owner(environment);
             return range->l_type == F_WRLCK ? -EAGAIN : -EDEADLK;
@@ -192,7 +218,10 @@ bool prepare_database_query(uint64_t node, struct flock *range) {
     return is_shm && !is_acquired;
 }
 
-/* Whose numbers are locked for reading is the file's to know. */
+/*
+ * Copies the readers' PID locks from the shadow range to the real bytes, through the open file that goes
+ * home, so that LMDB at home sees which readers are alive.
+ */
 void return_lmdb_to_home(struct owner *environment) {
     environment->is_returned_home = true;
     for (struct owner *at = NULL; (at = next_owner(at)) != NULL;) {
@@ -212,7 +241,7 @@ void release_database(uint64_t node) {
         if (at->kind == OWNER_PROCESS && at->node == node) return;
     if (shm != NULL) drop_database(shm);
     if (environment == NULL) return;
-    /* The home's own program has the same open file. */
+    /* The process at home shares this open file, so closing would keep the write lock. Downgrade instead. */
     if (environment->is_returned_home) lock_byte(environment->fd, F_RDLCK, 0);
     drop_owner(environment);
 }

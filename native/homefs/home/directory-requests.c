@@ -1,4 +1,7 @@
-/* Requests that list directories, with or without the attributes of what is in them. */
+/*
+ * FUSE handler for directory listings, with or without the entries' attributes. Part of the homefs file
+ * server, which runs on the home node with the user's credentials. See requests.h for the calling convention.
+ */
 #include "homefs/home/entries.h"
 #include "homefs/home/handles.h"
 #include "homefs/home/inodes.h"
@@ -38,7 +41,7 @@ static void add_attributes(const struct listing *listing, struct fuse_entry_out 
     if (entry.nodeid != 0) *out = entry;
 }
 
-/* False: it does not fit. */
+/* Appends one entry to the listing. Returns false if the entry does not fit. */
 static bool add_name(struct listing *listing, const struct linux_dirent64 *from) {
     size_t length = strlen(from->d_name);
     size_t prefix_bytes = listing->with_attributes ? offsetof(struct fuse_direntplus, dirent) : 0;
@@ -57,7 +60,10 @@ static bool add_name(struct listing *listing, const struct linux_dirent64 *from)
     return true;
 }
 
-/* Several may read on in one open directory, each where he is. */
+/*
+ * Serializes lseek and getdents on a handle. Several processes may list one open directory concurrently, each
+ * at its own offset.
+ */
 static pthread_mutex_t *lock_for(uint64_t handle) {
     static pthread_mutex_t locks[LISTING_LOCKS] = {[0 ... LISTING_LOCKS - 1] = PTHREAD_MUTEX_INITIALIZER};
     return &locks[handle % LISTING_LOCKS];
@@ -67,7 +73,7 @@ static int list_directory(struct request *request, int directory) {
     static __thread _Alignas(8) char names[1 << 15];
     const struct fuse_read_in *in = (const void *)request->argument;
     struct stat file;
-    /* What is hidden there goes by the node. */
+    /* Hidden names are checked against the request's node ID, so the handle must be that same directory. */
     if (fstat(directory, &file) != 0 || find_node(&file) != request->in.nodeid) return -EBADF;
     char *body = request->reply->body;
     struct listing listing = {.request = request,
@@ -76,7 +82,7 @@ static int list_directory(struct request *request, int directory) {
                               .directory = directory,
                               .with_attributes = request->in.opcode == FUSE_READDIRPLUS,
                               .dev = file.st_dev};
-    /* About as many as fit: those are not read twice. */
+    /* Read about as many entries as fit in the reply, so that few entries have to be read twice. */
     size_t wanted = (size_t)(listing.end - body) / (listing.with_attributes ? 5 : 1);
     wanted = wanted < 1024 ? 1024 : wanted > sizeof names ? sizeof names : wanted;
     pthread_mutex_lock(lock_for(in->fh));
@@ -93,10 +99,10 @@ static int list_directory(struct request *request, int directory) {
     return length < 0 && listing.at == body ? -errno : (int)(listing.at - body);
 }
 
-/* FUSE_READDIR and FUSE_READDIRPLUS. */
+/* Handles FUSE_READDIR and FUSE_READDIRPLUS. */
 int do_readdir(struct request *request) {
     const struct fuse_read_in *in = (const void *)request->argument;
-    int node = pin_node(request->in.nodeid); /* it may be forgotten meanwhile */
+    int node = pin_node(request->in.nodeid); /* a FUSE_FORGET may arrive during the listing */
     if (node < 0) return node;
     int directory = pin_handle(in->fh);
     int result = directory < 0 ? directory : list_directory(request, directory);

@@ -1,4 +1,8 @@
-/* Names and attributes of files as the kernel of the host wants them, with how long it may believe them. */
+/*
+ * Builds FUSE entries and attributes in the homefs file server on the home node, and decides how long the
+ * remote node's kernel may cache them. The timeout depends on whether fanotify watches the file (see
+ * cache-invalidation.h).
+ */
 #include "homefs/home/entries.h"
 
 #include "homefs/home/cache-invalidation.h"
@@ -13,10 +17,13 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-/* It is told of what changes. */
+/* For watched files, whose changes are announced by invalidations. */
 static const uint64_t LONG_TTL_S = 3600;
-/* A file with other names may be changed by one in a directory that nobody watches. And a directory may lie
- * in one that its user cannot watch, as he may go through it and not read it: homes often do. */
+/*
+ * For two cases in which changes can go unnoticed. A file with several hard links may be changed through an
+ * unwatched directory. A directory may have a parent that the user can search but not read, and therefore
+ * cannot watch, as is common for home directories.
+ */
 static const uint64_t SHORT_TTL_S = 1;
 
 uint64_t exported_inode_number(uint64_t dev, uint64_t ino, uint32_t type) {
@@ -46,7 +53,10 @@ static void fill_attributes(struct fuse_attr *attributes, const struct stat *fil
     };
 }
 
-/* Attributes of a directory change with what is in it, those of a file are told with its directory. */
+/*
+ * Returns the cache timeout for a file's attributes. A directory's attributes change with its contents, so
+ * the directory itself must be watched. Changes to other files are reported through the parent's watch.
+ */
 static uint64_t attr_ttl_s(const struct stat *file, uint32_t id, uint32_t directory) {
     if (S_ISDIR(file->st_mode))
         return is_watched(id) && (id == FUSE_ROOT_ID || is_watched(directory)) ? LONG_TTL_S : SHORT_TTL_S;
@@ -61,8 +71,11 @@ static int check_file(int fd, struct stat *file, uint32_t directory, const char 
     return is_hidden(dev, ino, name, file->st_dev) || !may_look_up(directory, name, file) ? -EACCES : 0;
 }
 
-/* Directories are watched, and files with other names by themselves, as soon as that can be: a directory may
- * have been closed to its user before, or a file have had one name. `file`: as it is from then on. */
+/*
+ * Watches directories and files with several hard links. Called repeatedly, because a directory may have
+ * become readable, or a file may have gained a link. Refreshes `file` after adding a watch, so that no change
+ * is missed in between.
+ */
 static void ensure_watched(uint32_t id, struct stat *file) {
     bool wanted = (S_ISDIR(file->st_mode) || file->st_nlink > 1) && !is_watched(id);
     int fd = wanted ? pin_node(id) : -1;
@@ -81,7 +94,7 @@ int make_entry(struct fuse_entry_out *entry, int fd, uint32_t directory, const c
         close(fd);
         return error;
     }
-    /* Most files have no extended attributes, and ls asks for those of each. */
+    /* Most files have no extended attributes, and ls queries every file. Flagging this saves round trips. */
     bool has_no_xattrs = !S_ISLNK(file.st_mode) && listxattr(proc_path(fd), &unused, 0) == 0;
     uint32_t id = add_node(fd, &file, directory, name);
     if (id == 0) return -ENFILE;

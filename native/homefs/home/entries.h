@@ -1,19 +1,31 @@
-/* Names and attributes of files as the kernel of the host wants them, with how long it may believe them. */
+/*
+ * Builds FUSE entries and attributes in the homefs file server on the home node, including the timeouts for
+ * which the remote node's kernel may cache them. Every `id` and `directory` is a FUSE node ID.
+ */
 #pragma once
 #include <linux/fuse.h>
 #include <stdint.h>
 #include <sys/stat.h>
 
-/* The entry of a file that was found; takes over the O_PATH descriptor `fd`. Returns 0 or an error, below 0.
+/*
+ * Fills in the entry for a file found as `name` in `directory`. Takes over the O_PATH descriptor `fd`.
+ * Returns 0 or -errno.
  */
 int make_entry(struct fuse_entry_out *entry, int fd, uint32_t directory, const char *name);
 
-/* The entry of that name in a directory, open as `fd`; node 0 if there is none. Returns 0 or an error. */
+/*
+ * Looks up `name` in the directory that is open as `fd`. If the name does not exist, the result is a negative
+ * entry with node ID 0. Returns 0 or -errno.
+ */
 int find_entry(struct fuse_entry_out *entry, int fd, uint32_t directory, const char *name);
 
-/* Of a node that is open as `fd`. Returns 0 or an error. */
+/* Fills in the attributes of the inode `id`, which is open as `fd`. Returns 0 or -errno. */
 int make_attributes(struct fuse_attr_out *out, int fd, uint32_t id);
 
-/* The number of a file there: its own, for programs remember it over a move, but for directories of other
- * file systems, since all are one there, and a directory below itself would be a loop. */
+/*
+ * Returns the inode number that remote processes see. This is normally the real number, because processes
+ * remember inode numbers across a migration. Directories outside the home's root file system get the device
+ * number mixed in: all file systems appear as one FUSE mount, where a directory with its ancestor's number
+ * would look like a loop.
+ */
 uint64_t exported_inode_number(uint64_t dev, uint64_t ino, uint32_t type);

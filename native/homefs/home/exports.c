@@ -1,4 +1,8 @@
-/* Which files are lent, by their numbers: a name can be led elsewhere. */
+/*
+ * The export list: access control for untrusted remote nodes, in the homefs file server on the home node.
+ * Such a node may modify only exported files, and may read only exported and world-readable files. Exports
+ * are identified by device and inode number, because a path can be redirected.
+ */
 #include "homefs/home/exports.h"
 
 #include "homefs/home/inodes.h"
@@ -13,16 +17,16 @@
 
 enum { MAX_DEPTH = PATH_MAX / 2 };
 
-/* In order of time; whoever reads sees all up to `count`. */
+/* Append-only table. Readers need no lock, because all entries below `count` are complete. */
 static struct export_table {
     uint64_t home_dev, home_ino;
     size_t count;
     struct export_entry {
         uint64_t dev, ino;
-        int fd;           /* held open: removed, its number would become another file's */
-        bool is_exported; /* it is lent; else it is on the way to what is */
+        int fd;           /* kept open, so that the inode number cannot be reused after a deletion */
+        bool is_exported; /* false: only an ancestor directory of an export */
     } entries[MAX_EXPORTS];
-} *exports; /* shared; NULL: everything is served */
+} *exports; /* shared memory; NULL: no restrictions */
 
 static char home_path[PATH_MAX];
 
@@ -58,7 +62,10 @@ size_t list_export_descriptors(int *into, size_t count) {
     return count;
 }
 
-/* Who stands in / or /home, as services do, works with none of what is in it. */
+/*
+ * Whether `path` is / or an ancestor of the user's home directory. A process whose working directory is / or
+ * /home, as is usual for services, does not work with the files below.
+ */
 static bool is_above_home(const char *path) {
     size_t length = strlen(path);
     return length == 1 || (strncmp(home_path, path, length) == 0 && home_path[length] == '/');
@@ -81,7 +88,10 @@ static bool is_home(uint64_t id) {
     return exports->home_ino != 0 && ino == exports->home_ino && dev == exports->home_dev;
 }
 
-/* Itself, or with a directory above it. */
+/*
+ * Whether the inode or one of its ancestors is exported. Dot files in the user's home directory do not
+ * inherit the export.
+ */
 static bool is_node_exported(uint64_t number) {
     char name[NAME_MAX + 1];
     uint32_t id = number < MAX_NODES ? (uint32_t)number : 0;
@@ -159,6 +169,6 @@ int check_exports(const struct request *request) {
     case FUSE_RENAME2:
         return check_name_change(id, request->name)
                    ?: check_name_change(((const struct fuse_rename_in *)in)->newdir, request->second_name);
-    default: return 0; /* about what was found or opened */
+    default: return 0; /* other requests use an inode or handle that was checked at lookup or open */
     }
 }

@@ -1,6 +1,8 @@
-/* What of a user's files is served to a host at which anybody may be root: what his programs there stand in
- * or have open, and temporary directories. All else can be read as far as everybody may read it, and not be
- * changed. */
+/*
+ * The export list: access control in the homefs file server for an untrusted remote node, where anybody may
+ * be root. The exports are the working directories and open files of the user's processes on that node, and
+ * temporary directories. Any other file can be read only if it is world-readable, and cannot be changed.
+ */
 #pragma once
 #include "homefs/home/replies.h"
 
@@ -10,20 +12,25 @@
 
 enum { MAX_EXPORTS = 1 << 14 };
 
-/* Before the keeper. From then on nothing is served but what is lent; `home`: the user's home directory,
- * NULL: he has none. What begins with a dot there, programs obey when he logs in, and it does not go with the
- * directory. */
+/*
+ * Enables the restrictions; call before supervise_worker(). `home` is the user's home directory, or NULL.
+ * Exporting that directory does not export its dot files, because programs act on those at login.
+ */
 void init_exports(const char *home);
 
-/* Lends this file, or this directory with all that is in it, if that is neither / nor above the user's home.
+/*
+ * Exports a file, or a directory with all its contents. / and the ancestors of the user's home directory are
+ * never exported.
  */
 void export_path(const char *path);
 
-/* Whether a file that was found by that name in this directory may be known there. */
+/*
+ * Whether the remote node may see `file`, which was found as `name` in the directory with this FUSE node ID.
+ */
 bool may_look_up(uint32_t directory, const char *name, const struct stat *file);
 
-/* 0, or the error with which the request is answered, below 0. */
+/* Returns 0 if the request is allowed, and otherwise the -errno to reply with. */
 int check_exports(const struct request *request);
 
-/* Appends the descriptors that are kept; returns how many there are then. */
+/* Appends this module's descriptors to the `count` entries of `into`. Returns the new count. */
 size_t list_export_descriptors(int *into, size_t count);

@@ -1,4 +1,8 @@
-/* Requests that open files and use open ones. */
+/*
+ * FUSE handlers that open, read, write and close files. Part of the homefs file server, which runs on the
+ * home node with the user's credentials. Changes are recorded in the undo logs for fault tolerance, where
+ * `in.pid` identifies the process tree. See requests.h for the calling convention.
+ */
 #include "homefs/home/append-log.h"
 #include "homefs/home/cache-invalidation.h"
 #include "homefs/home/content-log.h"
@@ -14,13 +18,15 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-/* Not O_APPEND: what programs write through mappings comes over the same open file, and has its place. */
+/* Omits O_APPEND, because writeback from memory mappings uses the same handle and needs explicit offsets. */
 int home_open_flags(uint32_t flags) {
     return (int)flags & (O_ACCMODE | O_TRUNC | O_SYNC | O_DSYNC | O_NOATIME);
 }
 
-/* Whether what was read of it before still holds. Where nobody tells of changes it is as with NFS: what
- * others have written is seen by whoever opens the file after that. */
+/*
+ * Whether the remote kernel's cached pages of the file are still valid. Files that fanotify does not watch
+ * get close-to-open consistency, as in NFS: a write by another process is visible to any later open.
+ */
 static bool is_unchanged(uint32_t id, int file) {
     struct stat now;
     if (fstat(file, &now) != 0) return false;
@@ -31,28 +37,31 @@ static bool is_unchanged(uint32_t id, int file) {
 
 int fill_open_reply(struct fuse_open_out *out, uint32_t tree_pid, uint32_t id, int file, uint32_t flags) {
     *out = (struct fuse_open_out){0};
-    /* Others append to it as well: where it ends only home knows. */
+    /* Bypass the page cache: other processes may append too, so only the home node knows the file's end. */
     if ((flags & O_APPEND) != 0) out->open_flags = FOPEN_DIRECT_IO;
-    /* Who writes may have it mapped with others, whose changes nobody tells of. */
+    /*
+     * Writers never keep the cache. A writer may share a mapping of the file with other processes, and
+     * fanotify does not report writes through mappings.
+     */
     else if ((flags & O_ACCMODE) == O_RDONLY && is_unchanged(id, file)) out->open_flags = FOPEN_KEEP_CACHE;
     if (is_near_handle_limit()) out->open_flags |= OPEN_NOT_SHAREABLE;
     out->fh = add_handle(file, (struct mapper){(flags & O_ACCMODE) == O_RDWR ? id : 0, tree_pid});
     return out->fh == 0 ? -ENFILE : 0;
 }
 
-/* FUSE_OPEN and FUSE_OPENDIR. */
+/* Handles FUSE_OPEN and FUSE_OPENDIR. */
 int do_open(struct request *request) {
     const struct fuse_open_in *in = (const void *)request->argument;
     struct fuse_open_out *out = (void *)request->reply->body;
     bool directory = request->in.opcode == FUSE_OPENDIR;
-    /* Opening anything else does something, or waits. */
+    /* Opening any other file type, such as a device or FIFO, can have side effects or block. */
     if (type_of_node(request->in.nodeid) != (directory ? S_IFDIR : S_IFREG)) return -ENXIO;
     int fd = pin_node(request->in.nodeid);
     if (fd < 0) return fd;
     int flags = directory ? O_RDONLY | O_DIRECTORY : home_open_flags(in->flags);
     if ((flags & O_TRUNC) != 0) log_overwrite(request->in.pid, fd, 0, END_OF_FILE);
     int file = reopen(fd, flags);
-    /* One that can only be appended to. */
+    /* A file with the append-only attribute can be opened for writing only with O_APPEND. */
     if (file < 0 && errno == EPERM && (in->flags & O_APPEND) != 0) file = reopen(fd, flags | O_APPEND);
     if ((flags & O_TRUNC) != 0) finish_file_change(request->in.pid, fd);
     int result = file < 0 ? -errno
@@ -77,7 +86,10 @@ int do_read(struct request *request) {
     return result;
 }
 
-/* Whether a killed worker has appended it: others may have appended before and behind. */
+/*
+ * Whether a killed worker process already appended `data`. Searches everything after offset `before`, because
+ * other processes may have appended before and after the data.
+ */
 static bool was_appended(int file, uint64_t before, const void *data, size_t size) {
     struct stat now;
     if (fstat(file, &now) != 0 || (uint64_t)now.st_size < before + size) return false;
@@ -93,7 +105,7 @@ static bool was_appended(int file, uint64_t before, const void *data, size_t siz
 
 static ssize_t append_once(struct request *request, int file, const void *data, size_t size) {
     struct stat now = {0};
-    uint64_t *before = &request->in_flight->prior_state; /* one more than its size */
+    uint64_t *before = &request->in_flight->prior_state; /* file size before the append, plus 1; 0: unset */
     if (request->is_in_doubt && *before != 0 && was_appended(file, *before - 1, data, size))
         return (ssize_t)size;
     bool logged = log_growth(request->in.pid, file);
@@ -111,7 +123,8 @@ int do_write(struct request *request) {
     int file = pin_handle(in->fh);
     if (file < 0) return file;
     bool mapped = (in->write_flags & FUSE_WRITE_CACHE) != 0, appends = !mapped && (in->flags & O_APPEND) != 0;
-    if (mapped) request->in.pid = mapping_tree_pid(in->fh); /* the kernel writes that, whenever it likes */
+    /* The kernel writes mapped pages back at any time, so the request itself names no process tree. */
+    if (mapped) request->in.pid = mapping_tree_pid(in->fh);
     if (!appends) log_overwrite(request->in.pid, file, in->offset, in->offset + in->size);
     ssize_t length = appends ? append_once(request, file, data, in->size)
                              : pwrite(file, data, in->size, (off_t)in->offset);
@@ -122,7 +135,7 @@ int do_write(struct request *request) {
     return result;
 }
 
-/* FUSE_RELEASE and FUSE_RELEASEDIR. */
+/* Handles FUSE_RELEASE and FUSE_RELEASEDIR. */
 int do_release(struct request *request) {
     const struct fuse_release_in *in = (const void *)request->argument;
     if ((in->release_flags & FUSE_RELEASE_FLOCK_UNLOCK) != 0) drop_locks(request->in.nodeid, in->lock_owner);
@@ -131,7 +144,7 @@ int do_release(struct request *request) {
     return 0;
 }
 
-/* FUSE_FSYNC and FUSE_FSYNCDIR. */
+/* Handles FUSE_FSYNC and FUSE_FSYNCDIR. */
 int do_fsync(struct request *request) {
     const struct fuse_fsync_in *in = (const void *)request->argument;
     int file = pin_handle(in->fh);

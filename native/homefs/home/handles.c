@@ -1,4 +1,8 @@
-/* The files that the other kernel has open. It knows them by numbers of this table, never by descriptors. */
+/*
+ * Table of open files (FUSE file handles) in the homefs file server on the home node. The remote node's
+ * kernel refers to an open file by a slot index and a generation, never by a descriptor number. The table is
+ * in shared memory, so a new worker process inherits the open files of a killed worker.
+ */
 #include "homefs/home/handles.h"
 
 #include "homefs/home/savepoints.h"
@@ -11,15 +15,15 @@
 #include <unistd.h>
 
 struct handle {
-    uint32_t generation; /* odd while it is open */
+    uint32_t generation; /* odd while the handle is open */
     int fd, users;
     bool closing;
     struct mapper mapper;
-    uint32_t next; /* of those that are free */
+    uint32_t next; /* next slot in the free list */
 };
 
-static struct handle *handles;       /* shared */
-static uint32_t first_free, highest; /* that has been open */
+static struct handle *handles;       /* shared memory */
+static uint32_t first_free, highest; /* `highest`: the highest slot ever used */
 static int open_count, open_soft_limit;
 static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
 
@@ -30,7 +34,7 @@ void init_handles(void) {
 void recover_handles(void) {
     struct rlimit limit = {0};
     getrlimit(RLIMIT_NOFILE, &limit);
-    /* Half of them are for files that are known (room/home/nodes.c). */
+    /* Half of the descriptor limit is reserved for the inode table (inodes.c). */
     open_soft_limit = limit.rlim_cur / 4 < MAX_HANDLES / 2 ? (int)(limit.rlim_cur / 4) : MAX_HANDLES / 2;
     for (uint32_t i = MAX_HANDLES - 1; i > 0; i--) {
         struct handle *handle = &handles[i];
@@ -90,7 +94,7 @@ int pin_handle(uint64_t number) {
 }
 
 uint32_t mapping_tree_pid(uint64_t number) {
-    if (latest_savepoint() == 0) return NO_TREE; /* nobody asks */
+    if (latest_savepoint() == 0) return NO_TREE; /* no undo log needs the answer yet */
     pthread_mutex_lock(&state_lock);
     const struct handle *handle = find_locked(number);
     const struct mapper mapper = handle != NULL ? handle->mapper : (struct mapper){0};
@@ -106,7 +110,10 @@ uint32_t mapping_tree_pid(uint64_t number) {
     return is_ambiguous ? NO_TREE : mapper.tree_pid;
 }
 
-/* Whoever is killed in here leaves a descriptor that is nobody's. */
+/*
+ * Frees a closed handle after its last use. The descriptor is closed last, so that a crash here at worst
+ * leaks the descriptor.
+ */
 static void free_locked(struct handle *handle) {
     int fd = handle->fd;
     if (!handle->closing || handle->users > 0) return;

@@ -1,4 +1,7 @@
-/* The files that the other kernel has open. It knows them by numbers of this table, never by descriptors. */
+/*
+ * Table of open files (FUSE file handles) in the homefs file server on the home node. The remote node's
+ * kernel refers to an open file by a handle from this table, never by a descriptor number.
+ */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -6,31 +9,36 @@
 
 enum { MAX_HANDLES = 1 << 16 };
 
+/* Allocates the table in shared memory. Call before supervise_worker(). */
 void init_handles(void);
+/* Rebuilds the free list. Call at the start of each worker process. */
 void recover_handles(void);
 
-/* Who can change a file by way of a mapping: a program that has it open to read and write. */
+/* A process tree that has a file open with O_RDWR, and can therefore change the file through a mapping. */
 struct mapper {
-    uint32_t node; /* of the file; 0: it is not open like that */
+    uint32_t node; /* the file's FUSE node ID; 0: not opened with O_RDWR */
     uint32_t tree_pid;
 };
 
-/* Takes over `fd`. 0: there is no room for more. */
+/* Takes over `fd` and returns its handle, or 0 if the table is full. */
 uint64_t add_handle(int fd, struct mapper mapper);
 
-/* Whose work is what comes from a mapping over this handle. The other kernel takes any that it has of the
- * file: where those are of several programs it is NO_PROGRAM, and none of these can have it undone. */
+/*
+ * Returns the tree responsible for mapped pages that are written back through this handle. The remote kernel
+ * uses any writable handle of the file for writeback. If several trees have such handles, the result is
+ * NO_TREE, and the changes of those trees can no longer be rolled back.
+ */
 uint32_t mapping_tree_pid(uint64_t handle);
 
-/* Whether so many are open that what nobody uses at the moment should be closed. */
+/* Whether so many files are open that the remote end should not keep unused handles open. */
 bool is_near_handle_limit(void);
 
-/* Its descriptor until put_handle(), or -EBADF. */
+/* Returns the handle's descriptor, valid until unpin_handle(), or -EBADF. */
 int pin_handle(uint64_t handle);
 void unpin_handle(uint64_t handle);
 
-/* Closes it when nobody uses it any more. One that is not there has been closed already. */
+/* Closes the handle once it is no longer pinned. An unknown handle counts as already closed. */
 void close_handle(uint64_t handle);
 
-/* Appends the descriptors that are kept; returns how many there are then. */
+/* Appends this module's descriptors to the `count` entries of `into`. Returns the new count. */
 size_t list_handle_descriptors(int *into, size_t count);

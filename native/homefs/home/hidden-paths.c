@@ -1,4 +1,8 @@
-/* Names that are never served. */
+/*
+ * Paths that the homefs file server on the home node never serves to a remote node. The paths are also
+ * covered by empty mounts (mask-mounts.c), but such a mount disappears when the file is replaced. This module
+ * therefore checks names on each request, as pairs of parent directory and name.
+ */
 #include "homefs/home/hidden-paths.h"
 
 #include "homefs/supervisor.h"
@@ -11,20 +15,23 @@
 #include <sys/stat.h>
 
 enum { MAX_HIDDEN_ENTRIES = 4096 };
-/* How long a link to what is hidden may be unknown; whoever goes by its name is kept out at once. */
+/*
+ * How long the new target of a symbolic link on a hidden path can go unnoticed. A request that uses the
+ * hidden path's own last component always triggers an immediate check.
+ */
 static const long long RESOLVE_INTERVAL_US = 1000000;
 
-/* None is ever forgotten: a directory that gets another name still has in it what is hidden. */
+/* Entries are never removed, because a renamed directory still contains the hidden file. */
 struct hidden_table {
     size_t count;
     struct hidden_entry {
-        uint64_t dev, ino; /* of the directory */
+        uint64_t dev, ino; /* of the parent directory */
         uint64_t mask_dev;
         char name[NAME_MAX + 1];
     } entries[MAX_HIDDEN_ENTRIES];
 };
 
-static struct hidden_table *hidden; /* shared */
+static struct hidden_table *hidden; /* shared memory; outlives a killed worker process */
 static const char *paths[MAX_HIDDEN];
 static size_t path_count;
 static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
@@ -63,7 +70,7 @@ static void add_hidden_entry(const char *path, uint64_t mask_dev) {
     pthread_mutex_lock(&state_lock);
     if (hidden->count < MAX_HIDDEN_ENTRIES && find_locked(entry.dev, entry.ino, entry.name) == NULL) {
         hidden->entries[hidden->count] = entry;
-        hidden->count++; /* last: whoever is killed here leaves none half written */
+        hidden->count++; /* last, so that a crash never exposes a half-written entry */
     }
     pthread_mutex_unlock(&state_lock);
 }
@@ -96,7 +103,7 @@ bool is_hidden(uint64_t dev, uint64_t ino, const char *name, uint64_t found_dev)
     if (basename_matches || is_resolve_due()) resolve_all_hidden_paths();
     pthread_mutex_lock(&state_lock);
     const struct hidden_entry *entry = find_locked(dev, ino, name);
-    /* Who has filled the table to have one left out gains nothing. */
+    /* If the table is full, hide every matching name, so that overflowing the table gains nothing. */
     bool hides = entry != NULL ? entry->mask_dev != found_dev
                                : basename_matches && hidden->count == MAX_HIDDEN_ENTRIES;
     pthread_mutex_unlock(&state_lock);

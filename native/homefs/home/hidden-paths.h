@@ -1,5 +1,7 @@
-/* Names that are never served. Decided when somebody asks: what lies on the way to them may be made, replaced
- * or led elsewhere at any time. */
+/*
+ * Paths that the homefs file server on the home node never serves to a remote node. The check happens on each
+ * request, because the directories and links along a path can be created, replaced or redirected at any time.
+ */
 #pragma once
 #include <limits.h>
 #include <stdbool.h>
@@ -7,19 +9,29 @@
 
 enum { MAX_HIDDEN = 256 };
 
-/* Before the keeper, and before the first path. */
+/* Allocates the table. Call before supervise_worker() and before add_hidden_path(). */
 void init_hidden_paths(void);
 
-/* What the path leads to by now, through links, as its user may have made. False: its directory is not there.
+/*
+ * Resolves the symbolic links in `path`, which the user may have created. The last component need not exist.
+ * Returns false if the parent directory does not exist.
  */
 bool resolve_hidden_path(const char *path, char resolved[PATH_MAX]);
 
-/* Hides this path from now on; its text stays. `cover`: st_dev of what may be seen there, 0: nothing. */
+/*
+ * Hides `path` from now on. The string is not copied and must stay valid. `mask_dev` is the st_dev of the
+ * empty mount that covers the path and may be served, or 0 if there is no such mount.
+ */
 void add_hidden_path(const char *path, uint64_t mask_dev);
 
-/* Whether something of that name in that directory (st_dev, st_ino) is to be hidden, and what was found
- * there, on the device `found`, is not what covers it. */
+/*
+ * Whether `name` in the directory (`dev`, `ino`) must be hidden. `found_dev` is the st_dev of the file found
+ * under that name; the covering mount itself is not hidden.
+ */
 bool is_hidden(uint64_t dev, uint64_t ino, const char *name, uint64_t found_dev);
 
-/* Before a directory gets another name, by which nobody would know what is hidden in it. */
+/*
+ * Resolves all hidden paths again. Call before a rename, after which the configured paths might no longer
+ * lead to the directory that contains a hidden file.
+ */
 void resolve_all_hidden_paths(void);

@@ -1,4 +1,9 @@
-/* The home's end of a room: serves the files of this node to one user's programs on one host. */
+/*
+ * Entry point of `krg-homefs home`, the file server on the home node. One server serves this node's files to
+ * one sandbox, that is, to one user's migrated processes on one remote node. The local agent (krgd) starts
+ * and controls the server. After setup as root, the server takes the user's credentials and splits into a
+ * supervisor and a restartable worker (see supervisor.h).
+ */
 #include "homefs/home/home.h"
 
 #include "homefs/agent-link.h"
@@ -29,12 +34,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* What root may do with files, for programs of root's; all others have what their user has. */
+/* The file-related capabilities that a server for root keeps. A server for any other user keeps none. */
 static const uint64_t FILE_CAPABILITIES =
     1ULL << CAP_CHOWN | 1ULL << CAP_DAC_OVERRIDE | 1ULL << CAP_DAC_READ_SEARCH | 1ULL << CAP_FOWNER |
     1ULL << CAP_FSETID | 1ULL << CAP_LINUX_IMMUTABLE | 1ULL << CAP_MKNOD | 1ULL << CAP_SETFCAP;
 
-/* What LISTEN says. */
+/* The configuration from the agent's FRAME_LISTEN. */
 static struct config {
     bool is_set;
     const char *address, *locks;
@@ -44,7 +49,7 @@ static struct config {
     struct user user;
     char *hidden[MAX_HIDDEN];
     size_t hidden_count;
-    bool exports_only; /* nothing is served but what is lent */
+    bool exports_only; /* the remote node is untrusted; see exports.h */
     const char *home;  /* the user's home directory */
 } config;
 
@@ -68,7 +73,7 @@ static void handle_config_frame(void *context, const struct frame *frame) {
     (void)context;
     if (frame->type == FRAME_SHUTDOWN) exit(0);
     if (frame->type != FRAME_LISTEN || config.is_set) return;
-    struct pairs pairs = make_pairs(frame->payload, frame->size); /* the order keeps its strings */
+    struct pairs pairs = make_pairs(frame->payload, frame->size); /* never freed: `config` points into it */
     while (next_pair(&pairs, &key, &value))
         if (!parse_config_pair(key, value)) report_fatal(failure());
     if (!config.has_token || !config.has_user) report_fatal("token= and user= are required");
@@ -93,7 +98,8 @@ static void roll_back_changes(const struct frame *frame) {
     roll_back_appends();
     roll_back_names(departed_ms);
     finish_rollback(frame->type, reader);
-    if (frame->type == FRAME_ROLLBACK) invalidate_all(); /* others live there */
+    /* The sandbox stays in use after FRAME_ROLLBACK, so its caches must drop the rolled-back data. */
+    if (frame->type == FRAME_ROLLBACK) invalidate_all();
 }
 
 static void handle_agent_frame(void *context, const struct frame *frame) {
@@ -113,9 +119,9 @@ static void handle_agent_frame(void *context, const struct frame *frame) {
         handle_migration_frame(frame);
 }
 
-/* The keeper's part: what takes root, and then nobody is root any more. */
+/* Performs the setup that needs root, and then drops privileges. Runs once, before any worker starts. */
 static void init_home(void) {
-    umask(0); /* the kernel there has applied that of the program */
+    umask(0); /* the remote kernel has already applied the requesting process's umask */
     if (!open_listener(config.address, config.port, config.token)) report_fatal(failure());
     if (config.locks != NULL && !open_lock_listener(config.locks))
         report_fatal("cannot listen on the lock handover socket");

@@ -1,5 +1,8 @@
-/* The home's end of a room: serves the files of this node to one user's programs on one host. */
+/*
+ * `krg-homefs home`: the file server that serves this node's files to one user's migrated processes on one
+ * remote node.
+ */
 #pragma once
 
-/* Runs until the agent says END. */
+/* Runs the server until the agent sends FRAME_SHUTDOWN. */
 _Noreturn void run_home(void);

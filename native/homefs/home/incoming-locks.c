@@ -1,4 +1,9 @@
-/* Programs that are on their way into the room, and the locks that they bring. */
+/*
+ * Transfer of file locks during a migration, in the homefs file server on the home node. A lock stays held as
+ * long as any copy of its descriptor is open, so locks move between file servers as descriptors over a Unix
+ * socket. This module tracks the processes that are being restored on the remote node, and stores their lock
+ * descriptors until the restored processes take the locks again.
+ */
 #include "homefs/home/incoming-locks.h"
 
 #include "homefs/home/locks.h"
@@ -20,7 +25,7 @@ struct stored_copy {
 };
 
 static int listener = -1;
-static uint32_t incoming_pids[MAX_INCOMING]; /* 0: free */
+static uint32_t incoming_pids[MAX_INCOMING]; /* 0: free slot */
 static struct stored_copy copies[MAX_COPIES];
 static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
 
@@ -37,7 +42,7 @@ static bool store_lock_copy(const struct lock_copy *lock, int fd) {
     bool is_process_lock = lock->kind == LOCK_KIND_PROCESS, stored = false;
     if (is_process_lock && adopt_process_locks(lock, fd)) return true;
     if (is_process_lock && !is_being_restored(lock->pid)) {
-        close(fd); /* it has let go meanwhile */
+        close(fd); /* the process has released the lock in the meantime */
         return true;
     }
     pthread_mutex_lock(&state_lock);
@@ -72,7 +77,9 @@ int claim_lock_copy(uint32_t pid, enum lock_kind kind, const struct stat *file) 
     return found;
 }
 
-/* What nobody has claimed by now is a second copy, or of a lock that was let go. */
+/*
+ * Ends the restore of `pid`. Any unclaimed copy is a duplicate or belongs to a released lock, and is closed.
+ */
 static void remove_incoming_locked(uint32_t pid) {
     for (int i = 0; i < MAX_INCOMING; i++)
         if (incoming_pids[i] == pid) incoming_pids[i] = 0;
@@ -116,7 +123,11 @@ bool is_being_restored(uint32_t pid) {
     return found;
 }
 
-/* Until the other side has no more to say. Whoever is not root only tells of his own locks. */
+/*
+ * Serves one client until the client disconnects. A message with a descriptor delivers a lock, and a message
+ * without a descriptor requests a copy. A client other than root (krg-locks) may only deliver its own
+ * process-associated locks.
+ */
 static void exchange_lock_copies(int peer, bool is_root) {
     struct lock_copy lock;
     int fd;

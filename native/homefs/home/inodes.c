@@ -1,5 +1,9 @@
-/* The files that the other kernel knows, by the number it has for each. It can name no file but these, and
- * what is found below them. */
+/*
+ * Inode table of the homefs file server on the home node. In this file, a "node" is a FUSE inode, not a
+ * machine. The table maps each node ID known to the remote kernel to an O_PATH descriptor. The remote kernel
+ * can refer only to these files and to names directly below them. When descriptors run short, unused
+ * descriptors are closed and later reopened by parent and name.
+ */
 #include "homefs/home/inodes.h"
 
 #include "homefs/home/cache-invalidation.h"
@@ -19,10 +23,10 @@ enum { BUCKETS = 1 << 18 };
 
 struct node {
     uint64_t dev, ino, lookups, stamp;
-    uint64_t btime_ns; /* while it is closed */
+    uint64_t btime_ns; /* birth time, recorded when `fd` is evicted */
     uint32_t parent, children, generation, type;
-    uint32_t next; /* in its bucket, or of those that are free */
-    int fd;        /* -1: closed for now, and opened again by name */
+    uint32_t next; /* next in the hash bucket or in the free list */
+    int fd;        /* -1: evicted; reopened by name when needed */
     int pins;
     bool used, recent;
     char name[NAME_MAX + 1];
@@ -33,7 +37,11 @@ struct nodes {
     struct node entries[MAX_NODES];
 };
 
-static struct nodes *nodes; /* shared; all below is found again from it */
+/*
+ * Shared memory, which outlives a killed worker process. A new worker rebuilds the hash buckets, the free
+ * list and the counters from this table.
+ */
+static struct nodes *nodes;
 static uint32_t buckets[BUCKETS], first_free;
 static int home_root_fd, fuse_root_fd;
 static int open_count, max_open;
@@ -50,15 +58,18 @@ static uint32_t find_locked(uint64_t dev, uint64_t ino) {
     return id;
 }
 
-/* 0: its file system does not know. */
+/* Returns the file's birth time, or 0 if the file system does not record birth times. */
 static uint64_t read_btime_ns(int fd) {
     struct statx file = {0};
     statx(fd, "", AT_EMPTY_PATH, STATX_BTIME, &file);
     return (uint64_t)file.stx_btime.tv_sec * 1000000000 + file.stx_btime.tv_nsec;
 }
 
-/* Once it is closed, and removed, others get its number. Directories that lie in an overlay are born again
- * when somebody writes there. */
+/*
+ * Whether `fd` is the file that an evicted node referred to. A deleted file's inode number can be reused, so
+ * the birth time is compared too. Only regular files get that check, because an overlayfs directory gets a
+ * new birth time on copy-up.
+ */
 static bool is_same_file(const struct node *node, int fd, const struct stat *file) {
     return file->st_dev == node->dev && file->st_ino == node->ino && (file->st_mode & S_IFMT) == node->type &&
            (node->type != S_IFREG || read_btime_ns(fd) == node->btime_ns);
@@ -104,7 +115,10 @@ void recover_nodes(void) {
     }
 }
 
-/* Opens again by name what was closed; it must still be the same file. */
+/*
+ * Returns the node's descriptor or -errno. Reopens an evicted node by name, and returns -ESTALE if the name
+ * now refers to another file.
+ */
 static int open_locked(uint64_t id) {
     struct stat file;
     if (id == 0 || id >= MAX_NODES || !nodes->entries[id].used) return -ESTALE;
@@ -135,14 +149,18 @@ static void unindex_node(uint32_t id) {
     *at = nodes->entries[id].next;
 }
 
-/* It is not there any more: nothing is found by its number, and it is not opened again. */
+/* Marks a node whose file is gone. The node is no longer found by inode number and is never reopened. */
 static void mark_stale_locked(uint32_t id) {
     unindex_node(id);
     nodes->entries[id].dev = nodes->entries[id].ino = 0;
     index_node(id);
 }
 
-/* Whoever is killed in here leaves a descriptor that is nobody's, never one that is somebody else's soon. */
+/*
+ * Frees the node if it is unused, and then its unused ancestors. The descriptor is closed only after the
+ * table is updated. A crash here can leak the descriptor, but never leaves a descriptor number in the table
+ * that another file could reuse.
+ */
 static void free_locked(uint32_t id) {
     while (id > FUSE_ROOT_ID) {
         struct node *node = &nodes->entries[id];
@@ -164,7 +182,7 @@ static void free_locked(uint32_t id) {
     }
 }
 
-/* Closes some of those that were not used for long. */
+/* Closes descriptors that were not used recently, using the clock (second-chance) algorithm. */
 static void evict_descriptors(void) {
     static uint32_t clock_hand = FUSE_ROOT_ID;
     for (uint32_t tries = 0; open_count > max_open && tries < 2 * nodes->highest; tries++) {
@@ -194,11 +212,14 @@ int pin_node(uint64_t id) {
 void unpin_node(uint64_t id) {
     pthread_mutex_lock(&state_lock);
     nodes->entries[id].pins--;
-    free_locked((uint32_t)id); /* it may have been forgotten meanwhile */
+    free_locked((uint32_t)id); /* a FUSE_FORGET may have arrived while the node was pinned */
     pthread_mutex_unlock(&state_lock);
 }
 
-/* What is mounted twice can be found below itself, and keeps the name it has. */
+/*
+ * Whether `id` is `child` or an ancestor of `child`. A directory that is mounted twice can be found below
+ * itself, and must then keep its current parent and name.
+ */
 static bool is_ancestor(uint32_t id, uint32_t child) {
     while (child > FUSE_ROOT_ID && child != id) child = nodes->entries[child].parent;
     return child == id;
@@ -229,7 +250,7 @@ static uint32_t create_locked(int fd, const struct stat *file) {
     node->generation++;
     node->fd = fd;
     index_node(id);
-    nodes->entries[0].children++; /* whose child it is until it has a name */
+    nodes->entries[0].children++; /* node 0 is the parent until the node gets a name */
     open_count++;
     node->used = true;
     return id;

@@ -1,5 +1,8 @@
-/* The files that the other kernel knows, by the number it has for each. It can name no file but these, and
- * what is found below them. */
+/*
+ * Inode table of the homefs file server on the home node. In this file, a "node" is a FUSE inode, not a
+ * machine. The table maps each node ID known to the remote kernel to a file. The remote kernel can refer only
+ * to these files and to names directly below them.
+ */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -8,56 +11,75 @@
 
 enum { MAX_NODES = 1 << 20 };
 
-/* Of / and an empty directory, which becomes number 1 (FUSE_ROOT_ID), both opened with O_PATH. Before the
- * keeper. */
+/*
+ * Allocates the table; call before supervise_worker(). Both arguments are O_PATH descriptors: the home's /,
+ * and an empty directory that becomes FUSE_ROOT_ID.
+ */
 void init_nodes(int home_root, int empty);
 
-/* The home's /, opened with O_PATH. */
+/* Returns the O_PATH descriptor of the home's /. */
 int home_root_descriptor(void);
 
-/* In each worker: finds again what a killed one knew. */
+/*
+ * Rebuilds the indexes from the shared table, which a killed worker process may have left. Call at the start
+ * of each worker.
+ */
 void recover_nodes(void);
 
-/* A descriptor of the node, opened with O_PATH, until put_node(); or the number of an error, below 0. */
+/* Returns the node's O_PATH descriptor, valid until unpin_node(), or -errno. */
 int pin_node(uint64_t id);
 void unpin_node(uint64_t id);
 
-/* Its number in fuse_entry_out, known once more; takes over the O_PATH descriptor `fd`, found there by that
- * name. 0: there is no room for more. */
+/*
+ * Registers a file that was found as `name` in `parent`, and increments its lookup count. Takes over the
+ * O_PATH descriptor `fd`. Returns the node ID for fuse_entry_out, or 0 if the table is full.
+ */
 uint32_t add_node(int fd, const struct stat *file, uint32_t parent, const char *name);
 
-/* The other kernel has forgotten it so many times. */
+/* Subtracts `count` from the node's lookup count, as FUSE_FORGET requests. */
 void forget_node(uint64_t id, uint64_t count);
 
-/* The number of this file, 0 if it is not known. */
+/* Returns the file's node ID, or 0 if the file is not in the table. */
 uint32_t find_node(const struct stat *file);
 
-/* It has another name now; "": none, so that it must stay open. */
+/*
+ * Records a node's new name. An empty name means that the file was unlinked, so its descriptor must stay
+ * open.
+ */
 void rename_node(uint32_t id, uint32_t parent, const char *name);
 
-/* The numbers that are in use are all up to this one. */
+/* Returns an upper bound of the node IDs in use. */
 uint32_t highest_node(void);
 
-/* Type (S_IFMT), generation and parent of a node; 0 for one that is not in use. */
+/* Returns the node's file type (the S_IFMT bits), or 0 if the ID is not in use. */
 uint32_t type_of_node(uint64_t id);
+/* Returns the FUSE generation number, which increases whenever the ID is reused. */
 uint32_t generation_of_node(uint32_t id);
 uint32_t parent_of_node(uint32_t id);
 
-/* Remembers what a file is like; whether it was the same the last time. */
+/* Stores a fingerprint of the file's state. Returns true if the fingerprint equals the previous value. */
 bool update_node_stamp(uint32_t id, uint64_t stamp);
 
-/* Its st_dev and st_ino at home. */
+/* Returns the file's st_dev and st_ino on this machine, or zeros if the ID is not in use. */
 void identify_node(uint64_t id, uint64_t *dev, uint64_t *ino);
 
-/* Copies its name (NAME_MAX and a NUL) and returns the directory where it has that; 0: it has none. */
+/*
+ * Copies the node's name into `name` (NAME_MAX + 1 bytes) and returns the parent's ID. Returns 0 if the node
+ * has no name.
+ */
 uint32_t name_of_node(uint32_t id, char *name);
 
-/* The way to what is open there: the working directory is /proc, whatever covers that. Good until the next
- * call in this thread. */
+/*
+ * Returns "self/fd/FD". The path is relative because /proc is masked by a mount, while the server's working
+ * directory is the real /proc. The result is valid until this thread's next call.
+ */
 const char *proc_path(int fd);
 
-/* Opens anew, with these flags, what is open with O_PATH. Returns -1 with errno. */
+/*
+ * Opens the file behind a descriptor, usually an O_PATH descriptor, with new flags. Returns -1 with errno on
+ * failure.
+ */
 int reopen(int fd, int flags);
 
-/* Appends the descriptors that are kept; returns how many there are then. */
+/* Appends this module's descriptors to the `count` entries of `into`. Returns the new count. */
 size_t list_node_descriptors(int *into, size_t count);

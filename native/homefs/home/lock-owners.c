@@ -1,4 +1,8 @@
-/* Whose locks on files are held here. */
+/*
+ * Table of lock owners in the homefs file server on the home node. The server holds the locks of remote
+ * processes through one open file description per owner and file. Locks that a process took before it left
+ * home are held by a helper process, krg-locks, to which this module forwards lock calls.
+ */
 #include "homefs/home/lock-owners.h"
 
 #include "homefs/home/entries.h"
@@ -15,11 +19,11 @@
 #include <unistd.h>
 
 enum { MAX_OWNERS = 4096, CALL_TIMEOUT_MS = 1000 };
-/* Of locks that nobody can tell of now. */
+/* Placeholder in fdinfo format, for locks that cannot be listed right now. */
 static const char PENDING_LOCK_TEXT[] = "\nlock: 1: PROMISED ADVISORY WRITE 0 0 0 EOF";
 
-static struct owner *owners;  /* shared */
-static uint32_t *last_number; /* shared */
+static struct owner *owners;  /* shared memory; outlives a killed worker process */
+static uint32_t *last_number; /* shared memory */
 
 void init_lock_owners(void) {
     owners = allocate_shared(MAX_OWNERS * sizeof *owners, false);
@@ -58,12 +62,15 @@ struct owner *add_owner(const struct owner *owner, int fd) {
 
 void drop_owner(struct owner *owner) {
     int fd = owner->fd;
-    owner->fd = 0; /* first: whoever is killed here leaves a descriptor that is nobody's */
+    owner->fd = 0; /* before close(), so that a crash here at worst leaks the descriptor */
     close(fd);
 }
 
-/* Of krg-locks. Returns the length of its answer, or -1 with errno: it is a process of the user's, who may
- * have stopped it. An answer to an earlier question comes too late. */
+/*
+ * Sends a request to krg-locks. Returns the length of the reply, or -1 with errno. The call has a timeout
+ * because krg-locks runs as the user, who may have stopped the process. Late replies to earlier requests are
+ * discarded.
+ */
 static ssize_t call_lock_holder(int fd, struct lock_request *call, size_t size) {
     static uint32_t last;
     struct pollfd poll_entry = {.fd = fd, .events = POLLIN};
@@ -85,7 +92,7 @@ int delegate_lock_call(const struct owner *owner, int command, struct flock *ran
     return -call.error;
 }
 
-/* How the kernel describes the locks that are held by an owner. */
+/* Returns the owner's locks as text in the format of /proc/PID/fdinfo. */
 static const char *read_locks(const struct owner *owner) {
     static struct lock_list list;
     char path[32];
@@ -99,7 +106,10 @@ static const char *read_locks(const struct owner *owner) {
     return has_list ? list.text : PENDING_LOCK_TEXT;
 }
 
-/* The file itself, opened with O_PATH; the caller gives it back with put_node(). */
+/*
+ * Reads the path (PATH_MAX bytes, length in `*size`) and status of the locked file. Returns 0, or a negative
+ * value on failure.
+ */
 static int stat_owner_file(const struct owner *owner, char *path, ssize_t *size, struct stat *file) {
     int fd = pin_node(owner->node);
     if (fd < 0) return fd;

@@ -1,5 +1,9 @@
-/* Whose locks on files are held here: each owner has an open file, so that the home's kernel tells them apart
- * and from those of its own programs. Only locks.c and databases.c use this, one thread at a time. */
+/*
+ * Table of lock owners in the homefs file server on the home node. Each owner, usually a remote process, has
+ * its own open file description here. The home's kernel therefore arbitrates among the owners, and between
+ * owners and local processes. Used by locks.c and database-locks.c, one thread at a time. Every `node` is a
+ * FUSE node ID.
+ */
 #pragma once
 #include "lib/lock-copies.h"
 
@@ -7,60 +11,73 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* What programs of a room arbitrate among themselves lies so far behind the byte that they mean
- * (databases.h). */
+/*
+ * When a sandbox (one user's processes on one remote node) holds a database exclusively, its processes lock
+ * against each other at this offset beyond the bytes that they request. See database-locks.h.
+ */
 #define SHADOW_OFFSET (1LL << 62)
 
 enum owner_kind {
     OWNER_PROCESS,
-    /* The room's own, for all its programs: a database's shared memory and the database itself. */
+    /* Held for the whole sandbox: the -shm file of a SQLite database, and the database file. */
     OWNER_SQLITE_SHM,
     OWNER_SQLITE_DATABASE,
-    OWNER_LMDB, /* LMDB's */
+    OWNER_LMDB, /* held for the whole sandbox: an LMDB lock file */
 };
 
 struct owner {
     uint64_t owner, node;
-    uint64_t handle; /* through which it locked first */
+    uint64_t handle; /* the file handle through which the owner first locked */
     enum owner_kind kind;
-    uint32_t number; /* names it to others */
-    uint32_t pid;    /* who has locked last */
-    int fd;          /* 0: free */
-    /* A program's own locks that it had when it left home: the kernel has them still for what it has left
-     * there, and krg-locks is yet to tell where it can be asked; or `fd` leads to krg-locks
-     * (lib/lock-copies.h). */
+    uint32_t number; /* identifies the owner to the agent and to other servers */
+    uint32_t pid;    /* the process that locked last */
+    int fd;          /* 0: free slot */
+    /*
+     * For POSIX locks that a process already held when it left home. `awaits_handover`: the frozen original
+     * at home still holds the locks, and the helper krg-locks has not connected yet. `is_delegated`: `fd` is
+     * a socket to krg-locks, which holds the locks (see lib/lock-copies.h).
+     */
     bool awaits_handover, is_delegated;
-    /* Of memory: nobody at home can use it; it goes away with a program, or so it seems; what it belongs to;
-     * since when somebody waits for the first, 0: nobody. */
+    /*
+     * `is_exclusive` (OWNER_SQLITE_SHM): no process at home can use the database. `is_migrating`: a copy of
+     * `fd` was handed out, so the locks are expected to leave with a migrating process.
+     */
     bool is_exclusive, is_migrating;
-    bool is_returned_home; /* of an environment: to a program at home */
+    bool is_returned_home; /* OWNER_LMDB: handed to a process that migrates home */
+    /* OWNER_SQLITE_SHM: node ID of the database file. */
     uint64_t database;
+    /* When the wait for a process at home to release its lock began; 0: not waiting. */
     long long wait_started_us;
 };
 
+/* Allocates the table in shared memory. Call before supervise_worker(). */
 void init_lock_owners(void);
 
-/* The next one after `at`, the first after NULL; NULL behind the last. */
+/* Iterates over the owners. Pass NULL to get the first; returns NULL after the last. */
 struct owner *next_owner(struct owner *at);
 
-/* A program's. */
+/* Finds an OWNER_PROCESS entry by file and FUSE lock owner; NULL if there is none. */
 struct owner *find_owner(uint64_t node, uint64_t owner);
 
-/* The room's own. */
+/* Finds a sandbox-wide entry by file and kind; NULL if there is none. */
 struct owner *find_sandbox_owner(uint64_t node, enum owner_kind kind);
 
-/* Takes over `fd`; NULL, and closed, when there are too many. */
+/* Adds a copy of `owner`, which takes over `fd`. If the table is full, closes `fd` and returns NULL. */
 struct owner *add_owner(const struct owner *owner, int fd);
 
+/* Removes the owner and closes its descriptor. */
 void drop_owner(struct owner *owner);
 
-/* Has krg-locks do this to an owner's locks: F_SETLK or F_GETLK. Returns 0 or an error, below 0; -ETIMEDOUT:
- * not now. */
+/*
+ * Has krg-locks run F_SETLK or F_GETLK for a delegated owner. Returns 0 or -errno. -ETIMEDOUT means that
+ * krg-locks did not reply in time, and the call can be retried.
+ */
 int delegate_lock_call(const struct owner *owner, int command, struct flock *range);
 
-/* As describe_locks() and copy_lock() in locks.h; `*owner`: whose it is. */
+/* Implements describe_locks() of locks.h. */
 size_t describe_owners(char *text, size_t capacity);
+/* Implements copy_lock() of locks.h, and also returns the lock's owner in `*owner`. */
 int copy_owner_descriptor(uint32_t number, struct lock_copy *lock, struct owner **owner);
 
-/* Appends the descriptors that are kept; returns how many there are then. */
+/* Appends this module's descriptors to the `count` entries of `into`. Returns the new count. */
 size_t list_owner_descriptors(int *into, size_t count);

@@ -1,5 +1,9 @@
-/* Locks of the programs away. Each owner has an open file here, so that the home's kernel tells them apart
- * and from those of its own programs. */
+/*
+ * FUSE handlers for POSIX and flock(2) locks, in the homefs file server on the home node. Each remote lock
+ * owner has its own open file description here (lock-owners.h). The home's kernel therefore arbitrates among
+ * remote processes, and between remote and local processes. Lock calls never block; a background thread
+ * retries the requests that must wait.
+ */
 #include "homefs/home/locks.h"
 
 #include "homefs/home/database-locks.h"
@@ -23,22 +27,29 @@
 #include <unistd.h>
 
 enum { MAX_WAITERS = 1024, MAX_EARLY_INTERRUPTS = 64 };
-/* Somebody at home may let go, and nobody says so. */
+/*
+ * Waiting requests are polled with exponential backoff, because there is no notification when a local process
+ * releases a lock.
+ */
 static const long MIN_RETRY_NS = 1000000, MAX_RETRY_NS = 20000000;
 static const long long HANDOVER_TIMEOUT_US = 5000000;
 
 struct lock_waiter {
-    struct request request; /* without its answer */
+    struct request request; /* its reply buffer is not valid */
     struct fuse_lk_in lock;
     bool used, interrupted;
 };
 
 static struct lock_waiter waiters[MAX_WAITERS];
-static uint64_t early_interrupts[MAX_EARLY_INTERRUPTS]; /* interrupts that came before what they interrupt */
+/* IDs of requests whose FUSE_INTERRUPT was handled before the request itself. */
+static uint64_t early_interrupts[MAX_EARLY_INTERRUPTS];
 static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t changed = PTHREAD_COND_INITIALIZER;
 
-/* How the program has it open, to whom it may be given back. */
+/*
+ * Returns the access mode with which the remote process opened the file. The lock's descriptor needs the same
+ * mode, because the process may get that descriptor when it migrates home.
+ */
 static int access_mode_of(const struct fuse_lk_in *in) {
     int file = pin_handle(in->fh);
     if (file < 0) return O_RDWR;
@@ -48,7 +59,7 @@ static int access_mode_of(const struct fuse_lk_in *in) {
 }
 
 static int open_to_lock(uint64_t node, const struct fuse_lk_in *in) {
-    /* A process may lock a range through any descriptor that it has of the file. */
+    /* A process may lock ranges through any of its descriptors for the file, so try O_RDWR first. */
     bool is_flock = (in->lk_flags & FUSE_LK_FLOCK) != 0;
     const int access_modes[] = {is_flock ? access_mode_of(in) : O_RDWR, O_RDONLY, O_WRONLY};
     uint32_t type = type_of_node(node);
@@ -60,7 +71,7 @@ static int open_to_lock(uint64_t node, const struct fuse_lk_in *in) {
     return file < 0 ? -EBADF : file;
 }
 
-/* Of a program that has brought the lock. */
+/* Returns the descriptor of a lock that the process brought along in a migration, or -1. */
 static int claim_migrated_lock(uint64_t node, const struct fuse_lk_in *in) {
     struct stat file;
     int fd = pin_node(node);
@@ -99,23 +110,32 @@ static int set_lock(const struct owner *owner, struct flock range) {
     return fcntl(owner->fd, F_OFD_SETLK, &range) == 0 ? 0 : -errno;
 }
 
-/* Returns 0 or an error, below 0. */
+/* Locks or unlocks a range. Returns 0 or -errno. */
 static int lock_range(const struct owner *owner, const struct flock *range) {
     struct flock shadow_range = *range;
     shadow_range.l_start += SHADOW_OFFSET;
-    /* By then a database may be the room's own, or not any more. */
+    /*
+     * Unlock the shadow range too (see database-locks.h). The sandbox may have acquired or released the
+     * database since the lock was taken.
+     */
     if (range->l_type == F_UNLCK && range->l_len != 0) set_lock(owner, shadow_range);
     return set_lock(owner, *range);
 }
 
-/* What a program had locked for itself when it was frozen at home is held by what it has left there. */
+/*
+ * Whether the conflicting write lock belongs to the frozen original, at home, of the process that is being
+ * restored.
+ */
 static bool is_held_by_frozen_copy(const struct owner *owner, struct flock range, uint32_t pid) {
     return is_being_restored(pid) && !owner->is_delegated && fcntl(owner->fd, F_OFD_GETLK, &range) == 0 &&
            range.l_type == F_WRLCK && range.l_pid == (pid_t)pid;
 }
 
-/* Whether this process of the home is, or was, that program: one that had come home has its number from
- * before in a namespace there. The working directory is /proc. */
+/*
+ * Whether the local `process` is, or was, the process with the cluster-wide `pid`. A process that migrated
+ * home earlier has that PID only in its innermost PID namespace. The path is relative to /proc, which is the
+ * working directory.
+ */
 static bool is_same_process(pid_t process, uint32_t pid) {
     char path[32], text[2048];
     snprintf(path, sizeof path, "%d/status", process);
@@ -126,8 +146,10 @@ static bool is_same_process(pid_t process, uint32_t pid) {
     return strtoul(strrchr(numbers, '\t') + 1, NULL, 10) == pid;
 }
 
-/* What the program has left at home still has a lock for reading, and lets go when it has become the deputy;
- * or has let go just now. */
+/*
+ * Whether a conflict is temporary. The original of a migrated process keeps its read lock until the original
+ * is replaced by the deputy, the relay that stays at home. The lock may also have been released just now.
+ */
 static bool will_release_soon(struct owner *owner, struct flock range, uint32_t pid) {
     if (owner->is_delegated || fcntl(owner->fd, F_OFD_GETLK, &range) != 0 ||
         (range.l_type != F_UNLCK && !is_same_process(range.l_pid, pid)))
@@ -136,8 +158,10 @@ static bool will_release_soon(struct owner *owner, struct flock range, uint32_t 
     return now_us() - owner->wait_started_us < HANDOVER_TIMEOUT_US;
 }
 
-/* Never waits. Returns 0 or an error, below 0; -EAGAIN: somebody else has it; NOT_YET: as -EAGAIN, for a
- * moment. */
+/*
+ * Tries a lock request without blocking. Returns 0 or -errno. -EAGAIN means that another owner holds the
+ * lock, and RETRY_LATER means that the conflict should end shortly.
+ */
 static int try_locked(const struct request *request, const struct fuse_lk_in *in) {
     struct owner *owner = find_owner(request->in.nodeid, in->owner);
     struct flock range = range_of(&in->lk);
@@ -150,7 +174,7 @@ static int try_locked(const struct request *request, const struct fuse_lk_in *in
     if (result != 0) return result;
     if (owner == NULL) owner = create_owner_locked(request->in.nodeid, in);
     if (owner == NULL) return -ENOLCK;
-    owner->is_migrating = false; /* it has not gone after all */
+    owner->is_migrating = false; /* the process has not migrated away after all */
     if (!is_flock) result = lock_range(owner, &range);
     else if (flock(owner->fd, flock_operation(in->lk.type)) != 0) result = -errno;
     if (result == -EAGAIN && !is_flock && is_held_by_frozen_copy(owner, range, in->lk.pid)) {
@@ -186,7 +210,7 @@ static bool must_wait(const struct request *request, int result) {
     return result == RETRY_LATER || (result == -EAGAIN && request->in.opcode == FUSE_SETLKW);
 }
 
-/* FUSE_SETLK and FUSE_SETLKW. */
+/* Handles FUSE_SETLK and FUSE_SETLKW. */
 int do_setlk(struct request *request) {
     const struct fuse_lk_in *in = (const void *)request->argument;
     pthread_mutex_lock(&state_lock);
@@ -209,7 +233,7 @@ int do_interrupt(struct request *request) {
     return 0;
 }
 
-/* Tries for all that wait; returns how many still do. */
+/* Retries all waiting requests. Returns the number that still wait. */
 static int retry_waiters_locked(void) {
     static struct reply_buffer reply_buffer;
     int left = 0;
@@ -252,7 +276,10 @@ void start_lock_retries(void) {
         die(EXIT_REFUSED, "cannot create a thread");
 }
 
-/* Answers with the number of this owner's locks, if it has any. */
+/*
+ * Answers a query for LOCK_ID_PROBE_OFFSET: reports the owner's number as the start of a fake lock, or
+ * F_UNLCK if the caller has no locks.
+ */
 static void report_lock_number(const struct owner *owner, struct flock *range) {
     range->l_type = owner == NULL ? F_UNLCK : F_WRLCK;
     if (owner == NULL) return;
@@ -260,7 +287,7 @@ static void report_lock_number(const struct owner *owner, struct flock *range) {
     range->l_len = 1;
 }
 
-/* Returns 0 or an error, below 0. */
+/* Performs F_GETLK and stores the result in `range`. Returns 0 or -errno. */
 static int find_lock_locked(uint64_t node, const struct fuse_lk_in *in, struct flock *range) {
     const struct owner *owner = find_owner(node, in->owner);
     if (range->l_start == LOCK_ID_PROBE_OFFSET) {
@@ -295,14 +322,17 @@ int do_getlk(struct request *request) {
 static void release_owner(struct owner *owner) {
     static const struct flock UNLOCK_ALL = {.l_type = F_UNLCK, .l_whence = SEEK_SET};
     uint64_t node = owner->node;
-    /* Who waits for the program's end finds them free; if it has gone on they are not this room's to free. */
+    /*
+     * Unlock synchronously, so that a process that waits for the owner's exit finds the locks free. If the
+     * owner has migrated elsewhere, the locks are no longer this server's to release.
+     */
     if (owner->is_delegated && !owner->is_migrating) set_lock(owner, UNLOCK_ALL);
     drop_owner(owner);
     release_database(node);
     pthread_cond_signal(&changed);
 }
 
-/* Who was killed waits no more. */
+/* Cancels an owner's waiting requests, because a killed process no longer waits. */
 static void stop_waiting_locked(uint64_t node, uint64_t owner) {
     for (struct lock_waiter *at = waiters; at < waiters + MAX_WAITERS; at++)
         if (at->used && at->request.in.nodeid == node && at->lock.owner == owner) at->interrupted = true;
@@ -327,13 +357,13 @@ void drop_process_locks(uint32_t pid, bool has_returned_home) {
     pthread_mutex_lock(&state_lock);
     for (struct owner *at = NULL; (at = next_owner(at)) != NULL;)
         if (at->kind == OWNER_PROCESS && at->pid == pid) {
-            at->is_migrating = !has_returned_home; /* it has them where it has stayed */
+            at->is_migrating = !has_returned_home; /* after a failed migration, the source keeps the locks */
             release_owner(at);
         }
     pthread_mutex_unlock(&state_lock);
 }
 
-/* A process has closed the file, and so has no locks on it any more. */
+/* Handles FUSE_FLUSH. Closing any descriptor of a file releases the process's POSIX locks on the file. */
 int do_flush(struct request *request) {
     const struct fuse_flush_in *in = (const void *)request->argument;
     pthread_mutex_lock(&state_lock);
@@ -372,7 +402,7 @@ size_t describe_locks(char *text, size_t capacity) {
 
 int copy_lock(uint32_t number, struct lock_copy *lock) {
     struct owner *owner;
-    bool goes_home = lock->pid == 0; /* who goes elsewhere is named */
+    bool goes_home = lock->pid == 0; /* a migration to another remote node sets the PID */
     pthread_mutex_lock(&state_lock);
     int fd = copy_owner_descriptor(number, lock, &owner);
     if (fd >= 0 && owner->kind == OWNER_LMDB) owner->is_returned_home = false;

@@ -1,5 +1,8 @@
-/* Locks of the programs away. Each owner has an open file here, so that the home's kernel tells them apart
- * and from those of its own programs. */
+/*
+ * File locks of remote processes, in the homefs file server on the home node. Each lock owner has its own
+ * open file description here. The home's kernel therefore arbitrates among remote processes, and between
+ * remote and local processes.
+ */
 #pragma once
 #include "lib/lock-copies.h"
 
@@ -7,24 +10,36 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/* Starts the thread that retries blocked lock requests. */
 void start_lock_retries(void);
 
-/* An owner has closed the file, and so has no locks on it any more. */
+/* Releases the locks of a FUSE lock owner that has closed the file with this node ID. */
 void drop_locks(uint64_t node, uint64_t owner);
 
-/* The file is closed here as well: locks of an open file end with it. */
+/* Releases the locks that were taken through a file handle that is being closed. */
 void drop_handle_locks(uint64_t handle);
 
-/* Of a program that did not come, or has gone home, where it has them again. */
+/*
+ * Drops the locks of a process whose migration to the remote node failed, or that has migrated home and holds
+ * its locks there again.
+ */
 void drop_process_locks(uint32_t pid, bool has_returned_home);
 
-/* Writes "NUMBER PID KIND TYPE START END INODE PATH" and a NUL for each lock, as proc_locks(5) has them but
- * for the number, which names whom it belongs to; returns the length. */
+/*
+ * Writes "NUMBER PID KIND TYPE START END INODE PATH" and a NUL for each lock, and returns the total length.
+ * The fields follow proc_locks(5), except that NUMBER identifies the lock owner.
+ */
 size_t describe_locks(char *text, size_t capacity);
 
-/* krg-locks has locks of this process on this file, and can be asked by `fd`. Returns whether the room was
- * waiting for that; then it is taken over. */
+/*
+ * Call when krg-locks, the helper that holds the locks that a process took before leaving home, offers the
+ * socket `fd` for a process and file. Returns true, and takes over `fd`, if an owner was waiting for this
+ * handover.
+ */
 bool adopt_process_locks(const struct lock_copy *lock, int fd);
 
-/* A copy of the descriptor by which these locks are held, and what kind they are; -1: there are none. */
+/*
+ * Returns a duplicate of the descriptor that holds the locks of owner `number`, and fills in their kind and
+ * file in `lock`. Returns -1 if there is no such owner.
+ */
 int copy_lock(uint32_t number, struct lock_copy *lock);

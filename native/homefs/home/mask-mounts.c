@@ -1,4 +1,7 @@
-/* What of the home's files is never served: a mount of nothing lies over it, so the kernel keeps the list. */
+/*
+ * Builds the mount namespace of the homefs file server on the home node. Paths that must never be served to a
+ * remote node are covered with empty mounts, so that the kernel enforces the restriction.
+ */
 #include "homefs/home/mask-mounts.h"
 
 #include "homefs/home/hidden-paths.h"
@@ -19,23 +22,29 @@
 #include <unistd.h>
 
 static const char *const NODE_LOCAL_PATHS[] = {"/sys", "/dev", "/run"};
-/* Files like others, though they lie among devices: programs share memory and semaphores by these names. */
+/* Served although it is under /dev: processes share memory and semaphores through these ordinary files. */
 static const char SHM_PATH[] = "/dev/shm";
 
-/* An empty file system; each is another, since the same would be one directory with several names. */
+/*
+ * Creates an empty tmpfs. Each mask gets its own, because a shared tmpfs would be one directory with several
+ * names.
+ */
 static int make_empty_mount(void) {
     return make_mount("tmpfs", MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV | MOUNT_ATTR_NOEXEC,
                       (const char *const[]){"mode", "0555", NULL});
 }
 
-/* With a file that nobody may read, to cover others. */
+/* Creates a tmpfs with one unreadable file, which is bind-mounted over hidden non-directories. */
 static int make_mask_source(void) {
     int mount = make_empty_mount(), file = mount < 0 ? -1 : openat(mount, "file", O_CREAT | O_CLOEXEC, 0);
     if (file >= 0) close(file);
     return file >= 0 && restrict_mount(mount, MOUNT_ATTR_RDONLY, false) ? mount : -1;
 }
 
-/* What is not there, or out of reach, need not be covered. `over`: what covers it. */
+/*
+ * Covers `path` and stores the status of the mask in `mask_stat`. A missing or inaccessible path needs no
+ * mask and counts as success.
+ */
 static bool mask_path(int mask_source, const char *path, struct stat *mask_stat) {
     struct stat file;
     int mount_point = open_mount_point(AT_FDCWD, path);
@@ -48,8 +57,10 @@ static bool mask_path(int mask_source, const char *path, struct stat *mask_stat)
            fail("cannot hide %s: %m", path);
 }
 
-/* A mount goes with the file it covers, when that is removed or replaced at home, and what has the name then
- * is no less secret. */
+/*
+ * Masks a path, and also registers the path for checks by name. The mask disappears when a local process
+ * removes or replaces the covered file, and the replacement is just as secret.
+ */
 static bool hide_path(int mask_source, const char *path) {
     struct stat mask_stat = {0};
     char found[PATH_MAX];
@@ -59,7 +70,7 @@ static bool hide_path(int mask_source, const char *path) {
     return true;
 }
 
-/* As mountinfo has it: \040 is a space. */
+/* Decodes the octal escapes of mountinfo in place; for example, \040 is a space. */
 static void unescape(char *text) {
     char *to = text;
     for (; *text != '\0'; text++) {
@@ -73,7 +84,7 @@ static void unescape(char *text) {
     *to = '\0';
 }
 
-/* Another /proc, in a chroot perhaps, leads into this very process. */
+/* Masks all other procfs mounts, such as those in chroots, because procfs gives access to this process. */
 static bool mask_proc_mounts(int mask_source) {
     char *line = NULL, path[PATH_MAX];
     struct stat mask_stat;
@@ -91,14 +102,17 @@ static bool mask_proc_mounts(int mask_source) {
     return ok;
 }
 
-/* A copy from before /dev was covered. */
+/* Attaches the copy of the /dev/shm mount that was taken before /dev was masked. */
 static bool unmask_shm(int shm_mount) {
     return (restrict_mount(shm_mount, MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV, false) &&
             attach_mount(shm_mount, open_mount_point(AT_FDCWD, SHM_PATH))) ||
            fail("cannot serve %s: %m", SHM_PATH);
 }
 
-/* As their user finds them, for root may be kept out of his home directory by a file server. */
+/*
+ * Hides the paths using the user's file system credentials, because a network file system may deny root
+ * access to the user's home directory.
+ */
 static bool hide_all(int mask_source, char *const *paths, size_t count, const struct user *user) {
     bool ok =
         setgroups(user->group_count, user->groups) == 0 || fail("cannot switch to the user's groups: %m");
@@ -113,11 +127,11 @@ static bool hide_all(int mask_source, char *const *paths, size_t count, const st
 
 int mask_files(char *const *paths, size_t count, const struct user *user, int *empty) {
     struct stat mask_stat;
-    /* Private: what is mounted at home later would otherwise come to lie on top. */
+    /* Use private propagation. Otherwise a later mount on this node could land on top of a mask. */
     if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
         chdir("/proc") != 0)
         return fail("cannot create a mount namespace: %m") - 1;
-    int shm_mount = clone_mount(AT_FDCWD, SHM_PATH, false); /* -1: there is none */
+    int shm_mount = clone_mount(AT_FDCWD, SHM_PATH, false); /* -1 if there is no /dev/shm */
     int mask_source = make_mask_source(), mount_point = open_mount_point(AT_FDCWD, "/proc"),
         source_copy = dup(mask_source);
     bool ok = (mask_source >= 0 && attach_mount(mask_source, mount_point)) || fail("cannot hide /proc: %m");

@@ -1,11 +1,17 @@
-/* What of the home's files is never served: a mount of nothing lies over it, so the kernel keeps the list. */
+/*
+ * Builds the mount namespace of the homefs file server on the home node. Paths that must never be served to a
+ * remote node are covered with empty mounts, so that the kernel enforces the restriction.
+ */
 #pragma once
 #include "homefs/privileges.h"
 
 #include <stdbool.h>
 #include <stddef.h>
 
-/* Goes into a mount namespace where /proc, /sys, /dev, /run and these paths are covered, as the user finds
- * them, with the real /proc as working directory. Returns a descriptor of / there, opened with O_PATH; -1
- * with failure(). `empty`: one of a directory where nobody can make anything. */
+/*
+ * Enters a new mount namespace in which /proc, /sys, /dev, /run and `paths` are masked. `paths` are resolved
+ * with the user's credentials. The working directory becomes the real /proc. Returns an O_PATH descriptor of
+ * the namespace's /, or -1 with the reason in failure(). `*empty` receives a descriptor of an empty,
+ * read-only directory.
+ */
 int mask_files(char *const *paths, size_t count, const struct user *user, int *empty);

@@ -1,4 +1,9 @@
-/* Names that programs of the room have made, changed and removed since each was saved. */
+/*
+ * Undo log for file names, in the homefs file server on the home node. At each checkpoint of a remote process
+ * tree, the agent sets a savepoint (see savepoints.h). This module records the names that the tree creates,
+ * renames and removes afterward, and reverses those changes in a rollback. Removed files are kept open
+ * ("pinned"), so that they can be recreated.
+ */
 #include "homefs/home/name-log.h"
 
 #include "homefs/home/append-log.h"
@@ -23,26 +28,26 @@ enum { MAX_CHANGES = 4096, MAX_PINNED = 1024, MAX_PINNED_BYTES = 1 << 28 };
 static const char STAGED_NAME[] = "again";
 
 struct location {
-    uint32_t directory; /* its node */
-    uint64_t dev, ino;  /* of that: the number may be another one's by now */
+    uint32_t directory; /* FUSE node ID */
+    uint64_t dev, ino;  /* of the directory, because the node ID may have been reused */
     char name[NAME_MAX + 1];
 };
 
 struct change {
     enum { CHANGE_NONE, CHANGE_CREATED, CHANGE_REMOVED, CHANGE_RENAMED } kind;
     uint32_t tree_pid;
-    uint64_t savepoint, ino; /* of the file; in REMOVED its size */
-    uint32_t pinned;         /* node of the file that was removed, which stays open; 0: it was too large */
-    int64_t born_ns;         /* of what was made; 0: not known */
+    uint64_t savepoint, ino; /* `ino`: the file's inode number, but its size for CHANGE_REMOVED */
+    uint32_t pinned;         /* node ID of the removed file, which stays open; 0: too large to keep */
+    int64_t born_ns;         /* birth time of the created file; 0: unknown */
     struct location location, to;
-    bool is_monitored; /* this node is told when others change what was made */
+    bool is_monitored; /* fanotify reports other processes' changes to the created file */
 };
 
 static struct {
     uint64_t count;
-    uint64_t pinned, pinned_bytes; /* files that were removed and stay open */
+    uint64_t pinned, pinned_bytes; /* number and total size of the removed files that stay open */
     struct change records[MAX_CHANGES];
-} *name_log; /* shared */
+} *name_log; /* shared memory; outlives a killed worker process */
 static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
 
 void init_name_log(void) {
@@ -91,8 +96,10 @@ void log_creation(uint32_t tree_pid, uint32_t parent, int directory, const char 
     if (S_ISREG(file.st_mode) && file.st_nlink == 1) log_new_file(tree_pid, &file);
 }
 
-/* A file that was there for less long than a save lasts, as those that databases have beside them, leaves
- * nothing to undo. */
+/*
+ * Cancels the creation record of a file that the tree created and removed without a savepoint in between,
+ * such as a database journal. Such a file leaves nothing to roll back. Returns true if a record was canceled.
+ */
 static bool cancel_creation(uint32_t tree_pid, const struct stat *file, uint32_t parent, const char *name) {
     for (uint64_t i = name_log->count; i > 0 && i + MAX_CHANGES > name_log->count; i--) {
         struct change *change = &name_log->records[(i - 1) % MAX_CHANGES];
@@ -103,7 +110,7 @@ static bool cancel_creation(uint32_t tree_pid, const struct stat *file, uint32_t
         if (!is_creation || strcmp(change->location.name, name) != 0) continue;
         if (change->tree_pid != tree_pid) return false;
         change->kind = CHANGE_NONE;
-        /* Nor does it take a place: there is one for each transaction. */
+        /* Reclaim the slot too, because a database creates one journal per transaction. */
         while (name_log->count > 0 &&
                name_log->records[(name_log->count - 1) % MAX_CHANGES].kind == CHANGE_NONE)
             name_log->count--;
@@ -112,7 +119,7 @@ static bool cancel_creation(uint32_t tree_pid, const struct stat *file, uint32_t
     return false;
 }
 
-/* Whether the file is kept. */
+/* Logs a removal. Returns true if the log keeps the file pinned. */
 static bool log_removal_locked(uint32_t tree_pid, uint32_t parent, const char *name, uint32_t id,
                                const struct stat *file) {
     if (!is_undo_logged(tree_pid) || (file->st_ino != 0 && cancel_creation(tree_pid, file, parent, name)))
@@ -128,7 +135,7 @@ static bool log_removal_locked(uint32_t tree_pid, uint32_t parent, const char *n
     return true;
 }
 
-/* Another name of it was removed, and is to lead to it again. */
+/* Whether the log retains the file because another of its names was removed and may have to be restored. */
 static bool is_pinned(uint32_t id) {
     for (int i = 0; i < MAX_CHANGES && name_log->pinned > 0; i++)
         if (name_log->records[i].kind == CHANGE_REMOVED && name_log->records[i].pinned == id) return true;
@@ -165,7 +172,7 @@ void log_rename(uint32_t tree_pid, uint32_t from, const char *name, uint32_t to,
     pthread_mutex_unlock(&state_lock);
 }
 
-/* Until put_node(); below 0: it is not there any more. */
+/* Returns an O_PATH descriptor that is valid until unpin_node(), or -errno if the directory is gone. */
 static int pin_directory(const struct location *location) {
     uint64_t dev, ino;
     int fd = pin_node(location->directory);
@@ -198,7 +205,7 @@ static bool copy_back(int removed, int stage) {
     return count == 0;
 }
 
-/* As it was, and whose. */
+/* Recreates a removed file in the `stage` directory, with its contents, owner, mode and timestamps. */
 static bool make_copy(int removed, int stage, const struct stat *file) {
     char target[PATH_MAX] = "";
     bool done = false;
@@ -214,7 +221,11 @@ static bool make_copy(int removed, int stage, const struct stat *file) {
     return done;
 }
 
-/* What root gives to somebody by its name must be what he has made: it is made where nobody else comes. */
+/*
+ * Recreates a removed file under `name`. A server that runs as root changes the copy's owner by name, and
+ * must be sure that the name still refers to the copy. The copy is therefore built in a private directory and
+ * then renamed into place.
+ */
 static bool recreate_file(int removed, int directory, const char *name, const struct stat *file) {
     struct stat stage_stat;
     char path[64];
@@ -237,7 +248,10 @@ static void retarget_location(struct location *location, uint32_t old, const str
     location->ino = new->ino;
 }
 
-/* What was done to the file before its name was removed is undone with the one that has that name now. */
+/*
+ * Points the earlier records of a removed file at the recreated copy, so that the rollback continues with the
+ * copy.
+ */
 static void retarget_changes(const struct change *removed, const struct stat *file, int directory) {
     struct stat now;
     const char *name = removed->location.name;
@@ -262,7 +276,7 @@ static bool roll_back_removal(const struct change *change, int directory) {
     const char *name = change->location.name;
     int removed = change->pinned == 0 ? -1 : pin_node(change->pinned);
     bool done = removed >= 0 && fstat(removed, &file) == 0;
-    if (done && file.st_nlink > 0 && !S_ISDIR(file.st_mode)) { /* it has another name */
+    if (done && file.st_nlink > 0 && !S_ISDIR(file.st_mode)) { /* the file still has another hard link */
         done = linkat(AT_FDCWD, proc_path(removed), directory, name, AT_SYMLINK_FOLLOW) == 0;
     } else if (done) {
         done = recreate_file(removed, directory, name, &file);

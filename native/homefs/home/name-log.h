@@ -1,28 +1,45 @@
-/* Names that programs of the room have made, changed and removed since each was saved. Begun again from there
- * they do it once more, and must find what they found then. */
+/*
+ * Undo log for file names, in the homefs file server on the home node. Records the names that a remote
+ * process tree has created, renamed and removed since a savepoint (see savepoints.h). A tree that restarts
+ * from the matching checkpoint repeats these operations, and must find the directories as they were. Nothing
+ * is logged for a tree before its first savepoint.
+ */
 #pragma once
 #include <stdint.h>
 
+/* Allocates the log in shared memory. Call before supervise_worker(). */
 void init_name_log(void);
 
-/* In each worker: what a killed one held open is closed. */
+/* Forgets the removed files that a killed worker process had pinned. Call at the start of each worker. */
 void recover_name_log(void);
 
-/* All that follows is for nothing of a program before its first MARK.
- * A program has made this name in a directory, which is open and node `parent`. */
+/*
+ * Records that a tree has created `name` in a directory, given as FUSE node ID `parent` and as descriptor
+ * `directory`.
+ */
 void log_creation(uint32_t tree_pid, uint32_t parent, int directory, const char *name);
 
-/* It has removed one, or put another file in its place: that was node `id`, which is still open. */
+/*
+ * Records that a tree has removed or replaced `name`. `id` is the old file's node ID, which is still pinned.
+ */
 void log_removal(uint32_t tree_pid, uint32_t parent, const char *name, uint32_t id);
 
-/* It has given a file another name, in a directory which is open and node `to`. */
+/*
+ * Records that a tree has renamed `name` in the directory with node ID `from`. The new parent is given as
+ * node ID `to` and as descriptor `directory`.
+ */
 void log_rename(uint32_t tree_pid, uint32_t from, const char *name, uint32_t to, int directory,
                 const char *new_name);
 
-/* CUT, first: a program that has given its place to a file with the work of others has nothing undone. Under
- * the name that it had the program would write over that. */
+/*
+ * First step of a rollback. Marks a tree as unrecoverable if the tree renamed a file that other processes
+ * have changed since. With the old name back, the restarted tree would overwrite their work.
+ */
 void check_rename_conflicts(uint64_t departed_ms);
 
-/* CUT: undoes that, the last one first, unless what was written over cannot be put back: names beside a
- * database tell whether it is whole. What others have changed as well is left. */
+/*
+ * Reverses the logged changes, newest first, and skips files that other processes have changed too. Skips a
+ * tree entirely if its overwritten contents cannot be restored, because the files next to a database indicate
+ * whether the database is consistent. See roll_back_contents() for `departed_ms`.
+ */
 void roll_back_names(uint64_t departed_ms);

@@ -1,4 +1,8 @@
-/* Requests that find, make, rename and remove names. */
+/*
+ * FUSE handlers that look up, create, rename and remove names. Part of the homefs file server, which runs on
+ * the home node with the user's credentials. Changes are recorded in the undo log for fault tolerance
+ * (name-log.h). See requests.h for the calling convention.
+ */
 #include "homefs/home/entries.h"
 #include "homefs/home/handles.h"
 #include "homefs/home/inodes.h"
@@ -12,7 +16,10 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-/* What a killed worker may have done has left this error. */
+/*
+ * Converts a system call's result to 0 or -errno. If a killed worker process may already have executed the
+ * request, `replay_errno` is the expected result of the repetition and counts as success.
+ */
 static int idempotent_result(const struct request *request, int result, int replay_errno) {
     if (result >= 0 || (request->is_in_doubt && errno == replay_errno)) return 0;
     return -errno;
@@ -24,7 +31,10 @@ static int reply_with_entry(struct request *request, int directory) {
     return error < 0 ? error : (int)sizeof *entry;
 }
 
-/* Without a name, so that it stays open: none leads to it. */
+/*
+ * The home's / is registered without a name, so that its descriptor is never closed. No name in the FUSE root
+ * could reopen that directory.
+ */
 static int reply_with_home_root(struct request *request) {
     struct fuse_entry_out *entry = (void *)request->reply->body;
     int error = make_entry(entry, reopen(home_root_descriptor(), O_PATH), FUSE_ROOT_ID, "");
@@ -41,7 +51,7 @@ int do_lookup(struct request *request) {
     return result;
 }
 
-/* What makes the name in that directory, and returns as a system call does. */
+/* Creates the request's name in `directory`. Returns 0, or -1 with errno. */
 typedef int name_creator(const struct request *request, int directory);
 
 static int create_name(struct request *request, name_creator *create) {
@@ -98,7 +108,10 @@ int do_link(struct request *request) {
     return create_name(request, make_link);
 }
 
-/* A file that loses its name may be in use: it is held open, since nothing leads back to it. */
+/*
+ * Pins a file that is about to lose its name. The file may still be in use, and could not be reopened
+ * afterward. Returns the FUSE node ID, or 0.
+ */
 static uint32_t pin_by_name(int directory, const char *name) {
     struct stat file;
     uint32_t id = fstatat(directory, name, &file, AT_SYMLINK_NOFOLLOW) == 0 ? find_node(&file) : 0;
@@ -128,7 +141,10 @@ static uint64_t inode_at(int directory, const char *name) {
     return fstatat(directory, name, &file, AT_SYMLINK_NOFOLLOW) == 0 ? file.st_ino : 0;
 }
 
-/* Done twice, an exchange would be undone. */
+/*
+ * Performs RENAME_EXCHANGE at most once, because repeating the request after a worker crash would reverse the
+ * exchange.
+ */
 static int exchange_once(const struct request *request, int from, int to) {
     uint64_t number = inode_at(from, request->name);
     if (request->is_in_doubt && request->in_flight->prior_state != 0 &&
@@ -163,7 +179,7 @@ static int rename_between(struct request *request, int from, int to, uint32_t ne
 }
 
 int do_rename(struct request *request) {
-    const struct fuse_rename2_in *in = (const void *)request->argument; /* begins as fuse_rename_in does */
+    const struct fuse_rename2_in *in = (const void *)request->argument; /* starts like fuse_rename_in */
     uint32_t flags = request->in.opcode == FUSE_RENAME2 ? in->flags : 0;
     int from = pin_node(request->in.nodeid);
     if (from < 0) return from;
@@ -174,7 +190,7 @@ int do_rename(struct request *request) {
     return result;
 }
 
-/* FUSE_CREATE and FUSE_TMPFILE. */
+/* Handles FUSE_CREATE and FUSE_TMPFILE. */
 int do_create(struct request *request) {
     const struct fuse_create_in *in = (const void *)request->argument;
     struct {

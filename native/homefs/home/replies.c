@@ -1,5 +1,9 @@
-/* Each request is done once, whatever breaks: answers are kept for whoever asks again, and what was being
- * done when a worker was killed is remembered as doubtful. */
+/*
+ * Reply cache of the homefs file server on the home node. The remote end resends unanswered FUSE requests
+ * after a reconnection, and no request may take effect twice. A resent request therefore gets the stored
+ * reply. A request that was in flight when a worker process was killed is flagged as in doubt, so that its
+ * handler can check whether the change already happened.
+ */
 #include "homefs/home/replies.h"
 
 #include "homefs/home/cache-invalidation.h"
@@ -10,10 +14,15 @@
 #include <string.h>
 
 enum {
-    /* Each thread there waits for one answer: as many may be lost with a connection, and few more. */
+    /*
+     * Each remote thread waits for one reply at a time, so a broken connection loses about one reply per
+     * thread.
+     */
     MAX_CACHED_REPLIES = 8192,
-    /* An entry with an open file and the attributes of its directory has 264; what is longer can be done
-     * again. */
+    /*
+     * The size of a FUSE_CREATE reply: an entry, an open file and the directory's attributes. Requests with
+     * longer replies can safely be executed again.
+     */
     CACHED_REPLY_BYTES = 264,
     MAX_IN_FLIGHT = 2048,
 };
@@ -28,15 +37,15 @@ struct cached_reply {
 
 struct reply_cache {
     uint32_t next;
-    uint64_t uniques[MAX_CACHED_REPLIES]; /* of `kept`; 0: being written */
+    uint64_t uniques[MAX_CACHED_REPLIES]; /* request ID of each `cached` slot; 0: being written */
     struct cached_reply cached[MAX_CACHED_REPLIES];
     struct in_flight_request in_flight[MAX_IN_FLIGHT];
 };
 
-static struct reply_cache *reply_cache; /* shared */
+static struct reply_cache *reply_cache; /* shared memory; outlives a killed worker process */
 static struct in_flight_request in_doubt_requests[MAX_IN_FLIGHT];
 static struct tls_link *connection;
-/* The first is never held while waiting, the second while sending. */
+/* `cache_lock` is never held across a blocking call. `send_lock` is held while sending. */
 static pthread_mutex_t cache_lock = PTHREAD_MUTEX_INITIALIZER, send_lock = PTHREAD_MUTEX_INITIALIZER;
 
 void init_replies(void) {
@@ -59,13 +68,16 @@ static void clear_entry_ttl(struct fuse_entry_out *entry) {
     entry->entry_valid_nsec = entry->attr_valid_nsec = 0;
 }
 
-/* Of those entries and attributes that have changed `since`, or of all. */
+/* Makes an entry uncacheable if its file has changed since the change count `since`, or if `all` is set. */
 static void clear_entry_ttl_if_changed(struct fuse_entry_out *entry, uint64_t since, bool all) {
     if (all || has_changed(since, (uint32_t)entry->nodeid)) clear_entry_ttl(entry);
 }
 
-/* What was true when it was written may have changed, and the notice of that be on its way already: the other
- * kernel shall ask again. `all`: about that directory, or file. */
+/*
+ * Zeroes the cache timeouts of reply data that may be stale. The file may have changed after the reply was
+ * built, and the invalidation may have overtaken the reply. `all` means that the request's own file or
+ * directory has changed, which affects the whole reply.
+ */
 static void clear_stale_ttls(uint32_t opcode, struct fuse_out_header *head, uint64_t since, bool all) {
     char *body = (char *)(head + 1), *end = (char *)head + head->len;
     if (head->error != 0) return;
@@ -94,7 +106,7 @@ static void clear_stale_ttls(uint32_t opcode, struct fuse_out_header *head, uint
     }
 }
 
-/* Under `sending`. */
+/* The caller holds `send_lock`. */
 static void transmit(const struct fuse_out_header *head) {
     if (connection == NULL) return;
     if (!tls_link_send(connection, head, head->len)) {
@@ -164,7 +176,7 @@ static struct in_flight_request *find_free_slot(void) {
     return NULL;
 }
 
-/* Under `noting`. The answer that was kept, or NULL. */
+/* Returns the stored reply, or NULL. The caller holds `cache_lock`. */
 static const struct cached_reply *find_cached_reply(uint64_t unique) {
     for (int i = 0; i < MAX_CACHED_REPLIES; i++)
         if (reply_cache->uniques[i] == unique) return &reply_cache->cached[i];

@@ -1,5 +1,8 @@
-/* Each request is done once, whatever breaks: answers are kept for whoever asks again, and what was being
- * done when a worker was killed is remembered as doubtful. */
+/*
+ * Reply cache of the homefs file server on the home node. The remote end resends unanswered FUSE requests
+ * after a reconnection, and no request may take effect twice. A resent request therefore gets the stored
+ * reply. A request that was in flight when a worker process was killed is flagged as in doubt.
+ */
 #pragma once
 #include "homefs/protocol.h"
 #include "homefs/tls-link.h"
@@ -8,41 +11,45 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Room for the longest, with the header before it. */
+/* Large enough for the longest reply. */
 struct reply_buffer {
     struct fuse_out_header head;
     char body[MAX_DATA_BYTES + 4096];
 };
 
-/* What is being done; shared, so that it outlives a worker. */
+/* A request that is being executed. Stored in shared memory, which outlives a killed worker. */
 struct in_flight_request {
-    uint64_t unique;      /* 0: nothing */
-    uint64_t prior_state; /* whatever tells later if it was done */
+    uint64_t unique;      /* FUSE request ID; 0: free slot */
+    uint64_t prior_state; /* set by the handler, to detect after a crash whether the change happened */
 };
 
 struct request {
-    struct fuse_in_header in; /* `unique` without the mark SENT_AGAIN */
-    const char *argument;     /* a NUL is behind it */
+    struct fuse_in_header in; /* `unique` has RESEND_BIT cleared */
+    const char *argument;     /* the bytes after the header, followed by a NUL */
     size_t size;
-    const char *name, *second_name; /* the strings in it, if there are such */
-    uint64_t change_count;          /* how many there had been when it began */
+    const char *name, *second_name; /* the strings within `argument`, if any */
+    uint64_t change_count;          /* current_change_count() when the request began */
     struct in_flight_request *in_flight;
-    bool is_in_doubt; /* a killed worker may have done it */
+    bool is_in_doubt; /* a killed worker may already have executed the request */
     struct reply_buffer *reply;
 };
 
+/* Allocates the cache in shared memory. Call before supervise_worker(). */
 void init_replies(void);
+/* Marks the requests that a killed worker left in flight as in doubt. Call at the start of each worker. */
 void recover_replies(void);
 
-/* The connection to the other end. Only while no request is received. */
+/* Sets the connection to the remote end, or NULL. Call only while no request is being received. */
 void set_reply_link(struct tls_link *connection);
 
-/* Notes that the request is being done. False: it is already, or has been answered again. In the order in
- * which requests came. */
+/*
+ * Registers a request as in flight; call in order of arrival. Returns false if the request must not be
+ * executed, normally because it is already in flight or has just been answered from the cache.
+ */
 bool begin_request(struct request *request);
 
-/* Sends the answer: `result` bytes in its body, or the number of an error, below 0. */
+/* Sends the reply. `result` is the length of the reply's body, or -errno. */
 void send_reply(struct request *request, int result);
 
-/* Sends a notification of the kernel's (FUSE_NOTIFY_*). False: there is no connection. */
+/* Sends a FUSE notification (FUSE_NOTIFY_*). Returns false if there is no connection. */
 bool send_notification(const struct fuse_out_header *notification);

@@ -1,5 +1,8 @@
-/* Which request is done where, and what each must have: what makes no sense is answered with an error before
- * it comes that far. */
+/*
+ * Validates FUSE requests from the remote node and dispatches them to their handlers. Part of the homefs file
+ * server, which runs on the home node with the user's credentials. A malformed or forbidden request gets an
+ * error reply and never reaches a handler.
+ */
 #include "homefs/home/requests.h"
 
 #include "homefs/home/entries.h"
@@ -15,9 +18,9 @@
 
 struct operation {
     int (*run)(struct request *request);
-    uint8_t fixed_bytes;   /* bytes before the strings */
-    uint8_t names;         /* strings that are names of files */
-    uint8_t other_strings; /* and others behind them */
+    uint8_t fixed_bytes;   /* size of the fixed part that precedes the strings */
+    uint8_t names;         /* number of strings that are file names */
+    uint8_t other_strings; /* number of further strings after the names */
 };
 
 static int do_init(struct request *request) {
@@ -109,14 +112,14 @@ static const struct operation OPERATIONS[] = {
     [FUSE_TMPFILE] = {do_create, sizeof(struct fuse_create_in)},
 };
 
-/* What is found in a directory itself, and nowhere else. */
+/* Accepts only a single path component that cannot lead out of the directory. Returns 0 or -errno. */
 static int check_name(const char *name) {
     if (name[0] == '\0' || strchr(name, '/') != NULL || strcmp(name, ".") == 0 || strcmp(name, "..") == 0)
         return -EINVAL;
     return strlen(name) > NAME_MAX ? -ENAMETOOLONG : 0;
 }
 
-/* Finds the strings. Returns 0 or an error, below 0. */
+/* Checks the request's size, and sets `name` and `second_name`. Returns 0 or -errno. */
 static int parse_request(struct request *request, const struct operation *operation) {
     const char *at = request->argument + operation->fixed_bytes, *end = request->argument + request->size;
     const char **strings[] = {&request->name, &request->second_name};
@@ -134,10 +137,10 @@ static int parse_request(struct request *request, const struct operation *operat
 static bool is_hidden_name(uint64_t directory, const char *name) {
     uint64_t dev, ino;
     identify_node(directory, &dev, &ino);
-    return is_hidden(dev, ino, name, UINT64_MAX); /* not even what covers it */
+    return is_hidden(dev, ino, name, UINT64_MAX); /* UINT64_MAX: no exception for the masking mount */
 }
 
-/* What is hidden is not made, removed or given another name either. */
+/* Whether the request would create, remove or rename a hidden name. */
 static bool changes_hidden(const struct request *request, const struct operation *operation) {
     const struct fuse_rename_in *in = (const void *)request->argument;
     if (operation->names == 0 || request->in.opcode == FUSE_LOOKUP) return false;
@@ -146,7 +149,7 @@ static bool changes_hidden(const struct request *request, const struct operation
            (operation->names == 2 && is_hidden_name(in->newdir, request->second_name));
 }
 
-/* Returns the length of the answer with them. */
+/* Appends the attributes of the request's inode to a reply of `length` bytes. Returns the new length. */
 static int add_attributes(const struct request *request, int length) {
     struct fuse_attr_out *out = (void *)(request->reply->body + length);
     int fd = pin_node(request->in.nodeid);
@@ -156,7 +159,7 @@ static int add_attributes(const struct request *request, int length) {
     return length + (int)sizeof *out;
 }
 
-/* Whoever does a request has it to read. */
+/* Read-locked while a request executes, so that fence_requests() can wait for all running requests. */
 static pthread_rwlock_t request_lock = PTHREAD_RWLOCK_INITIALIZER;
 
 void fence_requests(void) {

@@ -1,18 +1,24 @@
-/* What the kernel of the host asks of the home's files. Each of these does one request, and returns how many
- * bytes it has put into the answer's body, or the number of an error, below 0. */
+/*
+ * FUSE request handlers of the homefs file server, which serves the home node's files to a remote node's
+ * kernel. Each do_* function executes one request and returns the number of bytes that it wrote to the
+ * reply's body, or -errno.
+ */
 #pragma once
 #include "homefs/home/replies.h"
 
-/* Does a request that was begun, and answers it. */
+/* Executes a request that begin_request() has accepted, and sends the reply. */
 void dispatch_request(struct request *request);
 
-/* The host was given up: no other is done, and those that were begun are, when this returns. */
+/*
+ * Fences the server after the remote node was declared failed. Waits for the running requests; all later
+ * requests fail with EIO.
+ */
 void fence_requests(void);
 
-/* What answers later itself. */
+/* Result of a handler that sends its own reply later. */
 enum { REPLY_DEFERRED = INT32_MIN };
 
-/* name-requests.c */
+/* Defined in name-requests.c. */
 int do_lookup(struct request *request);
 int do_symlink(struct request *request);
 int do_mknod(struct request *request);
@@ -22,7 +28,7 @@ int do_unlink(struct request *request);
 int do_rename(struct request *request);
 int do_create(struct request *request);
 
-/* attribute-requests.c */
+/* Defined in attribute-requests.c. */
 int do_getattr(struct request *request);
 int do_setattr(struct request *request);
 int do_readlink(struct request *request);
@@ -32,12 +38,15 @@ int do_setxattr(struct request *request);
 int do_getxattr(struct request *request);
 int do_removexattr(struct request *request);
 
-/* file-requests.c */
+/* Defined in file-requests.c. */
 
-/* What of the flags of open(2) counts at home. */
+/* Returns the subset of the remote process's open(2) flags with which the server opens the file. */
 int home_open_flags(uint32_t flags);
 
-/* Takes over `file`, this node opened with these flags. Returns 0 or an error, below 0. */
+/*
+ * Creates a handle for `file`, which is the inode `id` opened with `flags`, and chooses the cache mode. Takes
+ * over `file`. Returns 0 or -errno.
+ */
 int fill_open_reply(struct fuse_open_out *out, uint32_t tree_pid, uint32_t id, int file, uint32_t flags);
 
 int do_open(struct request *request);
@@ -49,10 +58,10 @@ int do_fallocate(struct request *request);
 int do_lseek(struct request *request);
 int do_copy(struct request *request);
 
-/* directory-requests.c */
+/* Defined in directory-requests.c. */
 int do_readdir(struct request *request);
 
-/* locks.c */
+/* Defined in locks.c. */
 int do_getlk(struct request *request);
 int do_setlk(struct request *request);
 int do_flush(struct request *request);

@@ -1,4 +1,9 @@
-/* The programs of the room whose changes of files can be undone. */
+/*
+ * Rollback state of each remote process tree, in the homefs file server on the home node. A savepoint is an
+ * increasing number that the agent sets when it checkpoints a tree. The undo logs (append-log.c,
+ * content-log.c, name-log.c) tag each file change with the latest savepoint. If the remote node fails, the
+ * changes are rolled back, so that the tree can restart from its checkpoint.
+ */
 #include "homefs/home/savepoints.h"
 
 #include "homefs/agent-link.h"
@@ -10,10 +15,10 @@ enum { MAX_TREES = 4096, ROLLBACK_ENTRY_BYTES = 12 };
 
 struct tree_state {
     uint32_t pid;
-    uint64_t last_savepoint;      /* its last mark */
-    uint64_t unrecoverable_since; /* see lose_since() */
-    uint64_t skipped_since;       /* see leave_since() */
-    uint64_t rollback_savepoint;  /* see undone_mark() */
+    uint64_t last_savepoint;
+    uint64_t unrecoverable_since; /* see mark_unrecoverable() */
+    uint64_t skipped_since;       /* see mark_incomplete() */
+    uint64_t rollback_savepoint;  /* see rollback_target() */
     uint32_t skipped_count;
 };
 
@@ -22,15 +27,18 @@ static struct {
     bool is_fenced;
     uint32_t count;
     struct tree_state entries[MAX_TREES];
-} *trees; /* shared */
-/* Taken under the locks of the journals, and none of those under this. */
+} *trees; /* shared memory; outlives a killed worker process */
+/* Lock order: an undo log's lock first, then this lock. */
 static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
 
 void init_savepoints(void) {
     trees = allocate_shared(sizeof *trees, true);
 }
 
-/* Takes the lock. Of one that was never marked nothing is remembered, and all is lost. */
+/*
+ * Takes `state_lock` and returns the tree's state. A tree without a savepoint gets a scratch entry that
+ * counts as unrecoverable.
+ */
 static struct tree_state *lock_tree(uint32_t pid) {
     static struct tree_state unknown;
     pthread_mutex_lock(&state_lock);
@@ -44,7 +52,9 @@ static void unlock_trees(void) {
     pthread_mutex_unlock(&state_lock);
 }
 
-/* A free one, or that of the one which was marked longest ago, and has probably ended. */
+/*
+ * Returns a free entry, or else reuses the entry with the oldest savepoint, whose tree has probably exited.
+ */
 static struct tree_state *allocate_tree(void) {
     if (trees->count < MAX_TREES) return &trees->entries[trees->count++];
     struct tree_state *oldest = trees->entries;
@@ -143,7 +153,7 @@ void finish_rollback(uint8_t type, struct reader entries) {
     while (bytes_left(&entries) >= ROLLBACK_ENTRY_BYTES) {
         uint64_t savepoint = read_u64(&entries);
         const struct tree_state *tree = lock_tree(read_u32(&entries));
-        /* What was never in the journals, or was pushed out of them, is not there to be counted. */
+        /* Changes that were never logged, or were evicted from the logs, cannot be counted. Report 1 then. */
         bool uncounted = tree->unrecoverable_since >= savepoint || tree->skipped_since >= savepoint;
         counts[count++] = tree->skipped_count > 0 ? tree->skipped_count : uncounted;
         unlock_trees();

@@ -1,54 +1,72 @@
-/* The programs of the room that have been saved, or have come with a save: only what these change is noted,
- * and can be undone, for each by itself. To one of them all others are as those at home are. A program is
- * known by the PID of its first process, which the host's end puts into requests (room/wire.h). */
+/*
+ * Rollback state of each remote process tree, in the homefs file server on the home node. A savepoint is an
+ * increasing number that the agent sets when a tree is checkpointed or arrives with a checkpoint. Only trees
+ * with a savepoint have their file changes logged. Each tree is rolled back separately, and treats changes by
+ * other trees like changes by local processes.
+ *
+ * A tree is identified by the PID of its root process, which the remote end puts into each FUSE request (see
+ * homefs/protocol.h).
+ */
 #pragma once
 #include "lib/frames.h"
 
 #include <stdbool.h>
 #include <stdint.h>
 
+/* Allocates the state in shared memory. Call before supervise_worker(). */
 void init_savepoints(void);
 
-/* MARK: a program is being saved, and does not run. */
+/* Handles FRAME_SAVEPOINT, which the agent sends while the tree is frozen. */
 void handle_savepoint_frame(const struct frame *frame);
 
-/* The last one that came, of whichever program. */
+/* Returns the most recent savepoint of any tree, or 0. */
 uint64_t latest_savepoint(void);
 
 bool has_savepoint(uint32_t tree_pid);
 
-/* Whether what it writes over now, and does to names, is to be noted: that is not lost already. */
+/*
+ * Whether the tree's overwrites and name changes must be logged now. False if a rollback to the latest
+ * savepoint is already impossible.
+ */
 bool is_undo_logged(uint32_t tree_pid);
 
-/* Of what it has changed since this mark not all can be undone. Half of it would be worse than nothing: only
- * what it has appended is cut off then. */
+/*
+ * Records that the tree's changes since `savepoint` cannot all be rolled back. A partial rollback would be
+ * worse than none, so a rollback to this or an earlier savepoint only truncates appended data.
+ */
 void mark_unrecoverable(uint32_t tree_pid, uint64_t savepoint);
 
-/* The same of all, since the last mark. */
+/* Calls mark_unrecoverable() for every tree, with the latest savepoint. */
 void mark_all_unrecoverable(void);
 
-/* Something that it has changed since this mark stays, and the rest is of use without it. */
+/*
+ * Records that one of the tree's changes since `savepoint` cannot be rolled back, but that rolling back the
+ * others is still useful.
+ */
 void mark_incomplete(uint32_t tree_pid, uint64_t savepoint);
 
-/* CUT or UNDO names these programs, each with its mark. */
+/* Starts a rollback. `entries` is the list of savepoints and tree PIDs from FRAME_FENCE or FRAME_ROLLBACK. */
 void begin_rollback(struct reader entries);
 
-/* The mark back to which its changes are being undone; 0: they are not. */
+/* Returns the savepoint to which the tree is being rolled back, or 0 if the tree is not being rolled back. */
 uint64_t rollback_target(uint32_t tree_pid);
 
-/* Whether what it has changed while this was the last mark is among them. */
+/* Whether the current rollback covers a change that the tree made while `savepoint` was the latest. */
 bool is_in_rollback(uint32_t tree_pid, uint64_t savepoint);
 
-/* Whether they cannot be after all. */
+/* Whether the tree's current rollback is impossible; see mark_unrecoverable(). */
 bool is_unrecoverable(uint32_t tree_pid);
 
-/* One of them stays. */
+/* Counts a change that the current rollback leaves in place. */
 void count_skipped_change(uint32_t tree_pid);
 
-/* Answers that frame, whose programs these are: how many changes of each have stayed. */
+/*
+ * Replies to the agent's frame of this `type` with the number of changes left in place for each tree in
+ * `entries`.
+ */
 void finish_rollback(uint8_t type, struct reader entries);
 
-/* Nothing is served any more, by later workers neither. */
+/* Stops serving requests permanently, even in later worker processes. */
 void set_fenced(void);
 
 bool is_server_fenced(void);

@@ -1,4 +1,8 @@
-/* Where the host's end comes in, over and over again, and the threads that serve it. */
+/*
+ * Network side of the homefs file server on the home node. Accepts TLS connections from `krg-homefs remote`,
+ * which reconnects after every break, and runs the thread pool that receives and executes FUSE requests. Only
+ * one connection is active at a time.
+ */
 #include "homefs/home/server.h"
 
 #include "homefs/agent-link.h"
@@ -28,21 +32,24 @@ static int listener = -1;
 static uint16_t bound_port;
 static SSL_CTX *context;
 
-/* One host's end at a time; those that others have replaced do not come back. */
+/*
+ * A session is the random ID of one `krg-homefs remote` instance. One session is active at a time, and a
+ * session that has been replaced is never accepted again.
+ */
 static struct {
     uint64_t active, retired[MAX_RETIRED_SESSIONS]; /* 0: none */
     unsigned next;
-} *sessions; /* shared */
+} *sessions; /* shared memory; outlives a killed worker process */
 static _Atomic bool is_shutting_down;
 
-/* Whoever receives has the first; `current` changes under both. */
+/* The receiving thread holds `receive_lock`. Changing `current` requires both locks. */
 static pthread_mutex_t receive_lock = PTHREAD_MUTEX_INITIALIZER, link_lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t linked = PTHREAD_COND_INITIALIZER;
 static struct tls_link current = {.fd = -1, .session_lock = PTHREAD_MUTEX_INITIALIZER};
 static int threads;
 static _Atomic int idle;
 
-/* Who has connected and not yet said anything; the oldest makes room for the next. */
+/* Connections that are still in the handshake. A new connection evicts the oldest. */
 static int handshake_fds[MAX_HANDSHAKES];
 
 bool open_listener(const char *address, long port, const unsigned char *token) {
@@ -60,7 +67,7 @@ bool open_listener(const char *address, long port, const unsigned char *token) {
     if (bind(listener, at, is_ipv4 ? sizeof ipv4_address : sizeof bound) != 0 ||
         listen(listener, MAX_HANDSHAKES) != 0 || getsockname(listener, (struct sockaddr *)&bound, &size) != 0)
         return fail("cannot listen: %m");
-    bound_port = ntohs(bound.sin6_port); /* at the same place in both families */
+    bound_port = ntohs(bound.sin6_port); /* the port is at the same offset in both address families */
     context = tls_token_context(token, true);
     sessions = allocate_shared(sizeof *sessions, true);
     return true;
@@ -74,10 +81,10 @@ int listener_descriptor(void) {
     return listener;
 }
 
-/* Under `receiving`. */
+/* The caller holds `receive_lock`. */
 static void disconnect_locked(const char *reason) {
     if (current.fd < 0) return;
-    tls_link_shutdown(&current); /* whoever is sending gives up */
+    tls_link_shutdown(&current); /* unblocks a thread that is sending */
     set_reply_link(NULL);
     pthread_mutex_lock(&link_lock);
     tls_link_close(&current);
@@ -100,7 +107,7 @@ void shut_down_server(void) {
     for (;;) pause();
 }
 
-/* Under `receiving`. */
+/* The caller holds `receive_lock`. */
 static bool receive_request(struct request *request, char *frame) {
     struct fuse_in_header *in = (void *)frame;
     if (!tls_link_receive(&current, in, sizeof *in, -1) || in->len < sizeof *in ||
@@ -115,7 +122,7 @@ static bool receive_request(struct request *request, char *frame) {
 
 static void *serve_requests(void *unused);
 
-/* Under `receiving`: there is always one left to receive. */
+/* Starts a thread if none is idle, so that one is always left to receive. The caller holds `receive_lock`. */
 static void ensure_idle_thread(void) {
     pthread_t thread;
     if (idle > 0 || threads >= MAX_THREADS || pthread_create(&thread, NULL, serve_requests, NULL) != 0)
@@ -134,7 +141,10 @@ static void *serve_requests(void *unused) {
         while (current.fd < 0) pthread_cond_wait(&linked, &receive_lock);
         bool is_accepted = receive_request(&request, frame);
         if (!is_accepted) disconnect_locked("connection lost");
-        /* Noted while no other connection can take its place: or it could be done twice. */
+        /*
+         * Register the request under `receive_lock`. Otherwise a new connection could resend the request
+         * first, and the request would be executed twice.
+         */
         is_accepted = is_accepted && begin_request(&request);
         idle -= is_accepted;
         if (is_accepted) ensure_idle_thread();
@@ -146,7 +156,10 @@ static void *serve_requests(void *unused) {
     return unused;
 }
 
-/* The host's end is back before the loss of its last connection was noticed, perhaps. */
+/*
+ * Makes `connection` current. The remote end may reconnect before this side has noticed that the old
+ * connection broke, so the old connection is shut down first.
+ */
 static void adopt_link(struct tls_link *connection, struct hello *hello) {
     pthread_mutex_lock(&link_lock);
     tls_link_shutdown(&current);
@@ -162,7 +175,7 @@ static void adopt_link(struct tls_link *connection, struct hello *hello) {
     pthread_mutex_unlock(&receive_lock);
 }
 
-/* Another may have taken its place already. */
+/* Closes `fd` and frees its slot, unless a newer connection has already taken the slot. */
 static void release_handshake_slot(int fd) {
     pthread_mutex_lock(&link_lock);
     for (int i = 0; i < MAX_HANDSHAKES; i++)
@@ -171,13 +184,19 @@ static void release_handshake_slot(int fd) {
     pthread_mutex_unlock(&link_lock);
 }
 
-/* False: another has taken its place. */
+/*
+ * Returns false for a session that has been replaced. Does not return if a new session replaces the active
+ * session.
+ */
 static bool admit_session(uint64_t session) {
     for (int i = 0; i < MAX_RETIRED_SESSIONS; i++)
         if (sessions->retired[i] == session) return false;
     if (sessions->active == 0) sessions->active = session;
     if (sessions->active == session) return true;
-    /* The last one was killed, and all that it knew is worth nothing. This one tries again. */
+    /*
+     * The previous remote end was killed, so its inodes, handles and locks are worthless. Restart the worker
+     * with empty state; the new remote end then reconnects.
+     */
     sessions->retired[sessions->next++ % MAX_RETIRED_SESSIONS] = sessions->active;
     sessions->active = session;
     reset_worker();

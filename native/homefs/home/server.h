@@ -1,19 +1,25 @@
-/* Where the host's end comes in, over and over again, and the threads that serve it. */
+/*
+ * Network side of the homefs file server on the home node. Accepts TLS connections from `krg-homefs remote`,
+ * which reconnects after every break, and runs the threads that execute its FUSE requests.
+ */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
-/* Listens at a numeric address (NULL: any) for whoever knows the token. False with failure(). */
+/*
+ * Listens on a numeric address (NULL: any address). `token` is the TLS pre-shared key that a client must
+ * know. Returns false with the reason in failure().
+ */
 bool open_listener(const char *address, long port, const unsigned char *token);
 
-/* Where it listens. */
+/* Returns the TCP port to which the listener is bound. */
 uint16_t listener_port(void);
 
-/* Accepts and serves, in threads of its own. */
+/* Starts the threads that accept connections and execute requests. */
 void start_serving(void);
 
-/* Tells the host's end that the room is over, and exits when that has left. */
+/* Sends NOTIFY_GOODBYE to the remote end, and exits when that end disconnects, or after one second. */
 _Noreturn void shut_down_server(void);
 
 int listener_descriptor(void);

@@ -1,4 +1,9 @@
-/* What the home need not be asked: it has said so, and tells when that changes. */
+/*
+ * Second-level cache in `krg-homefs remote`, between the remote node's kernel and the file server on the home
+ * node. Answers repeated getattr, access, read-only open and extended-attribute requests locally, to save
+ * round trips. Entries stay valid until the home sends an invalidation or a local request changes the file. A
+ * `node` is a FUSE node ID, and a `sequence` numbers the requests sent to the home.
+ */
 #include "homefs/remote/attr-cache.h"
 
 #include "homefs/privileges.h"
@@ -21,26 +26,29 @@ enum {
     MIN_TTL_S = 60
 };
 
-/* In the number of an open file: the home has none with it. */
+/*
+ * Set in the file handle of a FUSE_RELEASE to make the handle invalid. The home then releases the locks but
+ * closes no file.
+ */
 static const uint64_t KEEP_OPEN_BIT = 1ULL << 63;
 
-/* One open file at home for all who only read it here. */
+/* One open file at home, shared by all local processes that open the file read-only. */
 struct shared_handle {
-    uint64_t node, handle; /* 0: free */
-    uint32_t uid, flags;   /* FOPEN_* */
-    uint32_t users;        /* never too low, whenever a worker is killed */
-    uint32_t next;         /* of those that are free */
+    uint64_t node, handle; /* handle 0: free slot */
+    uint32_t uid, flags;   /* `flags`: FOPEN_* bits */
+    uint32_t users;        /* can be too high after a worker crash, but never too low */
+    uint32_t next;         /* next slot in the free list */
 };
 
 struct cache_entry {
     struct cache_entry *next;
     uint64_t node;
-    uint64_t changed_sequence; /* sequence of the last request that changed it */
+    uint64_t changed_sequence; /* replies to requests older than this sequence are stale */
     struct fuse_attr attributes;
-    bool has_attributes, has_no_xattrs; /* no extended attributes */
-    uint64_t link_epoch;                /* how many names had come or gone by then */
+    bool has_attributes, has_no_xattrs;
+    uint64_t link_epoch;                /* the global link_epoch when `attributes` were cached */
     struct shared_handle *shared_handle;
-    bool can_share; /* whoever opens it now may share that */
+    bool can_share; /* new opens may use `shared_handle` */
     struct {
         uint32_t uid, mask;
     } grants[MAX_ACCESS_GRANTS];
@@ -48,15 +56,17 @@ struct cache_entry {
 };
 
 static struct {
-    struct shared_handle shared_handles[MAX_SHARED_HANDLES]; /* 0 is not used */
-    bool lock_owners[LOCK_OWNER_SLOTS]; /* who may hold a lock on a file tells the home when he closes it */
-    uint64_t home_root;                 /* the home's / */
-} *persistent;                          /* shared */
+    struct shared_handle shared_handles[MAX_SHARED_HANDLES]; /* slot 0 is unused */
+    /* Hash set of the owners that may hold a lock on a file. Only their FUSE_FLUSH goes to the home. */
+    bool lock_owners[LOCK_OWNER_SLOTS];
+    uint64_t home_root;                 /* node ID of the home's / */
+} *persistent;                          /* shared memory; outlives a killed worker process */
 
 static struct cache_entry *buckets[BUCKETS];
 static uint32_t first_free;
 static uint64_t link_epoch;
-static uint64_t uncached_changed[UNCACHED_SLOTS]; /* as `changed`, of files that are not known */
+/* The changed_sequence of files without a cache entry, hashed by node ID. */
+static uint64_t uncached_changed[UNCACHED_SLOTS];
 static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;
 
 static struct cache_entry *find_locked(uint64_t node) {
@@ -118,7 +128,10 @@ static bool is_read_only(const struct fuse_in_header *in) {
     return (((const struct fuse_open_in *)(const void *)(in + 1))->flags & (O_ACCMODE | O_TRUNC)) == O_RDONLY;
 }
 
-/* Of a file without attributes that hold the home may not tell that it has changed. */
+/*
+ * Answers an open with the shared handle. A file qualifies only while its attributes are cached, because the
+ * home may not report changes to other files.
+ */
 static int serve_open(const struct cache_entry *cached, const struct fuse_in_header *in,
                       struct fuse_open_out *out) {
     bool fits = in->opcode == FUSE_OPENDIR || (cached->has_attributes && is_read_only(in));
@@ -130,12 +143,16 @@ static int serve_open(const struct cache_entry *cached, const struct fuse_in_hea
     return (int)sizeof *out;
 }
 
-/* With a lock it is the home's to answer, but the file stays open for the others. Counted before the kernel
- * hears of it, and may forget the file. */
+/*
+ * Answers the release of a shared handle. A release that drops a flock(2) lock goes to the home, but the file
+ * stays open for the other readers. The count is decremented before the kernel gets the reply, after which
+ * the kernel may forget the file.
+ */
 static int serve_release(const struct cache_entry *cached, struct fuse_in_header *in) {
     struct fuse_release_in *release = (void *)(in + 1);
     if (cached->shared_handle == NULL || cached->shared_handle->handle != release->fh) return CACHE_MISS;
-    if ((in->unique & RESEND_BIT) == 0) cached->shared_handle->users--; /* else it may have been counted */
+    /* A resent request may already have been counted. */
+    if ((in->unique & RESEND_BIT) == 0) cached->shared_handle->users--;
     if ((release->release_flags & FUSE_RELEASE_FLOCK_UNLOCK) == 0) return 0;
     release->fh |= KEEP_OPEN_BIT;
     return CACHE_MISS;
@@ -165,7 +182,7 @@ static int serve_locked(struct fuse_in_header *in, void *body) {
     }
 }
 
-/* What requests do to what is known: once when they are sent, and again when they are answered. */
+/* Invalidates the entries that a request changes. Called when the request is sent, and again on its reply. */
 static void invalidate_for_request_locked(const struct fuse_in_header *in, uint64_t sequence) {
     switch (in->opcode) {
     case FUSE_OPEN:
@@ -197,7 +214,10 @@ static void invalidate_for_request_locked(const struct fuse_in_header *in, uint6
     }
 }
 
-/* The kernel gives the number of an owner to others after him. */
+/*
+ * Returns the flag for this file and lock owner. The key includes the file because the kernel reuses the IDs
+ * of lock owners.
+ */
 static bool *lock_owner_slot(uint64_t node, uint64_t owner) {
     return &persistent->lock_owners[(owner ^ node * 0x9E3779B97F4A7C15ULL >> 32) % LOCK_OWNER_SLOTS];
 }
@@ -205,13 +225,19 @@ static bool *lock_owner_slot(uint64_t node, uint64_t owner) {
 int serve_from_cache(struct fuse_in_header *in, uint64_t sequence, void *body) {
     const void *argument = in + 1;
     if (in->opcode == FUSE_IOCTL) return -ENOTTY;
-    /* The way to /proc and /sys must not lead over the home: of / the mode alone counts. */
+    /*
+     * Report no ACL for /, so that only the mode bits apply. Path lookups into /proc and /sys must not depend
+     * on the home node.
+     */
     if (in->opcode == FUSE_GETXATTR && (in->nodeid == FUSE_ROOT_ID || in->nodeid == persistent->home_root))
         return -ENODATA;
-    /* Asked for before each write; what it would say does not count here. */
+    /*
+     * The kernel requests a security attribute before each write, and the value has no effect on this mount.
+     */
     const char *name = (const char *)argument + sizeof(struct fuse_getxattr_in);
     if (in->opcode == FUSE_GETXATTR && strncmp(name, "security.", 9) == 0)
-        return strcmp(name, "security.selinux") == 0 ? -EOPNOTSUPP : -ENODATA; /* so that ls asks only once */
+        /* EOPNOTSUPP makes ls ask for the SELinux label only once. */
+        return strcmp(name, "security.selinux") == 0 ? -EOPNOTSUPP : -ENODATA;
     if (in->opcode == FUSE_FLUSH &&
         !*lock_owner_slot(in->nodeid, ((const struct fuse_flush_in *)argument)->lock_owner))
         return 0;
@@ -260,7 +286,7 @@ static void cache_handle(const struct fuse_in_header *in, const struct fuse_open
     bool is_cacheable = in->opcode == FUSE_OPEN ? (out->open_flags & FOPEN_DIRECT_IO) == 0
                                                 : (out->open_flags & FOPEN_CACHE_DIR) != 0;
     if (!is_cacheable || !is_read_only(in) || (out->open_flags & OPEN_NOT_SHAREABLE) != 0) return;
-    /* Who may open it again may share again. */
+    /* The home has permitted this user to open the file again, so sharing may resume. */
     if (cached->shared_handle != NULL)
         cached->can_share = cached->can_share || cached->shared_handle->uid == in->uid;
     if (cached->shared_handle != NULL || first_free == 0) return;
@@ -273,7 +299,7 @@ static void cache_handle(const struct fuse_in_header *in, const struct fuse_open
     cached->can_share = true;
 }
 
-/* Takes off what the home has added to its answer. */
+/* Removes and returns the attributes that the home appended to a reply, or returns NULL. */
 static const struct fuse_attr_out *strip_trailing_attributes(uint32_t opcode,
                                                              struct fuse_out_header *response) {
     const struct fuse_attr_out *attributes;
@@ -319,7 +345,7 @@ void cache_reply(const struct fuse_in_header *in, uint64_t sequence, uint64_t ne
 
 void invalidate_cached_node(uint64_t node, uint64_t next_sequence) {
     pthread_mutex_lock(&state_lock);
-    /* Not remembered one by one: the home could name any number of them. */
+    /* Create no entry for an unknown node ID, because the home could send any number of those. */
     if (find_locked(node) == NULL) uncached_changed[node % UNCACHED_SLOTS] = next_sequence;
     else invalidate_locked(node, next_sequence, true);
     pthread_mutex_unlock(&state_lock);
@@ -332,8 +358,11 @@ uint64_t evict_cached_node(uint64_t node) {
     while (*at != NULL && (*at)->node != node) at = &(*at)->next;
     cached = *at;
     if (cached != NULL && cached->shared_handle != NULL && cached->shared_handle->users > 0) {
-        /* It has forgotten one of several answers only. Or a worker was killed while it counted, and the
-         * number is another file's soon. */
+        /*
+         * The handle still has users. Either the kernel has forgotten only some of its lookups, or a killed
+         * worker left the count too high and the node ID will soon belong to another file. Keep the handle,
+         * but stop sharing it.
+         */
         invalidate_locked(node, cached->changed_sequence, true);
         cached->shared_handle->uid = UNPRIVILEGED_UID;
     } else if (cached != NULL) {

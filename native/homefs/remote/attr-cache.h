@@ -1,28 +1,42 @@
-/* What the home need not be asked: it has said so, and tells when that changes. */
+/*
+ * Second-level cache in `krg-homefs remote`, between the remote node's kernel and the file server on the home
+ * node. Answers repeated requests locally until the home sends an invalidation. A `node` is a FUSE node ID,
+ * and a `sequence` numbers the requests sent to the home.
+ */
 #pragma once
 #include <linux/fuse.h>
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Before the keeper. */
+/* Allocates the shared state. Call before supervise_worker(). */
 void init_attr_cache(void);
 
-/* In each worker; `again`: one was killed before. */
+/*
+ * Rebuilds the cache's index; call at the start of each worker process. `is_restart` means that the previous
+ * worker was killed.
+ */
 void recover_attr_cache(bool is_restart);
 
-/* The answer to a request, into `body`: its length, or the number of an error, below 0; NOT_KNOWN: the home
- * has to be asked. Remembers what the request will change. */
+/* Result of serve_from_cache(): the request must be sent to the home. */
 enum { CACHE_MISS = INT32_MIN };
+/*
+ * Tries to answer a request locally, writing the reply to `body`. Returns the reply's length, -errno, or
+ * CACHE_MISS. On a miss, invalidates the entries that the request will change.
+ */
 int serve_from_cache(struct fuse_in_header *in, uint64_t sequence, void *body);
 
-/* What an answer of the home teaches, which is then as the kernel wants it; `sequence` is that of its
- * request, `now` that of the next. */
+/*
+ * Caches the contents of a reply from the home, and strips the trailing attributes, which the kernel does not
+ * expect. `sequence` is that of the request `in`, and `next_sequence` is that of the next request.
+ */
 void cache_reply(const struct fuse_in_header *in, uint64_t sequence, uint64_t next_sequence,
                  struct fuse_out_header *response);
 
-/* The home says that this file has changed. */
+/* Handles the home's report that a file has changed. */
 void invalidate_cached_node(uint64_t node, uint64_t next_sequence);
 
-/* The kernel has forgotten the file. Returns the open file at home that was shared by all who read it; 0:
- * none. */
+/*
+ * Drops a file that the kernel has forgotten. Returns the shared read-only handle that the caller must
+ * release at the home, or 0.
+ */
 uint64_t evict_cached_node(uint64_t node);

@@ -1,4 +1,9 @@
-/* The kernel's side of the mount: its requests are kept until they are answered, whatever breaks. */
+/*
+ * The /dev/fuse side of `krg-homefs remote`. Reads the requests of the remote node's kernel, forwards those
+ * that the local cache cannot answer to the file server on the home node, and writes replies and
+ * invalidations back to the kernel. Each request is kept until its reply arrives, and is resent after a
+ * reconnection.
+ */
 #include "homefs/remote/fuse-device.h"
 
 #include "homefs/agent-link.h"
@@ -21,34 +26,37 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-/* What programs write waits in their own memory when so much of it is here, which cannot be swapped. */
+/*
+ * MAX_PENDING_BYTES provides backpressure. This process's memory cannot be swapped, so beyond the limit,
+ * written data waits in the memory of the writing processes.
+ */
 enum { BUCKETS = 4096, MAX_PENDING_BYTES = 32 << 20, MAX_REPEATED = 1 << 15 };
-/* Who closes a file, or was killed, is let go when the home has not answered for so long. */
+/* How long a process that closes a file, or that was killed, waits for the home before being released. */
 static const long long FLUSH_TIMEOUT_US = 2000000, KILLED_TIMEOUT_US = 500000;
 static const long long REPEAT_DELAY_US = 1000000;
 static const int POLL_INTERVAL_MS = 20, MOUNT_RETRY_MS = 2, STALL_CHECK_INTERVAL_S = 1;
 
-/* What the home has been asked. */
+/* A request that was sent to the home and has no reply yet. */
 struct pending_request {
     struct pending_request *next;
     uint64_t sequence;
-    uint64_t kernel_unique; /* its number as the kernel has it; 0: it is our own */
-    uint32_t thread;        /* who waits for it */
+    uint64_t kernel_unique; /* the kernel's request ID; 0: the kernel expects no reply */
+    uint32_t thread;        /* TID of the waiting thread */
     long long since_us;
-    bool interrupted, blocks_caller; /* by a program */
-    struct fuse_in_header in;        /* the rest follows */
+    bool interrupted, blocks_caller; /* `blocks_caller`: counted in wait_stats */
+    struct fuse_in_header in;        /* the request's body follows */
 };
 
 static int device;
-static struct wait_stats *stats; /* shared */
+static struct wait_stats *stats; /* shared memory; outlives a killed worker process */
 static struct pending_request *buckets[BUCKETS];
 static uint64_t sequence;
 static int interrupted_count, blocking_count;
-static long long blocking_since_us; /* while there are such */
+static long long blocking_since_us; /* valid while blocking_count > 0 */
 static size_t pending_bytes;
-static _Atomic bool is_reading_device; /* to the kernel; else what it interrupts is not heard */
+static _Atomic bool is_reading_device; /* while false, FUSE_INTERRUPT requests are not received */
 static struct tls_link *connection;
-/* Who sends has the first, and for a moment the second. */
+/* Lock order: `send_lock`, then `state_lock`. A sender holds `state_lock` only briefly. */
 static pthread_mutex_t send_lock = PTHREAD_MUTEX_INITIALIZER, state_lock = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t interrupted = PTHREAD_COND_INITIALIZER, answered = PTHREAD_COND_INITIALIZER;
 
@@ -65,7 +73,10 @@ struct wait_stats get_wait_stats(void) {
     return snapshot;
 }
 
-/* Who waits for a lock waits for another program. */
+/*
+ * Whether a request counts as time spent waiting for the home. Releases are asynchronous, and a blocking lock
+ * request waits for another process.
+ */
 static bool counts_as_wait(uint32_t opcode) {
     return opcode != FUSE_RELEASE && opcode != FUSE_RELEASEDIR && opcode != FUSE_SETLKW;
 }
@@ -91,7 +102,7 @@ static struct pending_request *remove_pending(uint64_t unique) {
     return pending;
 }
 
-/* That the kernel does not want it any more is no error. */
+/* Ignores write errors, because the kernel may no longer be waiting for the reply. */
 static void reply_to_kernel(uint64_t kernel_unique, int error, const void *body, size_t size) {
     struct fuse_out_header head = {
         .len = (uint32_t)(sizeof head + size), .error = error, .unique = kernel_unique};
@@ -99,7 +110,7 @@ static void reply_to_kernel(uint64_t kernel_unique, int error, const void *body,
     if (writev(device, parts, size > 0 ? 2 : 1) < 0) return;
 }
 
-/* Under `sending`. */
+/* The caller holds `send_lock`. */
 static void send_locked(const struct fuse_in_header *in) {
     if (connection != NULL && !tls_link_send(connection, in, in->len)) {
         tls_link_shutdown(connection);
@@ -107,7 +118,7 @@ static void send_locked(const struct fuse_in_header *in) {
     }
 }
 
-/* Keeps the question and sends it. */
+/* Records a request as pending, and sends the request to the home. */
 static void forward_request(struct fuse_in_header *in, uint64_t kernel_unique) {
     uint32_t thread = in->pid;
     in->pid = request_tree_pid(in);
@@ -135,9 +146,9 @@ static void forward_request(struct fuse_in_header *in, uint64_t kernel_unique) {
     pthread_mutex_unlock(&send_lock);
 }
 
-/* With the last of a file goes the open one that was shared. */
+/* Evicts a file that the kernel has forgotten, and closes its shared read-only handle at the home. */
 static void release_shared(uint64_t node) {
-    static uint64_t count; /* the kernel's own numbers are even, and never so high */
+    static uint64_t count; /* for request IDs: even like the kernel's, but far higher */
     uint64_t handle = evict_cached_node(node);
     struct {
         struct fuse_in_header in;
@@ -171,7 +182,7 @@ static void record_interrupt(struct fuse_in_header *in) {
 }
 
 static void handle_request(struct fuse_in_header *in) {
-    static _Alignas(8) char body[MAX_MESSAGE_BYTES]; /* one thread reads */
+    static _Alignas(8) char body[MAX_MESSAGE_BYTES]; /* only one thread reads requests */
     uint64_t kernel_unique = in->unique;
     int cached_result = serve_from_cache(in, sequence, body);
     if (cached_result != CACHE_MISS) {
@@ -201,14 +212,17 @@ static void *read_requests(void *unused) {
         is_reading_device = false;
         if (length > 0) handle_request(in);
         else if (errno == ENODEV) report_fatal("the sandbox's file system was unmounted");
-        else if (errno == EPERM) poll(NULL, 0, MOUNT_RETRY_MS); /* it is not mounted yet */
+        else if (errno == EPERM) poll(NULL, 0, MOUNT_RETRY_MS); /* not mounted yet */
         else if (errno != EINTR && errno != EAGAIN && errno != ENOENT)
             report_fatal("cannot read from /dev/fuse");
     }
     return unused;
 }
 
-/* The kernel lets a program go only when it is answered, even one that was killed. */
+/*
+ * Whether a thread is gone or has SIGKILL pending. Even a killed thread cannot exit before its FUSE request
+ * gets a reply.
+ */
 static bool is_killed(uint32_t pid) {
     char path[40], text[4096];
     snprintf(path, sizeof path, "/proc/%u/status", pid);
@@ -220,14 +234,20 @@ static bool is_killed(uint32_t pid) {
     return (pending_signals >> (SIGKILL - 1) & 1) != 0;
 }
 
-/* By a program, which the kernel would let be interrupted: not what it reads ahead or writes behind. */
+/*
+ * Whether a process waits for this request, so that the kernel would send FUSE_INTERRUPT on a signal.
+ * Excludes read-ahead, writeback and releases.
+ */
 static bool is_interruptible(const struct fuse_in_header *in) {
     const struct fuse_write_in *write = (const void *)(in + 1);
     if (in->opcode == FUSE_WRITE) return (write->write_flags & FUSE_WRITE_CACHE) == 0;
     return in->opcode != FUSE_READ && in->opcode != FUSE_RELEASE && in->opcode != FUSE_RELEASEDIR;
 }
 
-/* Under `using`. Whose program need not wait any longer for the home; one at a time. */
+/*
+ * Returns one request whose process should stop waiting for the home, or NULL. This applies to an overdue
+ * FUSE_FLUSH and to the requests of killed threads. The caller holds `state_lock`.
+ */
 static struct pending_request *find_releasable(void) {
     for (int i = 0; i < BUCKETS; i++)
         for (struct pending_request *at = buckets[i]; at != NULL; at = at->next) {
@@ -240,7 +260,7 @@ static struct pending_request *find_releasable(void) {
     return NULL;
 }
 
-/* False: there is none now. */
+/* Answers one request from find_releasable() locally. Returns false if there is no such request. */
 static bool release_one(void) {
     pthread_mutex_lock(&state_lock);
     struct pending_request *pending = find_releasable();
@@ -248,11 +268,11 @@ static bool release_one(void) {
     uint64_t kernel_unique = pending != NULL ? pending->kernel_unique : 0;
     bool is_flush = pending != NULL && pending->in.opcode == FUSE_FLUSH;
     if (is_flush)
-        pending->kernel_unique = 0; /* a file is closed at once, and the home hears of it when it is back */
+        pending->kernel_unique = 0; /* close(2) returns now; the home gets the request after reconnecting */
     pthread_mutex_unlock(&state_lock);
     if (kernel_unique == 0) return false;
     struct pending_request *released =
-        is_flush ? NULL : remove_pending(unique); /* NULL: the home has just answered it */
+        is_flush ? NULL : remove_pending(unique); /* NULL: the home has just replied */
     if (is_flush || released != NULL) reply_to_kernel(kernel_unique, is_flush ? 0 : -EINTR, NULL, 0);
     free(released);
     return true;
@@ -274,7 +294,7 @@ static void *run_release_thread(void *unused) {
 
 void deliver_reply(struct fuse_out_header *response) {
     struct pending_request *pending = remove_pending(response->unique);
-    if (pending == NULL) return; /* answered already */
+    if (pending == NULL) return; /* already answered */
     cache_reply(&pending->in, pending->sequence, sequence, response);
     if (pending->kernel_unique != 0)
         reply_to_kernel(pending->kernel_unique, response->error, response + 1,
@@ -284,8 +304,8 @@ void deliver_reply(struct fuse_out_header *response) {
 
 struct invalidation {
     struct invalidation *next;
-    long long repeat_at_us;      /* when it is written once more; 0: it has been, or need not */
-    struct fuse_out_header head; /* the rest follows */
+    long long repeat_at_us;      /* when to write the invalidation again; 0: no repetition is due */
+    struct fuse_out_header head; /* the notification's body follows */
 };
 struct invalidation_queue {
     struct invalidation *first, **last;
@@ -345,8 +365,11 @@ static struct invalidation *await_invalidation(void) {
     return invalidation;
 }
 
-/* Who asked for a name that the kernel knew may not have read the answer yet, and would believe it
- * afterwards. Who asked for a new one holds up the notice. */
+/*
+ * Schedules a second write of an entry invalidation; returns false if none is scheduled. A process that is
+ * revalidating a cached name may not have consumed its reply yet, and would cache the stale reply after the
+ * first invalidation. The lookup of a new name has no such race, because the lookup blocks the invalidation.
+ */
 static bool repeat_later(struct invalidation *invalidation) {
     if (invalidation->repeat_at_us == 0 || repeated_count == MAX_REPEATED) return false;
     pthread_mutex_lock(&invalidation_lock);
@@ -360,7 +383,7 @@ static void *write_invalidations(void *unused) {
     for (;;) {
         struct invalidation *invalidation = await_invalidation();
         bool passed = write(device, &invalidation->head, invalidation->head.len) > 0;
-        (void)passed; /* the kernel may have forgotten the file */
+        (void)passed; /* the write fails if the kernel has already forgotten the file */
         if (!repeat_later(invalidation)) free(invalidation);
     }
     return unused;
@@ -386,7 +409,10 @@ static int by_sequence(const void *left, const void *right) {
     return first < second ? -1 : first > second;
 }
 
-/* All questions, in the order in which they were asked, and behind them one whose number is 0. */
+/*
+ * Returns the pending requests in the order in which they were sent, terminated by an entry whose `unique` is
+ * 0. The caller frees the array.
+ */
 static struct request_key *list_pending(void) {
     size_t count = 0;
     pthread_mutex_lock(&state_lock);
@@ -402,9 +428,9 @@ static struct request_key *list_pending(void) {
     return keys;
 }
 
-/* Under `sending`, so that none is added or sent meanwhile. */
+/* The caller holds `send_lock`, so that no other request is added or sent meanwhile. */
 static void resend_pending_locked(void) {
-    static _Alignas(8) char copy[MAX_MESSAGE_BYTES]; /* it may be answered while it is sent */
+    static _Alignas(8) char copy[MAX_MESSAGE_BYTES]; /* a reply may free the original during the send */
     struct fuse_in_header *in = (void *)copy;
     struct request_key *keys = list_pending();
     for (const struct request_key *at = keys; at->unique != 0; at++) {
@@ -422,7 +448,7 @@ void set_request_link(struct tls_link *next) {
     pthread_mutex_lock(&send_lock);
     connection = next;
     pthread_mutex_lock(&state_lock);
-    pthread_cond_signal(&interrupted); /* who was killed need not wait for the next */
+    pthread_cond_signal(&interrupted); /* killed processes need not wait for the next connection */
     pthread_mutex_unlock(&state_lock);
     if (next != NULL) resend_pending_locked();
     pthread_mutex_unlock(&send_lock);

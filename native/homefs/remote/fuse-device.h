@@ -1,4 +1,7 @@
-/* The kernel's side of the mount: its requests are kept until they are answered, whatever breaks. */
+/*
+ * The /dev/fuse side of `krg-homefs remote`. Forwards the requests of the remote node's kernel to the file
+ * server on the home node. Each request is kept until its reply arrives, and is resent after a reconnection.
+ */
 #pragma once
 #include "homefs/tls-link.h"
 
@@ -7,23 +10,33 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Before the keeper; `device`: /dev/fuse, mounted. */
+/* Call before supervise_worker(). `device` is the /dev/fuse descriptor of the mount. */
 void init_fuse_device(int device);
 
-/* In each worker: reads what the kernel asks, and sends it home. `again`: the kernel shall ask again what a
- * killed one had heard. */
+/*
+ * Starts the threads that serve the device; call in each worker process. If `is_restart`, asks the kernel to
+ * resend the requests that the killed worker had read.
+ */
 void start_fuse_threads(bool is_restart);
 
-/* There is a connection, over which all that is not answered is asked again; NULL: there is none any more. */
+/*
+ * Sets the connection to the home and resends all pending requests. NULL means that the connection is gone.
+ */
 void set_request_link(struct tls_link *connection);
 
-/* Passes an answer of the home on to the kernel. */
+/* Passes a reply from the home to the kernel. */
 void deliver_reply(struct fuse_out_header *response);
 
-/* Passes a notification on, later: the kernel may wait in it for what only an answer sets free. */
+/*
+ * Queues an invalidation for another thread to write. The write can block in the kernel until a pending
+ * request gets its reply, so the thread that delivers replies must not do the write.
+ */
 void queue_invalidation(const struct fuse_out_header *invalidation);
 
-/* How often a program has waited for the home, and the microseconds in which one did. */
+/*
+ * The number of requests for which a process waited on the home, and the time during which at least one
+ * process was waiting.
+ */
 struct wait_stats {
     uint64_t count, total_us;
 };

@@ -1,4 +1,8 @@
-/* The way home: connects, asks again what was not answered, and tries again when it breaks. */
+/*
+ * Connection from `krg-homefs remote` to the file server on the home node. One thread connects over TLS,
+ * receives replies and invalidations, and reconnects whenever the connection breaks. Unanswered FUSE requests
+ * are resent on each new connection.
+ */
 #include "homefs/remote/home-link.h"
 
 #include "homefs/agent-link.h"
@@ -66,7 +70,7 @@ static int dial(void) {
     return -1;
 }
 
-/* NULL, or why there is no connection. */
+/* Connects and exchanges hellos. Returns NULL on success, and otherwise the reason for the failure. */
 static const char *connect_home(void) {
     struct hello response;
     int fd = dial();
@@ -87,7 +91,7 @@ static void *resend_pending(void *unused) {
     return unused;
 }
 
-/* Until the connection breaks, or what comes makes no sense. */
+/* Receives messages until the connection breaks or a message has an invalid length. */
 static void receive_replies(struct fuse_out_header *message) {
     while (tls_link_receive(&current, message, sizeof *message, -1) && message->len >= sizeof *message &&
            message->len <= MAX_MESSAGE_BYTES &&
@@ -118,7 +122,10 @@ static void *run_link_thread(void *unused) {
         }
         report_status(FRAME_CONNECTED, NULL, 0);
         last_reported = NULL;
-        /* By another thread: the home may want to answer before it hears more. */
+        /*
+         * Resend from another thread to avoid a deadlock: the home may need to send replies before it reads
+         * more requests.
+         */
         if (pthread_create(&sender, NULL, resend_pending, NULL) != 0)
             die(EXIT_REFUSED, "cannot create a thread");
         receive_replies(message);
@@ -133,7 +140,10 @@ static void *run_link_thread(void *unused) {
 
 void start_home_link(bool is_restart) {
     pthread_t thread;
-    if (is_restart) hello.invalidation_count = UINT64_MAX; /* what a killed one has heard may be lost */
+    /*
+     * A killed worker may have lost invalidations. An impossible count makes the home invalidate everything.
+     */
+    if (is_restart) hello.invalidation_count = UINT64_MAX;
     if (pthread_create(&thread, NULL, run_link_thread, NULL) != 0)
         die(EXIT_REFUSED, "cannot create a thread");
 }

@@ -1,4 +1,9 @@
-/* The host's end of a room: mounts the files of a home for one user's programs. */
+/*
+ * Entry point of `krg-homefs remote`, which runs on the node that hosts migrated processes. Creates a sandbox
+ * for one user of one home node: namespaces whose root is a FUSE mount of the home's files. The local agent
+ * (krgd) starts and controls this program. After setup as root, the program drops privileges and splits into
+ * a supervisor and a restartable worker (see supervisor.h).
+ */
 #include "homefs/remote/remote.h"
 
 #include "homefs/agent-link.h"
@@ -25,7 +30,7 @@
 
 enum { MAX_SHARED = 256 };
 
-/* What CONNECT says. */
+/* The configuration from the agent's FRAME_CONNECT. */
 static struct config {
     bool is_set;
     const char *host;
@@ -38,7 +43,7 @@ static struct config {
 } config;
 
 static int holder, lifeline_fd, status_fd;
-static bool *is_sandbox_ready; /* shared: the room is there */
+static bool *is_sandbox_ready; /* shared memory; outlives a killed worker process */
 
 static bool parse_config_pair(const char *key, char *value) {
     if (strcmp(key, "host") == 0) config.host = value;
@@ -60,7 +65,7 @@ static void handle_config_frame(void *context, const struct frame *frame) {
     (void)context;
     if (frame->type == FRAME_SHUTDOWN) exit(0);
     if (frame->type != FRAME_CONNECT || config.is_set) return;
-    struct pairs pairs = make_pairs(frame->payload, frame->size); /* the order keeps its strings */
+    struct pairs pairs = make_pairs(frame->payload, frame->size); /* never freed: `config` points into it */
     while (next_pair(&pairs, &key, &value))
         if (!parse_config_pair(key, value)) report_fatal(failure());
     if (!config.has_token || !config.has_user || config.host == NULL || config.port == 0 ||
@@ -77,22 +82,28 @@ static void handle_agent_frame(void *context, const struct frame *frame) {
     reply_to_agent(FRAME_STATS, &stats, sizeof stats);
 }
 
-/* While memory is short the kernel writes the room's pages through this very process, which must not wait for
- * memory then. */
+/*
+ * Under memory pressure, the kernel writes the sandbox's dirty pages back through this process. The process
+ * must therefore neither wait for memory reclaim nor be chosen by the OOM killer.
+ */
 static void protect_from_reclaim(void) {
     prctl(PR_SET_IO_FLUSHER, 1, 0, 0, 0);
     write_text("/proc/self/oom_score_adj", "-1000");
 }
 
-/* None of it can be swapped, and a home that means ill decides how much there is to remember. A million files
- * take half of that. */
+/*
+ * Caps this process's memory, which cannot be swapped, because a malicious home node controls how much the
+ * cache stores. A million files need half of the limit.
+ */
 static void limit_memory(void) {
     static const struct rlimit LIMIT = {512 << 20, 512 << 20};
     setrlimit(RLIMIT_DATA, &LIMIT);
 }
 
-/* The keeper's part: what takes root, and then nobody is root any more. What is left is the right to keep
- * memory from being swapped. */
+/*
+ * Performs the setup that needs root, and then drops all privileges except CAP_IPC_LOCK, which mlockall()
+ * needs. Runs once, before any worker starts.
+ */
 static void init_remote(void) {
     static const struct user UNPRIVILEGED_USER = {.uid = UNPRIVILEGED_UID, .gid = UNPRIVILEGED_UID};
     if (!init_home_link(config.host, config.port, config.token)) report_fatal(failure());
@@ -111,7 +122,10 @@ static void init_remote(void) {
         report_fatal("cannot drop root privileges");
 }
 
-/* Waits for the room to be there, or for the reason why not. */
+/*
+ * Waits until the holder process (sandbox.h) has built the sandbox or failed, and reports the result to the
+ * agent.
+ */
 static void *await_holder(void *unused) {
     char text[1024];
     ssize_t length = 0, more;

@@ -1,5 +1,5 @@
-/* The host's end of a room: mounts the files of a home for one user's programs. */
+/* `krg-homefs remote`: mounts a home node's files on this node, for one user's migrated processes. */
 #pragma once
 
-/* Runs until the agent says END, and the mount with it. */
+/* Runs until the agent sends FRAME_SHUTDOWN. The mount ends with the process. */
 _Noreturn void run_remote(void);

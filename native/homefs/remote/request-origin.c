@@ -1,4 +1,8 @@
-/* Whose work a change of the home's files is. */
+/*
+ * Attributes each FUSE request that may change a file to a process tree (a set of processes that migrated
+ * together). Runs in `krg-homefs remote`. The file server on the home node needs the attribution to roll back
+ * one tree's file changes when the tree restarts from a checkpoint.
+ */
 #include "homefs/remote/request-origin.h"
 
 #include "homefs/protocol.h"
@@ -11,12 +15,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* All that a program starts is in its cgroup, bodies/PID.INCARNATION (agent/platform/linux/cgroups.ts). */
+/*
+ * Every process that a migrated tree starts is in the tree's cgroup, guests/PID.GENERATION (see
+ * agent/platform/linux/cgroups.ts).
+ */
 static const char GUEST_CGROUP_PREFIX[] = "/krg/guests/";
-/* Too short for a number to become another thread's. */
+/* How long a thread's result is cached. Too short for the thread ID to be reused. */
 static const long long CACHE_TTL_US = 20000;
 
-enum { MAX_DEPTH = 64 }; /* of processes below each other */
+enum { MAX_DEPTH = 64 }; /* maximum number of ancestors to follow */
 
 static bool changes_files(const struct fuse_in_header *in) {
     switch (in->opcode) {
@@ -37,14 +44,20 @@ static uint32_t read_cgroup_tree_pid(uint32_t thread) {
     const char *name = strstr(text, GUEST_CGROUP_PREFIX);
     if (name == NULL) return NO_TREE;
     name += strlen(GUEST_CGROUP_PREFIX);
-    while (name[0] == '@' && strchr(name, '/') != NULL) name = strchr(name, '/') + 1; /* for limits */
+    /* Skip the "@" levels, which exist only to share resource limits among trees. */
+    while (name[0] == '@' && strchr(name, '/') != NULL) name = strchr(name, '/') + 1;
     uint32_t pid = (uint32_t)strtoul(name, &end, 10);
-    /* What it has left behind when it ended or went on has a negative incarnation, and is in no save. */
+    /*
+     * Processes that a tree left behind when it exited or migrated on have a negative generation. They belong
+     * to no checkpoint.
+     */
     return end[0] == '.' && end[1] != '-' ? pid : NO_TREE;
 }
 
-/* The process above this thread that is the program's first one, or a child of init; 0: one of them has just
- * ended. */
+/*
+ * Follows the thread's ancestors up to the tree's root process or to a child of init, and returns that
+ * process's PID. Returns 0 if one of the ancestors has just exited.
+ */
 static uint32_t find_top_ancestor(uint32_t thread, uint32_t tree_pid) {
     char path[40], text[512];
     for (int depth = 0; depth < MAX_DEPTH; depth++) {
@@ -60,8 +73,11 @@ static uint32_t find_top_ancestor(uint32_t thread, uint32_t tree_pid) {
     return tree_pid;
 }
 
-/* What a program has left to itself, such as a daemon, is in its cgroup and in none of its saves: nobody
- * would do that work again. */
+/*
+ * Returns the thread's tree, NO_TREE or UNKNOWN_TREE. An orphaned descendant, such as a daemon, is in the
+ * tree's cgroup but in none of the tree's checkpoints. A restart would not redo the orphan's work, so the
+ * orphan counts as NO_TREE.
+ */
 static uint32_t find_tree_pid(uint32_t thread) {
     uint32_t tree_pid = read_cgroup_tree_pid(thread);
     if (tree_pid == NO_TREE || tree_pid == UNKNOWN_TREE || tree_pid == thread) return tree_pid;

@@ -1,8 +1,11 @@
-/* Whose work a change of the home's files is. The kernel names a thread, which may be long gone when its home
- * wants to undo what a program has done. */
+/*
+ * Attributes each FUSE request that may change a file to a process tree (a set of processes that migrated
+ * together). Runs in `krg-homefs remote`. The kernel identifies only a thread, which may be long gone when
+ * the home node needs to roll back the tree's file changes.
+ */
 #pragma once
 #include <linux/fuse.h>
 #include <stdint.h>
 
-/* What the home is told in the place of the PID of this request (room/wire.h). For one thread. */
+/* Returns the value that replaces the request's PID on the wire (see homefs/protocol.h). Not thread-safe. */
 uint32_t request_tree_pid(const struct fuse_in_header *in);

@@ -1,4 +1,8 @@
-/* The process that holds the room: a mount namespace whose / is the home's files, and the home's host name.
+/*
+ * The holder process, which `krg-homefs remote` forks to build a sandbox and keep its namespaces alive. A
+ * sandbox is the environment of one user's migrated processes: a mount namespace whose / is a FUSE mount of
+ * the home node's files, and a UTS namespace with the home's host name. Local versions of /proc, /sys, /dev
+ * and /run are mounted on top.
  */
 #include "homefs/remote/sandbox.h"
 
@@ -23,12 +27,15 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-/* What lies on top of the home's files, in this order. All of it is taken while this is root and can reach
- * it; only the user can put it there. */
+/*
+ * A local mount to attach on top of the home's files; layers are attached in order. The mounts are collected
+ * while the holder is still root and can reach their sources. They are attached later, because only the user
+ * may access the FUSE mount.
+ */
 struct layer {
     char path[4096];
     int mount;
-    bool is_shared; /* the home has the same files there */
+    bool is_shared; /* a network file system that the home node mounts too */
 };
 enum { MAX_LAYERS = 300 };
 
@@ -45,7 +52,10 @@ static void add_layer(const char *path, int mount) {
     layers[layer_count++].mount = mount;
 }
 
-/* Never with setuid programs: their loader and libraries would be the home's. */
+/*
+ * Adds a bind mount. `attributes` must include nosuid, because a setuid program would load its dynamic loader
+ * and libraries from the home node.
+ */
 static void add_bind_layer(const char *path, const char *source, unsigned attributes) {
     int mount = clone_mount(AT_FDCWD, source, false);
     if (mount >= 0 && !restrict_mount(mount, attributes, false)) mount = -1;
@@ -91,15 +101,18 @@ static void add_run(const struct sandbox_config *sandbox) {
     int file = ok && has_kdat ? openat(mount, "criu.kdat", O_CREAT | O_CLOEXEC, 0600) : -1;
     if (file >= 0) close(file);
     add_layer("/run", ok ? mount : -1);
-    /* Where krg's own tools ask the agent of this node. */
+    /* The sockets through which krg's tools reach this node's agent. */
     if (access("/run/krg", F_OK) == 0)
         add_bind_layer("/run/krg", "/run/krg", NOSUID_NODEV | MOUNT_ATTR_RDONLY);
-    /* What stays of a program that was born here and leaves executes one of them. */
+    /*
+     * krg's own executables. If a process that was started in the sandbox migrates away, the part that stays
+     * behind executes one of these.
+     */
     char programs[4096];
     ssize_t length = readlink("/proc/self/exe", programs, sizeof programs - 1);
     programs[length > 0 ? length : 0] = '\0';
     add_bind_layer("/run/krg-programs", dirname(programs), NOSUID_NODEV | MOUNT_ATTR_RDONLY);
-    /* CRIU's notes about the kernel: this one's. */
+    /* CRIU's cache of kernel features, which must describe this node's kernel. */
     if (file >= 0) add_bind_layer("/run/criu.kdat", "/run/criu.kdat", NOSUID_NODEV | MOUNT_ATTR_RDONLY);
 }
 
@@ -121,7 +134,9 @@ static int mount_home(const struct sandbox_config *sandbox) {
     snprintf(device, sizeof device, "%d", sandbox->device);
     snprintf(uid, sizeof uid, "%u", sandbox->user->uid);
     snprintf(gid, sizeof gid, "%u", sandbox->user->gid);
-    /* Without allow_other: no search or backup of root's walks in, and nothing of root's can be made to wait.
+    /*
+     * No allow_other: root's file searches and backups cannot enter the mount, and the home node cannot block
+     * root's processes.
      */
     int mount = make_mount("fuse", NOSUID_NODEV,
                            (const char *const[]){"source", sandbox->name, "subtype", "krg", "fd", device,
@@ -130,7 +145,9 @@ static int mount_home(const struct sandbox_config *sandbox) {
     return mount;
 }
 
-/* 128 by default, less than half as fast. Opened by root, written when the kernel has agreed with the home.
+/*
+ * Opens the mount's read_ahead_kb setting. The default of 128 KiB gives less than half the throughput. The
+ * file must be opened as root, and is written later, once the kernel has negotiated with the home.
  */
 static int open_read_ahead(int mount) {
     struct statx file;
@@ -140,7 +157,7 @@ static int open_read_ahead(int mount) {
     return open(path, O_WRONLY | O_CLOEXEC);
 }
 
-/* Where the kernel is told that nobody answers any more; -1 where there is no such file. */
+/* Opens the fusectl file that aborts the FUSE connection. Returns -1 if there is no such file. */
 static int open_abort(int mount) {
     struct statx file;
     char name[32];
@@ -155,8 +172,11 @@ static int open_abort(int mount) {
     return abort;
 }
 
-/* What the home answers leads nowhere but into its own files: no links are followed. Where this user may not
- * go, as into another's closed home, nothing is put. */
+/*
+ * Attaches the layers without following symbolic links, so that the home's replies cannot direct a mount
+ * outside the home's files. A shared file system is skipped if the user cannot reach its mount point, for
+ * example inside another user's private home directory.
+ */
 static void attach_layers(int root) {
     for (size_t i = 0; i < layer_count; i++) {
         const char *path = layers[i].path;
@@ -166,7 +186,7 @@ static void attach_layers(int root) {
     }
 }
 
-/* Returns a descriptor of the home's /, mounted. */
+/* Mounts the home's /, which is a subdirectory of the FUSE root, and returns a descriptor of that mount. */
 static int mount_home_root(int mount) {
     int fuse_root = dup(mount);
     if (fuse_root < 0 || !attach_mount(mount, open_mount_point(AT_FDCWD, "/proc"))) return -1;
@@ -174,24 +194,29 @@ static int mount_home_root(int mount) {
     return root >= 0 && attach_mount(top, open_mount_point(AT_FDCWD, "/proc")) ? root : -1;
 }
 
-/* The home's files become /, and what was there is gone. */
+/* Makes the home's files the root directory, and detaches the old root. */
 static void pivot_to_home(int mount, int read_ahead) {
     int root = mount_home_root(mount);
     if (root < 0) die(EXIT_REFUSED, "cannot mount the home node's file system: %m");
-    int shm_mount = clone_mount(root, "dev/shm", false); /* the home's, on top of this node's /dev */
+    int shm_mount = clone_mount(root, "dev/shm", false); /* the home's, on top of the local /dev */
     attach_layers(root);
     if (shm_mount >= 0 && !attach_mount(shm_mount, open_mount_point(root, "dev/shm")))
         die(EXIT_REFUSED, "cannot mount /dev/shm: %m");
     bool set = read_ahead >= 0 && write(read_ahead, "4096", 4) == 4;
-    (void)set; /* else it is slower */
+    (void)set; /* a failure only makes reads slower */
     if (fchdir(root) != 0 || syscall(SYS_pivot_root, ".", ".") != 0 || umount2(".", MNT_DETACH) != 0 ||
         chdir("/") != 0)
         die(EXIT_REFUSED, "cannot make the home node's file system the root directory: %m");
 }
 
-/* Root of no rights, whom a user's `kill -9 -1` does not reach. Lasts as long as those who answer. A killed
- * thread of theirs may wait in the kernel for an answer itself; then `life` stays open, and all who wait in
- * the room would do so for ever. */
+/*
+ * Keeps the namespaces alive for as long as the FUSE server runs. Runs as root without capabilities, out of
+ * reach of the user's `kill -9 -1`.
+ *
+ * The lifeline pipe alone is not enough. A killed server thread may itself be blocked on a FUSE reply, which
+ * keeps the pipe open and would block the whole sandbox forever. The holder therefore also watches the
+ * supervisor's pidfd, and aborts the FUSE connection before exiting.
+ */
 static _Noreturn void hold_sandbox(int lifeline_fd, int supervisor_fd, int abort) {
     static const struct user UNPRIVILEGED_USER = {0};
     struct pollfd poll_entries[] = {{.fd = 0, .events = POLLIN}, {.fd = 1, .events = POLLIN}};
@@ -204,7 +229,7 @@ static _Noreturn void hold_sandbox(int lifeline_fd, int supervisor_fd, int abort
     close_range(HOLDER_RUN_FD + 1, ~0U, 0);
     while (poll(poll_entries, 2, -1) < 0 && errno == EINTR) continue;
     ssize_t written = write(2, "1", 1);
-    (void)written; /* it has ended by itself */
+    (void)written; /* the write fails if the connection has already ended */
     _exit(0);
 }
 
@@ -218,7 +243,8 @@ static _Noreturn void build_sandbox(const struct sandbox_config *sandbox, int li
         sethostname(sandbox->name, strlen(sandbox->name)) != 0)
         die(EXIT_REFUSED, "cannot create namespaces: %m");
     int mount = mount_home(sandbox), read_ahead = open_read_ahead(mount), abort = open_abort(mount);
-    close(sandbox->device); /* or this would wait for ever when those who answer are gone */
+    /* An open copy of the device would block the holder's own file accesses forever if the server died. */
+    close(sandbox->device);
     collect_layers(sandbox);
     if (!switch_credentials(sandbox->user, setup_capabilities))
         die(EXIT_REFUSED, "cannot switch to the sandbox's user: %m");
@@ -232,7 +258,7 @@ int start_sandbox_holder(const struct sandbox_config *sandbox, int *lifeline_fd,
     int supervisor_fd = (int)syscall(SYS_pidfd_open, getpid(), 0);
     pid_t holder = supervisor_fd >= 0 ? fork() : -1;
     if (holder == 0) {
-        dup2(status_pipe[1], 2); /* where its last words go */
+        dup2(status_pipe[1], 2); /* die() messages go to the parent */
         close(status_pipe[1]);
         close(lifeline_pipe[1]);
         build_sandbox(sandbox, lifeline_pipe[0], supervisor_fd);

@@ -1,4 +1,7 @@
-/* The process that holds the room: a mount namespace whose / is the home's files, and the home's host name.
+/*
+ * The holder process, which `krg-homefs remote` forks to build a sandbox and keep its namespaces alive. A
+ * sandbox is the environment of one user's migrated processes: a mount namespace whose / is a FUSE mount of
+ * the home node's files, and a UTS namespace with the home's host name.
  */
 #pragma once
 #include "homefs/privileges.h"
@@ -8,16 +11,19 @@
 
 struct sandbox_config {
     const struct user *user;
-    const char *name;    /* of the home, as gethostname(2) says it */
-    char *const *shared; /* file systems that both nodes mount from one server */
+    const char *name;    /* the home node's host name */
+    char *const *shared; /* file systems that both nodes mount from the same server */
     size_t shared_count;
-    bool has_network; /* of its own (krg-netproxy) */
-    int device;       /* /dev/fuse, open; answered by somebody else */
+    bool has_network; /* create a network namespace, for krg-netproxy */
+    int device;       /* open /dev/fuse, which the parent serves */
 };
 
-/* A descriptor of it: the room's /run, where krg-netproxy puts sockets. */
+/* The holder's descriptor for the sandbox's /run, where krg-netproxy creates sockets. */
 enum { HOLDER_RUN_FD = 3 };
 
-/* Starts it, as root; it ends when nobody has the descriptor in `life` any more. `news` says later what
- * became of it: nothing but its end when the room is there, or else a sentence. Returns its PID. */
+/*
+ * Forks the holder; call as root. The holder exits when all copies of `*lifeline_fd` are closed. `*status_fd`
+ * yields end of file without data when the sandbox is ready, and otherwise an error message. Returns the
+ * holder's PID, or -1.
+ */
 int start_sandbox_holder(const struct sandbox_config *sandbox, int *lifeline_fd, int *status_fd);

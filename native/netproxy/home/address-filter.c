@@ -1,4 +1,7 @@
-/* Addresses that stand for this machine, or lead to who is nearest to it. */
+/*
+ * Destination filter of krg-netproxy's home endpoint. When the guests (migrated processes) run on an
+ * untrusted node, the filter blocks the home node's loopback addresses and all link-local addresses.
+ */
 #include "netproxy/home/address-filter.h"
 
 #include <arpa/inet.h>
@@ -17,7 +20,7 @@ bool is_address_filter_enabled(void) {
     return filter_enabled;
 }
 
-/* Loopback, link-local, and the address that stands for this machine. */
+/* Matches 0.0.0.0/8 (this host), loopback and link-local addresses. */
 static bool is_local_ipv4(const uint8_t *bytes) {
     return bytes[0] == 0 || bytes[0] == 127 || (bytes[0] == 169 && bytes[1] == 254);
 }

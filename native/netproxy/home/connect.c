@@ -1,4 +1,8 @@
-/* Connections that programs away want: made here, with the rights of their user. */
+/*
+ * Outgoing TCP connections in krg-netproxy's home endpoint. When a guest (a process that runs on a remote
+ * node) calls connect(2), this module makes the real connection on the home node, with the user's
+ * credentials.
+ */
 #include "netproxy/home/connect.h"
 
 #include "netproxy/sockets.h"
@@ -30,7 +34,10 @@ static void handle_connect_event(struct event_handler *self, uint32_t events) {
     finish_connect(flow, error);
 }
 
-/* From the port that the program has there, if it is free: some tell it to others. */
+/*
+ * Opens the socket. With `keeps_port`, binds the source port that the guest's socket has on the remote node,
+ * if that port is free, because some programs tell their peers which port they use.
+ */
 static int open_socket(const struct flow *flow, bool keeps_port) {
     static const int ENABLED = 1;
     union socket_address local;
@@ -39,7 +46,8 @@ static int open_socket(const struct flow *flow, bool keeps_port) {
                             IN6_IS_ADDR_LOOPBACK((const void *)flow->endpoints.remote.bytes);
     socklen_t size = to_sockaddr(&flow->endpoints.local, &local);
     if (is_ipv6_loopback)
-        local.ipv6.sin6_addr = (struct in6_addr)IN6ADDR_LOOPBACK_INIT; /* there it cannot be the program's */
+        /* in the guest's namespace, the source address cannot be ::1 */
+        local.ipv6.sin6_addr = (struct in6_addr)IN6ADDR_LOOPBACK_INIT;
     if (fd < 0 || !keeps_port) return fd;
     setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &ENABLED, sizeof ENABLED);
     if (bind(fd, &local.any, size) == 0) return fd;

@@ -1,9 +1,15 @@
-/* Connections that programs away want: made here, with the rights of their user. */
+/*
+ * Outgoing TCP connections that krg-netproxy's home endpoint makes for guests (processes that run on a remote
+ * node), with the user's credentials.
+ */
 #pragma once
 #include "netproxy/flows.h"
 
-/* `epoll` is where to wait. */
+/*
+ * Starts a non-blocking connect to the flow's remote address, and answers the flow when the result is known.
+ * `epoll_fd` is the event loop's descriptor.
+ */
 void connect_flow(struct flow *flow, int epoll_fd);
 
-/* The flow's socket connects already. */
+/* Waits for a connect that is already in progress on `flow->socket`, and then answers the flow. */
 void await_connection(struct flow *flow, int epoll_fd);

@@ -1,5 +1,10 @@
-/* The home's end: sockets for one user's programs on one host. All that it does any program of that user may
- * do. */
+/*
+ * The home endpoint of krg-netproxy (`krg-netproxy home`). The agent (krgd) starts one such process on the
+ * home node for each user and remote node. The process owns the real sockets of that user's guests (processes
+ * that run on the remote node), and relays each connection as a "flow" over a TLS link to the remote
+ * endpoint. It runs with the user's credentials, so it can do nothing that the user's own programs could not
+ * do. See docs/design/network-proxy.md.
+ */
 #include "netproxy/home/home.h"
 
 #include "homefs/agent-link.h"
@@ -27,10 +32,11 @@
 
 enum { MAX_HANDSHAKES = 16, POLL_INTERVAL_MS = 200 };
 
-/* What LISTEN says. */
+/* Settings from the agent's LISTEN frame. */
 static struct config {
     bool is_set, has_token, has_user;
-    const char *address, *sockets; /* where krg-user-files says what moves; NULL: nowhere */
+    /* `sockets`: abstract socket on which krg-user-files hands over migrating sockets, or NULL */
+    const char *address, *sockets;
     long port;
     unsigned char token[TLS_TOKEN_BYTES];
     struct user user;
@@ -39,7 +45,7 @@ static struct config {
 static struct event_handler listener_handler;
 static int listener, epoll_fd;
 static SSL_CTX *context;
-static uint64_t session; /* of the host's end; 0: none has come yet */
+static uint64_t session; /* session ID of the remote endpoint; 0: none has connected yet */
 
 static bool parse_config_pair(const char *key, char *value) {
     if (strcmp(key, "address") == 0) config.address = value;
@@ -57,7 +63,7 @@ static void handle_config_frame(void *unused, const struct frame *frame) {
     (void)unused;
     if (frame->type == FRAME_SHUTDOWN) exit(0);
     if (frame->type != FRAME_LISTEN || config.is_set) return;
-    struct pairs pairs = make_pairs(frame->payload, frame->size); /* the order keeps its strings */
+    struct pairs pairs = make_pairs(frame->payload, frame->size); /* never freed: `config` points into it */
     while (next_pair(&pairs, &key, &value))
         if (!parse_config_pair(key, value)) report_fatal(failure());
     if (!config.has_token || !config.has_user) report_fatal("token= and user= are required");
@@ -67,7 +73,8 @@ static void handle_config_frame(void *unused, const struct frame *frame) {
 static void handle_agent_frame(void *unused, const struct frame *frame) {
     struct reader reader = make_reader(frame->payload, frame->size);
     (void)unused;
-    if (frame->type == FRAME_SHUTDOWN && frame->size > 0) { /* nobody is there any more */
+    if (frame->type == FRAME_SHUTDOWN && frame->size > 0) {
+        /* the remote endpoint is abandoned: do not drain */
         abort_all_flows();
         exit(0);
     }
@@ -77,7 +84,7 @@ static void handle_agent_frame(void *unused, const struct frame *frame) {
     while (bytes_left(&reader) >= sizeof(uint32_t)) finish_tree_migration(read_u32(&reader), is_on_remote);
 }
 
-/* Returns the port. */
+/* Opens the TCP listener to which the remote endpoint connects. Returns the port. */
 static uint16_t open_listener(void) {
     static const int ENABLED = 1;
     union socket_address bind_address = {
@@ -97,14 +104,14 @@ static uint16_t open_listener(void) {
     if (listener < 0 || bind(listener, &bind_address.any, size) != 0 ||
         listen(listener, MAX_HANDSHAKES) != 0 || getsockname(listener, &bind_address.any, &size) != 0)
         report_fatal("cannot listen");
-    return ntohs(bind_address.ipv6.sin6_port); /* at the same place in both families */
+    return ntohs(bind_address.ipv6.sin6_port); /* same offset in sockaddr_in and sockaddr_in6 */
 }
 
 static void handle_hello(struct reader *reader) {
     uint64_t remote_session = read_u64(reader);
     unsigned char bytes[8];
     if (remote_session != session && session != 0)
-        abort_all_flows(); /* it has begun afresh, and knows none of them */
+        abort_all_flows(); /* the remote endpoint has restarted and lost its flows */
     session = remote_session;
     write_u64(bytes, session);
     link_send(&peer, MESSAGE_HELLO, 0, bytes, sizeof bytes, NULL, 0);
@@ -112,8 +119,10 @@ static void handle_hello(struct reader *reader) {
     report_status(FRAME_CONNECTED, NULL, 0);
 }
 
-/* What takes the kernel a while to tell. A host may ask for it as often as it likes, and is answered so
- * often. */
+/*
+ * A query that is expensive for the kernel to answer. The remote endpoint may send the query at any rate, but
+ * gets at most one reply per POLL_INTERVAL_MS.
+ */
 static struct throttled_query {
     void (*send_reply)(void);
     bool is_pending;
@@ -132,7 +141,10 @@ static void request_reply(struct throttled_query *query) {
     reply_if_due(query);
 }
 
-/* What is said twice was said over two links. */
+/*
+ * Handles a guest's request to connect. A request for an existing flow ID is a repetition after a
+ * reconnection of the link, and is ignored.
+ */
 static void handle_connect(uint32_t id, struct reader *reader) {
     struct endpoints endpoints;
     read_field(reader, &endpoints, sizeof endpoints);
@@ -145,7 +157,7 @@ static void handle_connect(uint32_t id, struct reader *reader) {
     else connect_flow(flow, epoll_fd);
 }
 
-/* The program has accepted the connection, or would not. */
+/* Handles the reply to MESSAGE_ACCEPTED: the guest's listening socket has taken or refused the connection. */
 static void handle_opened(uint32_t id, struct reader *reader) {
     struct flow *flow = find_flow(id);
     int error = (int)read_u32(reader);
@@ -180,14 +192,17 @@ static void handle_message(enum message type, uint32_t id, struct reader *reader
     }
 }
 
-/* Who has connected and not yet shown that it knows the token. */
+/* A client that has connected but has not yet proved that it knows the token. */
 struct handshake {
     struct event_handler handler;
     struct link link;
 };
 static struct handshake handshakes[MAX_HANDSHAKES];
 
-/* One host's end at a time: the next takes its place. */
+/*
+ * Advances a TLS handshake. Only one remote endpoint is served at a time, so a completed handshake replaces
+ * the current link.
+ */
 static void handle_handshake_event(struct event_handler *self, uint32_t events) {
     struct handshake *handshake = (struct handshake *)self;
     (void)events;
@@ -195,13 +210,15 @@ static void handle_handshake_event(struct event_handler *self, uint32_t events) 
     link_close(&peer);
     struct link old = peer;
     peer = handshake->link;
-    peer.input = old.input; /* the memory of both queues is used again */
+    peer.input = old.input; /* reuse the old link's buffers */
     peer.output = old.output;
     handshake->link = (struct link){.fd = -1};
     watch_link();
 }
 
-/* The oldest makes room for the next. */
+/*
+ * Accepts a client. The handshake slots are used in rotation, so a new client evicts the oldest pending one.
+ */
 static void handle_listener_event(struct event_handler *self, uint32_t events) {
     static unsigned next;
     struct handshake *handshake = &handshakes[next++ % MAX_HANDSHAKES];
@@ -230,7 +247,7 @@ static void init_home(void) {
     if (config.sockets != NULL && !open_migration_listener(config.sockets))
         report_fatal("sockets=: address already in use");
     if (!init_listening_ports()) report_fatal("cannot list sockets: sock_diag is unavailable");
-    /* Root's programs may listen on any port here. */
+    /* Keep CAP_NET_BIND_SERVICE for root, whose programs may listen on any port. */
     if (!switch_credentials(&config.user, config.user.uid == 0 ? 1ULL << CAP_NET_BIND_SERVICE : 0) ||
         !restrict_syscalls(true))
         report_fatal("cannot switch to the user's credentials");

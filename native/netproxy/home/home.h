@@ -1,5 +1,8 @@
-/* The home's end: sockets for one user's programs on one host. */
+/*
+ * The home endpoint of krg-netproxy, which owns the real sockets of one user's processes that run on one
+ * remote node.
+ */
 #pragma once
 
-/* Runs until the agent says END. */
+/* Runs until the agent (krgd) sends FRAME_SHUTDOWN. */
 _Noreturn void run_home(void);

@@ -1,4 +1,7 @@
-/* What ping(8) does, for programs away: a socket for each that asks, as the kernel gives to every user. */
+/*
+ * ICMP echo (ping) in krg-netproxy's home endpoint. Each ping socket of a guest (a process that runs on a
+ * remote node) gets a matching unprivileged ICMP datagram socket on the home node.
+ */
 #include "netproxy/home/ping.h"
 
 #include "lib/clock.h"
@@ -10,15 +13,18 @@
 
 enum { MAX_PING_SOCKETS = 64, MAX_BYTES = 65536, ICMP_BYTES = 8 };
 
-/* The one that has asked nothing for longest makes room. */
+/* When the table is full, the least recently used socket is closed. */
 static struct ping_socket {
     struct event_handler handler;
-    int fd; /* 0: none */
+    int fd; /* 0: unused slot */
     struct address local;
     long long last_used_ms;
 } ping_sockets[MAX_PING_SOCKETS];
 
-/* The program hears it as it would here: by an ICMP message. */
+/*
+ * Reports a failed echo request. The remote endpoint turns the report into an ICMP error, as the guest would
+ * get at home.
+ */
 static void send_echo_error(const struct endpoints *endpoints, int error, const unsigned char *request,
                             size_t size) {
     unsigned char head[4 + sizeof *endpoints];
@@ -75,6 +81,6 @@ void send_echo(struct reader *reader, int epoll_fd) {
     socklen_t size = to_sockaddr(&endpoints.remote, &remote);
     bool is_sent = ping->fd > 0 &&
                    sendto(ping->fd, reader->pos, bytes_left(reader), MSG_DONTWAIT, &remote.any, size) >= 0;
-    /* Not each user may ask. */
+    /* Report failures, including a failed socket(2): not every user is allowed to open ping sockets. */
     if (!is_sent && errno != EAGAIN) send_echo_error(&endpoints, errno, reader->pos, bytes_left(reader));
 }

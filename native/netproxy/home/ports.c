@@ -1,4 +1,8 @@
-/* Ports on which programs away hear: held here for them, with the rights of their user. */
+/*
+ * Listening TCP ports and UDP ports in krg-netproxy's home endpoint. For each port that a guest (a process
+ * that runs on a remote node) has bound, this module holds a real socket on the home node, with the user's
+ * credentials, and forwards connections and datagrams to the remote endpoint.
+ */
 #include "netproxy/home/ports.h"
 
 #include "lib/clock.h"
@@ -18,7 +22,10 @@
 #include <unistd.h>
 
 enum { MAX_PORTS = 4096, BACKLOG = 1024, MAX_DATAGRAM_BYTES = 65536, DATAGRAM_BATCH_SIZE = 64 };
-/* A socket that was opened for a datagram may not be among those that the host has told of yet. */
+/*
+ * A socket opened for an outgoing datagram may not be in the remote endpoint's port list yet. A recently used
+ * port is therefore kept for this long even if the list omits it.
+ */
 static const int NEW_PORT_GRACE_MS = 500;
 
 struct bound_port {
@@ -26,9 +33,9 @@ struct bound_port {
     struct port port;
     int fd;
     ino_t inode;
-    uint32_t tree_pid; /* of a program that is on its way, and nobody is passed on to it; else 0 */
+    uint32_t tree_pid; /* root PID of the migrating process tree, for which forwarding is paused; else 0 */
     bool is_wanted;
-    struct endpoints last_datagram; /* of a datagram that left by it */
+    struct endpoints last_datagram; /* addresses of the last datagram sent */
     long long last_used_ms;
 };
 
@@ -40,7 +47,10 @@ void init_ports(int epoll_fd) {
     spare_fd = dup(epoll_fd);
 }
 
-/* Without a descriptor left whoever calls could not even be turned away, and would be heard for ever. */
+/*
+ * When descriptors run out, uses the spare descriptor to accept and close one connection. Otherwise the
+ * connection would stay queued, and epoll would report the listener forever.
+ */
 static void shed_connection(int listener) {
     if (errno != EMFILE && errno != ENFILE) return;
     close(spare_fd);
@@ -49,7 +59,10 @@ static void shed_connection(int listener) {
     spare_fd = dup(loop_epoll_fd);
 }
 
-/* Whoever connects is passed on to the program. */
+/*
+ * Accepts clients on the home node and offers each connection to the guest as a new flow (proxied
+ * connection).
+ */
 static void accept_connections(struct event_handler *self, uint32_t events) {
     const struct bound_port *bound = (struct bound_port *)self;
     (void)events;
@@ -69,7 +82,7 @@ static void accept_connections(struct event_handler *self, uint32_t events) {
     }
 }
 
-/* The datagram that could not be delivered had this destination. */
+/* Reports to the remote endpoint that a datagram to `remote` could not be delivered. `error` is an errno. */
 static void send_unreachable(const struct bound_port *bound, const union socket_address *remote, int error) {
     unsigned char code[4];
     struct endpoints endpoints = {bound->port.address, from_sockaddr(remote)};
@@ -87,7 +100,7 @@ static void forward_errors(const struct bound_port *bound) {
         if (error != 0) send_unreachable(bound, &remote, error);
 }
 
-/* To which of its addresses a datagram was sent. */
+/* Returns the local address to which a received datagram was sent. */
 static struct address destination_of(struct msghdr *message, const struct bound_port *bound) {
     struct address address = bound->port.address;
     for (struct cmsghdr *at = CMSG_FIRSTHDR(message); at != NULL; at = CMSG_NXTHDR(message, at)) {
@@ -125,12 +138,15 @@ static void forward_datagrams(struct event_handler *self, uint32_t events) {
         ssize_t size = recvmsg(bound->fd, &message, MSG_DONTWAIT);
         if (size < 0) return;
         struct endpoints endpoints = {destination_of(&message, bound), from_sockaddr(&remote)};
-        if (link_has_capacity(&peer)) /* else it is lost, as datagrams may be */
+        if (link_has_capacity(&peer)) /* otherwise drop it, as UDP permits */
             link_send(&peer, MESSAGE_DATAGRAM, 0, &endpoints, sizeof endpoints, bytes, (size_t)size);
     }
 }
 
-/* To be told where a datagram was sent to, and what became of one. */
+/*
+ * Configures a UDP socket to allow broadcasts, and to report delivery errors and the destination address of
+ * each received datagram.
+ */
 static void tune_port(int fd, bool is_ipv6) {
     static const int ENABLED = 1;
     if (is_ipv6) setsockopt(fd, IPPROTO_IPV6, IPV6_RECVPKTINFO, &ENABLED, sizeof ENABLED);
@@ -139,7 +155,7 @@ static void tune_port(int fd, bool is_ipv6) {
     enable_error_queue(fd, is_ipv6);
 }
 
-/* Returns the socket, or -1: it cannot be had. */
+/* Returns a bound socket (listening, for TCP), or -1 if the port is unavailable. */
 static int open_port(const struct port *port) {
     static const int ENABLED = 1;
     union socket_address socket_address;
@@ -156,7 +172,10 @@ static int open_port(const struct port *port) {
     return -1;
 }
 
-/* A program may hear there by several sockets (SO_REUSEPORT). False: it does by none that are held. */
+/*
+ * Marks every socket bound to `port` as wanted; a guest can have several with SO_REUSEPORT. Returns false if
+ * no such socket is held.
+ */
 static bool mark_port_wanted(const struct port *port) {
     bool is_bound = false;
     for (int i = 0; i < count; i++)
@@ -164,13 +183,16 @@ static bool mark_port_wanted(const struct port *port) {
     return is_bound;
 }
 
-/* Others may still have the socket: epoll(7) would not notice that it is closed here. */
+/*
+ * Adds the socket to epoll or removes it. Removal must be explicit: other processes may still hold the
+ * socket, and epoll(7) would then not notice our close.
+ */
 static void watch_port(struct bound_port *bound, bool is_watched) {
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = bound};
     epoll_ctl(loop_epoll_fd, is_watched ? EPOLL_CTL_ADD : EPOLL_CTL_DEL, bound->fd, &event);
 }
 
-/* Takes over the socket. */
+/* Takes ownership of `fd`. */
 static struct bound_port *add_bound_port(const struct port *port, int fd, uint32_t tree_pid) {
     struct bound_port *bound = calloc(1, sizeof *bound);
     struct stat file_stat = {0};
@@ -183,7 +205,7 @@ static struct bound_port *add_bound_port(const struct port *port, int fd, uint32
     return ports[count++] = bound;
 }
 
-/* NULL: it belongs to somebody else here. */
+/* Returns NULL if the port is unavailable on the home node or the table is full. */
 static struct bound_port *bind_port(const struct port *port) {
     int fd = count == MAX_PORTS ? -1 : open_port(port);
     return fd < 0 ? NULL : add_bound_port(port, fd, 0);
@@ -212,7 +234,10 @@ void handle_port_list(struct reader *reader) {
     link_send(&peer, MESSAGE_PORTS, 0, reply_ports, (size_t)count * sizeof *reply_ports, NULL, 0);
 }
 
-/* Held for the host's own programs; or of somebody who asks others by UDP, as for names, and is gone soon. */
+/*
+ * Selects the sockets to omit from the list of used ports: sockets that this endpoint holds for its own
+ * guests, and connected UDP sockets, which belong to short-lived clients such as DNS lookups.
+ */
 static bool is_ignored_socket(const struct inet_diag_msg *socket) {
     int at = 0;
     while (at < count && ports[at]->inode != socket->idiag_inode) at++;
@@ -291,13 +316,16 @@ void finish_port_migration(uint32_t tree_pid, bool is_on_remote) {
         }
         if (bound->port.protocol == IPPROTO_UDP) tune_port(bound->fd, bound->port.address.family == 6);
         fcntl(bound->fd, F_SETFL, O_NONBLOCK);
-        bound->last_used_ms = now_ms(); /* the host may not have told of it yet */
+        bound->last_used_ms = now_ms(); /* the remote endpoint may not have listed the port yet */
         bound->tree_pid = 0;
         watch_port(bound, true);
     }
 }
 
-/* By which socket a datagram leaves: that of its port, whatever address it hears on; or a new one. */
+/*
+ * Returns the socket from which to send a datagram: an existing socket with the guest's port number,
+ * regardless of its bound address, or else a new socket. Returns NULL if none can be opened.
+ */
 static struct bound_port *find_source_port(const struct address *local, const struct address *remote) {
     struct port port = {.address = *local, .protocol = IPPROTO_UDP};
     for (int i = 0; i < count; i++) {
@@ -306,10 +334,13 @@ static struct bound_port *find_source_port(const struct address *local, const st
             other->address.family == remote->family || (other->address.family == 6 && !other->ipv6_only);
         if (other->protocol == IPPROTO_UDP && other->address.port == local->port && fits) return ports[i];
     }
-    memset(port.address.bytes, 0, sizeof port.address.bytes); /* any */
+    memset(port.address.bytes, 0, sizeof port.address.bytes); /* wildcard address */
     struct bound_port *bound = bind_port(&port);
     if (bound != NULL || count == MAX_PORTS) return bound;
-    /* Another host's program has it: this one's leaves by another port, and is answered there. */
+    /*
+     * The port is taken, for example by a guest on another node. Send from an ephemeral port instead, and map
+     * the replies back to the guest's port.
+     */
     struct port other = port;
     other.address.port = 0;
     int fd = open_port(&other);

@@ -1,31 +1,53 @@
-/* Ports on which programs away hear: held here for them, with the rights of their user. */
+/*
+ * Listening TCP ports and UDP ports that krg-netproxy's home endpoint holds for guests (processes that run on
+ * a remote node), with the user's credentials.
+ */
 #pragma once
 #include "netproxy/flows.h"
 
 void init_ports(int epoll_fd);
 
-/* These are all on which they hear now. Says which of them are held. */
+/*
+ * Handles MESSAGE_PORTS, the complete list of the guests' ports. Binds the new ports, releases the unlisted
+ * ones, and replies with the ports that are now held.
+ */
 void handle_port_list(struct reader *reader);
 
-/* Says which ports others have here: no program away can have them. */
+/* Sends the ports that other processes use on the home node. Guests must not be able to bind these ports. */
 void send_used_ports(void);
 
-/* The same if there are others than were said last. To be called often: who has ended a service here may
- * start it there at once. */
+/*
+ * Sends the list of used ports if it has changed. Call this often: a user who stops a service at home may
+ * immediately start it on the remote node.
+ */
 void poll_used_ports(void);
 
-/* A program of this unit comes to the host and hears there by this socket, which is taken over. Returns 0, or
- * an errno. */
+/*
+ * Takes ownership of a listening or UDP socket of the process tree `tree_pid`, which is migrating to the
+ * remote node. Forwarding starts in finish_port_migration(). Returns 0 or an errno.
+ */
 int adopt_port(uint32_t tree_pid, int fd);
 
-/* A program leaves the host: nobody is passed on to it there any more. Or it does not, after all. */
+/*
+ * Handles MESSAGE_PORT_DEPARTURE: pauses forwarding on a port whose guest is leaving the remote node, or
+ * resumes forwarding if the departure is canceled.
+ */
 void handle_port_departure(struct reader *reader);
 
-/* Sends those of a unit that leaves to whoever has them next. */
+/*
+ * Sends the port sockets of a departing process tree over the Unix socket `to`, for their next owner. Returns
+ * false if a send fails.
+ */
 bool send_tree_ports(int to, uint32_t tree_pid);
 
-/* As settle_unit(). */
+/*
+ * Applies the outcome of a migration to the paused ports of the tree `tree_pid` (0: all trees). Forwarding
+ * resumes if the tree now runs on this endpoint's remote node; otherwise the sockets are closed.
+ */
 void finish_port_migration(uint32_t tree_pid, bool is_on_remote);
 
-/* A program sends a datagram; from the port that it has there, if that is free. */
+/*
+ * Handles MESSAGE_DATAGRAM: sends a guest's UDP datagram, from the guest's own source port if that port is
+ * free at home.
+ */
 void send_datagram(struct reader *reader);

@@ -1,6 +1,10 @@
-/* Unix sockets in the home's /run, on which its services hear: databases, D-Bus, the system's log. Only those
- * that everybody may talk to: what is open to a group, as Docker's is, gives its members the rights of root,
- * and those are not for other nodes. */
+/*
+ * Unix socket services in krg-netproxy's home endpoint. Connects guests (processes that run on a remote node)
+ * to services that listen in the home node's /run, such as databases, D-Bus and syslog.
+ *
+ * Only world-writable sockets are offered. A socket restricted to a group, such as Docker's, can give the
+ * group's members root privileges, which must not be extended to other nodes.
+ */
 #include "netproxy/home/services.h"
 
 #include "lib/sock-diag.h"
@@ -19,14 +23,17 @@
 
 enum { MAX_SERVICES = 256, RETRY_INTERVAL_MS = 5, IDLE_MS = 10000 };
 
-/* With the rights of the user: this process has no others. */
+/* The check uses the user's credentials, which are the only credentials that this process has. */
 static bool is_world_writable_socket(const char *path) {
     struct stat file_stat;
     return stat(path, &file_stat) == 0 && S_ISSOCK(file_stat.st_mode) && (file_stat.st_mode & S_IWOTH) != 0 &&
            access(path, W_OK) == 0;
 }
 
-/* Where everybody may write, as in /run/lock, anybody could have made them, and as many as he likes. */
+/*
+ * Returns false if a parent directory below the prefix is world-writable, as /run/lock is. Any user could
+ * create any number of sockets in such a directory.
+ */
 static bool has_protected_parents(char *path, size_t prefix_length) {
     for (char *slash = strchr(path + prefix_length, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
         struct stat file_stat;
@@ -38,8 +45,13 @@ static bool has_protected_parents(char *path, size_t prefix_length) {
     return true;
 }
 
-/* Returns a descriptor of it, by which it can be connected to; -1: it is none of them. A host can write its
- * name in many ways, and others may put links there: what counts is what is opened. */
+/*
+ * Opens the service socket /run/`name` with O_PATH, and sets `socket_address` to an address that connects
+ * through the descriptor. Returns the descriptor, or -1 if the socket is not an allowed service.
+ *
+ * The checks apply to the file that was actually opened, because the remote node can spell a name in many
+ * ways and other users may plant symbolic links.
+ */
 static int find_service(const char *name, struct sockaddr_un *socket_address) {
     static const char RUN_PREFIX[] = "/run/";
     char path[sizeof RUN_PREFIX + MAX_SERVICE_NAME_BYTES], real[PATH_MAX] = "";
@@ -57,7 +69,7 @@ static int find_service(const char *name, struct sockaddr_un *socket_address) {
     return -1;
 }
 
-/* Of a socket that is heard on; NULL: it is none in /run. */
+/* Returns the path of a listening stream socket relative to /run, or NULL for any other socket. */
 static const char *service_name_of(const struct unix_socket *found) {
     static const char *const RUN_PREFIXES[] = {"/run/", "/var/run/"};
     if (!found->is_listening || found->type != SOCK_STREAM || found->name_size == 0) return NULL;
@@ -67,7 +79,7 @@ static const char *service_name_of(const struct unix_socket *found) {
     return NULL;
 }
 
-/* systemd has it in /run, others have not. NULL: there is none. */
+/* Returns the path of the syslog socket, or NULL if none exists. Only systemd puts the socket in /run. */
 static const char *find_log_socket(void) {
     static const char *const LOG_PATHS[] = {"/run/" LOG_SERVICE, "/dev/log"};
     for (size_t i = 0; i < sizeof LOG_PATHS / sizeof *LOG_PATHS; i++)
@@ -80,7 +92,7 @@ static struct {
     size_t size;
 } list;
 
-/* Any number may have been bound to one name. */
+/* Detects duplicates: any number of sockets may have been bound to the same path. */
 static bool is_listed(const char *name) {
     const char *at = (const char *)list.names, *end = at + list.size;
     while (at < end && strcmp(at, name) != 0) at += strlen(at) + 1;
@@ -111,7 +123,10 @@ void send_service_list(void) {
     link_send(&peer, MESSAGE_SERVICES, 0, list.names, list.size, NULL, 0);
 }
 
-/* Returns false when the service has no room for another one yet: at home a program waits for that. */
+/*
+ * Tries to connect the flow to its service, and answers the flow. Returns false, without answering, if the
+ * service's backlog is full: a local process would block in that case.
+ */
 static bool try_service(struct flow *flow) {
     struct sockaddr_un socket_address;
     int found = find_service((const char *)flow->packet, &socket_address), fd = -1, error = ENOENT;
@@ -136,16 +151,22 @@ int retry_service_connections(void) {
     int count = 0;
     struct flow *flow = newest_flow();
     while (flow != NULL && flow->older != NULL) flow = flow->older;
-    for (; flow != NULL; flow = flow->newer) /* who came first is first */
+    for (; flow != NULL; flow = flow->newer) /* oldest request first */
         if (flow->endpoints.remote.family == FAMILY_UNIX && !flow->is_answered && !flow->is_aborted)
             count += !try_service(flow);
-    /* The kernel tells nobody when there is room. The more wait the less often each is tried. */
+    /*
+     * The kernel gives no notification when a backlog has space again, so poll. The interval grows with the
+     * number of waiting connections.
+     */
     return count == 0 ? IDLE_MS : RETRY_INTERVAL_MS + count / 8;
 }
 
-/* ---- the system's log ---- */
+/* ---- syslog ---- */
 
-/* What it has not taken yet, in order. Over a new link the host begins to count anew. */
+/*
+ * Messages that the syslog socket has not accepted yet, oldest first. The queue holds two windows, because
+ * the remote endpoint resets its count of unacknowledged messages when the link reconnects.
+ */
 enum { LOG_QUEUE_LENGTH = 2 * MAX_LOG_MESSAGES };
 static struct log_entry {
     size_t size;
@@ -168,12 +189,15 @@ static bool connect_log(void) {
     return connect(log_socket, (const void *)&socket_address, sizeof socket_address) == 0;
 }
 
-/* False: the log has no room. One that has begun anew wants to be connected again. */
+/*
+ * Writes one message, reconnecting if the syslog daemon has restarted. Returns false if the syslog socket is
+ * full.
+ */
 static bool write_log_entry(const struct log_entry *entry) {
     for (int tries = 0; tries < 2; tries++) {
         if (send(log_socket, entry->bytes, entry->size, MSG_NOSIGNAL) >= 0) return true;
         if (errno == EAGAIN) return false;
-        if (!connect_log()) return true; /* nobody keeps it, as at home */
+        if (!connect_log()) return true; /* no syslog daemon: drop it, as for a local process */
     }
     return true;
 }
@@ -200,7 +224,8 @@ void init_log_forwarding(int epoll_fd) {
 
 void forward_log_message(const struct reader *message) {
     struct log_entry *entry = &log_queue[(log_queue_head + log_queue_count) % LOG_QUEUE_LENGTH];
-    if (log_queue_count == LOG_QUEUE_LENGTH) return; /* no host says more before it is answered */
+    /* a well-behaved remote endpoint waits for acknowledgments */
+    if (log_queue_count == LOG_QUEUE_LENGTH) return;
     *entry = (struct log_entry){bytes_left(message), malloc(bytes_left(message) + 1)};
     if (entry->bytes == NULL) kill_self();
     memcpy(entry->bytes, message->pos, entry->size);

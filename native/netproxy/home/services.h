@@ -1,19 +1,30 @@
-/* Unix sockets in the home's /run, on which its services hear: databases, D-Bus, the system's log. */
+/*
+ * Access for guests (processes that run on a remote node) to the services that listen on Unix sockets in the
+ * home node's /run, such as databases, D-Bus and syslog. Part of krg-netproxy's home endpoint.
+ */
 #pragma once
 #include "netproxy/flows.h"
 #include "netproxy/service-names.h"
 
-/* Says which there are. */
+/* Sends the names of the available services to the remote endpoint. */
 void send_service_list(void);
 
-/* Connects a program away with the one of this name; it is told when there is none. */
+/*
+ * Connects a guest's flow (proxied connection) to the service `name`, a path relative to /run. The flow is
+ * answered with ENOENT if no such service is offered.
+ */
 void connect_service(struct flow *flow, struct reader *name);
 
-/* For run_loop(): those that had no room for another connection may have some now. */
+/*
+ * Retries the connections to services whose backlog was full. Returns the milliseconds until the next retry,
+ * for the event loop's tick.
+ */
 int retry_service_connections(void);
 
 void init_log_forwarding(int epoll_fd);
 
-/* Passes on what a program has written to the system's log, and says so: until then the host keeps what
- * follows. */
+/*
+ * Writes a guest's syslog message to the home node's log and then acknowledges the message. The remote
+ * endpoint limits the number of unacknowledged messages, which provides backpressure.
+ */
 void forward_log_message(const struct reader *text);

@@ -1,5 +1,12 @@
-/* Sockets of programs that come to the host or leave it: they stay at home, and what changes is who has
- * them. */
+/*
+ * Socket handover in krg-netproxy's home endpoint, for process trees that migrate to or from the remote node
+ * that this endpoint serves. The real sockets never leave the home node; only the process that holds them
+ * changes. The helper krg-user-files carries the descriptors between the holders.
+ *
+ * "Incoming" sockets belong to a tree that is arriving on the remote node, and a "departure" is a tree that
+ * is leaving that node. A guest is a migrated process, and a flow is one proxied connection. See
+ * docs/design/network-proxy.md.
+ */
 #include "netproxy/home/socket-migration.h"
 
 #include "lib/migrated-socket.h"
@@ -18,17 +25,20 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-/* More than the sockets and queues of one connection hold. */
+/*
+ * Limit on the unread data of one connection. The value exceeds what the connection's sockets and queues can
+ * hold.
+ */
 enum { MAX_UNREAD_BYTES = 32 << 20 };
 
-/* A connection whose program is on its way to the host. */
+/* A connection of a process that is migrating to the remote node. */
 struct incoming_socket {
     struct migrated_socket header;
     int fd;
     struct endpoints endpoints;
-    uint32_t flow;        /* by which the program has it there; 0: it has not asked yet */
-    unsigned char *bytes; /* what it had not read, and what it had written */
-    size_t peeked;        /* of the unread ones: are in the socket still */
+    uint32_t flow;        /* ID of the flow that claimed the socket; 0: unclaimed */
+    unsigned char *bytes; /* the unread data, followed by the unsent data */
+    size_t peeked;        /* trailing unread bytes that are still in the socket */
     struct incoming_socket *next;
 };
 
@@ -36,10 +46,13 @@ static struct incoming_socket *incoming_sockets;
 static struct event_handler listener_handler;
 static int loop_epoll_fd, listener;
 
-/* ---- who comes ---- */
+/* ---- arriving process trees ---- */
 
-/* What is in the socket can go ahead: the program finds it when it goes on. Not more than is read ahead
- * anyway: else one that does not read takes along more from each place to the next. */
+/*
+ * Copies the socket's receive queue without consuming it, so that the data can be sent ahead and the guest
+ * finds it on resuming. The total is limited to the normal read-ahead window. Otherwise a process that never
+ * reads would carry more data with every migration.
+ */
 static bool peek_unread(struct incoming_socket *incoming) {
     int size = 0;
     size_t before = incoming->header.unread, after = incoming->header.unsent;
@@ -60,7 +73,7 @@ static bool peek_unread(struct incoming_socket *incoming) {
     return true;
 }
 
-/* By which the program asks for it. */
+/* Determines the addresses by which the restored guest will claim the connection. */
 static bool read_incoming_endpoints(struct incoming_socket *incoming) {
     const struct migrated_socket *header = &incoming->header;
     if (header->peer == 0) return read_socket_endpoints(incoming->fd, &incoming->endpoints);
@@ -74,7 +87,7 @@ static bool matches_request(const struct incoming_socket *incoming, const struct
                                       : are_same_endpoints(&incoming->endpoints, endpoints);
 }
 
-/* Takes over both. Returns 0, or an errno. */
+/* Takes ownership of `fd` and `bytes`. Returns 0 or an errno. */
 static int add_incoming_socket(const struct migrated_socket *header, int fd, unsigned char *bytes) {
     struct incoming_socket *incoming = calloc(1, sizeof *incoming);
     if (incoming == NULL) kill_self();
@@ -102,13 +115,13 @@ bool claim_socket(struct flow *flow) {
     while (incoming != NULL && !matches_request(incoming, &flow->endpoints)) incoming = incoming->next;
     if (incoming == NULL) return false;
     incoming->flow = flow->id;
-    if (is_connecting(incoming->fd)) return true; /* it is told what comes of it */
+    if (is_connecting(incoming->fd)) return true; /* answered later, with the result of the connect */
     ring_append(&flow->channel.sender.ring, incoming->bytes, incoming->header.unread);
     answer_flow(flow, -1, 0);
     return true;
 }
 
-/* What the program had set for itself and is in the way here. */
+/* Resets socket options that the program may have set and that would interfere with relaying. */
 static void tune_connection(int fd) {
     static const int ONE = 1, OFF = 0;
     static const struct linger NO_LINGER = {0};
@@ -118,7 +131,7 @@ static void tune_connection(int fd) {
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &ONE, sizeof ONE);
 }
 
-/* As if it had been accepted just now. */
+/* Offers the connection to the guest as if it had just been accepted on the home node. */
 static void offer_as_accepted(const struct incoming_socket *incoming) {
     struct flow *flow = initiate_flow(&incoming->endpoints);
     if (flow == NULL) {
@@ -130,7 +143,10 @@ static void offer_as_accepted(const struct incoming_socket *incoming) {
     flow->socket = incoming->fd;
 }
 
-/* The program is there: the socket is its alone. */
+/*
+ * The process tree now runs on the remote node, so this endpoint becomes the socket's only user. Consumes the
+ * peeked data and starts relaying.
+ */
 static void commit_incoming(const struct incoming_socket *incoming) {
     struct flow *flow = find_flow(incoming->flow);
     tune_connection(incoming->fd);
@@ -142,7 +158,7 @@ static void commit_incoming(const struct incoming_socket *incoming) {
     if (incoming->header.is_unaccepted != 0) {
         offer_as_accepted(incoming);
     } else if (flow == NULL) {
-        close(incoming->fd); /* it has ended already */
+        close(incoming->fd); /* the flow has already ended */
     } else if (!flow->is_answered) {
         flow->is_shared = true;
         flow->socket = incoming->fd;
@@ -161,12 +177,13 @@ static void abort_incoming(const struct incoming_socket *incoming) {
     close(incoming->fd);
 }
 
-/* ---- who leaves ---- */
+/* ---- departing process trees ---- */
 
 void handle_unread(struct flow *flow, struct reader *reader) {
     uint64_t offset = read_u64(reader);
     if (!reader->ok) return;
-    if (offset == 0) ring_drop(&flow->unread, flow->unread.length); /* it is said again */
+    /* the remote endpoint is sending from the start again */
+    if (offset == 0) ring_drop(&flow->unread, flow->unread.length);
     if (offset == flow->unread.length) ring_append(&flow->unread, reader->pos, bytes_left(reader));
     if (flow->unread.length > MAX_UNREAD_BYTES) abort_flow(flow);
 }
@@ -182,7 +199,10 @@ void handle_departure(struct flow *flow, struct reader *reader) {
     link_send(&peer, MESSAGE_DEPARTURE, flow->id, &departure, sizeof departure, NULL, 0);
 }
 
-/* All that is needed to go on with the connection elsewhere. */
+/*
+ * Collects the socket and the buffered data needed to continue the connection elsewhere. The caller frees
+ * `bytes`; the descriptor still belongs to the flow.
+ */
 static struct incoming_socket copy_connection(const struct flow *flow) {
     const struct ring *rings[] = {&flow->unread, &flow->channel.sender.ring, &flow->channel.receiver.ring};
     struct incoming_socket copy = {.header = {.root_pid = flow->tree_pid,
@@ -211,7 +231,11 @@ static bool send_connection(int to, const struct flow *flow) {
 static void send_tree_sockets(int to, uint32_t tree_pid) {
     const struct migrated_socket end = {0};
     for (const struct flow *flow = newest_flow(); flow != NULL; flow = flow->older) {
-        /* Of one that has ended here the program still reads the rest where it is; or it was not made yet. */
+        /*
+         * A flow without a socket cannot be handed over. If its connection was never established, skip the
+         * flow. If its connection has already ended at home, the guest must read the remaining data on its
+         * current node, so return without the end marker.
+         */
         bool has_socket = flow->channel.io.fd >= 0;
         if (flow->tree_pid == tree_pid && (has_socket ? !send_connection(to, flow) : flow->is_answered))
             return;
@@ -219,7 +243,10 @@ static void send_tree_sockets(int to, uint32_t tree_pid) {
     if (send_tree_ports(to, tree_pid)) send_migrated_socket(to, &end, -1, NULL);
 }
 
-/* Where the program is it was accepted by krg-netproxy already, which cannot take that back. */
+/*
+ * Offers an unaccepted connection again as a new flow, after a canceled departure. The remote endpoint has
+ * already taken the connection from the guest's accept queue and cannot put it back.
+ */
 static void reoffer_unaccepted(struct flow *flow) {
     struct incoming_socket copy = copy_connection(flow);
     copy.fd = fcntl(copy.fd, F_DUPFD_CLOEXEC, 0);
@@ -228,7 +255,10 @@ static void reoffer_unaccepted(struct flow *flow) {
     detach_flow(flow);
 }
 
-/* What it was sent and had not read it still has. */
+/*
+ * Resumes a flow whose guest stays on the remote node. The guest's socket still has the unread data, so the
+ * copy at home is discarded.
+ */
 static void cancel_departure(struct flow *flow) {
     if (flow->is_unaccepted) return reoffer_unaccepted(flow);
     flow->tree_pid = 0;
@@ -241,7 +271,7 @@ void handle_departure_canceled(struct flow *flow) {
     if (flow->tree_pid != 0) cancel_departure(flow);
 }
 
-/* ---- what is decided ---- */
+/* ---- outcome of the migration ---- */
 
 void finish_tree_migration(uint32_t tree_pid, bool is_on_remote) {
     for (struct incoming_socket **at = &incoming_sockets; *at != NULL;) {
@@ -261,7 +291,7 @@ void finish_tree_migration(uint32_t tree_pid, bool is_on_remote) {
     finish_port_migration(tree_pid, is_on_remote);
 }
 
-/* ---- where it is said what moves ---- */
+/* ---- requests from krg-user-files ---- */
 
 static void handle_listener_event(struct event_handler *self, uint32_t events) {
     struct migrated_socket header;
@@ -281,7 +311,7 @@ static void handle_listener_event(struct event_handler *self, uint32_t events) {
         has_ports = has_ports || is_listening;
         if (send_socket_result(from, error) != 0) break;
     }
-    if (has_ports) send_used_ports(); /* once: the kernel looks through all that there are */
+    if (has_ports) send_used_ports(); /* once per batch: the kernel scans all sockets for the list */
     if (from >= 0) close(from);
 }
 

@@ -1,5 +1,9 @@
-/* The two network namespaces of a host's end: everything goes through a TUN, even what programs send to the
- * home's own addresses and to 127.0.0.1; and whatever address comes in by it is taken for one of its own. */
+/*
+ * Sets up the two network namespaces of krg-netproxy's remote endpoint: one for the guests (migrated
+ * processes), and one for the sockets that impersonate their peers. In each namespace, every outgoing packet
+ * is routed into a TUN device, even a packet for 127.0.0.1 or the home node's own addresses. Every packet
+ * that arrives from the TUN device is delivered locally, regardless of its destination.
+ */
 #include "netproxy/remote/namespace.h"
 
 #include "lib/errors.h"
@@ -20,9 +24,12 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-/* What comes in with it is this namespace's own, whoever it is for. */
+/* Packets with this firewall mark are delivered locally, regardless of their destination. */
 enum { LOCAL_FWMARK = 0x6b7267 };
-/* Ports above those that the home gives out itself, so that a program has the same there, most often. */
+/*
+ * The range lies above the home node's own ephemeral ports, so a guest's source port is usually free at home
+ * too.
+ */
 static const char EPHEMERAL_PORT_RANGE[] = "61000 65535";
 
 #define TUN_DEVICE "krg0"
@@ -39,7 +46,11 @@ static int open_tun(void) {
     return -1;
 }
 
-/* What programs send is looked up without the local table, so that it leaves whoever it is for. */
+/*
+ * Installs the routing rules. Outgoing packets bypass the local table, so they leave through the TUN device
+ * regardless of their destination. Only packets from the TUN device or with LOCAL_FWMARK use the local table,
+ * where every address is local.
+ */
 static bool set_routes(uint8_t family) {
     const struct address localhost = {.family = 4, .bytes = {127, 0, 0, 1}};
     const struct address loopback_net = {.family = 4, .bytes = {127}};
@@ -53,7 +64,7 @@ static bool set_routes(uint8_t family) {
            add_route(&(struct route){.family = family, .device = loopback, .is_local = true});
 }
 
-/* The home's own; one that makes no sense here is left out. */
+/* Assigns the home node's addresses to the TUN device. Invalid addresses are skipped. */
 static void add_addresses(char *const *texts, size_t count) {
     for (size_t i = 0; i < count; i++) {
         struct address address = {.family = strchr(texts[i], ':') == NULL ? 4 : 6};
@@ -62,7 +73,7 @@ static void add_addresses(char *const *texts, size_t count) {
     }
 }
 
-/* /proc shows the settings of the namespace of who reads it. */
+/* /proc/sys/net refers to the network namespace of the calling process. */
 static void apply_sysctls(void) {
     static const char *const SYSCTLS[][2] = {
         {"ipv4/conf/all/rp_filter", "0"},
@@ -71,10 +82,13 @@ static void apply_sysctls(void) {
         {"ipv4/conf/krg0/route_localnet", "1"},
         {"ipv4/conf/krg0/accept_local", "1"},
         {"ipv6/conf/krg0/disable_ipv6", "0"},
-        {"ipv6/conf/krg0/addr_gen_mode", "1"}, /* no other addresses */
+        {"ipv6/conf/krg0/addr_gen_mode", "1"}, /* no automatic addresses */
         {"ipv4/ip_local_port_range", EPHEMERAL_PORT_RANGE},
-        {"ipv4/ping_group_range", "0 2147483647"}, /* the home says who may */
-        /* What a program has not read is carried along when it moves; the other end is near. */
+        {"ipv4/ping_group_range", "0 2147483647"}, /* the home node enforces its own range */
+        /*
+         * Keep socket buffers small, because unread data must be transferred in a migration. The other end of
+         * each connection is on this node, so large buffers are not needed.
+         */
         {"ipv4/tcp_rmem", "4096 131072 524288"},
         {"ipv4/tcp_wmem", "4096 131072 524288"}};
     char path[128];
@@ -117,7 +131,7 @@ void inject_packet(const struct network *network, unsigned char *packet, size_t 
     } else {
         written = write(network->tun, packet, size);
     }
-    (void)written; /* lost, as packets may be */
+    (void)written; /* a failed write is ordinary packet loss */
 }
 
 int start_namespace_holder(void) {
@@ -127,7 +141,7 @@ int start_namespace_holder(void) {
     pid_t holder = fork();
     if (holder != 0) {
         close(pipe_fds[0]);
-        return holder; /* the other end stays open as long as this process */
+        return holder; /* the pipe's write end stays open until this process exits */
     }
     dup2(pipe_fds[0], 0);
     close_range(1, ~0U, 0);

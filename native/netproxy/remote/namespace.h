@@ -1,22 +1,30 @@
-/* The two network namespaces of a host's end: programs live in one, in the other are the far ends of their
- * connections, since one network cannot have both ends of a connection with itself. What is sent in either
- * comes out of its TUN. */
+/*
+ * The two network namespaces of krg-netproxy's remote endpoint. Guests (migrated processes) run in one
+ * namespace. The other holds the peer sockets, which impersonate the far ends of the guests' connections. Two
+ * namespaces are needed because one cannot hold both ends of such a connection. Every packet sent in either
+ * namespace comes out of that namespace's TUN device.
+ */
 #pragma once
 #include "netproxy/flows.h"
 
 struct network {
     struct event_handler handler;
-    unsigned last_iteration; /* of the loop, when something came last */
+    unsigned last_iteration; /* event loop iteration in which a packet last arrived */
     int tun;
-    int loopback; /* by which comes what is from or to ::1 */
+    int loopback; /* raw socket for injecting packets from or to ::1 */
 };
 
-/* As root, in the namespace, which is set up. `addresses` are the home's. False after fail(). */
+/*
+ * Configures the current network namespace and opens its TUN device. Call as root. `addresses` are the home
+ * node's IP addresses. Returns false on error, with the reason in failure().
+ */
 bool open_network(struct network *network, char *const *addresses, size_t count);
 
-/* Has a packet, behind its TUN header, come in there. */
+/* Delivers a packet to the namespace. `packet` starts with the TUN header, which `size` includes. */
 void inject_packet(const struct network *network, unsigned char *packet, size_t size);
 
-/* Starts a process that does nothing but live in this namespace, for others to follow it there. Returns its
- * PID, or -1 with errno. */
+/*
+ * Starts an idle process in the current network namespace, so that other processes can join the namespace
+ * through its PID. Returns the PID, or -1 with errno.
+ */
 int start_namespace_holder(void);

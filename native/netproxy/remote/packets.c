@@ -1,5 +1,8 @@
-/* The packets of programs, and those that answer them by hand: the first ones of a connection, datagrams, and
- * errors. Formats: RFC 791, 8200, 9293, 768, 792, 4443. */
+/*
+ * Packet handling for krg-netproxy's remote endpoint. Parses the IP packets that guests (migrated processes)
+ * send into the TUN device, and builds the replies that no kernel socket produces: SYN-ACK, RST, UDP
+ * datagrams and ICMP messages. Formats: RFC 791, 8200, 9293, 768, 792, 4443.
+ */
 #include "netproxy/remote/packets.h"
 
 #include <arpa/inet.h>
@@ -13,7 +16,7 @@ enum {
     UDP_HEADER_BYTES = 8,
     ICMP_HEADER_BYTES = 8
 };
-enum { ECHO_REQUEST_V4 = 8, ECHO_REQUEST_V6 = 128 }; /* types of ICMP */
+enum { ECHO_REQUEST_V4 = 8, ECHO_REQUEST_V6 = 128 }; /* ICMP types */
 enum { OPTION_END, OPTION_NOP, OPTION_MSS, OPTION_SCALE, OPTION_SACK };
 
 static uint16_t get16(const unsigned char *at) {
@@ -113,8 +116,9 @@ static unsigned checksum_fold(uint32_t sum) {
     return ~sum & 0xffff;
 }
 
-/* Writes the headers before `size` bytes that go from the remote end to the local one; returns where those
- * stand.
+/*
+ * Writes the TUN and IP headers of a packet from the remote address to the local address, with `size` bytes
+ * of IP payload. Returns the position of the payload.
  */
 static unsigned char *write_ip_header(unsigned char *to, const struct endpoints *endpoints, int protocol,
                                       size_t size) {
@@ -139,7 +143,10 @@ static unsigned char *write_ip_header(unsigned char *to, const struct endpoints 
     return to + IPV6_HEADER_BYTES;
 }
 
-/* The sum of what stands at `inner`, with the addresses before it. */
+/*
+ * Returns the checksum of the `size` bytes at `transport`, including the pseudo-header. The IP addresses must
+ * directly precede `transport`.
+ */
 static unsigned transport_checksum(const unsigned char *transport, const struct endpoints *endpoints,
                                    int protocol, size_t size) {
     size_t addresses = endpoints->local.family == 4 ? 8 : 32;
@@ -148,7 +155,7 @@ static unsigned transport_checksum(const unsigned char *transport, const struct 
                      checksum_add(transport - addresses, addresses, (uint32_t)protocol + (uint32_t)size)));
 }
 
-/* That of an ICMP message; of IPv4 the addresses do not count. */
+/* Returns the checksum of an ICMP message. Only ICMPv6 includes the pseudo-header. */
 static unsigned icmp_checksum(const unsigned char *transport, const struct endpoints *endpoints,
                               size_t size) {
     return endpoints->local.family == 4 ? checksum_fold(checksum_add(transport, size, 0))
@@ -210,7 +217,7 @@ size_t make_reset(unsigned char *to, const struct packet *packet) {
     return make_segment(to, packet, 0, FLAG_RST | FLAG_ACK, NULL, 0);
 }
 
-/* Type and code as icmp(7) and icmpv6 have them for what the home's kernel said. */
+/* Chooses the ICMP or ICMPv6 "destination unreachable" type and code for an errno from the home node. */
 static void icmp_code_for_errno(int error, bool is_ipv4, unsigned char *type, unsigned char *code) {
     *type = is_ipv4 ? 3 : 1;
     switch (error) {

@@ -1,55 +1,77 @@
-/* The packets of programs, and those that answer them by hand: the first ones of a connection, datagrams, and
- * errors. */
+/*
+ * Packet handling for krg-netproxy's remote endpoint. Parses the IP packets that guests (migrated processes)
+ * send into the TUN device, and builds the replies that no kernel socket produces: SYN-ACK, RST, UDP
+ * datagrams and ICMP messages.
+ */
 #pragma once
 #include "netproxy/protocol.h"
 
 #include <stddef.h>
 
-/* How struct virtio_net_hdr begins a packet of the TUN; all 0: nothing is left to the card. */
+/* Each TUN packet starts with a struct virtio_net_hdr. An all-zero header requests no offloading. */
 enum { TUN_HEADER_BYTES = 10, MAX_PACKET_BYTES = 65535 + TUN_HEADER_BYTES };
 
 enum { FLAG_FIN = 1, FLAG_SYN = 2, FLAG_RST = 4, FLAG_ACK = 16 };
 
 struct packet {
-    struct endpoints endpoints; /* local: who sends it */
+    struct endpoints endpoints; /* `local` is the sender */
     uint8_t protocol;
-    uint8_t flags;     /* of TCP */
-    uint32_t sequence; /* of TCP */
-    uint16_t mss;      /* the most that it takes; 0: it does not say */
-    int window_scale;  /* -1: none */
+    uint8_t flags;     /* TCP only */
+    uint32_t sequence; /* TCP only */
+    uint16_t mss;      /* MSS option; 0: absent */
+    int window_scale;  /* -1: option absent */
     bool has_sack;
-    const unsigned char *data; /* of a datagram */
+    const unsigned char *data; /* UDP payload, or ICMP message */
     size_t size;
-    const unsigned char *raw; /* from the IP header on */
+    const unsigned char *raw; /* the packet, from the IP header on */
     size_t raw_size;
 };
 
-/* False: it is neither TCP nor UDP, or in pieces. */
+/* Parses an IP packet. Returns false if the packet is neither TCP nor UDP, or is a fragment. */
 bool parse_packet(const unsigned char *bytes, size_t size, struct packet *packet);
 
-/* Whether it asks whether somebody is there (ping). `data` begins with the header of ICMP, and the local port
- * is the number by which the kernel knows who asks. */
+/*
+ * Parses an ICMP echo request (ping), and returns false for any other packet. `data` starts at the ICMP
+ * header. The local port is set to the echo identifier, by which the kernel finds the sender's socket.
+ */
 bool parse_echo(const unsigned char *bytes, size_t size, struct packet *packet);
 
-/* Whether it is from or to ::1, which the kernel takes from no device but its own loopback. */
+/*
+ * Returns true if the packet is from or to ::1. The kernel accepts such packets only from its loopback
+ * device.
+ */
 bool is_ipv6_loopback_packet(const unsigned char *bytes, size_t size);
 
-/* What a card would do: the kernel leaves the sum of TCP and UDP to it. */
+/*
+ * Computes the TCP or UDP checksum, which the kernel leaves to the device because checksum offloading is
+ * enabled.
+ */
 void fill_checksum(unsigned char *bytes, size_t size);
 
-/* Each writes an answer to `packet` (from its remote end to its local one), TUN header included, and returns
- * its length. */
+/*
+ * Builds the SYN-ACK for the SYN `packet`, with the initial sequence number `sequence`.
+ *
+ * Every make_ function writes a packet from the remote address to the local address into `to`, including the
+ * TUN header, and returns the total length.
+ */
 size_t make_syn_ack(unsigned char *to, const struct packet *packet, uint32_t sequence);
+/* Builds the RST that refuses the SYN `packet`. */
 size_t make_reset(unsigned char *to, const struct packet *packet);
 
-/* `error` is that of connect(2) or sendto(2); `packet` may be one that is only like it. */
+/*
+ * Builds an ICMP "destination unreachable" message that quotes `packet`. `error` is the errno of connect(2)
+ * or sendto(2). `packet` may be a reconstruction of the original packet.
+ */
 size_t make_unreachable(unsigned char *to, const struct packet *packet, int error);
 
-/* A datagram from the remote end. */
+/* Builds a UDP datagram from the remote address. */
 size_t make_datagram(unsigned char *to, const struct endpoints *endpoints, const void *data, size_t size);
 
-/* What the remote end answers to it; `data` as parse_echo() has it. */
+/*
+ * Builds an ICMP echo message from the remote address. `data` starts at the ICMP header, and the local port
+ * becomes the echo identifier.
+ */
 size_t make_echo(unsigned char *to, const struct endpoints *endpoints, const void *data, size_t size);
 
-/* What the kernel's sockets on both sides offer each other. */
+/* TCP options that the guest's socket is offered in the SYN-ACK. */
 enum { MSS_BYTES = 60000, WINDOW_SCALE = 7 };

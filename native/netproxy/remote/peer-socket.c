@@ -1,5 +1,8 @@
-/* The far ends of connections: sockets that stand for who a program talks to. All addresses are this
- * namespace's own, so each can have the one that the program believes in. */
+/*
+ * Peer sockets of krg-netproxy's remote endpoint. A peer socket is a local TCP socket that impersonates the
+ * real peer of a guest (a migrated process). Peer sockets live in their own network namespace, in which every
+ * address is local, so each can bind the address that the guest expects.
+ */
 #include "netproxy/remote/peer-socket.h"
 
 #include "netproxy/sockets.h"
@@ -21,13 +24,16 @@ static bool set_tcp_option(int fd, int name, int value) {
     return set_option(fd, IPPROTO_TCP, name, &value, sizeof value);
 }
 
-/* One that `repairs` need not be compared with all the others at that address. */
+/*
+ * Opens a TCP socket bound to `address`. In TCP_REPAIR mode, bind(2) skips the conflict check against all
+ * other sockets with that address.
+ */
 static int open_bound_socket(const struct address *address, bool repair_mode) {
     static const int ENABLED = 1;
     union socket_address socket_address;
     socklen_t size = to_sockaddr(address, &socket_address);
     int fd = socket(family_of(address), SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    /* All addresses are local here; for those of IPv6 bind(2) wants to be told. */
+    /* Every address is local in this namespace, but for IPv6 bind(2) still needs IP_FREEBIND. */
     if (fd >= 0 &&
         (repair_mode ? set_tcp_option(fd, TCP_REPAIR, TCP_REPAIR_ON)
                      : set_option(fd, SOL_SOCKET, SO_REUSEADDR, &ENABLED, sizeof ENABLED)) &&
@@ -38,7 +44,7 @@ static int open_bound_socket(const struct address *address, bool repair_mode) {
     return -1;
 }
 
-/* What both have agreed on in the handshake (TCP_REPAIR_OPTIONS), and how much the program may be sent. */
+/* Sets the options that the handshake negotiated (TCP_REPAIR_OPTIONS) and the initial TCP windows. */
 static bool set_negotiated_options(int fd, const struct packet *packet) {
     struct tcp_repair_opt options[3] = {{OPTION_MSS, packet->mss != 0 ? packet->mss : 536}};
     socklen_t count = 1;
@@ -60,7 +66,8 @@ bool enable_delayed_acks(int fd) {
 }
 
 int create_peer_socket(const struct packet *packet, uint32_t sequence) {
-    static const int ENABLED = 1; /* the repair has taken it away, and others shall have the same address */
+    /* leaving repair mode clears SO_REUSEADDR, and other peer sockets need the same address */
+    static const int ENABLED = 1;
     union socket_address guest_address;
     socklen_t size = to_sockaddr(&packet->endpoints.local, &guest_address);
     int fd = open_bound_socket(&packet->endpoints.remote, true);

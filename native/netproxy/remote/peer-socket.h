@@ -1,18 +1,32 @@
-/* The far ends of connections: sockets that stand for who a program talks to. */
+/*
+ * Peer sockets of krg-netproxy's remote endpoint. A peer socket is a local TCP socket that impersonates the
+ * real peer of a guest (a migrated process).
+ */
 #pragma once
 #include "lib/byte-queue.h"
 #include "netproxy/remote/packets.h"
 
-/* One that has answered `packet` with make_syn_ack(`sequence`); -1 with errno. */
+/*
+ * Uses TCP_REPAIR to create an established socket, as if the socket had answered the guest's SYN `packet`
+ * with make_syn_ack() and `sequence`. Returns the socket, or -1 with errno.
+ */
 int create_peer_socket(const struct packet *packet, uint32_t sequence);
 
-/* One that connects, from the address of who wants to be connected, to the program that listens; -1 with
- * errno. */
+/*
+ * Starts a non-blocking connect from the real client's address to the guest's listening socket. Returns the
+ * socket, or -1 with errno.
+ */
 int connect_peer_socket(const struct endpoints *endpoints);
 
-/* What comes is acknowledged with the answer. Not before it is connected: a server hears of who has called
- * with the acknowledgement, and would greet him a fifth of a second late. */
+/*
+ * Turns off TCP_QUICKACK, so that acknowledgments accompany response data. Call only after the socket is
+ * connected: a server sees a new client only when the handshake's final ACK arrives, and would send its
+ * greeting 200 ms late.
+ */
 bool enable_delayed_acks(int fd);
 
-/* Appends the last `size` bytes that it has sent: the program's socket has had no room for them. */
+/*
+ * Appends the last `size` bytes of the peer socket's send queue to `to`. These are the bytes for which the
+ * guest's socket had no buffer space.
+ */
 void append_unacknowledged(int fd, size_t size, struct ring *to);

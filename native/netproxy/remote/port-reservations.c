@@ -1,5 +1,8 @@
-/* Ports of the home that are its own. A process in the room's network, with the rights of the room's user,
- * binds a socket to each, and nobody hears on it. */
+/*
+ * Port reservations of krg-netproxy's remote endpoint. A guest (a migrated process) must get EADDRINUSE for a
+ * port that is in use on its home node. A child process in the guests' network namespace therefore binds a
+ * placeholder socket to each such port, under the guests' UID, and never listens on it.
+ */
 #include "netproxy/remote/port-reservations.h"
 
 #include "homefs/privileges.h"
@@ -15,13 +18,13 @@
 
 static const int REFRESH_INTERVAL_MS = 2000, BUFFER_BYTES = 1 << 20;
 
-/* MESSAGE_TAKEN. */
+/* The payload of the home endpoint's MESSAGE_USED_PORTS. */
 struct port_list_chunk {
     uint32_t user, offset, total;
     struct port ports[PORTS_PER_MESSAGE];
 };
 
-/* In the order of their ports. */
+/* One placeholder socket. The array of reservations is sorted by port. */
 struct reservation {
     struct port port;
     int fd;
@@ -37,9 +40,14 @@ static bool set_socket_option(int fd, int name, const void *value, socklen_t siz
     return setsockopt(fd, SOL_SOCKET, name, value, size) == 0;
 }
 
-/* CRIU can bind a program's beside it, for both have SO_REUSEPORT and one user: the home's list may be late.
- * By UDP whoever shares ports (SO_REUSEADDR) may do so at home, too; and what is bound to the loopback device
- * gets nothing, since all comes by the TUN. */
+/*
+ * Binds a placeholder socket to `port`. Returns the socket, or -1.
+ *
+ * The home node's list may be stale, so CRIU must be able to restore a guest's socket on a reserved port.
+ * That works because both sockets have SO_REUSEPORT and the same user. UDP placeholders also set
+ * SO_REUSEADDR, because a program that shares ports could do so at home too. They are bound to the loopback
+ * device and receive nothing, since all traffic arrives through the TUN device.
+ */
 static int bind_port(const struct port *port) {
     static const int ENABLED = 1;
     const int ipv6_only = port->ipv6_only;
@@ -57,7 +65,10 @@ static int bind_port(const struct port *port) {
     return -1;
 }
 
-/* One that a program of the room has is tried again with the next list. Returns how many are held now. */
+/*
+ * Makes the reservations match `wanted`, and returns their new count. A port that a guest currently holds
+ * cannot be reserved, and is tried again with the next list.
+ */
 static size_t update_reservations(struct reservation *reserved, size_t count, struct port *wanted,
                                   size_t wanted_count) {
     size_t kept = 0;
@@ -93,7 +104,8 @@ _Noreturn static void run_port_holder(int list_socket) {
             break;
         has_switched_user = true;
         if (chunk.offset == 0) received = 0;
-        if (chunk.offset != received || received + chunk_count > MAX_USED_PORTS) continue; /* one was lost */
+        /* a chunk was lost */
+        if (chunk.offset != received || received + chunk_count > MAX_USED_PORTS) continue;
         memcpy(wanted + received, chunk.ports, chunk_count * sizeof *wanted);
         received += chunk_count;
         if (received == chunk.total) count = update_reservations(reserved, count, wanted, received);

@@ -1,12 +1,20 @@
-/* Ports of the home that are its own: a program of the room hears that they are taken, as it would there. */
+/*
+ * Port reservations of krg-netproxy's remote endpoint. They make bind(2) in a migrated process fail with
+ * EADDRINUSE for a port that is in use on the home node, as it would at home.
+ */
 #pragma once
 #include "lib/frames.h"
 
-/* Starts who has them, in the present network namespace. */
+/*
+ * Starts the process that holds the reservations, in the current network namespace. Returns false on failure.
+ */
 bool start_port_holder(void);
 
-/* Asks the home now and then which there are. */
+/* Requests the list of used ports from the home endpoint, at most every 2 s. */
 void request_used_ports(void);
 
-/* These are all now. */
+/*
+ * Handles MESSAGE_USED_PORTS: passes one chunk of the complete list to the process that holds the
+ * reservations.
+ */
 void handle_used_ports(const struct reader *reader);

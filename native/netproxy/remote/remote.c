@@ -1,5 +1,12 @@
-/* The host's end: the network of the programs in a room. What they send comes by a TUN. A connection is
- * answered when the home has made it: its far end is a socket here, and its bytes go home. */
+/*
+ * The remote endpoint of krg-netproxy (`krg-netproxy remote`). It provides the network of one sandbox: the
+ * namespaces on a remote node in which one user's guests (migrated processes) run.
+ *
+ * The guests' packets arrive through a TUN device. A guest's SYN is answered only after the home endpoint has
+ * made the real connection on the home node. The guest's TCP connection then terminates at a local "peer
+ * socket", whose bytes are relayed as a "flow" over a TLS link to the home endpoint. See
+ * docs/design/network-proxy.md.
+ */
 #include "netproxy/remote/remote.h"
 
 #include "homefs/agent-link.h"
@@ -37,13 +44,17 @@ enum {
     TICK_MS = 20,
     CONNECT_TIMEOUT_MS = 5000
 };
-/* Ports that the home did not give are asked for again. */
+/*
+ * BIND_RETRY_MS: delay before requesting again the ports that the home endpoint could not bind.
+ * PORT_SCAN_INTERVAL_MS: interval between port scans while the socket counts do not change.
+ */
 static const int BIND_RETRY_MS = 1000, PORT_SCAN_INTERVAL_MS = 200;
 
-/* What CONNECT says. */
+/* Settings from the agent's CONNECT frame. */
 static struct config {
     bool is_set, has_token;
-    const char *host, *sockets; /* `sockets`: where krg-user-files says who leaves; NULL: nowhere */
+    /* `sockets`: abstract socket on which krg-user-files announces migrating sockets, or NULL */
+    const char *host, *sockets;
     long port, sandbox_pid;
     unsigned char token[TLS_TOKEN_BYTES];
     char *addresses[MAX_ADDRESSES];
@@ -60,7 +71,7 @@ static struct network guest_network, peer_network;
 static struct port listening[MAX_PORTS], bound_at_home[MAX_PORTS];
 static size_t listening_count, bound_count;
 static long long ports_sent_ms;
-static bool is_link_unreported; /* by the home, and the agent has not been told */
+static bool is_link_unreported; /* the home endpoint sent HELLO, and the agent has not been notified */
 
 static bool parse_config_pair(const char *key, char *value) {
     if (strcmp(key, "host") == 0) config.host = value;
@@ -80,7 +91,7 @@ static void handle_config_frame(void *unused, const struct frame *frame) {
     (void)unused;
     if (frame->type == FRAME_SHUTDOWN) exit(0);
     if (frame->type != FRAME_CONNECT || config.is_set) return;
-    struct pairs pairs = make_pairs(frame->payload, frame->size); /* the order keeps its strings */
+    struct pairs pairs = make_pairs(frame->payload, frame->size); /* never freed: `config` points into it */
     while (next_pair(&pairs, &key, &value))
         if (!parse_config_pair(key, value)) report_fatal(failure());
     if (!config.has_token || config.host == NULL || config.port == 0)
@@ -93,7 +104,7 @@ static void handle_agent_frame(void *unused, const struct frame *frame) {
     if (frame->type == FRAME_SHUTDOWN) exit_when_drained();
 }
 
-/* ---- what programs send ---- */
+/* ---- packets from guests ---- */
 
 static bool is_wildcard(const struct address *address) {
     static const uint8_t NONE[16];
@@ -109,7 +120,10 @@ static bool is_home_address(const struct address *address) {
     return false;
 }
 
-/* A program of this room hears there, and the home has given it the port: the datagram need not go home. */
+/*
+ * Returns true if the datagram is addressed to a guest in this sandbox whose port the home endpoint has
+ * bound. Such a datagram is delivered directly, without a round trip to the home node.
+ */
 static bool is_for_sandbox(const struct packet *packet) {
     const struct address *remote = &packet->endpoints.remote;
     if (!is_home_address(remote)) return false;
@@ -124,9 +138,9 @@ static bool is_for_sandbox(const struct packet *packet) {
     return false;
 }
 
-/* The first packet of a connection waits in its flow until the home has made that. */
+/* Opens a flow for a guest's SYN. The SYN is stored in the flow until the home endpoint has connected. */
 static void handle_syn(const struct packet *packet) {
-    if (find_flow_by_endpoints(&packet->endpoints) != NULL) return; /* said again */
+    if (find_flow_by_endpoints(&packet->endpoints) != NULL) return; /* retransmitted SYN */
     struct flow *flow = initiate_flow(&packet->endpoints);
     if (flow == NULL) return;
     flow->packet_size = packet->raw_size < sizeof flow->packet ? packet->raw_size : sizeof flow->packet;
@@ -134,7 +148,7 @@ static void handle_syn(const struct packet *packet) {
 }
 
 static void forward_datagram(enum message type, const struct packet *packet) {
-    if (link_has_capacity(&peer)) /* else it is lost, as datagrams may be */
+    if (link_has_capacity(&peer)) /* otherwise drop it, as datagrams permit */
         link_send(&peer, type, 0, &packet->endpoints, sizeof packet->endpoints, packet->data, packet->size);
 }
 
@@ -153,7 +167,7 @@ static void handle_guest_packet(unsigned char *bytes, size_t size) {
     }
 }
 
-/* False: there is none. */
+/* Reads and forwards one packet from the namespace's TUN device. Returns false if no packet is waiting. */
 static bool read_packet(const struct network *network) {
     static unsigned char packet[MAX_PACKET_BYTES];
     ssize_t size = read(network->tun, packet, sizeof packet);
@@ -163,7 +177,10 @@ static bool read_packet(const struct network *network) {
     return true;
 }
 
-/* One that comes alone, as a question does, is not followed by a look for the next. */
+/*
+ * Reads a batch of packets under sustained traffic. An isolated packet, such as a request, is read alone,
+ * which saves a second read that would find nothing.
+ */
 static void handle_tun_event(struct event_handler *self, uint32_t events) {
     struct network *network = (struct network *)self;
     bool is_busy = loop_iterations() - network->last_iteration <= 1;
@@ -179,9 +196,12 @@ static void watch_network(struct network *network) {
     epoll_ctl(epoll_fd, EPOLL_CTL_ADD, network->tun, &event);
 }
 
-/* ---- what the home says ---- */
+/* ---- messages from the home endpoint ---- */
 
-/* The home has made a connection, or could not: now the program hears it. */
+/*
+ * Handles the result of the home endpoint's connect, and answers the guest's SYN with a SYN-ACK, a reset or
+ * an ICMP error.
+ */
 static void handle_opened(uint32_t id, struct reader *reader) {
     static unsigned char response[512];
     struct flow *flow = find_flow(id);
@@ -221,7 +241,10 @@ static void handle_connect_event(struct event_handler *self, uint32_t events) {
     answer_flow(flow, error == 0 ? fd : -1, error);
 }
 
-/* Somebody wants to be connected with a program of the room. */
+/*
+ * A client has connected to a guest's port on the home node. Connects a peer socket from the client's address
+ * to the guest.
+ */
 static void handle_accepted(uint32_t id, struct reader *reader) {
     struct endpoints endpoints;
     read_field(reader, &endpoints, sizeof endpoints);
@@ -250,7 +273,10 @@ static void handle_datagram(enum message type, struct reader *reader) {
     inject_packet(&guest_network, packet, size);
 }
 
-/* The kernel finds out whose it was by how it began. */
+/*
+ * Turns a UDP delivery error into an ICMP message. The kernel finds the sender's socket from the quoted
+ * headers, so the headers of the original datagram are rebuilt.
+ */
 static void handle_unreachable(struct reader *reader) {
     static unsigned char sent[128], response[512];
     struct packet packet;
@@ -264,7 +290,7 @@ static void handle_unreachable(struct reader *reader) {
         inject_packet(&guest_network, response, make_unreachable(response, &packet, error));
 }
 
-/* As if a router on the way had said so. */
+/* Turns a failed ping into an ICMP error, as if a router on the path had sent the error. */
 static void handle_echo_error(struct reader *reader) {
     static unsigned char sent[MAX_PACKET_BYTES + 64], response[512];
     struct packet packet;
@@ -274,14 +300,15 @@ static void handle_echo_error(struct reader *reader) {
     if (!reader->ok || endpoints.local.family != endpoints.remote.family || bytes_left(reader) > 65507)
         return;
     struct endpoints reversed = {endpoints.remote, endpoints.local};
-    reversed.local.port = endpoints.local.port; /* the number of who asks */
+    reversed.local.port = endpoints.local.port; /* the echo identifier */
     size_t size = make_echo(sent, &reversed, reader->pos, bytes_left(reader));
     if (parse_echo(sent + TUN_HEADER_BYTES, size - TUN_HEADER_BYTES, &packet))
         inject_packet(&guest_network, response, make_unreachable(response, &packet, error));
 }
 
 static void handle_hello(struct reader *reader) {
-    if (read_u64(reader) != session) abort_all_flows(); /* another home's end, which knows none of them */
+    /* a different home endpoint, which has none of our flows */
+    if (read_u64(reader) != session) abort_all_flows();
     resync_flows();
     resend_departures();
     acknowledge_log_messages(true);
@@ -315,9 +342,9 @@ static void handle_message(enum message type, uint32_t id, struct reader *reader
     }
 }
 
-/* ---- the way home ---- */
+/* ---- link to the home endpoint ---- */
 
-/* Hands are shaken: the home is told who this is. */
+/* Sends this endpoint's session ID, after the TLS handshake has completed. */
 static void send_hello(void) {
     unsigned char bytes[8];
     write_u64(bytes, session);
@@ -325,7 +352,10 @@ static void send_hello(void) {
     link_send(&peer, MESSAGE_HELLO, 0, bytes, sizeof bytes, NULL, 0);
 }
 
-/* The socket is of the node's network, not the room's, and so it is used again and again. */
+/*
+ * Advances the connection attempt to the home endpoint. The socket was created in the node's own network
+ * namespace, which this process has since left, so the same socket is reused for every attempt.
+ */
 static void dial(void) {
     static const struct sockaddr UNSPECIFIED_ADDRESS = {.sa_family = AF_UNSPEC};
     static long long dial_started_ms;
@@ -348,14 +378,17 @@ static void dial(void) {
     is_dialing = connect(home_socket, &home.any, home_size) == 0 || errno == EINPROGRESS;
 }
 
-/* A program that begins to hear somewhere tells nobody. */
+/*
+ * Sends the guests' ports to the home endpoint when the list changes. Polling is necessary because nothing
+ * signals that a program has started to listen.
+ */
 static void poll_listening_ports(void) {
     static struct port found[MAX_PORTS];
     static long long listed_ms;
     bool is_recent =
         ports_sent_ms != 0 && bound_count == listening_count && now_ms() - listed_ms < PORT_SCAN_INTERVAL_MS;
     if (ports_sent_ms != 0 && now_ms() - listed_ms < TICK_MS / 2)
-        return; /* whoever waits for a program has it look each ms */
+        return; /* while a migration waits, the tick runs every millisecond */
     if (!have_ports_changed() && is_recent) return;
     listed_ms = now_ms();
     size_t count = list_listening_ports(found, MAX_PORTS);
@@ -374,17 +407,26 @@ static int tick(void) {
     dial();
     poll_listening_ports();
     request_used_ports();
-    /* Whoever begins now finds all that is at home. */
+    /*
+     * Report the link only after the list of Unix services has arrived, so that a guest that starts now finds
+     * all services of the home node.
+     */
     if (poll_services(epoll_fd) && is_link_unreported) report_status(FRAME_CONNECTED, NULL, 0);
     else if (is_link_unreported) return 1;
     is_link_unreported = false;
-    /* Whose far end is connected has his program's end only with the last packet of the handshake: a program
-     * that leaves must have got it. */
+    /*
+     * Forward the peer sockets' pending packets first. A peer socket is already connected before the
+     * handshake's last packet creates the guest's end of the connection, and a departing guest must have
+     * received that packet.
+     */
     for (int left = MAX_DRAINED_PACKETS; left > 0 && read_packet(&peer_network); left--) continue;
     return advance_departures() ? 1 : TICK_MS;
 }
 
-/* The room's, or one of its own: then whoever is to have it follows this process into it. */
+/*
+ * Enters the sandbox's network namespace. Without a sandbox, creates a new namespace, which other processes
+ * can then join.
+ */
 static void enter_network(void) {
     char path[64];
     snprintf(path, sizeof path, "/proc/%ld/ns/net", config.sandbox_pid);
@@ -394,7 +436,10 @@ static void enter_network(void) {
     if (netns_fd >= 0) close(netns_fd);
 }
 
-/* Root's part. All that is opened here is of the node's network or the room's, as the order says. */
+/*
+ * Performs the setup that needs root, and then drops privileges. The order matters: each socket belongs to
+ * the network namespace (the node's or the sandbox's) that is current when the socket is opened.
+ */
 static void init_remote(void) {
     static const struct user UNPRIVILEGED_USER = {.uid = UNPRIVILEGED_UID, .gid = UNPRIVILEGED_UID};
     struct address address = {.family = strchr(config.host, ':') == NULL ? 4 : 6,

@@ -1,5 +1,8 @@
-/* The host's end: the network of the programs in a room. */
+/*
+ * The remote endpoint of krg-netproxy, which provides the home node's network to one user's migrated
+ * processes on a remote node.
+ */
 #pragma once
 
-/* Runs until the agent says END. */
+/* Runs until the agent (krgd) sends FRAME_SHUTDOWN. */
 _Noreturn void run_remote(void);

@@ -1,4 +1,7 @@
-/* Addresses, routes and rules of the present network namespace, by rtnetlink(7). */
+/*
+ * Configures addresses, routes and routing rules in the current network namespace through rtnetlink(7). Used
+ * by krg-netproxy's remote endpoint (namespace.c).
+ */
 #include "netproxy/remote/routing.h"
 
 #include <errno.h>

@@ -1,5 +1,8 @@
-/* Sockets in the room's /run that stand for those of the home's services: who connects there is connected at
- * home. */
+/*
+ * Unix socket services in krg-netproxy's remote endpoint. For each service in the home node's /run, this
+ * module listens on the same path in the sandbox (the namespaces in which guests, or migrated processes,
+ * run). Each connection is relayed as a "flow" to the real service at home.
+ */
 #include "netproxy/remote/services.h"
 
 #include "homefs/remote/sandbox.h"
@@ -18,7 +21,10 @@
 
 enum { MAX_SERVICES = 256 };
 static const int REFRESH_INTERVAL_MS = 2000;
-/* In the room's network, where only krg-netproxy connects to it. */
+/*
+ * Abstract address in the sandbox's network namespace. Only krg-netproxy itself connects sockets to this
+ * address.
+ */
 static const struct sockaddr_un RECONNECT_ADDRESS = {.sun_family = AF_UNIX, .sun_path = "\0krg-netproxy"};
 static const socklen_t RECONNECT_ADDRESS_BYTES =
     offsetof(struct sockaddr_un, sun_path) + sizeof "\0krg-netproxy" - 1;
@@ -27,7 +33,7 @@ struct service {
     struct event_handler handler;
     char name[MAX_SERVICE_NAME_BYTES];
     int fd;
-    bool is_listed; /* by the home, still */
+    bool is_listed; /* present in the home endpoint's latest list */
 };
 
 static struct service *services[MAX_SERVICES];
@@ -35,20 +41,21 @@ static size_t count;
 static bool has_run_directory, has_service_list;
 static long long requested_ms;
 static int loop_epoll_fd,
-    unacked_log_messages;      /* `unwritten`: messages that the home's log has not taken yet */
-static int reconnect_listener; /* hears at BROUGHT */
+    unacked_log_messages;      /* syslog messages not yet written at home */
+static int reconnect_listener; /* listens on RECONNECT_ADDRESS */
 
 void init_services(long sandbox_pid) {
     char run_path[64];
     snprintf(run_path, sizeof run_path, "/proc/%ld/fd/%d", sandbox_pid, HOLDER_RUN_FD);
     has_run_directory = chdir(run_path) == 0;
-    umask(0); /* everybody may connect */
+    umask(0); /* every user may connect to the sockets */
 }
 
 bool poll_services(int epoll_fd) {
     loop_epoll_fd = epoll_fd;
     if (!peer.is_established && unacked_log_messages > 0)
-        acknowledge_log_messages(true); /* lost: nobody may wait for a home for ever */
+        /* drop the messages: guests must not block forever while the link is down */
+        acknowledge_log_messages(true);
     if (!has_run_directory || !peer.is_established) return !has_run_directory;
     if (requested_ms == 0 || now_ms() - requested_ms >= REFRESH_INTERVAL_MS) {
         requested_ms = now_ms();
@@ -57,7 +64,10 @@ bool poll_services(int epoll_fd) {
     return has_service_list;
 }
 
-/* Takes over this end of a connection. NULL: there are too many. */
+/*
+ * Opens a flow for a guest's connection, and takes ownership of `fd`, the proxy's end. Returns NULL if too
+ * many flows exist.
+ */
 static struct flow *initiate_service_flow(int fd, struct address remote) {
     struct stat file_stat = {0};
     fstat(fd, &file_stat);
@@ -79,7 +89,7 @@ static void accept_service_connections(struct event_handler *self, uint32_t even
     }
 }
 
-/* ---- connections that programs bring along ---- */
+/* ---- connections that arrive with a migrating process ---- */
 
 bool open_reconnect_listener(void) {
     reconnect_listener = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
@@ -87,7 +97,10 @@ bool open_reconnect_listener(void) {
            bind(reconnect_listener, (const void *)&RECONNECT_ADDRESS, RECONNECT_ADDRESS_BYTES) == 0;
 }
 
-/* Programs of the room could connect there as well. */
+/*
+ * Accepts the next connection that this process made itself, and closes all others, because guests can reach
+ * the abstract address too. Returns -1 if no such connection is waiting.
+ */
 static int accept_from_self(void) {
     for (int fd; (fd = accept4(reconnect_listener, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK)) >= 0;
          close(fd)) {
@@ -99,11 +112,14 @@ static int accept_from_self(void) {
     return -1;
 }
 
-/* Returns the other end, or -1 with errno. */
+/* Connects the guest's restored socket `fd` to this process. Returns the proxy's end, or -1 with errno. */
 static int connect_guest_socket(int fd) {
     int flags = fcntl(fd, F_GETFL);
     accept_from_self();
-    /* Listening tells the program whose the other end is: by now not root's. */
+    /*
+     * listen(2) records the credentials that the guest sees through SO_PEERCRED. It is called here, after
+     * root privileges have been dropped.
+     */
     bool is_connected = listen(reconnect_listener, SOMAXCONN) == 0 &&
                         fcntl(fd, F_SETFL, flags | O_NONBLOCK) == 0 &&
                         connect(fd, (const void *)&RECONNECT_ADDRESS, RECONNECT_ADDRESS_BYTES) == 0;
@@ -111,7 +127,7 @@ static int connect_guest_socket(int fd) {
     fcntl(fd, F_SETFL, flags);
     errno = error;
     if (!is_connected) return -1;
-    /* It had closed its half, which the other end hears only now. */
+    /* If the guest had shut down its sending side, repeat the shutdown so that the new peer sees it. */
     if (send(fd, "", 0, MSG_NOSIGNAL | MSG_DONTWAIT) < 0 && errno == EPIPE) shutdown(fd, SHUT_WR);
     return accept_from_self();
 }
@@ -131,7 +147,10 @@ static void watch_log(struct service *service, bool enabled) {
     epoll_ctl(loop_epoll_fd, EPOLL_CTL_MOD, service->fd, &event);
 }
 
-/* Who writes more than the home's log takes has to wait, as at home. */
+/*
+ * Forwards syslog datagrams. Reading stops when too many are unacknowledged, so a guest that logs faster than
+ * the home node's log accepts will block, as it would at home.
+ */
 static void forward_log_messages(struct event_handler *self, uint32_t events) {
     static unsigned char text[MAX_LOG_BYTES];
     struct service *service = (struct service *)self;

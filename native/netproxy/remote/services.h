@@ -1,27 +1,44 @@
-/* Sockets in the room's /run that stand for those of the home's services. */
+/*
+ * Unix socket services in krg-netproxy's remote endpoint: sockets in the sandbox's /run that forward to the
+ * services of the home node. A sandbox is the set of namespaces in which guests (migrated processes) run.
+ */
 #pragma once
 #include "netproxy/flows.h"
 #include "netproxy/service-names.h"
 
-/* As root: this process goes to the room's /run. `room`: the process that holds the room. */
+/*
+ * Changes this process's working directory to the sandbox's /run. Call as root. `sandbox_pid` is the process
+ * that keeps the sandbox's namespaces alive.
+ */
 void init_services(long sandbox_pid);
 
-/* Asks the home now and then which there are. Returns whether it has answered once, or there is no /run. */
+/*
+ * Requests the list of services from the home endpoint, at most every 2 s. Returns true once a list has
+ * arrived, or if the sandbox has no /run.
+ */
 bool poll_services(int epoll_fd);
 
-/* What it has answered. */
+/* Handles MESSAGE_SERVICES: creates and removes sockets to match the home endpoint's list. */
 void handle_service_list(struct reader *reader);
 
-/* As root, in the room's network: where connections that programs bring along are joined to their new
- * sockets. */
+/*
+ * Binds the abstract socket through which a restored guest's service connections are reconnected. Call as
+ * root, in the sandbox's network namespace. Returns false on failure.
+ */
 bool open_reconnect_listener(void);
 
-/* A program of this `unit` had a connection to a service, by this `number` on the last host. This is its
- * socket here, which is taken over and is not connected yet. Returns 0, or an errno. */
+/*
+ * Restores a service connection of the arriving process tree `tree_pid`. `number` is the inode that
+ * identified the connection on the previous node. `fd` is the guest's restored, unconnected socket; this
+ * function closes it. Returns 0 or an errno.
+ */
 int reconnect_service(uint32_t tree_pid, uint32_t number, int fd);
 
-/* The home has connected the program, or could not. */
+/* Handles the result of the home endpoint's attempt to connect to the service. `error` is 0 or an errno. */
 void handle_service_opened(struct flow *flow, int error);
 
-/* The home's log has taken one more message, or all that this end will hear of. */
+/*
+ * Records that the home node's log has accepted one message. With `all`, treats every outstanding message as
+ * acknowledged, because no more acknowledgments will arrive.
+ */
 void acknowledge_log_messages(bool all);

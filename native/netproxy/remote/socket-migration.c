@@ -1,6 +1,13 @@
-/* Programs that leave this host with their connections, and those that come with one to a service. They are
- * frozen. All packets between them and their far ends pass through this thread, so that nothing changes while
- * it looks at both. */
+/*
+ * Socket handover in krg-netproxy's remote endpoint. When a guest (a migrated process) leaves this node, this
+ * module sends the buffered data of its connections to the home endpoint. For an arriving guest, the module
+ * reconnects its Unix service connections. The helper krg-user-files passes in the guest's sockets and waits
+ * for the result.
+ *
+ * The guest is frozen meanwhile. All packets between the guest's socket and its peer socket (the local
+ * stand-in for the real peer) pass through this thread, so neither socket changes while both are being
+ * inspected. A "flow" is one proxied connection.
+ */
 #include "netproxy/remote/socket-migration.h"
 
 #include "lib/migrated-socket.h"
@@ -21,18 +28,21 @@
 
 enum { CHUNK_BYTES = 1 << 16 };
 
-/* A program's own socket, beside the flow of that. */
+/* A departing guest's own socket, with the flow or port that belongs to the socket. */
 struct outgoing_socket {
     struct departure departure;
     int socket;
-    uint32_t flow;    /* 0: a port */
-    struct port port; /* on which it hears */
+    uint32_t flow;    /* flow ID; 0: the socket is a listening or UDP port */
+    struct port port; /* only if `flow` is 0 */
     bool is_sent, is_confirmed;
-    bool is_canceled; /* after all: a connection that was not accepted yet is offered to the program again */
+    bool is_canceled; /* departure canceled: the unaccepted connection must be offered to the guest again */
     struct outgoing_socket *next;
 };
 
-/* Who waits until a unit has left, or its home has joined what it has brought. */
+/*
+ * A krg-user-files process that waits until a process tree's sockets have been handed over to the home
+ * endpoint, or until an arriving tree's service connections are restored.
+ */
 struct caller {
     struct event_handler handler;
     int fd, error;
@@ -67,7 +77,10 @@ static struct flow *find_service(uint32_t number) {
     return flow == NULL || !flow->is_answered ? NULL : flow;
 }
 
-/* Takes over the socket; `service`: the number of who it leads to, if that is one. Returns 0, or an errno. */
+/*
+ * Registers a departing connection and takes ownership of `socket`. For a Unix service connection, `service`
+ * is the inode of the proxy's end; otherwise `service` is 0. Returns 0 or an errno.
+ */
 static int add_outgoing_connection(uint32_t tree_pid, int socket, uint32_t service, bool is_unaccepted) {
     struct endpoints endpoints;
     struct flow *flow = service != 0                                ? find_service(service)
@@ -95,7 +108,7 @@ static int add_outgoing_port(uint32_t tree_pid, int socket) {
     return 0;
 }
 
-/* ---- what a connection has besides its flow ---- */
+/* ---- data in the kernel's socket buffers ---- */
 
 static uint64_t received_bytes(int socket) {
     struct tcp_info info = {0};
@@ -116,12 +129,15 @@ static void send_unread(struct flow *flow, struct ring *unread) {
     }
 }
 
-/* What the program has not read, and behind it what the far end has sent and the program's socket has no room
- * for. */
+/*
+ * Collects the data that the guest has not read: first the receive queue of the guest's socket, then the
+ * bytes that the peer socket has sent but the guest's socket had no space for. The caller frees the ring's
+ * `data`.
+ */
 static struct ring gather_unread(const struct flow *flow, int socket) {
     struct ring unread = {0};
     int size = 0;
-    bool is_service = flow->endpoints.local.family == FAMILY_UNIX; /* what is written there has arrived */
+    bool is_service = flow->endpoints.local.family == FAMILY_UNIX; /* a Unix socket has no data in flight */
     uint64_t written = written_bytes(&flow->channel.receiver);
     uint64_t received = is_service ? written : received_bytes(socket);
     if (ioctl(socket, SIOCINQ, &size) == 0 && size > 0) {
@@ -135,17 +151,23 @@ static struct ring gather_unread(const struct flow *flow, int socket) {
     return unread;
 }
 
-/* All that the program has written has come here, and nothing of it waits for room at home. */
+/*
+ * Reads what the guest has written into the flow's buffer. Returns true when the guest's send queue is empty
+ * and the buffered data is below MAX_QUEUED_BYTES.
+ */
 static bool is_drained(struct flow *flow, int socket) {
     int unsent = 0;
     if (flow->channel.io.fd < 0) return received_bytes(socket) >= written_bytes(&flow->channel.receiver);
-    flow->channel.read_drains = false; /* up to its end, if that has come */
+    flow->channel.read_drains = false; /* keep reading, to see EOF if it has arrived */
     channel_read(&flow->channel, MAX_QUEUED_BYTES);
     return flow->channel.sender.ring.length < MAX_QUEUED_BYTES &&
            (ioctl(socket, SIOCOUTQ, &unsent) != 0 || unsent == 0);
 }
 
-/* Returns whether it was all said. */
+/*
+ * Sends the flow's remaining data, its unread data and MESSAGE_DEPARTURE. Returns false, having sent nothing,
+ * if the flow is not ready yet.
+ */
 static bool send_flow_departure(struct outgoing_socket *outgoing, struct flow *flow) {
     if (!flow->channel.sender.linked || !is_drained(flow, outgoing->socket)) return false;
     struct ring unread = gather_unread(flow, outgoing->socket);
@@ -161,25 +183,26 @@ static bool send_departure(struct outgoing_socket *outgoing) {
     struct flow *flow = find_flow(outgoing->flow);
     if (!peer.is_established) return false;
     if (outgoing->flow != 0 && flow != NULL) return send_flow_departure(outgoing, flow);
-    if (outgoing->flow != 0) return true; /* it has ended */
+    if (outgoing->flow != 0) return true; /* the flow has ended */
     link_send(&peer, MESSAGE_PORT_DEPARTURE, 0, &outgoing->departure, sizeof outgoing->departure,
               &outgoing->port, sizeof outgoing->port);
     return true;
 }
 
-/* ---- what the home says ---- */
+/* ---- messages from the home endpoint ---- */
 
 void handle_departure_ack(struct flow *flow) {
     for (struct outgoing_socket *at = outgoing_sockets; at != NULL; at = at->next) {
         if (at->flow != flow->id) continue;
         if (at->is_canceled) link_send(&peer, MESSAGE_DEPARTURE_CANCELED, flow->id, NULL, 0, NULL, 0);
-        if (at->departure.is_unaccepted != 0) abort_flow(flow); /* nobody has it but this end */
-        else set_flow_paused(flow, true); /* the home is not told how the program's old socket ends */
+        if (at->departure.is_unaccepted != 0) abort_flow(flow); /* only this process holds the guest's end */
+        /* the close of the guest's old socket must not reach the home endpoint */
+        else set_flow_paused(flow, true);
         return remove_outgoing(at);
     }
 }
 
-/* Whether somebody is just being connected with who hears there. */
+/* Returns true if a peer socket is still connecting to this port. */
 static bool has_pending_connect(const struct port *port) {
     const struct flow *flow = newest_flow();
     while (flow != NULL && (flow->socket < 0 || flow->endpoints.local.port != port->address.port))
@@ -187,7 +210,10 @@ static bool has_pending_connect(const struct port *port) {
     return flow != NULL;
 }
 
-/* Whoever has connected and was not accepted is so now, to be offered to the program where it goes on. */
+/*
+ * Accepts the connections in the guest's accept queue and hands them over too, so that they are offered to
+ * the guest on its next node.
+ */
 static void accept_backlog(const struct outgoing_socket *outgoing) {
     struct pollfd ready = {.fd = outgoing->socket, .events = POLLIN};
     while (outgoing->port.protocol == IPPROTO_TCP && poll(&ready, 1, 0) == 1) {
@@ -206,7 +232,10 @@ void handle_port_departure_ack(struct reader *reader) {
         if (at->flow == 0 && is_same_port(&at->port, &port)) at->is_confirmed = true;
 }
 
-/* Returns whether there was one that nobody is on the way to any more. */
+/*
+ * Completes one confirmed port departure to which no connect is in progress. Returns false if no port is
+ * ready.
+ */
 static bool finish_outgoing_port(void) {
     struct outgoing_socket *at = outgoing_sockets;
     while (at != NULL && (!at->is_confirmed || has_pending_connect(&at->port))) at = at->next;
@@ -225,7 +254,7 @@ void resend_departures(void) {
     for (struct outgoing_socket *at = outgoing_sockets; at != NULL; at = at->next) at->is_sent = false;
 }
 
-/* ---- who asks ---- */
+/* ---- requests from krg-user-files ---- */
 
 static bool has_outgoing_sockets(uint32_t tree_pid) {
     const struct outgoing_socket *at = outgoing_sockets;
@@ -233,7 +262,10 @@ static bool has_outgoing_sockets(uint32_t tree_pid) {
     return at != NULL;
 }
 
-/* The home has not answered yet for all that this unit has brought. */
+/*
+ * Returns true while the home endpoint has not answered for every service connection that the arriving tree
+ * brought along.
+ */
 static bool has_incoming_services(uint32_t tree_pid) {
     const struct flow *flow = newest_flow();
     while (flow != NULL && (flow->tree_pid != tree_pid || flow->is_answered || flow->is_aborted))
@@ -256,7 +288,7 @@ static void reply_to_caller(struct caller *caller, int error) {
     free(caller);
 }
 
-/* What the home has heard of it is taken back. */
+/* Cancels the departure of one socket, and retracts the announcement to the home endpoint. */
 static void cancel_outgoing(struct outgoing_socket *outgoing) {
     struct flow *flow = find_flow(outgoing->flow);
     struct departure no_departure = {0};
@@ -274,7 +306,7 @@ static void cancel_outgoing(struct outgoing_socket *outgoing) {
     remove_outgoing(outgoing);
 }
 
-/* Whoever has told of it has given up. */
+/* Cancels the departure of all sockets of the tree, after krg-user-files has disconnected. */
 static void cancel_tree_departure(uint32_t tree_pid) {
     for (struct outgoing_socket *at = outgoing_sockets, *next; at != NULL; at = next) {
         next = at->next;
@@ -301,7 +333,7 @@ bool advance_departures(void) {
     return callers != NULL;
 }
 
-/* Takes over the connection. */
+/* Takes ownership of the connection `from`. */
 static void add_caller(int from, uint32_t tree_pid) {
     struct caller *caller = calloc(1, sizeof *caller);
     if (caller == NULL) kill_self();
@@ -319,7 +351,7 @@ static bool has_peer(int fd) {
     return getpeername(fd, (void *)&other, &size) == 0;
 }
 
-/* Takes over the socket. Returns 0, or an errno. */
+/* Takes ownership of `fd`. Returns 0 or an errno. */
 static int handle_migrating_socket(const struct migrated_socket *header, int fd) {
     if (header->peer != 0 && !has_peer(fd)) return reconnect_service(header->root_pid, header->peer, fd);
     return is_listening_socket(fd) ? add_outgoing_port(header->root_pid, fd)

@@ -1,24 +1,36 @@
-/* Programs that leave this host with their connections: what they have not read, and what is on its way to
- * them, goes home before they do. */
+/*
+ * Socket handover in krg-netproxy's remote endpoint. Before a guest (a migrated process) leaves this node,
+ * the unread and in-flight data of its connections is sent to the home endpoint.
+ */
 #pragma once
 #include "netproxy/flows.h"
 
-/* As root, in the node's own network: listens where krg-user-files says who leaves. */
+/*
+ * Listens on the abstract socket through which krg-user-files announces migrating sockets. Call as root, in
+ * the node's own network namespace. Returns false on failure.
+ */
 bool open_departure_listener(const char *address);
 void watch_departure_listener(int epoll_fd);
 
-/* The home has all that was to be said of a connection, or nobody is passed on to a port any more. */
+/* Handles the home endpoint's confirmation that all data of a departing connection has arrived. */
 void handle_departure_ack(struct flow *flow);
+/* Handles the home endpoint's confirmation that forwarding to a departing port has stopped. */
 void handle_port_departure_ack(struct reader *reader);
 
-/* The home has joined what this unit has brought along, or could not. */
+/*
+ * Records that the home endpoint could not restore a service connection of the arriving process tree
+ * `tree_pid`. The errno `error` becomes the result for krg-user-files.
+ */
 void record_reconnect_error(uint32_t tree_pid, int error);
 
-/* The program has not left. */
+/* Resumes relaying after a canceled departure. */
 void resume_flow(struct flow *flow);
 
-/* Over a new link what was not confirmed is said again. */
+/* Call after the link has reconnected, so that unconfirmed departures are sent again. */
 void resend_departures(void);
 
-/* Goes on with those that leave. Returns whether there are any. */
+/*
+ * Sends pending departures, and replies to the krg-user-files processes whose requests are complete. Returns
+ * true while a request is still pending.
+ */
 bool advance_departures(void);
