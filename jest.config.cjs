@@ -1,13 +1,13 @@
-// Which tests exist and how long each may take. `jest test/unit`, `test/sim`, `test/integration`, `test/cluster`
-// and `test/security` pick a folder.
+// Jest configuration: one project for each kind of test, each with its own timeout. To run one folder, pass
+// `test/unit`, `test/sim`, `test/integration`, `test/cluster` or `test/security` to jest.
 
 require('./scripts/jest/python.cjs');
 
 const millisecondsPerTest = {
-  unit: 20_000, // pure code and tiny fakes take milliseconds; this only ends what hangs
+  unit: 20_000, // these tests take milliseconds; the timeout only catches hangs
   sim: 60_000, // thousands of simulated nodes in one process
   integration: 120_000, // real namespaces, cgroups and CRIU; the machine may be busy
-  cluster: 120_000, // a whole lab has to start and stop
+  cluster: 120_000, // includes starting and stopping a lab (a cluster of virtual nodes)
 };
 
 const setUp = ['<rootDir>/scripts/jest/timeouts.cjs'];
@@ -20,7 +20,8 @@ const project = (name, testMatch, more = {}) => ({
   roots: ['<rootDir>/test'],
   globals: { krgTestTimeoutMs: millisecondsPerTest[name] },
   setupFilesAfterEnv: setUp,
-  moduleNameMapper: { '^./client-bundle$': '<rootDir>/cli/standalone/client' }, // which the build makes of it
+  // client-bundle exists only in dist/, where the build bundles client.ts. Tests use the source instead.
+  moduleNameMapper: { '^./client-bundle$': '<rootDir>/cli/standalone/client' },
   transform: {
     '^.+\\.ts$': [
       '@swc/jest',

@@ -1,9 +1,12 @@
-// The rules a machine can check. The fences between the parts are here, those between their folders in scripts/lint/layers.mjs; each message says where the thing belongs instead.
+// Lint configuration for oxlint. Besides the usual rules, the configuration enforces the architecture with
+// "fences": rules that forbid one folder to import from another. The fences between the top-level folders are
+// defined here, and the import order within those folders in scripts/lint/layers.mjs. Each error message says
+// where the code belongs instead.
 import { builtinModules } from 'node:module';
 import { layerRestrictions } from './scripts/lint/layers.mjs';
 
 const product = ['proto', 'scheduler', 'task', 'agent', 'cli', 'lab', 'web'];
-// These folders make decisions, and the simulator runs them without an agent.
+// These folders hold pure decision logic, which the simulator runs without an agent (the krgd daemon).
 const decisions = [
   'scheduler',
   'agent/cluster/swim',
@@ -14,7 +17,7 @@ const decisions = [
 const pure = ['proto', 'cli/format', ...decisions];
 const typescriptIn = (folders) => folders.map((folder) => `${folder}/**/*.ts`);
 
-/** `folder` may not import from `others`; `except` names what may be imported all the same. */
+/** Forbids `folder` to import from the folders in `others`. `except` lists paths that are still allowed. */
 const fence = (folder, others, why, except = []) =>
   others.map((other) => ({
     target: folder,
@@ -86,7 +89,8 @@ const impure = 'This code must be pure: no I/O, no clock, no randomness. ';
 const takeArgument = `${impure}Take \`now\` or \`rng\` as an argument, and return the actions for the caller to perform.`;
 const impurePackages = ['@grpc/grpc-js', 'commander', 'pino', 'systeminformation'];
 
-// Loading proto/index.ts builds the definitions of all messages: 30 ms of CPU at each start of a command.
+// Loading proto/index.ts builds the definitions of all protobuf messages, which costs 30 ms of CPU time at
+// every start of a command. Commands may therefore import only types from that file.
 const protoTypesAlone = {
   regex: '^(\\.\\./)+proto(/index)?$',
   allowTypeImports: true,
@@ -140,7 +144,9 @@ const noWaiting = {
   'krg/no-await': ['error', 'Pure code must be synchronous. Return the actions for agent/ to perform.'],
 };
 
-// Root that looks at a user's file by name can be led elsewhere, or made to wait for ever.
+// The agent runs as root. If the agent opened a user's file by path, the user could redirect the access to
+// another file, or make the agent block forever. The folders that handle users' requests may therefore not
+// use node:fs, apart from the files in onRootsOwnFiles, which access only paths that root controls.
 const askOfFiles =
   'these folders handle user-controlled paths. Use agent/platform/native/user-files.ts, which accesses files with the credentials of the user and never blocks the agent. To read root-only directories, use a lower layer (daemon/, linux/proc/) or add this file to onRootsOwnFiles.';
 const servingUsers = [
@@ -151,13 +157,13 @@ const servingUsers = [
   ...['scheduling/balancing', 'scheduling/remote-exec', 'api/processes', 'api/procfs', 'api/services'],
 ];
 const onRootsOwnFiles = [
-  // images in the agent's own directories
+  // These access CRIU images in the agent's own directories.
   'migration/common/round-transfer',
   'migration/common/tree-manifest',
   'migration/source/precopy',
   'migration/source/freezer-link',
   'migration/recovery/leftovers',
-  // only below directories that were found to be root's alone
+  // These access only directories that were verified to be writable by root alone.
   'checkpoint/root-owned-directory',
   'checkpoint/restart-images',
   'checkpoint/store',
@@ -166,9 +172,9 @@ const onRootsOwnFiles = [
   'checkpoint/read-write-files',
   'checkpoint/temporary-files',
   'checkpoint/disk-capacity',
-  // of /proc, and looks whose a process is when its files are open
+  // Reads /proc, and checks the owner of a process after opening the process's files.
   'api/procfs/user-namespace',
-  // pipes of krg-spawn, the agent's own child
+  // Uses the pipes of krg-spawn, which is the agent's own child.
   'platform/native/spawner',
 ];
 const noOwnLook = restrictImports(
@@ -179,7 +185,7 @@ const noOwnLook = restrictImports(
   ],
 );
 
-// What typescript-eslint recommends, with types.
+// The rules of typescript-eslint's "recommended" and "recommended-type-checked" presets.
 const recommended = [
   ...['no-var', 'prefer-const', 'prefer-rest-params', 'prefer-spread'],
   ...[
@@ -232,7 +238,7 @@ const typescriptCraft = {
   ...asErrors(recommendedWithTypes),
   'import/no-default-export': 'error',
   'krg/fences': ['error', fences],
-  // typeof import('x') is how a module that is loaded late gets its type.
+  // Type annotations stay allowed, because a lazily loaded module gets its type from typeof import('x').
   'typescript/consistent-type-imports': [
     'error',
     { fixStyle: 'inline-type-imports', disallowTypeAnnotations: false },
@@ -258,9 +264,10 @@ export default {
       rules: restrictImports([impureNodeModule, protoTypesAlone], impureModules),
     },
     {
-      // Root's agent runs these with the words of any user: they may look at nothing, start nothing and wait for nothing.
+      // The agent executes these commands as root, with arguments from any user. The commands must therefore
+      // not access files, start processes or set timers.
       files: typescriptIn(['cli/in-agent']),
-      excludeFiles: ['cli/in-agent/agent-client.ts'], // it says until when it waits
+      excludeFiles: ['cli/in-agent/agent-client.ts'], // reads the clock to set RPC deadlines
       rules: {
         ...purity,
         ...restrictImports(
@@ -274,7 +281,8 @@ export default {
     },
     {
       files: typescriptIn(['cli/standalone']),
-      excludeFiles: ['cli/standalone/client.ts', 'cli/standalone/task/task-client.ts'], // they open a connection
+      // These two files open the gRPC connection, so they need the message definitions.
+      excludeFiles: ['cli/standalone/client.ts', 'cli/standalone/task/task-client.ts'],
       rules: restrictImports([protoTypesAlone]),
     },
     {
@@ -283,7 +291,7 @@ export default {
       rules: noOwnLook,
     },
     {
-      // Jest's matchers are passed around unbound, and expect.any() is an any.
+      // Tests pass Jest's matchers around unbound, and expect.any() has the type any.
       files: ['test/**/*.test.ts'],
       rules: {
         'typescript/unbound-method': 'off',

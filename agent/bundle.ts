@@ -1,5 +1,6 @@
-// krgd.ts and all that it needs as one file, and V8's code of it in another: scripts/bundle-agent.cjs makes both. To find and
-// compile five hundred files is more work than all else that an agent does until it serves.
+// Loads the agent (krgd.ts and all its imports) from a single bundled file, with a V8 code cache in a second
+// file. scripts/bundle-agent.cjs builds both files. Resolving and compiling five hundred separate modules
+// would take longer than the rest of the agent's startup.
 import { existsSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
@@ -7,10 +8,13 @@ import { Script } from 'node:vm';
 import type * as Krgd from './krgd';
 
 const BUNDLE_FILE = join(__dirname, 'krgd-bundle.js');
-/** Another version of Node.js, or one with other flags, refuses it and compiles the text. */
+/**
+ * The V8 code cache of the bundle. A Node.js with another version or other flags rejects the cache and
+ * compiles the source instead.
+ */
 export const CODE_CACHE_FILE = join(__dirname, 'krgd-bundle.code');
 
-/** Loads the agent, which does nothing yet. */
+/** Loads the agent's code without starting the agent. */
 export function loadBundle(): { readonly krgd: typeof Krgd; readonly script: Script } {
   const script = new Script(readFileSync(BUNDLE_FILE, 'latin1'), {
     filename: BUNDLE_FILE,

@@ -1,5 +1,9 @@
-// An agent with root: a member of the cluster whose programs move, with all that its machine has for them.
-// Types only.
+// The shared services of a root agent, the daemon that migrates processes to and from this node.
+// root-agent.ts builds the services, and other modules pick the fields that they need. Types only.
+//
+// A process's home node is the node where the process started. A guest is a migrated process on the node that
+// runs the process now. A sandbox is the set of namespaces in which a guest sees its home node's files and
+// network.
 import type { Bandwidth } from './migration/trees/migration-history';
 import type { Guests } from './migration/trees/guests';
 import type { Cgroups } from './platform/linux/cgroups';
@@ -25,18 +29,24 @@ export interface AgentContext extends ClusterContext {
   readonly pidCursor: PidCursor;
   readonly guestNamespace: GuestNamespace;
   readonly sleepTimes: SleepTimes;
-  /** Who looks at files of users. */
+  /** Accesses users' files through the helper krg-user-files, so that the agent never blocks. */
   readonly files: UserFiles;
-  /** Programs of others that run here, and those whose home is here and that are away. */
+  /**
+   * The migrated process trees that run on this node (`guests`), and the home-side state of the migrated
+   * trees that started on this node (`remoteTrees`).
+   */
   readonly guests: Guests;
   readonly remoteTrees: RemoteTrees;
-  /** Their homes' files here, and this home's where its programs are. */
+  /**
+   * The sandboxes that give guests on this node their home nodes' files (`sandboxes`), and the servers that
+   * export this node's files to other nodes (`fileServers`).
+   */
   readonly sandboxes: Sandboxes;
   readonly fileServers: FileServers;
-  /** What its programs elsewhere have at this home. */
+  /** The file locks and sockets that this node holds on behalf of its migrated processes. */
   readonly homeLocks: HomeLocks;
   readonly homeSockets: HomeSockets;
-  /** What moves have taught. */
+  /** Measurements from earlier migrations. */
   readonly bandwidth: Bandwidth;
   readonly dirtyRates: DirtyRates;
   readonly homeCooldowns: HomeCooldowns;

@@ -1,5 +1,9 @@
-// krgd: reads its configuration and starts the agent; SIGHUP reads the configuration anew, SIGTERM and SIGINT
-// stop it, and so does the removal of its node. With --user it is the agent of one user, for tasks alone.
+// The top level of krgd, the agent daemon that runs on every node. Reads the configuration and starts the
+// agent. SIGHUP reloads the configuration. SIGTERM, SIGINT and the removal of the node from the cluster stop
+// the agent.
+//
+// With --user, krgd runs as a rootless agent. A rootless agent serves one user and runs only tasks:
+// JavaScript programs that migrate by serializing their own state.
 import { existsSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -10,14 +14,14 @@ import { SystemdNotify, takeServiceEnvironment } from './platform/linux/systemd-
 import { startRootlessAgent } from './rootless-agent';
 import { withUserPaths } from './platform/config/config';
 
-const NATIVE_DIRECTORY = join(__dirname, '..', '..', 'native', 'build'); // beside dist/ in the package
+const NATIVE_DIRECTORY = join(__dirname, '..', '..', 'native', 'build'); // next to dist/ in the package
 
-/** A service manager must not start it again: the node was removed from its cluster. */
+/** Exit status after the node was removed from its cluster. A service manager must not restart the agent. */
 const EXIT_REMOVED = 3;
 
 /**
- * Runs until it is told to stop. Exit 2 when the configuration is wrong, 1 when the agent cannot start, 3
- * when the node was removed.
+ * Starts the agent, which then runs until a signal stops it. Exits with status 1 if the agent cannot start, 2
+ * if the configuration is invalid, and 3 if the node is removed from the cluster.
  */
 async function main(): Promise<void> {
   const manager = new SystemdNotify(NATIVE_DIRECTORY, takeServiceEnvironment(process.env, process.pid));
@@ -44,13 +48,13 @@ async function main(): Promise<void> {
     liveConfig.value.reload();
     manager.ready(status);
   });
-  let stop: (() => Promise<void>) | undefined; // not before it serves, and once
+  let stop: (() => Promise<void>) | undefined; // undefined during startup and after removal
   const stopAfterRemoval = (): void => {
     const stopNow = stop;
     stop = undefined;
     if (stopNow === undefined) return;
     manager.stopping();
-    renameSync(file, `${file}.removed`); // so that the machine is free to join again
+    renameSync(file, `${file}.removed`); // lets the machine join a cluster again
     void stopNow().finally(() =>
       fail('this node was removed from its cluster. Run `krgadm join` to rejoin.', EXIT_REMOVED),
     );
@@ -67,7 +71,7 @@ async function main(): Promise<void> {
     });
   }
   isServing = true;
-  if (hasChanged) liveConfig.value.reload(); // since it was read
+  if (hasChanged) liveConfig.value.reload(); // SIGHUP arrived during startup
   manager.ready(status);
 }
 
@@ -76,7 +80,7 @@ function fail(message: string, code: number): never {
   process.exit(code);
 }
 
-/** Runs until it is told to stop, and says on stderr why it cannot. */
+/** Runs the agent. If the agent cannot start, prints the error to stderr and exits. */
 export function start(): void {
   main().catch((error: unknown) => fail(error instanceof Error ? error.message : String(error), 1));
 }

@@ -1,4 +1,9 @@
-// The agent of a machine with root, from its start to its stop: every part of it is built here.
+// Builds, starts and stops the root agent, the daemon that migrates processes on a node. Every component is
+// constructed and wired here. krgd.ts is the caller.
+//
+// A migrated process runs on the remote node as a guest, under a parent called the shim. A deputy replaces
+// the process on its home node, where the process started. A task is a JavaScript program that migrates by
+// serializing its own state.
 import { chmodSync, existsSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { localRange, type Refusal, type TaskStart__Output } from '../proto';
@@ -98,12 +103,15 @@ import { NodeWatch } from './api/watch/node-watch';
 import { RootWorkload } from './scheduling/balancing/workload';
 
 const RESERVE_INTERVAL_MS = 10_000;
-const READY_INTERVAL_MS = 100; // while some node is not seen; somebody may be waiting for it
+const READY_INTERVAL_MS = 100; // applies while some node is missing; a script may be waiting
 
 /**
- * Starts the agent of a machine with root, in four steps, each of which needs what those before it have made.
- * Resolves when it serves; the result stops it (processes, deputies and bodies go on). `removed` is called
- * when this node does not belong to the cluster any more and nothing is left that needs an agent.
+ * Starts the root agent in four steps, each of which depends on the previous steps. Resolves once the agent
+ * serves requests.
+ *
+ * @param onRemoved called when the node has been removed from the cluster and nothing needs the agent any
+ *   more
+ * @returns a function that stops the agent; deputies, guests and other processes keep running
  */
 export async function startRootAgent(
   liveConfig: LiveConfig,
@@ -121,19 +129,21 @@ export async function startRootAgent(
   };
 }
 
-// 1. The node: its directories, who it is in the cluster, and what it uses of the kernel.
+// Step 1: sets up the node's directories, cluster identity and kernel resources.
 async function openNode(config: Config, nativeDirectory: string) {
   mkdirSync(config.paths.run, { recursive: true, mode: 0o755 });
-  acquireInstanceLock(config.paths.run); // first, for another agent may be running on these directories
+  acquireInstanceLock(config.paths.run); // first, because another agent may be using these directories
   for (const directory of reserveDirectories(config)) releaseReserveIfFull(directory);
   mkdirSync(config.paths.state, { recursive: true });
-  // everything in it is root's alone, but that there is a record of a unit (record-store.ts)
+  // Only root can list or read the state. Users can only test whether a tree's record exists
+  // (record-store.ts).
   chmodSync(config.paths.state, 0o711);
   const member = createClusterContext(config);
-  raiseAgentPriority(member.log); // before a program is started, for children begin without it
+  raiseAgentPriority(member.log); // before starting helpers, which must not inherit the priority
   const pidCursor = new PidCursor(localRange(config.node.id), member.log);
-  pidCursor.start(); // before a program is started, so that its PID is one of this node's
-  pidCursor.avoid(openJobStore(config.paths).neededPids(readBootId())); // and none that a saved job wants back
+  pidCursor.start(); // before starting helpers, so that their PIDs are in this node's range
+  // keep the PIDs of checkpointed jobs free
+  pidCursor.avoid(openJobStore(config.paths).neededPids(readBootId()));
   setProgramStarter(new Spawner(nativeDirectory).start);
   const guestNamespace = await openGuestNamespace(config.paths.run, nativeDirectory, config.node.id);
   const table = new ProcessTable(nativeDirectory, config.node.id);
@@ -152,13 +162,13 @@ async function openNode(config: Config, nativeDirectory: string) {
   };
 }
 
-// 2. The parts that move programs, each handed what it needs. Nothing is read, asked or started yet.
+// Step 2: constructs the components and injects their dependencies. Nothing is read, queried or started yet.
 function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
   const { config, peers, journal, log, cgroups, failpoints, nativeSockets } = node;
   const frozenTrees = new FrozenTrees(config.paths, cgroups);
   const isOriginal = (pid: number): boolean => frozenTrees.hasOriginal(pid) || isKrgrun(pid);
-  // The scheduler looks at tasks and programs, and they ask it: where it does not exist yet, a function stands
-  // for it, which is first called when the agent serves.
+  // The scheduler and the other components depend on each other. Closures break the cycle, and are first
+  // called after the agent starts serving.
   const taskMemory = new TaskMemoryQuota();
   const taskHost = new TaskHost(
     {
@@ -238,7 +248,7 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
     usage,
   );
   const balancer: Balancer = new Balancer(agent, settings, workload, (decision) => {
-    // what a move costs is another thing for a task than for a process
+    // Tasks and processes have separate migration cost estimates.
     const costEstimator = taskHost.isRunning(decision.pid) ? taskHost : agent.bandwidth;
     return executeMigrationDecision(
       {
@@ -309,7 +319,8 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
 
 type Components = ReturnType<typeof buildComponents>;
 
-// The connections to deputies, bodies and their memory; all of them go on, and the next agent finds them.
+// Closes the connections to deputies, guests and memory transfers. All of those keep running, and the next
+// agent reconnects.
 function closeComponents({ agent, runServer, postcopyClient, postcopyServer }: Components): void {
   for (const part of [
     runServer,
@@ -327,8 +338,9 @@ function closeComponents({ agent, runServer, postcopyClient, postcopyServer }: C
     part.close();
 }
 
-// 3. What an earlier agent left: its records are read and the programs in them found again, then what no record
-// speaks of is ended. Before anybody is served: who asks meanwhile would hear that a program is not here.
+// Step 3: recovers from an earlier agent. Reads the records, reconnects to the recorded processes, and then
+// kills whatever has no record. Must finish before the agent serves requests, or a caller would be told that
+// a process is not on this node.
 async function recover({
   agent,
   frozenTrees,
@@ -336,11 +348,12 @@ async function recover({
   postcopyServer,
   incomingMigrations,
 }: Components): Promise<ReservedPids> {
-  agent.remoteTrees.load(); // where units of this home are: all others ask that
+  agent.remoteTrees.load(); // first, because the other steps query the home records
   await agent.fileServers.adopt();
   await agent.homeSockets.adopt(agent.remoteTrees.all().map(({ record }) => record));
   frozenTrees.adopt();
-  // after the frozen ones, for whose memory may be let go depends on who is not a deputy yet
+  // After frozenTrees, because whether post-copy memory can be released depends on which processes are not
+  // deputies yet.
   await postcopyServer.adopt();
   await agent.guests.adopt(
     async ({ sandbox, pid }) => {
@@ -349,14 +362,16 @@ async function recover({
     (record, shim) => incomingMigrations.adoptPaused(record, shim),
     (record, shim) => incomingMigrations.adoptRunning(record, shim),
   );
-  // after all three, for it ends shims, bodies and krg-pages that none of them knows
+  // After frozenTrees, postcopyServer and guests, because this step kills the shims, guests and krg-pages
+  // processes that none of the three knows.
   await removeLeftovers(agent, { frozen: frozenTrees, postcopyServer });
-  // after the bodies, for those that are frozen without a record are thawed
+  // After guests, because this step thaws guests that are frozen without a record.
   await frozenTreesWatch.adopt();
-  return ReservedPids.start(agent); // PIDs of this home that others still use are not given out again
+  return ReservedPids.start(agent); // avoids this node's PIDs that are still in use on other nodes
 }
 
-// 4. The doors, other agents' first, and what is done from time to time. Returns what ends both.
+// Step 4: opens the listeners, starting with the listener for other agents, and starts the periodic work.
+// Returns a function that stops both.
 async function serve(
   components: Components,
   reservedPids: ReservedPids,
@@ -423,10 +438,10 @@ async function serve(
     agent.log,
   );
   await socketListener.open();
-  clusterProcfs.mount(); // over view.sock
-  balancer.start(); // others hear of this node now, and may call it at once
-  await remoteTrees.adopt(); // joins deputies to their bodies, some of which this very agent serves
-  preExecMigrations.recover(); // who waited for a move is told where the program is
+  clusterProcfs.mount(); // needs view.sock
+  balancer.start(); // other nodes now learn of this node, and may call immediately
+  await remoteTrees.adopt(); // needs the peer listener, because some guests run on this node
+  preExecMigrations.recover(); // reports the outcome to callers that were waiting for a migration
   void agent.criuFeatures.probe();
   netboot.resume();
   liveConfig.attach({
@@ -469,7 +484,7 @@ function reserveDirectories({ paths }: Config): string[] {
 interface PeriodicWork {
   readonly intervalMs: number;
   readonly work: () => void | Promise<void>;
-  /** While it is not, once a second is enough. */
+  /** While this function returns false, the work runs only once per second. */
   readonly isActive?: () => boolean;
 }
 
@@ -496,27 +511,27 @@ function periodicWork(
       intervalMs: RESERVE_INTERVAL_MS,
       work: () => reserveDirectories(agent.config).forEach(ensureReserveFile),
     },
-    // a stopped deputy's body runs on for at most this
+    // Bounds how long a guest keeps running after its deputy is stopped.
     {
       intervalMs: 200,
       work: () => stoppedDeputies.forwardStops(),
       isActive: () => remoteTrees.all().length > 0,
     },
-    // units that are frozen stand still until somebody decides
+    // Resolves frozen trees whose migration outcome is unknown. The trees stay frozen until then.
     {
       intervalMs: 250,
       work: () => frozenTreesWatch.check(performance.now()),
       isActive: () => frozenTrees.all().length > 0,
     },
-    // a body follows a renice of its deputy within this
+    // Bounds how long a deputy's renice takes to reach the guest.
     { intervalMs: 1000, work: () => priorities.poll() },
     { intervalMs: 2000, work: () => homeLimits.poll(), isActive: () => remoteTrees.all().length > 0 },
     { intervalMs: 1000, work: () => remoteTrees.check(awakeMs()) },
     { intervalMs: 1000, work: () => orphans.check(awakeMs()) },
-    // memory that nobody needs any more is let go, where nobody says so
+    // Releases post-copy memory that is no longer needed, in case the notification was lost.
     { intervalMs: 1000, work: () => postcopyClient.check(awakeMs()) },
     { intervalMs: 1000, work: () => postcopyServer.check() },
-    // a home's files are served for as long as a program of it needs them there
+    // Stops the file servers that no migrated process needs any more.
     {
       intervalMs: 500,
       work: () => fileServers.stopIdle(performance.now()),
@@ -528,12 +543,12 @@ function periodicWork(
       isActive: () => sandboxes.count > 0,
     },
     { intervalMs: 1000, work: () => sandboxes.sampleFileWaits(), isActive: () => sandboxes.count > 0 },
-    // a node that has just been started is asked again until it answers
+    // After a node has started, polls the other nodes until they report which PIDs are in use.
     {
       intervalMs: 1000,
       work: () => reservedPids.poll(awakeMs(), (id, sinceMs) => balancer.guestCountOf(id, sinceMs)),
     },
-    // also looks at the clock, while the others wait for answers
+    // Also keeps the awake clock ticking while the other loops wait for replies.
     { intervalMs: 1000, work: () => void (awakeMs(), peers.dropStuckClients(performance.now())) },
     {
       intervalMs: USAGE_REPORT_INTERVAL_MS,
@@ -541,7 +556,7 @@ function periodicWork(
       isActive: () => taskHost.count > 0,
     },
     { intervalMs: 10_000, work: () => balancer.persistMacAddresses() },
-    // empty capability cgroups cost nothing but a name
+    // An empty capability cgroup costs only a name, so the cleanup can be infrequent.
     {
       intervalMs: 10_000,
       work: () => (capabilities.removeEmptyCgroups(frozenTrees.origins()), execPlacement.refresh()),
@@ -557,8 +572,8 @@ function userMismatchRefusal({ uid, userName }: TaskStart__Output): Refusal | un
   });
 }
 
-// For `migrate PID balance`: of the online nodes that it may run on the one with the least load per CPU and
-// speed, if it is not the one it is on.
+// Chooses the target for `migrate PID balance`: the allowed online node with the lowest load relative to its
+// CPU count and speed. The result may be the process's current node.
 async function chooseNode(
   agent: RootAgentContext,
   requests: ProcessRequests,
@@ -577,7 +592,8 @@ async function chooseNode(
   return agent.peers.nodes.find(({ id }) => id === best);
 }
 
-// The file `ready` holds the names of the nodes this agent sees, one a line; it exists once the agent serves.
+// Maintains the file `ready`, which lists the names of the online nodes, one per line. The file exists once
+// the agent serves requests.
 function announceReady({ config, log, peers }: RootAgentContext, balancer: Balancer): () => void {
   const file = join(config.paths.run, 'ready');
   rmSync(file, { force: true });

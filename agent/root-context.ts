@@ -1,11 +1,11 @@
-// The parts of an agent that know each other, as types only: machine-agent.ts builds them and hands each what
-// it needs.
+// The root agent's shared services, extended with those for tasks (JavaScript programs that migrate by
+// serializing their state). root-agent.ts builds the services. Types only.
 import type { HomeTasks } from './migration/tasks/home-tasks';
 import type { AgentContext } from './context';
 import type { TaskHost } from './migration/tasks/task-host';
 
 export interface RootAgentContext extends AgentContext {
-  /** Tasks whose home is here, and those that run here. */
+  /** The tasks launched on this node (`tasks`), and the tasks that run on this node (`taskHost`). */
   readonly tasks: HomeTasks;
   readonly taskHost: TaskHost;
 }

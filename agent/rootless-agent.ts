@@ -1,5 +1,6 @@
-// The table of contents of an agent without root: it hosts tasks and nothing else, and needs no CRIU, no
-// cgroups and no namespaces.
+// Builds, starts and stops the rootless agent (`krgd --user`). A rootless agent runs only tasks, which are
+// JavaScript programs that migrate by serializing their state. The agent therefore needs no CRIU, cgroups or
+// namespaces.
 import { chmodSync, mkdirSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
@@ -57,8 +58,8 @@ import { NodeWatch } from './api/watch/node-watch';
 import { TaskProcessSource } from './api/watch/task-source';
 import { RootlessWorkload } from './scheduling/balancing/rootless-workload';
 
-// In a cluster of machines those answer no questions of a user's agent, for room or for work: they judge each
-// task when it comes.
+// Root agents accept no reservation or work-stealing requests from a rootless agent. They decide on each task
+// when the task arrives.
 const NO_NEGOTIATION = { reserve: false, pull: false };
 const TASKS_ONLY = {
   code: status.PERMISSION_DENIED,
@@ -69,8 +70,10 @@ const services = loadPackageDefinition(packageDefinition) as unknown as LocalPac
   TaskPackage;
 
 /**
- * Starts an agent of the user who runs this; resolves, once it serves, with what stops it. `removed` as of
- * beMember.
+ * Starts an agent for the current user. Resolves once the agent serves requests.
+ *
+ * @param onRemoved called when the node has been removed from the cluster and has no tasks left
+ * @returns a function that stops the agent
  */
 export async function startRootlessAgent(
   liveConfig: LiveConfig,
@@ -80,11 +83,12 @@ export async function startRootlessAgent(
   const { config } = liveConfig;
   const { run } = config.paths;
   mkdirSync(config.paths.state, { recursive: true, mode: 0o700 });
-  chmodSync(run, 0o700); // whoever reaches the socket runs programs as this user
+  chmodSync(run, 0o700); // anyone who can reach the socket can run programs as this user
   acquireInstanceLock(run);
   const context = createClusterContext(config);
   const { journal, peers, gossip, log } = context;
-  // the scheduler looks at tasks, and they ask it: first when this serves
+  // The scheduler and the tasks depend on each other. Closures break the cycle, and are first called after
+  // the agent starts serving.
   const memory = new TaskMemoryQuota();
   const taskHost = new TaskHost(
     {
@@ -177,7 +181,7 @@ export async function startRootlessAgent(
   };
 }
 
-// What is not among the answers is told that it is not to be had here.
+// Completes `handlers` so that every other method of the service fails with PERMISSION_DENIED.
 function tasksOnly(service: ServiceDefinition, handlers: object): UntypedServiceImplementation {
   return { ...refuseService(service, TASKS_ONLY), ...handlers };
 }
@@ -193,7 +197,7 @@ interface PeerServices extends SharedServices {
   readonly gossip: Gossip;
   readonly balancer: Balancer;
   readonly nodeWatch: NodeWatch;
-  /** Whose agent this is in a cluster of machines, where others have users too. */
+  /** The agent's user, if the agent belongs to a cluster of root agents, which also serve other users. */
   readonly owner: Owner | undefined;
 }
 

@@ -1,4 +1,5 @@
-// What makes a node's agent run: its krg.toml, its certificates, and the wait until all see each other.
+// Sets up the agents (krgd) of a lab, a cluster of virtual nodes on one machine. Writes each node's krg.toml
+// and certificates, and waits until all agents see each other.
 import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import {
@@ -18,28 +19,34 @@ import { readPartitions, runningInit, type Lab, type LabNode } from './state';
 import { waitFor } from './waiting';
 
 const READY_BASE_TIMEOUT_MS = 30_000;
-// starting one takes a second of a CPU, and all nodes of a lab share those of one machine
+// Starting an agent takes a second of CPU time, and all nodes of a lab share the CPUs of one machine.
 const READY_TIMEOUT_PER_NODE_MS = 2_000;
 const TLS = '/run/krg/tls';
-/** Survives the loss of power of a node, but not the lab. */
+/** The agent's persistent directory, which survives a node's simulated power loss but not `krglab stop`. */
 const NODE_LIB = '/run/krg/lib';
 
-/** What a lab's user decides for all its agents. */
+/** The settings that apply to all agents of a lab. */
 export interface AgentSettings {
   readonly balance: boolean;
-  /** Seconds after which a silent host or home is taken for dead; undefined: the agent's default. */
+  /**
+   * Seconds after which an unresponsive remote node is declared dead; the timeout for a home node is three
+   * quarters of this value. Undefined means the agent's defaults.
+   */
   readonly deadAfterS: number | undefined;
-  /** How memory travels in moves that do not say it themselves; undefined: the agent's default. */
+  /** The memory transfer mode for migrations that specify none. Undefined means the agent's default. */
   readonly mode: RequestedMode | undefined;
 }
 
-/** Refuses when the agent was never compiled. */
+/** Throws a `LabRefusal` if the agent has not been compiled. */
 export function requireAgent(): void {
   if (existsSync(treeFile('dist/agent/main.js'))) return;
   throw new LabRefusal(refusal('lab-agent-not-built'));
 }
 
-/** Writes every node's krg.toml and certificates, from a fresh authority, where node.sh finds them. */
+/**
+ * Creates a new certificate authority, and writes every node's krg.toml and certificates to the directory
+ * from which node.sh copies them.
+ */
 export async function writeAgentFiles(lab: Lab, settings: AgentSettings, now: Date): Promise<void> {
   const authority = await createAuthority(`krglab ${lab.name}`, now, lab.size);
   for (const node of lab.nodes) {
@@ -54,7 +61,12 @@ export async function writeAgentFiles(lab: Lab, settings: AgentSettings, now: Da
   }
 }
 
-/** Waits until each of the running nodes' agents serves and sees every other that no cut keeps from it. */
+/**
+ * Waits until the agent of every running node is ready and sees all other running nodes, except those
+ * separated by a partition.
+ *
+ * @throws {LabRefusal} on timeout, with the end of an unready agent's log
+ */
 export async function awaitAgents(lab: Lab, signal?: AbortSignal): Promise<void> {
   const up = lab.nodes.filter((node) => runningInit(lab.name, node.name) !== undefined);
   const findUnready = (): LabNode | undefined => up.find((node) => missingFor(lab, up, node).length > 0);
@@ -121,8 +133,8 @@ function configOf(lab: Lab, node: LabNode, settings: AgentSettings): Config {
     join: defaults.join,
     survive: defaults.survive,
     sandbox: { ...defaults.sandbox, hidden: [...defaults.sandbox.hidden] },
-    // One machine: all its nodes are equally fast, and the terminals of whoever tries krg on it are no reason
-    // to favour one.
+    // All nodes share one machine, so their speeds are equal. The terminals of the user who tries out the lab
+    // must not make the scheduler treat a node as interactive.
     balance: { ...defaults.balance, enabled: settings.balance, speed: 1, interactive: 'no' },
     limits: {
       ...defaults.limits,

@@ -1,10 +1,11 @@
-// The lab's cgroups: one for the lab, one below it for each node, whose processes may make more below theirs.
+// Creates and destroys the cgroups of a lab, a cluster of virtual nodes on one machine. A lab has one cgroup
+// with a child for each node, and a node's processes may create further cgroups below that child.
 import { mkdirSync, readdirSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isMissing, readText } from './files';
 import { waitFor } from './waiting';
 
-/** A process with gigabytes takes the kernel a while to take apart. */
+/** The kernel needs a while to tear down a process with gigabytes of memory. */
 const EMPTY_TIMEOUT_MS = 15_000;
 
 export function makeCgroup(folder: string): void {
@@ -12,8 +13,10 @@ export function makeCgroup(folder: string): void {
 }
 
 /**
- * Ends everything in the cgroup and below it, frozen or not, and what enters it meanwhile, as a node does whose start
- * was interrupted; then removes it. False when it does not empty in time.
+ * Kills all processes in a cgroup and its descendants, frozen or not, and then removes the cgroups. The kill
+ * is repeated, because a node whose start was interrupted may still be joining the cgroup.
+ *
+ * @returns false if the cgroup does not become empty in time
  */
 export async function destroyCgroup(folder: string): Promise<boolean> {
   const removed = await waitFor(
@@ -38,7 +41,8 @@ function isPopulated(folder: string): boolean {
   return /^populated 1$/m.test(readText(join(folder, 'cgroup.events')) ?? '');
 }
 
-// Children first, whose names may be in any encoding. False when something was born into it meanwhile.
+// Removes a cgroup tree, children first. Paths are buffers because cgroup names may be in any encoding.
+// Returns false if a process has entered one of the cgroups in the meantime.
 function removeTree(folder: Buffer): boolean {
   try {
     const children = readdirSync(folder, { withFileTypes: true, encoding: 'buffer' })

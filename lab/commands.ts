@@ -1,4 +1,5 @@
-// The command line of krglab: its subcommands, their options, and what they print.
+// The command line of krglab, which runs a cluster of virtual nodes (sets of Linux namespaces) on one
+// machine. Defines the subcommands, their options and their output.
 import { Command } from 'commander';
 import { readFileSync } from 'node:fs';
 import { refusal } from '../proto/errors';
@@ -37,7 +38,7 @@ interface StartFlags extends NameOption {
   readonly clockOffset: string;
 }
 
-/** The whole of krglab; `setStatus` gets the exit status of commands that have one of their own. */
+/** Builds the krglab command. `setStatus` receives the exit status of the command that `krglab exec` runs. */
 export function buildProgram(setStatus: (status: number) => void): Command {
   const program = withName(new Command('krglab'))
     .description('Run a disposable cluster of virtual nodes on one machine, and inject faults.')
@@ -186,7 +187,7 @@ function modeOf(text: string): RequestedMode {
   return mode.ok ? mode.value : badFlag('--mode', text, 'auto, copy, postcopy or precopy');
 }
 
-// Certificates take longer to load than all of krglab exec takes to run.
+// Loads start.ts lazily, because loading its certificate code takes longer than a whole `krglab exec`.
 async function loadStart(): Promise<typeof StartModule> {
   return import('./start.js');
 }
@@ -195,7 +196,7 @@ function badFlag(flag: string, value: string, expected: string): never {
   throw new LabRefusal(refusal('lab-invalid-option', { option: flag, value, expected }));
 }
 
-// Before or after the subcommand; the later one counts.
+// Adds --name, which is accepted before or after the subcommand. The option after the subcommand wins.
 function withName(command: Command): Command {
   return command.option('--name <lab>', `lab name (default: ${DEFAULT_LAB})`);
 }

@@ -1,22 +1,24 @@
-// What processes in a node find in their environment.
+// Builds the environment variables for processes in the virtual nodes of a lab (krglab).
 import { delimiter } from 'node:path';
 import { treeFile } from './layout';
 
 /**
- * What an init of a real machine would have, and our own switches; not whatever the starting terminal had.
+ * The variables that a node inherits: those that the init of a real machine would have, and krg's own. The
+ * rest of the caller's environment is dropped.
  */
 const INHERITED_ENV = /^(HOME|LANG|LC_\w+|TZ|KRG\w*|CRIU_FAULT)$/;
-/** That of a machine without krg's tree. */
+/** The default PATH, for nodes that do not use this krg source tree. */
 export const PLAIN_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 
-/** For a node's first process and its agent. */
+/** Returns the environment of a node's init process and agent. */
 export function nodeEnvironment(): NodeJS.ProcessEnv {
   const inherited = Object.entries(process.env).filter(([name]) => INHERITED_ENV.test(name));
   return { ...Object.fromEntries(inherited), PATH: nodePath() };
 }
 
 /**
- * The caller's search path with this tree's commands first, so that krgps in a node is the one being tried.
+ * Returns the caller's PATH with this source tree's bin/ first, so that commands such as krgps in a node are
+ * the versions under test.
  */
 export function nodePath(): string {
   return [treeFile('bin'), process.env['PATH'] ?? PLAIN_PATH].join(delimiter);

@@ -1,4 +1,5 @@
-// krglab exec: runs a command inside a node through krg-lab-enter, as if it had been typed there.
+// `krglab exec`: runs a command inside a virtual node of a lab, as if the command had been typed there. The
+// helper krg-lab-enter joins the node's namespaces.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { constants } from 'node:os';
@@ -20,14 +21,13 @@ const FORWARDED_SIGNALS = [
   'SIGTSTP',
 ] as const;
 
-/**
- * Runs a command in a node; the exit status to end with: the command's own, 128 + N when signal N ended it.
- */
+/** Runs a command in a node. Returns the command's exit status, or 128 + N if signal N killed the command. */
 export async function execInNode(lab: Lab, nodeName: string, command: readonly string[]): Promise<number> {
   const child = spawn(treeFile('native/build/krg-lab-enter'), enterArguments(lab, nodeName, command), {
     stdio: 'inherit',
-    // In a session of its own it gets Ctrl-C once, from us, and not from the terminal as well. With a
-    // terminal on stdin krg-lab-enter reads Ctrl-C as a byte, and that terminal must be its own.
+    // Without a terminal on stdin, start a new session, so that the child gets Ctrl-C only once (forwarded by
+    // krglab) and not from the terminal as well. With a terminal on stdin, krg-lab-enter reads Ctrl-C as a
+    // byte, and must keep that terminal as its controlling terminal.
     detached: !isatty(0),
   });
   forwardSignals(child);
@@ -42,8 +42,8 @@ export async function execInNode(lab: Lab, nodeName: string, command: readonly s
 }
 
 /**
- * The arguments of krg-lab-enter for a command in a node, by default in this process's working directory, or in / where the
- * node has none such.
+ * Returns the krg-lab-enter arguments that run a command in a node. `cwd` defaults to this process's working
+ * directory, or to / if that directory does not exist in the node.
  */
 export function enterArguments(
   lab: Lab,
@@ -57,7 +57,8 @@ export function enterArguments(
   return [
     '--pid',
     String(pid),
-    // else that of its first process, for systemd lets nobody into the one above
+    // In a systemd node, the command joins the cgroup of the node's init instead, because systemd's setup
+    // allows no processes in the node's top-level cgroup.
     ...(lab.systemd ? [] : ['--cgroup', labCgroup(lab.cgroup2, lab.name, node.name)]),
     '--cpus',
     node.cpus.join(','),
@@ -74,7 +75,7 @@ function forwardSignals(child: ChildProcess): void {
   for (const name of FORWARDED_SIGNALS) {
     process.on(name, () => {
       child.kill(name);
-      // The shell that sent it waits for us to stop, too.
+      // Stop krglab too, because the shell waits for its own child to stop.
       if (name === 'SIGTSTP') process.kill(process.pid, 'SIGSTOP');
     });
   }

@@ -1,14 +1,17 @@
-// Small files the lab leaves for its later commands: written whole or not at all, absent when nobody wrote
-// them.
+// Helpers for the small state files that one krglab command leaves for later commands. Files are written
+// atomically, and a missing file is not an error.
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 
-/** True for the errors that mean "not there (any more)"; ESRCH is how /proc and cgroups say it. */
+/**
+ * Returns whether an error means that a file does not exist, or no longer exists. /proc and the cgroup file
+ * system report this condition with ESRCH or ENODEV.
+ */
 export function isMissing(error: unknown): boolean {
   const code = (error as NodeJS.ErrnoException | undefined)?.code;
   return code === 'ENOENT' || code === 'ESRCH' || code === 'ENODEV' || code === 'ENOTDIR';
 }
 
-/** The file's text, or undefined when there is none. */
+/** Returns the contents of a file, or undefined if the file does not exist. */
 export function readText(path: string): string | undefined {
   try {
     return readFileSync(path, 'utf8');
@@ -19,15 +22,17 @@ export function readText(path: string): string | undefined {
 }
 
 /**
- * What `writeJson` wrote there, or undefined. The caller vouches for the type: nobody else writes these
- * files.
+ * Reads a file written by `writeJson`, or returns undefined if the file does not exist. The type is not
+ * validated, because only krglab writes these files.
  */
 export function readJson<T>(path: string): T | undefined {
   const text = readText(path);
   return text === undefined ? undefined : (JSON.parse(text) as T);
 }
 
-/** Writes through a temporary file, so that no reader ever sees a half. Mode 0600: some of it is secret. */
+/**
+ * Writes a file atomically, through a temporary file. The mode is 0600 because some files contain secrets.
+ */
 export function writeText(path: string, text: string): void {
   writeFileSync(`${path}.tmp`, text, { mode: 0o600 });
   renameSync(`${path}.tmp`, path);
@@ -37,7 +42,10 @@ export function writeJson(path: string, value: unknown): void {
   writeText(path, `${JSON.stringify(value, undefined, 2)}\n`);
 }
 
-/** The last `lines` lines of a file, indented, for showing below a sentence; empty when there is nothing. */
+/**
+ * Returns the last `lines` nonempty lines of a file, indented for appending to an error message. Returns an
+ * empty string for a missing or empty file.
+ */
 export function tailOf(path: string, lines: number): string {
   const all = (readText(path) ?? '')
     .trimEnd()

@@ -1,9 +1,13 @@
-// Ctrl-C and its relatives as an abort signal, so that what was begun is taken back before the process ends.
+// Turns SIGINT, SIGTERM and SIGHUP into an `AbortSignal`, so that krglab can roll back unfinished work before
+// exiting.
 import { constants } from 'node:os';
 
 const INTERRUPTS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
-/** Why work was aborted. `exitStatus` is what a shell expects of a process ended by that signal. */
+/**
+ * The abort reason after a signal. `exitStatus` is the status that a shell expects from a process killed by
+ * that signal.
+ */
 export class Interrupted extends Error {
   readonly exitStatus: number;
 
@@ -14,7 +18,8 @@ export class Interrupted extends Error {
 }
 
 /**
- * Runs work that ends early when its signal aborts. A second interrupt does not cut the cleaning up short.
+ * Runs `work` with an `AbortSignal` that fires on an interrupt. Further interrupts are ignored until `work`
+ * ends, so that cleanup can finish.
  */
 export async function interruptible<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
   const controller = new AbortController();

@@ -1,4 +1,5 @@
-// Where a lab keeps what: its folder under /run, its cgroups, and the parts of this tree it starts.
+// The paths of a lab (a cluster of virtual nodes on one machine): the lab's state directory under /run, its
+// cgroups, and the files that the lab runs from this source tree.
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { defaults } from '../agent/platform/config/defaults';
@@ -6,61 +7,71 @@ import { refusal } from '../proto/errors';
 import { readText } from './files';
 import { LabRefusal } from './refusal';
 
-/** /run is gone after a boot of the machine, as the lab is. */
+/** Lab state lives under /run, which is cleared when the machine reboots and the lab ends with it. */
 const RUN = '/run';
 const PREFIX = 'krglab-';
 
-// It becomes part of folder and cgroup names; the limit leaves room for both.
+// A lab's name becomes part of directory and cgroup names, and the length limit is safe for both.
 const LAB_NAME = /^[A-Za-z0-9][A-Za-z0-9_-]{0,31}$/;
 
-/** The name, when a lab can have it; refuses with `bad-input` otherwise. */
+/** Returns `name` if it is a valid lab name, and otherwise throws a `bad-input` refusal. */
 export function checkLabName(name: string): string {
   if (LAB_NAME.test(name)) return name;
   throw new LabRefusal(refusal('lab-invalid-name', { name }));
 }
 
+/** Returns the lab's state directory. */
 export function labFolder(lab: string): string {
   return join(RUN, `${PREFIX}${lab}`);
 }
 
 /**
- * What belongs to one node (or to "hub") outside of it: its init's PID, its log, the files it starts with.
+ * Returns the directory, outside the node, that holds a node's init PID, log and initial files. The hub,
+ * which holds the lab's network, has such a directory too.
  */
 export function nodeFolder(lab: string, node: string): string {
   return join(labFolder(lab), node);
 }
 
-/** What the node finds in /run/krg when it starts: krg.toml and tls/. */
+/** Returns the directory that is copied to the node's /run/krg at boot: krg.toml and tls/. */
 export function nodeFiles(lab: string, node: string): string {
   return join(nodeFolder(lab, node), 'files');
 }
 
 /**
- * What a node keeps when it loses power: its /run/krg/lib (`krg`), and what it has written to its own disk (`disk`) or,
- * of a bare node without one, to /etc (`etc`) and /var/lib (`lib`).
+ * Returns the directory of the data that survives a node's power loss. `krg` holds the node's /run/krg/lib,
+ * and `disk` holds the changes to the node's own disk. A bare node without its own disk keeps its changes to
+ * /etc in `etc`, and those to /var/lib in `lib`.
  */
 export function nodePersistentDir(lab: string, node: string): string {
   return join(nodeFolder(lab, node), 'kept');
 }
 
 /**
- * What the node's init and agent print; the node itself sees it as /run/krg/krgd.log. It outlives the node.
+ * Returns the log file of a node's init and agent, which the node sees as /run/krg/krgd.log. The file
+ * outlives the node.
  */
 export function nodeLog(lab: string, node: string): string {
   return join(nodeFolder(lab, node), 'krgd.log');
 }
 
-/** The cgroup of a lab, or with `node` of one of its nodes, below the mount point of cgroup v2. */
+/**
+ * Returns the cgroup directory of a lab or, with `node`, of one of its nodes. `cgroup2` is the mount point of
+ * cgroup v2.
+ */
 export function labCgroup(cgroup2: string, lab: string, node?: string): string {
   return join(cgroup2, `${PREFIX}${lab}`, ...(node === undefined ? [] : [node]));
 }
 
-/** A file of the tree krglab itself is part of, compiled or not. */
+/** Returns a path in the krg tree that contains krglab, whether krglab runs from source or from dist/. */
 export function treeFile(...parts: string[]): string {
   return join(treeRoot(), ...parts);
 }
 
-/** The CRIU that setup found, else where it would have put one: the agent says so when it is not there. */
+/**
+ * Returns the path of the CRIU that `npm run setup` found, or else the default installation path. The agent
+ * reports a missing CRIU.
+ */
 export function criuCommand(): string {
   return readText(treeFile('dist/criu-command'))?.trim() ?? defaults.criu.command;
 }

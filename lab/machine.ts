@@ -1,22 +1,26 @@
-// What the machine under the lab offers: CPUs, cgroup v2, its kernel's kind of PID limit.
+// Probes the machine that runs a lab of virtual nodes: root privileges, usable CPUs, the cgroup v2 mount, and
+// how the kernel limits PIDs.
 import { readFileSync } from 'node:fs';
 import { release } from 'node:os';
 import { refusal } from '../proto/errors';
 import { pidMax } from '../proto/pid';
 import { LabRefusal } from './refusal';
 
-/** Namespaces, cgroups and affinity of others are root's. */
+/**
+ * Throws a refusal unless the caller is root. A lab needs root to create namespaces and cgroups and to set
+ * the CPU affinity of other processes.
+ */
 export function requireRoot(): void {
   if (process.getuid?.() !== 0) throw new LabRefusal(refusal('lab-needs-root'));
 }
 
-/** The CPUs this process may use, ascending. */
+/** Returns the CPUs that this process may use, in ascending order. */
 export function usableCpus(): number[] {
   const list = /^Cpus_allowed_list:\s*(\S+)$/m.exec(readFileSync('/proc/self/status', 'utf8'))?.[1] ?? '0';
   return expandCpus(list);
 }
 
-/** `0-2,5` as numbers, or refuses with `bad-input`. */
+/** Expands a CPU list such as `0-2,5`. Throws a `bad-input` refusal for an invalid list. */
 export function expandCpus(list: string): number[] {
   const cpus = list.split(',').flatMap((item) => {
     const [, low, high] = /^(\d{1,5})(?:-(\d{1,5}))?$/.exec(item) ?? [];
@@ -30,7 +34,9 @@ export function expandCpus(list: string): number[] {
   return [...new Set(cpus)];
 }
 
-/** Where cgroup v2 is mounted; the whole hierarchy, or beside version 1 of it. */
+/**
+ * Returns the mount point of cgroup v2, in either the unified layout or the hybrid layout beside cgroup v1.
+ */
 export function cgroup2Mount(): string {
   for (const line of readFileSync('/proc/self/mountinfo', 'utf8').split('\n')) {
     const [mount, kind] = line.split(' - ');
@@ -39,15 +45,15 @@ export function cgroup2Mount(): string {
   throw new LabRefusal(refusal('lab-cgroup2-missing'));
 }
 
-/** Whether kernel.pid_max belongs to each PID namespace (from Linux 6.14 on) and not to the whole machine. */
+/** Returns whether kernel.pid_max is per PID namespace (Linux 6.14 and later) instead of global. */
 export function hasPidMaxPerNamespace(version: string = release()): boolean {
   const [major = 0, minor = 0] = version.split('.').map(Number);
   return major > 6 || (major === 6 && minor >= 14);
 }
 
 /**
- * Whether nodes can give out the PIDs that are theirs; writing the machine's own limit is not the lab's to
- * do.
+ * Returns whether kernel.pid_max lets each node allocate PIDs from the range that krg assigns to the node's
+ * ID. The lab never changes the machine's global limit.
  */
 export function canAssignPidRanges(): boolean {
   return hasPidMaxPerNamespace() || Number(readFileSync('/proc/sys/kernel/pid_max', 'utf8')) >= pidMax();

@@ -1,4 +1,5 @@
-// krglab: reads the command line, runs it, and turns what went wrong into one sentence and an exit status.
+// The entry point of krglab, which runs a cluster of virtual nodes on one machine. Runs the subcommand, and
+// turns errors into a message and an exit status.
 import { CommanderError, type Command } from 'commander';
 import { exitCodeOf, formatRefusal } from '../proto/errors';
 import { buildProgram } from './commands';
@@ -19,7 +20,7 @@ async function main(): Promise<void> {
 
 const silent = (): void => undefined;
 
-// Commander would print by itself and end the process with 1.
+// Makes commander throw on a usage error, instead of printing the error and exiting with status 1.
 function silenceCommander(command: Command): void {
   command.exitOverride().configureOutput({ outputError: silent, writeErr: silent });
 }
@@ -32,7 +33,7 @@ function report(error: unknown): number {
 }
 
 function reportUsage(error: CommanderError): number {
-  if (error.exitCode === 0) return 0; // --help
+  if (error.exitCode === 0) return 0; // --help or --version
   if (error.code === 'commander.help')
     return printError('missing subcommand; use start, exec, status, stop, kill, boot, partition or heal', 2);
   return printError(`${error.message.replace(/^error: |\. Expected .*$/g, '')}; see krglab --help`, 2);

@@ -1,5 +1,6 @@
-// The only file that knows the command lines of unshare, nsenter, taskset and ip: starting the first process
-// of a set of namespaces, and the network between them.
+// Creates the Linux namespaces and the virtual network of a lab, a cluster of virtual nodes on one machine.
+// Each node has a veth link to a bridge, which lives in a separate network namespace called the hub. This is
+// the only file that builds command lines for unshare, nsenter, taskset and ip.
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import type { Readable } from 'node:stream';
@@ -10,34 +11,47 @@ import { LabRefusal } from './refusal';
 import { waitFor } from './waiting';
 
 const NODE_NAMESPACES = ['--pid', '--mount', '--uts', '--net', '--ipc', '--cgroup'];
-// Without an offset no time namespace: a lab must run where the kernel has none.
+// Creates a time namespace only for a nonzero offset, so that labs also work on kernels without time
+// namespaces.
 function timeNamespace(offset: number): string[] {
   return offset === 0 ? [] : ['--time', '--monotonic', String(offset), '--boottime', String(offset)];
 }
-/** Network only; the PID namespace is for the first process, whose end ends it all. */
+/**
+ * The hub needs only a network namespace. The PID namespace ensures that everything in the hub ends with the
+ * hub's init.
+ */
 const HUB_NAMESPACES = ['--pid', '--net'];
 
-/** Joins the cgroup before unshare makes it the root of what the node sees. */
+/**
+ * Joins the cgroup before unshare runs, so that the cgroup becomes the root of the node's cgroup namespace.
+ */
 const JOIN_CGROUP_SCRIPT = 'echo 0 >"$1/cgroup.procs" && shift && exec "$@"';
 /**
- * Waits for the command from outside of the node's cgroup. 129 is how reboot(2) ends a PID namespace, and what krg-init says who
- * was asked for the same.
+ * Waits for the node from outside the node's cgroup, and boots the node again if the exit status is 129. That
+ * status (SIGHUP) results from reboot(2) in a PID namespace, and krg-init also exits with 129 when asked to
+ * reboot.
  */
 const REBOOT_SCRIPT =
   'again=$1 lab=$2 node=$3 && shift 3 && "$@"; [ $? -ne 129 ] || exec "$again" --name "$lab" boot "$node" </dev/null 3>&-';
-/** Tells our own number for the first process, which would call itself 1, and becomes the command. */
+/**
+ * Writes the process's PID as seen from outside (inside the namespace the PID is 1) to descriptor 3, then
+ * executes the command.
+ */
 const REPORT_PID_SCRIPT = 'read -r pid _ </proc/self/stat && echo "$pid" >&3 && exec "$@" </dev/null';
 
-// krg's own among the local addresses (RFC 4193).
+// krg's own prefix for IPv6 unique local addresses (RFC 4193).
 const IPV6_PREFIX = 'fd6b:7267';
 const BRIDGE = 'br0';
-/** Locally administered, and no node's: the bridge delivers to nobody, as a cable that was cut does. */
+/**
+ * A locally administered MAC address that no node has. Frames sent to this address are lost, as with an
+ * unplugged cable.
+ */
 const BLACKHOLE_MAC = '02:00:00:00:00:fe';
 
 const LAUNCH_TIMEOUT_MS = 15_000;
 
 export interface Launch {
-  /** Named in sentences. */
+  /** The name of the node, or of the hub, as used in messages. */
   readonly name: string;
   readonly lab: string;
   readonly cgroup: string;
@@ -46,19 +60,24 @@ export interface Launch {
   readonly env: NodeJS.ProcessEnv;
 }
 
-/** A first process that has been started and not yet been let go of. */
+/** A handle to an init process that has been started and is still attached to krglab. */
 export interface Launched {
-  /** Its PID as we see it; refuses with the end of its log when it ends before telling. */
+  /**
+   * Resolves to the PID as seen from outside the node. Rejects with the end of the log if the process exits
+   * before reporting its PID.
+   */
   readonly pid: (signal?: AbortSignal) => Promise<number>;
-  /** Says that its network is there. */
+  /** Tells the process that its network is ready, so that the boot continues. */
   readonly release: () => void;
-  /** Waits until krg-init says it is ready, then lets go: from here on it lives without us. */
+  /**
+   * Waits until krg-init reports readiness, then detaches, so that the node keeps running after krglab exits.
+   */
   readonly ready: (signal?: AbortSignal) => Promise<void>;
 }
 
 /**
- * Starts `command`, which begins with node.sh, as the first process of a node pinned to `cpus`, its clocks
- * `clockOffset` seconds ahead.
+ * Starts `launch.command`, which runs node.sh, as the init process of a new node. The node is pinned to
+ * `cpus`, and its clocks are `clockOffset` seconds ahead of the machine's.
  */
 export function launchNode(
   launch: Launch,
@@ -77,7 +96,7 @@ export function launchNode(
   ]);
 }
 
-/** Starts `command` as the holder of the lab's network. */
+/** Starts `launch.command` as the init process of the hub, which keeps the lab's network namespace alive. */
 export function launchHub(launch: Launch): Launched {
   return start(
     launch,
@@ -86,19 +105,19 @@ export function launchHub(launch: Launch): Launched {
   );
 }
 
-/** The refusal that tells why a first process did not come up. */
+/** Returns the refusal for an init process that failed to start, including the end of its log. */
 export function failedStart(name: string, log: string): LabRefusal {
   return new LabRefusal(refusal('lab-node-start-failed', { node: name, log: tailOf(log, 10) }));
 }
 
-/** Makes the bridge, once. */
+/** Creates the bridge in the hub's network namespace. Called once per lab. */
 export function makeBridge(hubPid: number): void {
   ip(hubPid, [`link add ${BRIDGE} type bridge`, `link set ${BRIDGE} up`]);
 }
 
 /**
- * Gives a node its eth0, joined to the bridge, and its address. `id` makes its hardware address, the same
- * every boot.
+ * Creates a node's eth0, attaches the other end to the bridge, and assigns the addresses. The MAC address is
+ * derived from the node's ID, and so is the same at every boot.
  */
 export function connect(
   hubPid: number,
@@ -106,25 +125,25 @@ export function connect(
   initPid: number,
 ): void {
   const mac = `02:6b:72:67:00:${node.id.toString(16).padStart(2, '0')}`;
-  // After a power loss the kernel may still be taking the old one down.
+  // After a simulated power loss, the kernel may still be removing the old veth device.
   tryIp(hubPid, [`link del ${node.name}`]);
   ip(hubPid, [
     `link add ${node.name} type veth peer name eth0 address ${mac} netns ${initPid}`,
     `link set ${node.name} master ${BRIDGE} up`,
   ]);
   ip(initPid, ['link set lo up', `addr add ${node.address}/24 brd + dev eth0`, 'link set eth0 up']);
-  tryIp(initPid, [`addr add ${IPV6_PREFIX}::${node.id}/64 dev eth0 nodad`]); // a kernel may be without
+  tryIp(initPid, [`addr add ${IPV6_PREFIX}::${node.id}/64 dev eth0 nodad`]); // the kernel may lack IPv6
 }
 
 /**
- * From now on what the node sends to `address` is lost without a word. Answers to ARP do not go through the
- * neighbour table, so that the other direction goes on working.
+ * Silently drops all packets that the node sends to `address`, by mapping the address to a black-hole MAC
+ * address. ARP replies bypass the neighbor table, so the opposite direction keeps working.
  */
 export function dropPacketsTo(initPid: number, address: string): void {
   ip(initPid, [`neigh replace ${address} lladdr ${BLACKHOLE_MAC} nud permanent dev eth0`]);
 }
 
-/** Undoes `lose`. */
+/** Undoes `dropPacketsTo`. */
 export function restorePacketsTo(initPid: number, address: string): void {
   tryIp(initPid, [`neigh del ${address} dev eth0`]);
 }
@@ -165,7 +184,7 @@ function monitorLaunch(launch: Launch, child: ChildProcess): Launched {
   });
   child.stdin?.on('error', () => {
     ended = true;
-  }); // EPIPE: nobody will read "go"
+  }); // EPIPE: the process exited before reading the line from `release`
 
   const waitForStatus = async (pattern: RegExp, signal?: AbortSignal): Promise<string> => {
     const match = await waitFor(() => pattern.exec(received) ?? ended, {
@@ -188,7 +207,7 @@ function monitorLaunch(launch: Launch, child: ChildProcess): Launched {
   };
 }
 
-// Runs ip's batch language in the network namespace of a process.
+// Runs `ip -batch` commands in the network namespace of a process.
 function tryIp(pid: number, commands: readonly string[]): { ok: boolean; error: string } {
   const run = spawnSync('nsenter', [`--net=/proc/${pid}/ns/net`, 'ip', '-batch', '-'], {
     input: `${commands.join('\n')}\n`,

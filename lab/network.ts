@@ -1,5 +1,5 @@
-// krglab partition and heal: which packets between nodes are lost. A cut is a matter of the cable: it outlives the
-// nodes at both its ends.
+// `krglab partition` and `krglab heal`: simulate network partitions between the virtual nodes of a lab. Like
+// an unplugged cable, a partition persists when the nodes at its ends reboot.
 import { refusal } from '../proto/errors';
 import { restorePacketsTo, dropPacketsTo } from './namespaces';
 import { LabRefusal } from './refusal';
@@ -13,7 +13,9 @@ import {
   type Lab,
 } from './state';
 
-/** What the first node sends to the second is lost from now on; unless `oneWay`, also the other way round. */
+/**
+ * Drops all packets from node `from` to node `to` and, unless `oneWay` is set, in the opposite direction too.
+ */
 export function partitionNodes(lab: Lab, from: string, to: string, oneWay: boolean): void {
   for (const partition of partitionsBetween(lab, from, to, oneWay)) {
     writePartition(lab.name, partition);
@@ -21,12 +23,12 @@ export function partitionNodes(lab: Lab, from: string, to: string, oneWay: boole
   }
 }
 
-/** Ends the cuts between two nodes, both ways. */
+/** Ends the partition between two nodes, in both directions. */
 export function healNodes(lab: Lab, from: string, to: string): void {
   for (const partition of partitionsBetween(lab, from, to, false)) healPartition(lab, partition);
 }
 
-/** Ends all cuts of the lab. */
+/** Ends all partitions in the lab. */
 export function healAll(lab: Lab): void {
   for (const partition of readPartitions(lab.name)) healPartition(lab, partition);
 }
@@ -36,7 +38,8 @@ function healPartition(lab: Lab, partition: Partition): void {
   apply(lab, partition, restorePacketsTo);
 }
 
-// A node that is down gets its cuts when it boots.
+// Applies a change to the sending node if that node is running. A node that is down applies its partitions at
+// boot.
 function apply(lab: Lab, partition: Partition, change: (initPid: number, address: string) => void): void {
   const init = runningInit(lab.name, partition.from);
   if (init !== undefined) change(init.pid, findNode(lab, partition.to).address);

@@ -1,29 +1,45 @@
 #!/bin/sh
-# node.sh NAME CGROUP2 FILES KEPT KIND DISK SEEN COMMAND...: the first process of a virtual node, in fresh namespaces. Gives the
-# node its own /proc, /run, /dev/shm, terminals, cgroup root and boot id, waits for its network, and becomes COMMAND.
-# With DISK, a directory, all its other files are its own, too: those of DISK, with what the node changes kept in KEPT; only
-# the paths in SEEN, separated by colons, it has from the machine. Without, they are the machine's; of KIND "bare" it has its
-# own /etc, /var/lib, /opt and /usr/local. Of KIND "machine" it boots the system on its disk, and COMMAND is that one's init.
-# Descriptor 3 takes the PID as the machine sees it; a line on stdin says that the network is there.
+# The first process of a virtual node in a lab (krglab). lab/node.ts starts this script in new namespaces.
+#
+# Usage: node.sh NAME CGROUP2 FILES KEPT KIND DISK SEEN COMMAND...
+#
+# The script gives the node a private /proc, /run, /dev/shm, /dev/pts, cgroup root and boot ID, waits for the
+# node's network, and executes COMMAND.
+#
+#   NAME     the node's host name
+#   CGROUP2  the mount point of cgroup v2
+#   FILES    a directory whose contents are copied to /run/krg
+#   KEPT     a directory for the data that survives a simulated power loss
+#   KIND     "made": a node of a preconfigured cluster
+#            "bare": a node without a cluster; without DISK, the node still gets a private /etc, /var/lib,
+#            /opt and /usr/local
+#            "machine": a node that boots the system on DISK; COMMAND is that system's init
+#   DISK     the lower directory of an overlay that becomes the node's root file system, with the changes
+#            stored in KEPT; if empty, the node uses the machine's own files
+#   SEEN     colon-separated paths of the machine that are bind-mounted into the overlay
+#
+# The script writes its PID, as seen from outside the node, to descriptor 3. krglab writes a line to stdin
+# when the network is ready.
 set -eu
 name=$1 cgroup2=$2 files=$3 kept=$4 kind=$5 disk=$6 seen=$7
 shift 7
-# By the agent, from another distribution's packages: procps, util-linux.
+# Programs from procps and util-linux that the agent needs, and that DISK must therefore provide.
 NEEDED='ps mount umount flock chrt unshare nsenter'
 
-# own FOLDER NAME: makes $whole, which is FOLDER with all that is mounted in it; what is written there goes to KEPT/NAME.
+# own FOLDER NAME: mounts an overlay of FOLDER at $whole, and bind-mounts the submounts of FOLDER into the
+# overlay. Changes to the overlay are stored in KEPT/NAME.
 own() {
   whole=$kept/.whole-$2
   mkdir -p "$kept/$2" "$kept/.work-$2" "$whole"
   chmod --reference="$1" "$kept/$2"
   mount -t overlay krg-node -o "lowerdir=$1,upperdir=$kept/$2,workdir=$kept/.work-$2" "$whole"
   for mounted in $(awk -v over="${1%/}/" 'index($5, over) == 1 && $5 !~ "^/((proc|sys|dev|run)(/|$)|$)" { print $5 }' /proc/self/mountinfo); do
-    mounted=$(printf %b "$mounted") # a space is \040
-    mount --bind "$mounted" "$whole/${mounted#"${1%/}/"}" || true # buried under another one
+    mounted=$(printf %b "$mounted") # mountinfo escapes a space as \040
+    mount --bind "$mounted" "$whole/${mounted#"${1%/}/"}" || true # fails if a later mount hides this mount
   done
 }
 
-# show PATH: the machine's, in $whole.
+# show PATH: bind-mounts the machine's PATH at the same path under $whole.
 show() {
   mkdir -p "$whole${1%/*}"
   [ ! -d "$1" ] || mkdir -p "$whole$1"
@@ -31,8 +47,8 @@ show() {
   mount --rbind "$1" "$whole$1"
 }
 
-# own_hardware: /dev and /sys as a container manager makes them, since systemd changes what it finds there. Settings that belong
-# to the whole kernel can only be read.
+# own_hardware: creates a private /dev and /sys as a container manager would, because systemd modifies both.
+# Sysctls that affect the whole kernel are made read-only.
 own_hardware() {
   mount -t tmpfs -o nosuid,mode=755 dev /dev
   for device in null:3 zero:5 full:7 random:8 urandom:9; do mknod -m 666 "/dev/${device%:*}" c 1 "${device#*:}"; done
@@ -42,7 +58,7 @@ own_hardware() {
   mknod -m 666 /dev/net/tun c 10 200
   : >/dev/ptmx
   for link in fd stdin:fd/0 stdout:fd/1 stderr:fd/2; do ln -s "/proc/self/${link#*:}" "/dev/${link%:*}"; done
-  mount -t sysfs -o ro,nosuid,nodev,noexec sysfs /sys # else udev would ask for all devices of the machine anew
+  mount -t sysfs -o ro,nosuid,nodev,noexec sysfs /sys # read-only, or udev would retrigger all host devices
   mount -t cgroup2 -o nosuid,nodev,noexec cgroup2 /sys/fs/cgroup
   for settings in fs vm kernel; do
     mount --bind "/proc/sys/$settings" "/proc/sys/$settings"
@@ -54,13 +70,13 @@ own_hardware() {
   done
 }
 
-read -r pid _ </proc/self/stat # still the machine's /proc; "read" is the shell itself
+read -r pid _ </proc/self/stat # still the machine's /proc; "read" is a builtin, so self is this shell
 echo "$pid" >&3
 
 echo "$name" >/proc/sys/kernel/hostname
 mount -t proc -o nosuid,nodev,noexec proc /proc
 
-# The old mount shows the machine's hierarchy; where it cannot go it is covered.
+# The inherited mount shows the machine's whole cgroup hierarchy. If unmounting fails, the new mount hides it.
 umount "$cgroup2" 2>/dev/null || true
 mount -t cgroup2 -o nosuid,nodev,noexec cgroup2 "$cgroup2"
 
@@ -75,22 +91,22 @@ if [ -n "$disk" ]; then
   [ -z "$lacks" ] || { echo "krglab: $disk lacks programs that a node needs:$lacks" >&2 && exit 1; }
   [ "$kind" != machine ] || echo "$name" >"$whole/etc/hostname"
 elif [ "$kind" = bare ]; then
-  for folder in /etc /var/lib /opt /usr/local; do # krgadm install puts things into the last
+  for folder in /etc /var/lib /opt /usr/local; do # krgadm install writes to /usr/local
     own "$folder" "${folder##*/}"
     mount --move "$whole" "$folder"
   done
 fi
 
-cd "$files" # stays reachable under the new /run
+cd "$files" # keeps the directory reachable after the new /run hides its path
 mount -t tmpfs -o nosuid,nodev,mode=755 run /run
 if [ "$kind" != machine ]; then
   mkdir -m 755 /run/krg
   cp -R . /run/krg
   ln -s /proc/1/fd/1 /run/krg/krgd.log
 fi
-cd -P "../${kept##*/}" # its whole path is covered
+cd -P "../${kept##*/}" # relative, because the new /run hides the absolute path
 if [ "$kind" = made ]; then
-  ln -s "$name" /run/krg/node # a program that is away has the host name of its home
+  ln -s "$name" /run/krg/node # a migrated process sees its home node's host name; this link names the real node
   mkdir -p -m 700 krg /run/krg/lib
   mount -c --bind krg /run/krg/lib
 fi
@@ -101,17 +117,17 @@ mount -t tmpfs -o nosuid,nodev,mode=1777 shm /dev/shm
 mount -t devpts -o nosuid,noexec,newinstance,ptmxmode=666,mode=620,gid=5 devpts /dev/pts
 mount --bind /dev/pts/ptmx /dev/ptmx
 
-# For everybody, as udev leaves it; the machine's own may be root's.
+# Make /dev/fuse accessible to all users, as udev would. The machine's device may be restricted to root.
 if [ -c /dev/fuse ] && mkdir /run/devices && mount -t tmpfs -o nosuid,noexec,mode=755 devices /run/devices && mknod -m 666 /run/devices/fuse c 10 229; then
   mount --bind /run/devices/fuse /dev/fuse
 fi
 
-# All nodes share one kernel, but each boots by itself.
+# All nodes share one kernel, but each node needs a new boot ID at every boot.
 cat /proc/sys/kernel/random/uuid >/run/boot_id
 mount --bind /run/boot_id /proc/sys/kernel/random/boot_id
 
-# With IPv6, whatever the machine has. Nobody else can have a node's address, and there is no router: asking for either would only
-# make noise.
+# Enable IPv6 regardless of the machine's settings. Disable duplicate address detection and router
+# solicitations, which would only add noise: node addresses are unique, and the lab has no router.
 for scope in all default; do
   for setting in disable_ipv6 accept_dad router_solicitations; do
     file=/proc/sys/net/ipv6/conf/$scope/$setting
@@ -125,12 +141,12 @@ if [ -n "$disk" ]; then
     mount -c --rbind "/$folder" "$folder"
   done
   pivot_root . .
-  umount -l . # the machine's
+  umount -l . # detach the machine's root file system
 fi
 
-mount --make-rshared / # as systemd has it: what is mounted later is seen in the namespaces below this one
+mount --make-rshared / # as under systemd, later mounts propagate to child mount namespaces
 
-read -r _ # end of file instead: whoever started the node is gone, and so is the node
+read -r _ # wait for the network; on end of file, krglab has exited, and set -e ends the node
 if [ "$kind" = machine ]; then
   printf R >&3
   exec env -i container=krglab PATH=/usr/sbin:/usr/bin:/sbin:/bin "$@" </dev/null 3>&-

@@ -1,5 +1,5 @@
-// One node's life: boot and power loss; and the hub's, which is a node without anything of its own but the
-// network.
+// Boots and kills the virtual nodes of a lab. Also boots the hub, a minimal pseudo-node whose network
+// namespace holds the bridge between the nodes.
 import { existsSync, mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { NODE_FLAGS } from '../agent/platform/config/node-flags';
@@ -31,12 +31,15 @@ import { haveEnded, identify, isRunning, killProcess, type ProcessIdentity } fro
 import { LabRefusal } from './refusal';
 import { findNode, HUB, readPartitions, runningInit, writeInit, type Lab, type LabNode } from './state';
 
-/** The krg.toml of a node, as the node sees it. */
+/** The path of krg.toml inside a node. */
 export const NODE_CONFIG = '/run/krg/krg.toml';
-/** The same of a bare node, once krgadm has written it. */
+/**
+ * The path of krg.toml inside a bare node (a node started without a cluster), where `krgadm init` or `krgadm
+ * join` writes the file.
+ */
 const BARE_CONFIG = '/etc/krg/krg.toml';
 
-/** Starts the holder of the lab's network; returns when the bridge is up. */
+/** Starts the hub, and resolves when the bridge is up. */
 export async function bootHub(lab: Lab, signal?: AbortSignal): Promise<void> {
   mkdirSync(nodeFolder(lab.name, HUB), { recursive: true });
   const launched = launchHub(launchOf(lab, HUB, [treeFile('native/build/krg-init'), '--ready', '3']));
@@ -51,7 +54,9 @@ export async function bootHub(lab: Lab, signal?: AbortSignal): Promise<void> {
   );
 }
 
-/** Starts a node that is down, empty; returns when its first process reaps and its network is up. */
+/**
+ * Boots a node that is down. Resolves when the node's init is ready to reap children and the network is up.
+ */
 export async function bootNode(lab: Lab, node: LabNode, signal?: AbortSignal): Promise<void> {
   const hub = runningInit(lab.name, HUB);
   if (hub === undefined) throw new LabRefusal(refusal('lab-network-lost', { name: lab.name }));
@@ -71,12 +76,16 @@ export async function bootNode(lab: Lab, node: LabNode, signal?: AbortSignal): P
   );
 }
 
-/** Power loss: everything in the node is gone at once, and so is its cgroup when this returns. */
+/**
+ * Simulates a power loss: kills all processes in the node at once, and removes the node's cgroup before
+ * resolving.
+ */
 export async function killNode(lab: Lab, node: LabNode): Promise<void> {
   const init = runningInit(lab.name, node.name);
   if (init !== undefined) killProcess(init);
   const cgroup = labCgroup(lab.cgroup2, lab.name, node.name);
-  // what is not in the node's PID namespace, too: the unshare that waits for it
+  // Destroying the cgroup also kills the processes outside the node's PID namespace, namely the unshare
+  // process that waits for the init.
   const ended = (await destroyCgroup(cgroup)) && (await haveEnded(init === undefined ? [] : [init]));
   if (!ended) throw new LabRefusal(refusal('lab-processes-remain', { owner: node.name, cgroup }));
 }
@@ -87,7 +96,7 @@ function launchOf(lab: Lab, name: string, command: readonly string[]): Launch {
   return { name, lab: lab.name, cgroup, log: nodeLog(lab.name, name), command, env: nodeEnvironment() };
 }
 
-// Writes down the first process, has its network made, and waits until it is ready.
+// Records the init process, sets up its network, and waits until the init is ready.
 async function finishBoot(
   lab: Lab,
   name: string,
@@ -101,7 +110,7 @@ async function finishBoot(
   try {
     connectNetwork(init);
   } catch (error) {
-    // No network for a process that is gone: why it went is in its log.
+    // If the init has already exited, the network error is only a symptom, and the log contains the cause.
     throw isRunning(init) ? error : failedStart(name, nodeLog(lab.name, name));
   }
   launched.release();
@@ -133,7 +142,9 @@ function initCommand(lab: Lab, node: LabNode): string[] {
   ];
 }
 
-// krg itself, so that a new build is there at once; on a disk of other files also what krg needs beside it.
+// Returns the paths that a node with its own disk bind-mounts from the machine. The krg tree is always
+// mounted, so that a rebuild takes effect immediately. A node with a different root file system also needs
+// Node.js and CRIU.
 function bindMountsOf({ disk, shares }: LabNode): string[] {
   if (disk === undefined) return [];
   const criu = dirname(criuCommand());
@@ -141,8 +152,8 @@ function bindMountsOf({ disk, shares }: LabNode): string[] {
   return [treeFile(), ...(disk === '/' ? [] : needed), ...shares];
 }
 
-// A bare node that somebody has put into a cluster starts its agent when it boots, as a service manager
-// would.
+// Returns the krg-init arguments that run the agent. A bare node starts the agent at boot once krgadm has
+// written a configuration, as a service manager would.
 function agentCommand(lab: Lab, node: LabNode): string[] {
   const config = lab.bare ? BARE_CONFIG : NODE_CONFIG;
   const written = join(nodePersistentDir(lab.name, node.name), node.disk === undefined ? '' : 'disk');
@@ -158,7 +169,9 @@ function agentCommand(lab: Lab, node: LabNode): string[] {
   ];
 }
 
-// Where the limit is the machine's, it is left alone, and without it the kernel would refuse the cursor.
+// Returns the krg-init arguments that make the node allocate PIDs from its own range. A machine-wide
+// kernel.pid_max is never changed. If that limit is too low, no range is set, because the kernel would reject
+// the value for ns_last_pid.
 function pidOptions({ size }: Lab, node: LabNode): string[] {
   if (!canAssignPidRanges()) return [];
   setClusterSize(size);

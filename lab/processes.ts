@@ -1,26 +1,27 @@
-// Processes of the lab by PID and start time, so that a PID given out again is never taken for the old one.
+// Identifies a lab's processes by PID and start time, so that a reused PID is never mistaken for the original
+// process.
 import { readFileSync } from 'node:fs';
 import { isMissing } from './files';
 import { waitFor } from './waiting';
 
-/** The kernel takes big processes apart slowly. */
+/** The kernel tears down large processes slowly. */
 const END_TIMEOUT_MS = 15_000;
 
 /**
- * A process that cannot be confused with a later one of the same PID. `startTicks`: since boot, as /proc says
- * it.
+ * Identifies a process even if its PID is later reused. `startTicks` is the start time in clock ticks since
+ * boot, from /proc/PID/stat.
  */
 export interface ProcessIdentity {
   readonly pid: number;
   readonly startTicks: number;
 }
 
-/** The identity of a running process; undefined when there is none of that PID or it is a zombie. */
+/** Returns the identity of a running process, or undefined if the PID does not exist or is a zombie. */
 export function identify(pid: number): ProcessIdentity | undefined {
   const stat = readStat(pid);
   if (stat === undefined) return undefined;
-  // The command may hold anything, even parentheses; state and start time are fields 3 and 22, counted after
-  // it.
+  // The command name can contain anything, including parentheses. The state and the start time (fields 3 and
+  // 22) are therefore located from the last closing parenthesis.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   return fields[0] === 'Z' || fields[0] === 'X' ? undefined : { pid, startTicks: Number(fields[19]) };
 }
@@ -29,20 +30,20 @@ export function isRunning(process: ProcessIdentity): boolean {
   return identify(process.pid)?.startTicks === process.startTicks;
 }
 
-/** SIGKILL, when that very process still runs. */
+/** Sends SIGKILL if the identified process is still running. */
 export function killProcess(identity: ProcessIdentity): void {
   if (!isRunning(identity)) return;
   try {
     process.kill(identity.pid, 'SIGKILL');
   } catch (error) {
-    // It ended by itself between the look and the signal.
+    // ESRCH means that the process exited between the check and the signal.
     if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
   }
 }
 
 /**
- * Waits until none of them runs; false when that takes too long. The first of a PID namespace ends after all
- * others.
+ * Waits until none of the processes is running, and returns false on timeout. The init of a PID namespace
+ * finishes exiting only after all other processes in the namespace.
  */
 export async function haveEnded(identities: readonly ProcessIdentity[]): Promise<boolean> {
   return (await waitFor(() => !identities.some(isRunning), { timeoutMs: END_TIMEOUT_MS })) === true;

@@ -1,5 +1,5 @@
-// krglab start and boot: the order in which a lab comes up. Whatever fails or interrupts a start takes back
-// all of it.
+// `krglab start` and `krglab boot`: plan a lab (a cluster of virtual nodes on one machine) and bring up its
+// network, nodes and agents in order. A failed or interrupted start is rolled back completely.
 import { existsSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { refusal } from '../proto/errors';
@@ -12,30 +12,42 @@ import { LabRefusal } from './refusal';
 import { claimLab, runningInit, writeLab, type Lab, type LabNode } from './state';
 import { stopLab } from './stop';
 
-/** Agents that start come before what boots other nodes, of which the last would not get a CPU in time. */
+/**
+ * Nodes boot in batches of this size. Starting agents have CPU priority over the processes that boot further
+ * nodes, so without batches the last nodes would time out.
+ */
 const MAX_CONCURRENT_BOOTS = 8;
 
 export interface StartOptions extends AgentSettings {
   readonly nodes: number;
-  /** For how many nodes the cluster is made; undefined: the smallest size that holds them. */
+  /**
+   * The maximum number of nodes for which the cluster is created. Undefined means the smallest size that fits
+   * `nodes`.
+   */
   readonly size?: ClusterSize | undefined;
-  /** A list such as `0,2-3`; undefined: all this process may use. */
+  /** A CPU list such as `0,2-3`. Undefined means all CPUs that this process may use. */
   readonly cpus: string | undefined;
   readonly agent: boolean;
   readonly bare: boolean;
-  /** Each node boots the system of its root. */
+  /** Whether each node boots systemd from its root file system in `roots`. */
   readonly systemd: boolean;
-  /** Each node has its own copy of the machine's files. */
+  /** Whether each node has a private overlay on the machine's root file system. */
   readonly ownDisks: boolean;
-  /** Directories whose files nodes have instead, such as `n2=/srv/debian`. */
+  /** Alternative root file systems for nodes, such as `n2=/srv/debian`. */
   readonly roots: readonly string[];
-  /** Directories of the machine that nodes use beside their own disks: such as `n1=/srv/data`. */
+  /** Directories of the machine that are bind-mounted into nodes, such as `n1=/srv/data`. */
   readonly shares: readonly string[];
-  /** Seconds: one number, by which each node is ahead of the one before, or a list with one for each node. */
+  /**
+   * Clock offsets in seconds: either one number, by which each node is ahead of the previous node, or a
+   * comma-separated list with one offset per node.
+   */
   readonly clockOffset: string;
 }
 
-/** Starts a lab; returns when every agent is up and sees all others. On failure nothing of it is left. */
+/**
+ * Starts a lab, and resolves when every agent is up and sees all the others. On failure, the lab is removed
+ * completely.
+ */
 export async function startLab(name: string, options: StartOptions, signal: AbortSignal): Promise<Lab> {
   const lab = planLab(name, options);
   requireNative();
@@ -51,11 +63,11 @@ export async function startLab(name: string, options: StartOptions, signal: Abor
   }
 }
 
-/** Starts a node that is down, empty as after a power loss. */
+/** Boots a node that is down. As after a power loss, the node's earlier processes are gone. */
 export async function restartNode(lab: Lab, node: LabNode, signal: AbortSignal): Promise<void> {
   if (runningInit(lab.name, node.name) !== undefined)
     throw new LabRefusal(refusal('lab-node-already-running', { node: node.name }));
-  await killNode(lab, node); // a node that powered itself off has left its cgroup
+  await killNode(lab, node); // a node that powered itself off has left its cgroup behind
   try {
     await bootNode(lab, node, signal);
     if (lab.agent) await awaitAgents(lab, signal);
@@ -75,7 +87,8 @@ async function bringUp(lab: Lab, options: StartOptions, signal: AbortSignal): Pr
   }
 }
 
-// A stop that came from elsewhere is why we are here, perhaps.
+// Removes a partly started lab. The lab may already be gone, because a concurrent `krglab stop` may have
+// caused the failure.
 async function rollBack(name: string): Promise<void> {
   try {
     await stopLab(name);
@@ -84,7 +97,8 @@ async function rollBack(name: string): Promise<void> {
   }
 }
 
-// All must have come to an end before anything may be taken back.
+// Waits for all promises to settle before throwing the first error, so that the rollback never races with a
+// step that is still running.
 async function awaitAll(parts: readonly Promise<void>[]): Promise<void> {
   for (const part of await Promise.allSettled(parts)) if (part.status === 'rejected') throw part.reason;
 }
@@ -122,7 +136,8 @@ function planLab(name: string, options: StartOptions): Lab {
   };
 }
 
-// Colons and commas would mean something to mount(8).
+// Parses a NODE=DIRECTORY option. Colons and commas are rejected, because they are separators in mount(8)
+// options.
 function parseDirectory(option: string, text: string, nodes: number): [string, string] {
   const [, node = '', path = ''] = /^n(\d+)=([^:,\\]+)$/.exec(text) ?? [];
   const directory = resolve(path);

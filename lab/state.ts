@@ -1,5 +1,6 @@
-// What a lab is, as its files under /run say: the plan written once at start, one file for each init, one for
-// each cut. Nothing here is rewritten by two commands, so that commands need no lock.
+// The persistent state of a lab (a cluster of virtual nodes on one machine), stored in files under /run: the
+// plan, written once at start; one file per init process; and one file per network partition. No two commands
+// modify the same file, so krglab needs no locks.
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { refusal } from '../proto/errors';
@@ -13,46 +14,55 @@ import { LabRefusal, unwrap } from './refusal';
 export interface LabNode {
   readonly id: number;
   readonly name: string;
-  /** IPv4, in the lab's own network. */
+  /** The IPv4 address in the lab's private network. */
   readonly address: string;
   readonly cpus: readonly number[];
   /**
-   * Seconds its CLOCK_MONOTONIC and CLOCK_BOOTTIME are ahead of the machine's, as if it had booted that much
-   * earlier.
+   * The number of seconds by which the node's CLOCK_MONOTONIC and CLOCK_BOOTTIME are ahead of the machine's,
+   * as if the node had booted earlier.
    */
   readonly clockOffset: number;
-  /** The directory whose files its own disk has at first; undefined: it shares those of the machine. */
+  /**
+   * The lower directory of the overlay that forms the node's own disk. Undefined means that the node uses the
+   * machine's files directly.
+   */
   readonly disk?: string;
-  /** Directories of the machine that it uses beside its own disk. */
+  /** Directories of the machine that are bind-mounted into the node's own disk. */
   readonly shares: readonly string[];
 }
 
-/** What was asked for at start; it does not change while the lab runs. */
+/** The plan of a lab, fixed at start. */
 export interface Lab {
   readonly name: string;
   /** Mount point of cgroup v2. */
   readonly cgroup2: string;
-  /** Nodes run krgd; otherwise they are namespaces only. */
+  /** Whether the nodes run krgd. Otherwise the nodes are only namespaces. */
   readonly agent: boolean;
-  /** Nodes have an /etc and a /var/lib of their own and belong to no cluster until somebody makes one. */
+  /**
+   * Whether the nodes start without a cluster, each with a private /etc and /var/lib, ready for `krgadm init`
+   * and `krgadm join`.
+   */
   readonly bare: boolean;
-  /** Nodes boot the systems on their disks, and have nothing of this tree. Such a lab is bare as well. */
+  /** Whether the nodes boot systemd from their own disks, without this krg tree. Implies `bare`. */
   readonly systemd: boolean;
   readonly nodes: readonly LabNode[];
-  /** For how many nodes its cluster is made. */
+  /** The maximum number of nodes for which the cluster was created. */
   readonly size: ClusterSize;
 }
 
-/** Packets from the first node to the second are lost. */
+/** A one-way network partition: packets from node `from` to node `to` are dropped. */
 export interface Partition {
   readonly from: string;
   readonly to: string;
 }
 
-/** The holder of the lab's network. It is kept like a node, and no node can have its name. */
+/**
+ * The name of the hub, the pseudo-node whose network namespace holds the lab's bridge. The hub's state is
+ * stored like a node's, and no node can have this name.
+ */
 export const HUB = 'hub';
 
-/** Makes the lab's folder; refuses with `busy` when a lab of that name has one. */
+/** Creates the lab's state directory. Throws a `busy` refusal if a lab with that name exists. */
 export function claimLab(name: string): void {
   try {
     mkdirSync(labFolder(name), { mode: 0o700 });
@@ -62,45 +72,54 @@ export function claimLab(name: string): void {
   }
 }
 
+/** Stores the lab's plan and creates the directory for partitions. */
 export function writeLab(lab: Lab): void {
   mkdirSync(join(labFolder(lab.name), 'cuts'));
   writeJson(join(labFolder(lab.name), 'lab.json'), lab);
 }
 
-/** The plan of a running lab; undefined when there is none or its start did not get that far. */
+/**
+ * Returns the plan of a running lab, or undefined if the lab does not exist or its start did not write the
+ * plan.
+ */
 export function findLab(name: string): Lab | undefined {
   return readJson<Lab>(join(labFolder(name), 'lab.json'));
 }
 
-/** Like `findLab`, refusing with `not-found`. */
+/** Returns the plan of a running lab, or throws a `not-found` refusal. */
 export function openLab(name: string): Lab {
   const lab = findLab(name);
   if (lab === undefined) throw new LabRefusal(refusal('lab-not-running', { name }));
   return lab;
 }
 
-/** The node a user means by a name or an id; refuses with `not-found` or `bad-input`. */
+/** Returns the node with the given name or ID, or throws a `not-found` or `bad-input` refusal. */
 export function findNode(lab: Lab, text: string): LabNode {
   return unwrap(parseNode(text, lab.nodes));
 }
 
+/** Records the init process of a node or of the hub. */
 export function writeInit(lab: string, node: string, init: ProcessIdentity): void {
   writeJson(join(nodeFolder(lab, node), 'init.json'), init);
 }
 
-/** The first process of a node (or of the hub) as the machine sees it, when it runs. */
+/**
+ * Returns the init process of a node or of the hub, with the PID as seen from outside. Returns undefined if
+ * the init is not running.
+ */
 export function runningInit(lab: string, node: string): ProcessIdentity | undefined {
   const init = readJson<ProcessIdentity>(join(nodeFolder(lab, node), 'init.json'));
   return init !== undefined && isRunning(init) ? init : undefined;
 }
 
-/** Like `runningInit`; refuses when the node is down. */
+/** Returns the init process of a node, or throws a refusal if the node is down. */
 export function openInit(lab: Lab, node: LabNode): ProcessIdentity {
   const init = runningInit(lab.name, node.name);
   if (init === undefined) throw new LabRefusal(refusal('lab-node-down', { node: node.name, lab: lab.name }));
   return init;
 }
 
+/** Records a partition as an empty file named FROM-TO. */
 export function writePartition(lab: string, partition: Partition): void {
   writeFileSync(partitionFile(lab, partition), '');
 }
@@ -129,7 +148,9 @@ function list(folder: string): string[] {
   }
 }
 
-/** The socket of the agent of a lab's first node, as it is reached from outside. */
+/**
+ * Returns the path through which the agent socket of the lab's first node is reachable from outside the node.
+ */
 export function socketOf(lab: Lab): string {
   const [first] = lab.nodes;
   if (first === undefined) throw new Error(`lab ${lab.name} has no nodes`);

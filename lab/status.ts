@@ -1,10 +1,11 @@
-// krglab status, and what start prints: a table of the nodes and a line for each cut.
+// Formats the output of `krglab status` and `krglab start`: a table of the lab's virtual nodes, and a line
+// for each network partition.
 import { readText } from './files';
 import { readPartitions, runningInit, type Lab, type LabNode } from './state';
 
 const HEADINGS = ['NODE', 'ADDRESS', 'CPUS', 'PID', 'STATE', 'SEES'];
 
-/** The lab as lines for a person. PID is the node's first process as the machine sees it. */
+/** Returns the status text. The PID column shows each node's init process as seen from outside the node. */
 export function describeLab(lab: Lab): string {
   const rows = [HEADINGS, ...lab.nodes.map((node) => rowOf(lab, node))];
   const partitions = readPartitions(lab.name).map(
@@ -13,7 +14,7 @@ export function describeLab(lab: Lab): string {
   return [...alignColumns(rows), ...partitions].join('\n');
 }
 
-/** The names of the nodes a node's agent sees; undefined while it does not serve. */
+/** Returns the names of the nodes that a node's agent sees, or undefined while the agent is not ready. */
 export function peersSeenBy(lab: Lab, node: LabNode): string[] | undefined {
   const init = runningInit(lab.name, node.name);
   if (init === undefined) return undefined;

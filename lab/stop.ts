@@ -1,4 +1,5 @@
-// krglab stop: takes back everything a lab has made, however far its start came.
+// `krglab stop`: removes all processes, cgroups and files of a lab (a cluster of virtual nodes on one
+// machine), even if the lab's start did not complete.
 import { copyFileSync, existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { refusal } from '../proto/errors';
@@ -11,7 +12,10 @@ import { LabRefusal } from './refusal';
 import { findLab, runningInit } from './state';
 
 /**
- * Ends a lab; refuses with `not-found` when there is none, with `failed` when something of it does not end.
+ * Stops and removes a lab.
+ *
+ * @throws {LabRefusal} `not-found` if the lab does not exist, or `failed` if some of its processes do not
+ *   exit
  */
 export async function stopLab(name: string): Promise<void> {
   const cgroup = labCgroup(findLab(name)?.cgroup2 ?? cgroup2Mount(), name);
@@ -26,7 +30,8 @@ export async function stopLab(name: string): Promise<void> {
   rmSync(labFolder(name), { recursive: true, force: true });
 }
 
-// From the folder, not from the plan: a start that was interrupted may not have written one.
+// Returns the names of the nodes and the hub. The names come from the lab's directory, because an interrupted
+// start may not have written the plan.
 function readParts(name: string): string[] {
   try {
     const entries = readdirSync(labFolder(name), { withFileTypes: true });
@@ -38,8 +43,8 @@ function readParts(name: string): string[] {
 }
 
 /**
- * With KRGLAB_KEEP_LOGS=DIR every node's log goes there as LAB-NODE.log: what a failed test is explained
- * with.
+ * If KRGLAB_KEEP_LOGS names a directory, copies each node's log there as LAB-NODE.log, for diagnosing failed
+ * tests.
  */
 function keepLogs(name: string, parts: readonly string[]): void {
   const target = process.env['KRGLAB_KEEP_LOGS'];

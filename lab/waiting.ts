@@ -1,16 +1,23 @@
-// Waiting for things nobody reports: processes of others that end, cgroups that empty, files that appear.
+// A polling helper with which krglab waits for events that have no notification, such as the exit of an
+// unrelated process, a cgroup becoming empty, or a file appearing.
 import { setTimeout as sleep } from 'node:timers/promises';
 
-/** Short against what is waited for (a node takes 100 ms to start), long against the cost of looking. */
+/**
+ * Short compared with the awaited events (a node starts in 100 ms), and long compared with the cost of a
+ * check.
+ */
 const POLL_MS = 20;
 
 export interface Deadline {
   readonly timeoutMs: number;
-  /** Ends the wait by throwing the signal's reason. */
+  /** Aborts the wait, which then throws the signal's reason. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Looks until `look` gives something other than undefined and false; undefined when the time is up. */
+/**
+ * Polls `check` until the result is neither undefined nor false, and returns that result. Returns undefined
+ * on timeout.
+ */
 export async function waitFor<T>(
   check: () => T | undefined | false,
   deadline: Deadline,

@@ -1,15 +1,16 @@
-// Which programs move by themselves though nobody gave them CAN_MIGRATE: for all users, or for one user or group.
+// The modes that decide which processes the scheduler migrates automatically even though nobody gave them the
+// capability CAN_MIGRATE. A mode is set for all users, or for one user or group.
 
 export const AUTOMATIC_MODES = ['everything', 'sessions', 'opt-in'] as const;
 export type AutomaticMode = (typeof AUTOMATIC_MODES)[number];
 
-/** By the names that `krgadm scheduler set` knows them by; where none says anything, it is `opt-in`. */
+/** Modes by the setting name used in `krgadm scheduler set`. If no setting applies, the mode is `opt-in`. */
 export type AutomaticModes = Readonly<Record<string, AutomaticMode>>;
 
-/** What holds for everybody of whom nothing else was said. */
+/** The name of the setting for all users who have no user or group setting. */
 export const AUTOMATIC = 'automatic';
 
-/** What each comes to, for people. */
+/** A description of each mode for users. */
 export const AUTOMATIC_MODE_DESCRIPTIONS: Readonly<Record<AutomaticMode, string>> = {
   everything: 'all processes except system services migrate automatically',
   sessions: 'processes that non-root users start from a login session, cron or at migrate automatically',
@@ -25,7 +26,7 @@ export function automaticNameFor(kind: AccountKind, account: string): string {
   return `${AUTOMATIC}-${kind}-${account}`;
 }
 
-/** Whom a setting is about; undefined: it is not one for a user or group. */
+/** Returns the user or group to which a setting applies, or undefined for any other setting. */
 export function accountOf(
   name: string,
 ): { readonly kind: AccountKind; readonly account: string } | undefined {
@@ -33,7 +34,7 @@ export function accountOf(
   return account === undefined ? undefined : { kind: kind === 'user' ? 'user' : 'group', account };
 }
 
-/** Whether a setting is one of these. */
+/** Returns true if `name` is the general setting or a setting for a user or group. */
 export function isAutomaticName(name: string): boolean {
   return name === AUTOMATIC || accountOf(name) !== undefined;
 }

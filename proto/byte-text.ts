@@ -1,11 +1,12 @@
-// Names of files and cgroups are bytes, in any encoding or none. As text they are UTF-8; a byte that is none of it is
-// a surrogate by itself, U+DC80 to U+DCFF, as Python has it, which JSON keeps. Pure.
+// Converts losslessly between byte strings and JavaScript strings. Names of files and cgroups are bytes in
+// any encoding. They are decoded as UTF-8, and each invalid byte becomes a lone surrogate from U+DC80 to
+// U+DCFF, like Python's surrogateescape. JSON preserves such surrogates. Pure functions.
 
-const REPLACEMENT_CHARACTER = '\ufffd'; // what Node.js makes of such bytes
+const REPLACEMENT_CHARACTER = '\ufffd'; // Node.js decodes invalid bytes to this character
 const ESCAPED_BYTE = /[\udc80-\udcff]/u;
 const ESCAPED_BYTE_CAPTURE = /([\udc80-\udcff])/u;
 const CONTINUATION_BYTE = '[\\x80-\\xbf]';
-// RFC 3629, section 4, or one byte
+// Matches a run of valid multi-byte UTF-8 sequences (RFC 3629, section 4), or else a single invalid byte.
 const NON_ASCII_RUN = new RegExp(
   [
     `(?:[\\xc2-\\xdf]${CONTINUATION_BYTE}|\\xe0[\\xa0-\\xbf]${CONTINUATION_BYTE}|[\\xe1-\\xec\\xee\\xef]${CONTINUATION_BYTE}{2}|\\xed[\\x80-\\x9f]${CONTINUATION_BYTE}`,
@@ -15,7 +16,7 @@ const NON_ASCII_RUN = new RegExp(
   'g',
 );
 
-/** The text of bytes. */
+/** Decodes UTF-8, escaping each invalid byte as a lone surrogate. */
 export function textOf(bytes: Buffer): string {
   const text = bytes.toString('utf8');
   if (!text.includes(REPLACEMENT_CHARACTER)) return text;
@@ -28,12 +29,12 @@ export function textOf(bytes: Buffer): string {
     );
 }
 
-/** Whether every program and message can be given this text: it is all UTF-8. */
+/** Returns true if the text contains no escaped bytes, and so can be passed to any program or message. */
 export function isValidUtf8(text: string): boolean {
   return !ESCAPED_BYTE.test(text);
 }
 
-/** The bytes of such a text. */
+/** Encodes a text as UTF-8, turning escaped bytes back into the original bytes. The inverse of `textOf`. */
 export function bytesOf(text: string): Buffer {
   if (isValidUtf8(text)) return Buffer.from(text);
   const parts = text.split(ESCAPED_BYTE_CAPTURE);

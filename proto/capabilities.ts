@@ -1,10 +1,12 @@
-// Kerrighed's capability names and the four sets every process has: how they are inherited, changed and
-// shown. `capability-cgroup.ts` says how they are written down.
+// Kerrighed's capabilities: per-process permissions such as CAN_MIGRATE, which are unrelated to Linux
+// capabilities. Kerrighed is the cluster kernel whose tools krg reimplements. Defines the names, the four
+// sets that every process has, and the rules for inheriting and changing the sets. capability-cgroup.ts
+// defines how the sets are stored.
 import { ok, refuse, type Refused, type Result } from './errors';
 
 /**
- * Every capability Kerrighed 3.x knew, by the bit it had there, as administrators have these numbers in scripts; then
- * krg's own.
+ * The bit number of each capability. Kerrighed 3.x's capabilities keep their original numbers, which
+ * administrators use in scripts. krg's own capabilities follow.
  */
 export const CAPABILITY_BITS = {
   CHANGE_KERRIGHED_CAP: 0,
@@ -25,12 +27,12 @@ export const CAPABILITY_BITS = {
 
 export type CapabilityName = keyof typeof CAPABILITY_BITS;
 
-/** A set of capabilities: bit n is set when the capability with number n is in it. */
+/** A set of capabilities as a bit mask; see CAPABILITY_BITS. */
 export type CapabilityMask = number;
 
 /**
- * The four sets of a process. `inheritable*` is what its children start with; it never affects the process
- * itself.
+ * The four sets of a process. The inheritable sets determine what its children start with, and never affect
+ * the process itself.
  */
 export interface CapabilitySets {
   readonly effective: CapabilityMask;
@@ -44,7 +46,7 @@ export type SetName = keyof CapabilitySets;
 /** One `SET VALUE` pair of a krgcapset command line. */
 export interface SetChange {
   readonly setName: SetName;
-  /** `+A,B` adds, `-A` removes, `A,B` replaces, a number (010 octal, 0x8, 8) replaces. */
+  /** `+A,B` adds and `-A` removes. `A,B` or a number (octal 010, hex 0x8, decimal 8) replaces the set. */
   readonly spec: string;
 }
 
@@ -52,8 +54,9 @@ const NAMES = Object.keys(CAPABILITY_BITS) as readonly CapabilityName[];
 const ALL: CapabilityMask = 2 ** NAMES.length - 1;
 
 /**
- * What Kerrighed 3.x supported, and SURVIVE. The rest need not be permitted: names of earlier versions, kept, inherited and
- * shown so that old scripts go on, without effect, and HOLD_OUTPUT, which takes nothing from anybody.
+ * The capabilities that Kerrighed 3.x supported, plus SURVIVE. Only these are checked against the permitted
+ * set. The others are obsolete names, which have no effect but are stored, inherited and shown so that old
+ * scripts keep working, and HOLD_OUTPUT, which affects no other user.
  */
 export const SUPPORTED: CapabilityMask = maskOf([
   'CHANGE_KERRIGHED_CAP',
@@ -65,12 +68,11 @@ export const SUPPORTED: CapabilityMask = maskOf([
   'SURVIVE',
 ]);
 
-/** The set made of these capabilities. */
+/** Returns the mask that contains the named capabilities. */
 export function maskOf(names: readonly CapabilityName[]): CapabilityMask {
   return names.reduce((mask, name) => mask | (1 << CAPABILITY_BITS[name]), 0);
 }
 
-/** True when the set holds the capability. */
 export function hasCapability(mask: CapabilityMask, name: CapabilityName): boolean {
   return (mask & (1 << CAPABILITY_BITS[name])) !== 0;
 }
@@ -81,7 +83,8 @@ export function namesIn(mask: CapabilityMask): readonly CapabilityName[] {
 }
 
 /**
- * The sets of a process that nobody touched: it may change its sets and, until it does, uses nothing else.
+ * Returns the sets of a process whose capabilities were never changed. Only the right to change the sets is
+ * in effect.
  */
 export function defaultSets(): CapabilitySets {
   const effective = maskOf(['CHANGE_KERRIGHED_CAP']);
@@ -106,7 +109,7 @@ export function inheritAtFork(sets: CapabilitySets): CapabilitySets {
   };
 }
 
-/** Whether a process with these sets may have them changed at all; Kerrighed answered EPERM when not. */
+/** Returns true if the process's sets may be changed at all. Kerrighed returned EPERM otherwise. */
 export function mayChangeSets(sets: CapabilitySets): boolean {
   return hasCapability(sets.effective, 'CHANGE_KERRIGHED_CAP');
 }
@@ -117,8 +120,8 @@ export function applyChange(sets: CapabilitySets, setName: SetName, spec: string
 }
 
 /**
- * The sets after all changes of one command line. They are judged together, not one by one, because dropping
- * a capability from `permitted` is legal only when the same command drops it from the sets below.
+ * Applies all changes of one command line. The changes are validated together, because removing a capability
+ * from `permitted` is legal only if the same command also removes that capability from the subsets.
  */
 export function applyChanges(sets: CapabilitySets, changes: readonly SetChange[]): Result<CapabilitySets> {
   if (!mayChangeSets(sets)) return refuse('capabilities-locked');
@@ -131,8 +134,9 @@ export function applyChanges(sets: CapabilitySets, changes: readonly SetChange[]
   return validateSets(sets, requested) ?? ok(requested);
 }
 
-// Kerrighed's order: EINVAL for sets that do not nest, and permitted never grows. What is not permitted is
-// refused, where Kerrighed silently left it out; what has no effect anyhow may be in any set.
+// Enforces Kerrighed's rules: the permitted set never grows, and the sets must nest (EINVAL in Kerrighed). A
+// capability that is not permitted is refused, whereas Kerrighed silently dropped it. Capabilities outside
+// SUPPORTED may be in any set.
 function validateSets(before: CapabilitySets, requested: CapabilitySets): Refused | undefined {
   return (
     refuseGain(before.permitted, requested.permitted) ??
@@ -166,7 +170,7 @@ function refuseOutside(sets: CapabilitySets, inner: SetName, outer: SetName): Re
 }
 
 function parseSpec(spec: string, current: CapabilityMask): Result<CapabilityMask> {
-  // strtol takes the sign for that of the number
+  // As in strtol, a plus before a digit is the number's sign, and does not mean "add".
   if (/^\+?\d/.test(spec)) return parseNumber(spec.replace(/^\+/, ''));
   const sign = spec[0] === '+' || spec[0] === '-' ? spec[0] : '';
   const named = parseNames(spec.slice(sign.length));
@@ -175,7 +179,7 @@ function parseSpec(spec: string, current: CapabilityMask): Result<CapabilityMask
   return ok(sign === '-' ? current & ~named.value : named.value);
 }
 
-// The bases of C's strtol with base 0, which krgcapset used.
+// Accepts the same bases as strtol with base 0, which Kerrighed's krgcapset used.
 function parseNumber(text: string): Result<CapabilityMask> {
   const form = /^(?:0x(?<hex>[\da-f]{1,8})|0(?<octal>[0-7]{0,10})|(?<decimal>[1-9]\d{0,9}))$/i.exec(
     text,
@@ -205,8 +209,8 @@ function parseNames(text: string): Result<CapabilityMask> {
 }
 
 /**
- * The capability a word names: it must begin with the full name, and what follows is not looked at, as in
- * Kerrighed's tool.
+ * Returns the capability whose full name is a prefix of `token`. Trailing characters are ignored, as in
+ * Kerrighed's krgcapset.
  */
 export function capabilityNamed(token: string): CapabilityName | undefined {
   return NAMES.find((name) => token.startsWith(name));

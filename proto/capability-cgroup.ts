@@ -1,23 +1,24 @@
-// The capability sets of a process written down as the name of its cgroup. The kernel puts children into
-// their parent's cgroup at fork, so that inheritance needs no daemon and misses no process.
+// Encodes a process's capability sets (Kerrighed's permissions, see capabilities.ts) in the name of its
+// cgroup. The kernel puts each child into its parent's cgroup at fork, so inheritance needs no daemon and
+// misses no process.
 import { defaultSets, inheritAtFork, maskOf, type CapabilitySets } from './capabilities';
 import { ANYWHERE, decodeNodes, encodeNodes, type NodeSets } from './node-sets';
 
-/** What the name of a capability cgroup says. */
+/** The data encoded in the name of a capability cgroup. */
 export interface CapabilityRecord {
-  /** The process whose sets these are. Every other member of the cgroup is a descendant of it. */
+  /** The process to which the sets belong. Every other process in the cgroup descends from this process. */
   readonly ownerPid: number;
   readonly sets: CapabilitySets;
-  /** A locked process stays where it is, whatever its sets say. */
+  /** A locked process stays on its node, regardless of its capabilities. */
   readonly locked: boolean;
   /**
-   * krgrun's seccomp filter, and no other, was in force when the owner got this record; like the record it is
-   * inherited and cannot be lost.
+   * True if krgrun's seccomp filter, and no other filter, was installed when the owner got this record. Like
+   * the record, the filter is inherited and cannot be removed.
    */
   readonly filtered: boolean;
-  /** Where it may run. */
+  /** The nodes on which the process may run. */
   readonly nodes: NodeSets;
-  /** Tells two cgroups of one owner apart: the old one lives on while it has members. */
+  /** Distinguishes two cgroups of the same owner. An old cgroup exists as long as it contains processes. */
   readonly serial: number;
 }
 
@@ -27,9 +28,9 @@ const NAME = new RegExp(
 );
 
 /**
- * The directory name for a process's sets. The letters are krgcapset's options: e effective, p permitted, d
- * inheritable effective, i inheritable permitted; l is the lock, f1 krgrun's seccomp filter, a the only nodes
- * it may run on, n those it may not.
+ * Builds the cgroup's directory name. The first four letters are krgcapset's options: e for effective, p for
+ * permitted, d for inheritable effective, and i for inheritable permitted. Then l is the lock, f1 marks
+ * krgrun's seccomp filter, a lists the allowed nodes, and n lists the denied nodes.
  */
 export function encodeSets(
   ownerPid: number,
@@ -45,7 +46,7 @@ export function encodeSets(
   return `${ownSets}.${inheritable}.l${locked ? 1 : 0}${filtered ? '.f1' : ''}${encodeNodeSet('a', nodes.allow)}${encodeNodeSet('n', nodes.deny)}@${ownerPid}.${serial}`;
 }
 
-/** What a directory name says, or undefined when it is not a name `encodeSets` writes. */
+/** Parses a name built by `encodeSets`. Returns undefined for any other name. */
 export function decodeSets(name: string): CapabilityRecord | undefined {
   const groups = NAME.exec(name)?.groups;
   if (groups === undefined) return undefined;
@@ -71,9 +72,9 @@ export function decodeSets(name: string): CapabilityRecord | undefined {
 }
 
 /**
- * The sets of one member of the cgroup, or undefined when the name is no capability cgroup's. The owner has
- * them as written; anyone else was forked from it, directly or not, and has what a child inherits: inheriting
- * again changes nothing, so the depth does not matter.
+ * Returns the sets of one process in the cgroup, or undefined if the name is not that of a capability cgroup.
+ * The owner has the encoded sets. Every other process descends from the owner and has the inherited sets.
+ * Inheritance is idempotent, so the depth does not matter.
  */
 export function effectiveSetsFor(name: string, pid: number): CapabilitySets | undefined {
   const record = decodeSets(name);
@@ -82,8 +83,11 @@ export function effectiveSetsFor(name: string, pid: number): CapabilitySets | un
 }
 
 /**
- * The name with CAN_MIGRATE for its owner and what he starts, for who moves by itself and was not given it; `name`
- * is empty for who has no record yet. Who has given it up stays without.
+ * Returns the cgroup name with CAN_MIGRATE added for the owner and its descendants. Used for processes that
+ * migrate automatically without having been given the capability. CAN_MIGRATE is not added where it was
+ * removed from the permitted set.
+ *
+ * @param name the current cgroup name, or empty if the process has no capability cgroup yet
  */
 export function withMigration(name: string, ownerPid: number): string {
   const record = decodeSets(name);
@@ -94,7 +98,10 @@ export function withMigration(name: string, ownerPid: number): string {
   return withChanges(record, ownerPid, { sets: { ...sets, effective, inheritableEffective } });
 }
 
-/** The same with krgrun's filter, for a unit that has it as a whole from now on. */
+/**
+ * Returns the cgroup name with the flag for krgrun's seccomp filter set. Used when all processes of a tree
+ * will have the filter after a restore.
+ */
 export function withFilter(name: string, ownerPid: number): string {
   return withChanges(decodeSets(name), ownerPid, { filtered: true });
 }

@@ -1,5 +1,5 @@
-// How `krgcapset --show` prints the sets of a process, byte for byte as Kerrighed's tool did: scripts read
-// it.
+// Formats a process's capability sets for `krgcapset --show`. The output matches Kerrighed's original tool
+// byte for byte, because scripts parse it.
 import { namesIn, type CapabilityMask, type CapabilitySets, type SetName } from './capabilities';
 
 const SECTIONS: ReadonlyArray<readonly [title: string, which: SetName]> = [
@@ -9,16 +9,19 @@ const SECTIONS: ReadonlyArray<readonly [title: string, which: SetName]> = [
   ['Inheritable Effective', 'inheritableEffective'],
 ];
 
-/** A tab stop, and the width of the terminals the tool was written for, in columns. */
+/** The width of a tab, and (below) the terminal width that the original tool assumed, in columns. */
 const INDENT = 8;
 const WIDTH = 80;
 /**
- * The original counts two columns for every name and two more for the separator before it; the wrap depends
- * on it.
+ * The original tool counts two extra columns for every name, and two more for the preceding separator. The
+ * line wrapping depends on this.
  */
 const PADDING = 2;
 
-/** The text of `krgcapset --show`, ending in a newline. An empty set prints an empty line, as it did. */
+/**
+ * Returns the output of `krgcapset --show`, ending in a newline. An empty set produces an empty line, as in
+ * the original tool.
+ */
 export function formatShow(sets: CapabilitySets): string {
   return SECTIONS.map(([title, setName]) => {
     const mask = sets[setName];
@@ -27,8 +30,8 @@ export function formatShow(sets: CapabilitySets): string {
 }
 
 /**
- * The names in a set, indented by a tab and wrapped, ending in a newline. Usage texts and refusals use it
- * too.
+ * Formats the names in a set, indented by a tab, wrapped, and ending in a newline. Also used in usage texts
+ * and error messages.
  */
 export function formatNames(mask: CapabilityMask): string {
   const lines: string[][] = [[]];

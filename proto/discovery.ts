@@ -1,40 +1,42 @@
-// The DNS records (RFC 6763) by which a cluster that takes machines in is found on the local network, made
-// and read. One that is not well-formed is not believed: anybody may answer there.
+// Builds and parses the DNS-SD records (RFC 6763) by which a new machine finds a cluster that accepts join
+// requests on the local network. Malformed records are ignored, because any host on the network can reply.
 
-/** What is asked for. */
+/** The DNS-SD service type that a machine queries. */
 export const SERVICE = '_krg._tcp.local';
 
-/** A cluster as a machine that is in none finds it. */
+/** A cluster, as discovered by a machine that has not joined yet. */
 export interface DiscoveredCluster {
-  /** The authority's name, such as `krg n1 3f2a9c1e`. */
+  /** The name of the cluster's certificate authority, such as `krg n1 3f2a9c1e`. */
   readonly name: string;
-  /** Where machines join, HOST:PORT. */
+  /** The address for join requests, as HOST:PORT. */
   readonly at: string;
-  /** SHA-256 of the authority's certificate in base64url: the last part of every token for it. */
+  /**
+   * The SHA-256 of the authority's certificate in base64url, which is also the last part of every join token.
+   */
   readonly authority: string;
 }
 
-/** As much of a DNS record as is read here. */
+/** The fields of a received DNS record that this module reads. */
 export interface ReceivedRecord {
   readonly type: string;
   readonly name: string;
   readonly data?: unknown;
 }
 
-/** A DNS record that is told. */
+/** A DNS record to advertise. */
 export type AdvertisedRecord = { readonly name: string; readonly ttl: number } & (
   | { readonly type: 'PTR' | 'A'; readonly data: string }
   | { readonly type: 'SRV'; readonly data: { readonly target: string; readonly port: number } }
   | { readonly type: 'TXT'; readonly data: string[] }
 );
 
-const TTL_S = 120; // what RFC 6762 has for records with an address
+const TTL_S = 120; // RFC 6762's value for records that contain a host name
 const MAX_LABEL_LENGTH = 63;
 const NAME = /^[\w .-]{1,96}$/;
 const JOIN_ADDRESS = /^[A-Za-z0-9][A-Za-z0-9.-]{0,252}:\d{1,5}$/;
 const AUTHORITY = /^[\w-]{43}$/;
 
-/** The answer to who asks for the service; `address` is where the host is, if that is an IPv4 address. */
+/** Builds the reply to a query for the service. `address` is the host's IPv4 address, if there is one. */
 export function buildRecords(
   { name, at, authority }: DiscoveredCluster,
   address: string | undefined,
@@ -42,7 +44,7 @@ export function buildRecords(
   const instance = `${name.replaceAll('.', '-').slice(0, MAX_LABEL_LENGTH)}.${SERVICE}`;
   const [host = '', port = ''] = at.split(':');
   const target =
-    // no name that the machine itself may have
+    // Use a name that cannot collide with the machine's own host name.
     address === undefined ? host : `krg-${authority.slice(0, 8).replaceAll('_', '-').toLowerCase()}.local`;
   return [
     { type: 'PTR', name: SERVICE, ttl: TTL_S, data: instance },
@@ -52,7 +54,7 @@ export function buildRecords(
   ];
 }
 
-/** The clusters in an answer, whoever sent it. */
+/** Extracts the clusters from a reply. The sender is not authenticated. */
 export function parseClusters(records: readonly ReceivedRecord[]): DiscoveredCluster[] {
   return records
     .filter((record) => record.type === 'TXT' && record.name.endsWith(`.${SERVICE}`))

@@ -5,11 +5,11 @@ import { REFUSALS, type RefusalCode, type RefusalParameters } from './refusals/t
 
 export { REFUSAL_KINDS, type RefusalCode, type RefusalKind };
 
-/** Figures and names behind the sentence, for logs and tests; a person needs only the sentence. */
+/** The values and names behind a refusal's message, for logs and tests. Users see only the message. */
 export type RefusalFacts = Readonly<Record<string, string | number>>;
 
 /**
- * An expected failure: what kind, one sentence that says what was tried and why it was refused, and its
+ * An expected failure: its kind, a message that says what was attempted and why it was refused, and optional
  * facts.
  */
 export interface Refusal {
@@ -32,10 +32,10 @@ export interface Refused {
   readonly error: Refusal;
 }
 
-/** Either the value or the refusal; look at `ok` before touching either. */
+/** A value or a refusal, discriminated by `ok`. */
 export type Result<T> = Ok<T> | Refused;
 
-/** Success with a value. */
+/** Wraps a value in a successful `Result`. */
 export function ok<T>(value: T): Ok<T> {
   return { ok: true, value };
 }
@@ -108,22 +108,25 @@ export function decodeRefusal({ kind = '', code = '', message, detail = '' }: Re
   };
 }
 
-/**
- * The exit status of a tool that was refused: 2 when the user typed something wrong, 1 for every other
- * reason.
- */
+/** Returns a tool's exit status for a refusal: 2 for invalid user input, and 1 otherwise. */
 export function exitCodeOf(refusal: Refusal): 1 | 2 {
   return refusal.kind === 'bad-input' ? 2 : 1;
 }
 
-/** A refusal that is thrown: for a row of steps with one `catch` that undoes those that were taken. */
+/**
+ * A refusal as an exception, for a sequence of steps with a single `catch` that rolls back the completed
+ * steps.
+ */
 export class RefusalError extends Error {
   constructor(readonly refusal: Refusal) {
     super(refusal.message);
   }
 }
 
-/** What an exception becomes when it must be told to a peer or a user; `what` is said of an unexpected one. */
+/**
+ * Converts an exception into a refusal that can be sent to a peer or user. `what` prefixes the message,
+ * unless the exception already is a `RefusalError`.
+ */
 export function failure(what: string, error: unknown): Refusal {
   if (error instanceof RefusalError) return error.refusal;
   const text = error instanceof Error ? error.message : String(error);

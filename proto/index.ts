@@ -1,4 +1,5 @@
-// The messages and services in TypeScript, and `packageDefinition`, from which both ends load them into
+// The entry point of the code shared by the agent and the tools. Exports the TypeScript types of all protobuf
+// messages and services, and `packageDefinition`, from which clients and servers load the services into
 // grpc-js.
 import type { MethodDefinition, ServiceDefinition } from '@grpc/grpc-js';
 import {
@@ -16,14 +17,15 @@ import { bytesOf, isValidUtf8, textOf } from './byte-text';
 import definitions from './generated/krg.json';
 
 /**
- * They must say the same as those scripts/generate-proto.cjs writes the types with: numbers for 64-bit
- * fields (our figures stay far below 2^53), every field present, null for an absent message.
+ * Decoding options, which must match those that scripts/generate-proto.cjs generates the types with: plain
+ * numbers for 64-bit fields (krg's values stay far below 2^53), every field present, and null for an absent
+ * message.
  */
 const FORMAT = { longs: Number, enums: String, defaults: true, oneofs: true };
 
 /**
- * Every service of krg, for `grpc.loadPackageDefinition`. @grpc/proto-loader would make descriptors of all
- * messages besides: nobody asks for them, and every command would wait 60 ms for them.
+ * All of krg's services, for `grpc.loadPackageDefinition`. Built by hand because @grpc/proto-loader would
+ * also create descriptors for all messages, which are never used and would add 60 ms to every command.
  */
 export const packageDefinition: Readonly<Record<string, ServiceDefinition>> = Object.fromEntries(
   (Root.fromJSON(definitions as unknown as INamespace).get('krg') as Namespace).nestedArray
@@ -64,7 +66,8 @@ function codecOf(type: Type | null): {
   };
 }
 
-// Names of files in messages are in any encoding.
+// File names in messages can be in any encoding, so strings are written and read with the escapes of
+// byte-text.ts.
 class NameWriter extends BufferWriter {
   override string(value: string): Writer {
     return isValidUtf8(value) ? super.string(value) : this.bytes(bytesOf(value));
@@ -218,7 +221,8 @@ export type * from './generated/krg/RefusedCall';
 export type * from './generated/krg/Viewer';
 export type * from './generated/krg/WatchRequest';
 
-// These two share a name with the values of errors.ts and capabilities.ts they carry over the wire.
+// These two messages are renamed, because errors.ts and capabilities.ts export in-memory types with the same
+// names.
 export type { Refusal as RefusalMessage, Refusal__Output } from './generated/krg/Refusal';
 export type {
   CapabilitySets as CapabilitySetsMessage,

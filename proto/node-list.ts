@@ -1,8 +1,11 @@
-// The grammar in which users name nodes: one id or name, or Kerrighed's list `1,3-5,n7`.
+// Parses the node names that users type: a single ID or name, or a list in Kerrighed's syntax, such as
+// `1,3-5,n7`.
 import { ok, refuse, type Refused, type Result } from './errors';
 import { MAX_NODE, MIN_NODE, isNodeId } from './pid';
 
-/** What the parser must know of a node. Callers may pass richer objects and get them back. */
+/**
+ * The node properties that the parser needs. Callers may pass richer objects, which are returned as they are.
+ */
 export interface NamedNode {
   readonly id: number;
   readonly name: string;
@@ -10,12 +13,12 @@ export interface NamedNode {
 
 const ID = /^\d+$/;
 const RANGE = /^(\d+)-(\d+)$/;
-/** A longer text is not a list typed by anyone; refusing it bounds the work. */
+/** Bounds the parsing work. No list typed by a user is this long. */
 const MAX_LIST_LENGTH = 4096;
 
 /**
- * The one node a user means by an id or a name. A number is always an id, so that a node cannot be given a
- * name that hides another one's id.
+ * Finds one node by ID or name. A number is always an ID, so that a node's name cannot hide another node's
+ * ID.
  */
 export function parseNode<T extends NamedNode>(text: string, nodes: readonly T[]): Result<T> {
   const item = text.trim();
@@ -24,8 +27,9 @@ export function parseNode<T extends NamedNode>(text: string, nodes: readonly T[]
 }
 
 /**
- * The nodes a list names, in the order of the list, each once. Items are separated by commas; an item is an
- * id, a range of ids `3-5`, or a name. A name wins over a range, because a node may be called `10-2`.
+ * Returns the nodes in a list, in order and without duplicates. Items are separated by commas. An item is an
+ * ID, a range of IDs such as `3-5`, or a name. A name takes precedence over a range, because a node may be
+ * called `10-2`.
  */
 export function parseNodeList<T extends NamedNode>(text: string, nodes: readonly T[]): Result<readonly T[]> {
   if (text.length > MAX_LIST_LENGTH) {
@@ -96,7 +100,7 @@ function describeKnownNodes(nodes: readonly NamedNode[]): string {
   return `${shown.join(', ')}${rest > 0 ? ` and ${rest} more` : ''}`;
 }
 
-// Long or unprintable input is not echoed whole into a terminal.
+// Truncates and escapes user input before it is echoed to a terminal.
 function quote(text: string): string {
   const short = text.length > 40 ? `${text.slice(0, 40)}...` : text;
   return JSON.stringify(short);

@@ -1,17 +1,17 @@
-// The nodes on which a process may run, as people say it: only some (allow), or all but some (deny). How such
-// sets are written down, joined and told; capability-cgroup.ts keeps them.
+// Node sets restrict the nodes on which a process may run: only the listed nodes (allow), or all except the
+// listed nodes (deny). This module encodes, combines and formats the sets. capability-cgroup.ts stores them.
 import { ok, refuse, type Result } from './errors';
 import { isNodeId } from './pid';
 
-/** Node ids; both may be given, and a node must pass both. */
+/** Lists of node IDs. If both lists are given, a node must satisfy both. */
 export interface NodeSets {
-  /** The only nodes it may run on; undefined: all. Never empty. */
+  /** The only nodes on which the process may run; undefined means all. Never empty. */
   readonly allow?: readonly number[] | undefined;
-  /** Nodes it may not run on; undefined: none. Never empty. */
+  /** The nodes on which the process may not run; undefined means none. Never empty. */
   readonly deny?: readonly number[] | undefined;
 }
 
-/** Runs anywhere. */
+/** No restriction. */
 export const ANYWHERE: NodeSets = {};
 
 /** Whether a process with these sets may run on a node. */
@@ -20,10 +20,11 @@ export function mayRunOn({ allow, deny }: NodeSets, node: number): boolean {
 }
 
 /**
- * What holds for processes that move as one: each of them must be allowed. The joint `allow` may be empty.
+ * Combines the sets of processes that migrate together: a node must be allowed for every process. The
+ * resulting `allow` may be empty.
  */
 export function intersectNodeSets(sets: readonly NodeSets[]): NodeSets {
-  // looked at for every process, four times a second
+  // Fast path, because the scheduler calls this for every process four times a second.
   if (sets.every(({ allow, deny }) => allow === undefined && deny === undefined)) return ANYWHERE;
   const allow = sets.reduce<readonly number[] | undefined>(
     (joint, set) =>
@@ -34,20 +35,23 @@ export function intersectNodeSets(sets: readonly NodeSets[]): NodeSets {
   return { ...(allow === undefined ? {} : { allow }), ...(deny.length === 0 ? {} : { deny }) };
 }
 
-/** A set as a number in base 16 with the bit of each node's id set: more bits than a double holds. */
+/**
+ * Encodes node IDs as a hexadecimal bit mask. Uses BigInt, because the mask can have more bits than a double
+ * holds.
+ */
 export function encodeNodes(nodes: readonly number[]): string {
   return nodes.reduce((mask, node) => mask | (1n << BigInt(node)), 0n).toString(16);
 }
 
-/** The ids in what `encodeNodes` wrote, smallest first. */
+/** Decodes the result of `encodeNodes` into node IDs, in ascending order. */
 export function decodeNodes(text: string): readonly number[] {
   const bits = [...BigInt(`0x${text}`).toString(2)].reverse();
   return bits.flatMap((bit, node) => (bit === '1' && isNodeId(node) ? [node] : []));
 }
 
 /**
- * Both sets in words that fit behind "its user": "allows only n2, n3 and denies n1"; undefined: there are
- * none.
+ * Formats the sets as a verb phrase whose subject is the user, such as "allows only n2, n3 and denies n1".
+ * Returns undefined if there is no restriction.
  */
 export function formatNodeSets(
   { allow, deny }: NodeSets,
@@ -63,8 +67,10 @@ export function formatNodeSets(
 }
 
 /**
- * The sets after one is changed: `spec` is a list of ids such as `1,3`, or `all` (of allow) or `none` (of
- * deny) for no such set. `known` are the nodes of the cluster; what would leave none of them is refused.
+ * Replaces the allow or deny set. Refuses unknown nodes, and a change that would leave none of `clusterNodes`
+ * allowed.
+ *
+ * @param spec a list of IDs such as `1,3`; or `all` (for allow) or `none` (for deny) to remove the set
  */
 export function withNodes(
   sets: NodeSets,

@@ -1,115 +1,129 @@
-// The arithmetic of cluster-wide PIDs: which node a PID was born on, and which PIDs a node may give out.
+// The arithmetic of cluster-wide PIDs: which node a PID belongs to (its home node, where the process
+// started), and which PIDs each node may assign. See docs/design/pids-and-proc.md.
 import { ok, refuse, type Result } from './errors';
 
 /**
- * Linux allows 22 bits of PID. The upper ones name the node and the others the process on it, so that a PID
- * is unique in the cluster, tells its home without asking anyone, and can be restored on any other node
- * without a conflict.
+ * Linux PIDs have at most 22 bits. The upper bits hold the node ID, and the lower bits number the process. A
+ * PID is therefore unique in the cluster, identifies its home node without a lookup, and can be restored on
+ * any other node without a conflict.
  */
 const PID_BITS = 22;
 const PIDS = 2 ** PID_BITS;
 
-/** How many nodes a cluster can be made for: 6, 7 or 8 bits. With more too few PIDs would be left for each. */
+/** The possible maximum node counts, for 6, 7 or 8 node bits. More bits would leave too few PIDs per node. */
 export const CLUSTER_SIZES = [63, 127, 255] as const;
 export type ClusterSize = (typeof CLUSTER_SIZES)[number];
 
-/** Ids run from 1: node 0's range is where every kernel has its own early processes, from before krg. */
+/**
+ * Node IDs start at 1, because node 0's PID range holds the processes that each kernel started before krg.
+ */
 export const MIN_NODE = 1;
-/** The largest id in any cluster; that of this one is `mostNodes()`. */
+/** The largest node ID in any cluster. `maxNodes()` returns the limit of this cluster. */
 export const MAX_NODE = 255;
 
-/** Every number that stands for a process in what people are shown, aliases included, is below this. */
+/** The exclusive upper bound of all PIDs shown to users, including aliases. */
 export const DISPLAY_PID_LIMIT = PIDS * (MAX_NODE + 1);
 
-// The cluster that this program is a part of. It is in one from start to end, and so is every PID it meets.
+// The number of PID bits below the node ID. This is global state, because a program and all PIDs that it
+// handles belong to one cluster for the program's whole lifetime.
 let localBits = PID_BITS - 6;
 
-/** The size that a user means by `text`. */
+/** Parses the value of the option --max-nodes. */
 export function readClusterSize(text: string): Result<ClusterSize> {
   const size = CLUSTER_SIZES.find((candidate) => String(candidate) === text);
   return size === undefined ? refuse('invalid-cluster-size', { value: text }) : ok(size);
 }
 
-/** Says, before anything else here is asked, how many nodes the cluster was made for; else they are 63. */
+/**
+ * Sets the cluster's maximum node count, which defaults to 63. Must be called before the other functions of
+ * this module.
+ */
 export function setClusterSize(size: ClusterSize): void {
   localBits = PID_BITS - Math.log2(size + 1);
 }
 
-/** How many nodes the cluster was made for, which is the largest id in it. */
+/** Returns the cluster's maximum node count, which is also the largest node ID. */
 export function maxNodes(): number {
   return 2 ** (PID_BITS - localBits) - 1;
 }
 
 /**
- * The first numbers of a range are left alone. Kernel threads and daemons restarted while the cursor is being
- * put into the range take a few; and a gap at the bottom makes an off-by-one reach no other node's range.
+ * The first PIDs of each range are not used. Kernel threads and restarted daemons take a few while the
+ * kernel's PID cursor is being moved into the range. The gap also keeps an off-by-one error from reaching
+ * another node's range.
  */
 const SKIPPED_LOCALS = 64;
 
-/** First and last PID of a range, both usable. */
+/** A range of PIDs. Both bounds are inclusive. */
 export interface PidRange {
   readonly low: number;
   readonly high: number;
 }
 
-/** A process named by the node it runs on and the PID it has there. */
+/** A process identified by its node and its kernel PID on that node. */
 export interface NodePid {
   readonly node: number;
   readonly pid: number;
 }
 
-/** What `/proc/sys/kernel/pid_max` must be for every range to exist: one more than the largest PID. */
+/**
+ * Returns the value that `/proc/sys/kernel/pid_max` needs for all ranges to be usable: the largest PID plus
+ * one.
+ */
 export function pidMax(): number {
   return PIDS;
 }
 
-/** True for an id that a node of some cluster can have. */
+/** Returns true if `id` is a valid node ID for the largest cluster size. */
 export function isNodeId(id: number): boolean {
   return Number.isInteger(id) && id >= MIN_NODE && id <= MAX_NODE;
 }
 
 /**
- * True for a PID that was given out from some node's range, false for one from before krg and for nonsense.
+ * Returns true if the PID lies in some node's range. Returns false for PIDs that predate krg, and for invalid
+ * numbers.
  */
 export function isClusterPid(pid: number): boolean {
   return Number.isInteger(pid) && pid >= 2 ** localBits && pid < PIDS;
 }
 
-/** The id of the node a PID was born on, or undefined when the PID is from before krg. */
+/** Returns the ID of the node that assigned the PID, or undefined if the PID predates krg. */
 export function homeNode(pid: number): number | undefined {
   return isClusterPid(pid) ? pid >>> localBits : undefined;
 }
 
-/** The part of a PID that its home chose, 0..65535 or less. */
+/** Returns the PID without its node bits, which is at most 65535. */
 export function localPart(pid: number): number {
   return pid & (2 ** localBits - 1);
 }
 
-/** The PIDs a node gives to processes born on it outside the guest namespace: the lower half of its range. */
+/** Returns the PIDs that a node assigns to its ordinary processes: the lower half of the node's range. */
 export function localRange(node: number): PidRange {
   const base = baseOf(node);
   return { low: base + SKIPPED_LOCALS, high: base + 2 ** (localBits - 1) - 1 };
 }
 
 /**
- * The PIDs a node gives to children born in its guest namespace: the upper half of its range. Two halves,
- * because two kernel cursors (one per PID namespace) that shared a range would sooner or later give out the
- * same number.
+ * Returns the PIDs that a node assigns to children of migrated processes, in its guest PID namespace: the
+ * upper half of the node's range. The range is split because each PID namespace has its own cursor, and two
+ * cursors in one range would eventually assign the same PID.
  */
 export function guestRange(node: number): PidRange {
   const base = baseOf(node);
   return { low: base + 2 ** (localBits - 1), high: base + 2 ** localBits - 1 };
 }
 
-/** True for a PID that this node gave to a child born in its guest namespace. */
+/** Returns true if `node` assigned the PID in its guest PID namespace. */
 export function isGuestRangePid(pid: number, node: number): boolean {
   const { low, high } = guestRange(node);
   return pid >= low && pid <= high;
 }
 
 /**
- * The name under which a process from outside the ranges is shown in the cluster. It lies above every real
- * PID, so that the two can never be confused; such a process cannot be migrated.
+ * Returns the alias under which the cluster shows a process whose PID is outside the node's ranges. Aliases
+ * lie above all real PIDs, so the two cannot be confused. A process with an alias cannot migrate.
+ *
+ * @throws {RangeError} if the node ID or the PID is out of range
  */
 export function alias(node: number, pid: number): number {
   assertNode(node);
@@ -120,25 +134,23 @@ export function alias(node: number, pid: number): number {
 }
 
 /**
- * The PID in the cluster of a process outside the guest namespace. A machine that has run for a while before
- * krg came has processes with PIDs of other nodes' ranges: only their alias is unique.
+ * Returns the cluster-wide PID of a process outside the guest PID namespace. A machine that ran for a while
+ * before krg started can have processes with PIDs in other nodes' ranges. Those processes get an alias,
+ * because only the alias is unique.
  */
 export function localPid(node: number, outerPid: number): number {
   const { low, high } = localRange(node);
   return isClusterPid(outerPid) && (outerPid < low || outerPid > high) ? alias(node, outerPid) : outerPid;
 }
 
-/** The node and the PID behind an alias, or undefined when the number is a plain PID or no alias at all. */
+/** Returns the node and kernel PID behind an alias, or undefined if the number is not an alias. */
 export function parseAlias(displayPid: number): NodePid | undefined {
   if (!Number.isInteger(displayPid) || displayPid < PIDS) return undefined;
   const node = Math.floor(displayPid / PIDS);
   return isNodeId(node) ? { node, pid: displayPid % PIDS } : undefined;
 }
 
-/**
- * The home of whatever people are shown under this number, PID or alias; undefined for a plain PID from
- * before krg.
- */
+/** Returns the home node of a PID or alias, or undefined for a plain PID that predates krg. */
 export function homeOf(displayPid: number): number | undefined {
   return parseAlias(displayPid)?.node ?? homeNode(displayPid);
 }
@@ -148,7 +160,8 @@ function baseOf(node: number): number {
   return node << localBits;
 }
 
-// An id outside the range would silently name another node's PIDs: a broken invariant, not a user's mistake.
+// An out-of-range ID would silently select another node's PIDs. That is a bug rather than a user error, so
+// this throws.
 function assertNode(node: number): void {
   if (!isNodeId(node) || node > maxNodes())
     throw new RangeError(`node id ${node} is not in ${MIN_NODE}..${maxNodes()}`);

@@ -1,18 +1,20 @@
-// Where the agent of a user (krgd --user) and his tools find each other. Pure: the environment is an
-// argument.
+// The directories in which a rootless agent (`krgd --user`) and its user's tools find each other. Pure
+// functions: the environment is passed as an argument.
 
-/** What of the environment decides it. */
+/** The environment variables that determine the directories. */
 export interface UserEnvironment {
   readonly HOME?: string | undefined;
   readonly XDG_RUNTIME_DIR?: string | undefined;
 }
 
-/** The directory of what must survive a boot: configuration, keys, who belongs to the cluster. */
+/**
+ * Returns the directory for persistent state: the configuration, the keys and the list of cluster members.
+ */
 export function userDirectory({ HOME = '' }: UserEnvironment): string {
   return `${HOME}/.krg`;
 }
 
-/** The directory of the agent's socket. */
+/** Returns the directory that contains the agent's socket. */
 export function userRunDirectory(environment: UserEnvironment): string {
   const { XDG_RUNTIME_DIR: runtime = '' } = environment;
   return runtime === '' ? `${userDirectory(environment)}/run` : `${runtime}/krg`;

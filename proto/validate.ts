@@ -1,25 +1,26 @@
-// Values that no message may have, whoever sent it: impossible figures, PIDs and nodes, texts and lists
-// without measure. Read from the definitions, so that a message added later is checked as well.
+// Generic validation of incoming protobuf messages, applied whoever the sender is. Rejects non-finite
+// numbers, impossible PIDs and node IDs, and oversized strings and lists. The checks are derived from the
+// message definitions, so messages added later are covered automatically.
 import definitions from './generated/krg.json';
 import { MAX_NODE, DISPLAY_PID_LIMIT } from './pid';
 
 interface Field {
   readonly type: string;
   readonly rule?: string;
-  /** Of a map. */
+  /** Set only for map fields. */
   readonly keyType?: string;
 }
 
 type Message = Readonly<Record<string, unknown>>;
-/** Why a value is nonsense; undefined: it may be read. */
+/** Returns the reason why a value is invalid, or undefined if the value is valid. */
 type Validator = (value: unknown) => string | undefined;
 
-// the kernel's limit for one argument of a program; nothing else that is said is as long
+// The kernel's limit for one program argument. No other string in a message is as long.
 const MAX_TEXT_LENGTH = 131_072;
-const MAX_ENTRIES = 65_536; // as many as a node has PIDs
+const MAX_ENTRIES = 65_536; // the number of PIDs per node
 const PID_FIELDS = /^(pid|ppid|tid|pids|tids|group|session|detached|removedPids)$/;
 const NODE_FIELDS = /^(node|source|target|from|by)$/;
-/** Where infinity means "any". */
+/** The fields in which infinity is valid and means "no limit". */
 const INFINITY_ALLOWED = new Set(['limitRunnable']);
 
 const types = definitions.nested.krg.nested as unknown as Readonly<
@@ -33,7 +34,7 @@ const types = definitions.nested.krg.nested as unknown as Readonly<
 >;
 const validatorCache = new Map<string, readonly (readonly [string, Validator])[]>();
 
-/** What a service is asked by each of its methods: the names of the messages. */
+/** Returns the name of the request message type for each method of a service. */
 export function requestTypes(service: string): Readonly<Record<string, string>> {
   return Object.fromEntries(
     Object.entries(types[service]?.methods ?? {}).map(([method, { requestType }]) => [method, requestType]),
@@ -41,8 +42,9 @@ export function requestTypes(service: string): Readonly<Record<string, string>> 
 }
 
 /**
- * Why a message is not to be read, in words that name the field; undefined: it may be. About a microsecond
- * for a short one.
+ * Validates a decoded message of the given type. Takes about a microsecond for a short message.
+ *
+ * @returns a description of the problem that names the field, or undefined if the message is valid
  */
 export function validateMessage(type: string, message: unknown): string | undefined {
   for (const [name, validate] of validatorsFor(type)) {
@@ -65,7 +67,8 @@ function validatorsFor(type: string): readonly (readonly [string, Validator])[] 
   return validators;
 }
 
-// Bytes are as long as the message may be, and inodes have all 64 bits.
+// Byte fields are limited only by the message size. 64-bit fields are not checked, because inode numbers use
+// all 64 bits.
 function fieldValidator(name: string, { type }: Field): Validator | undefined {
   if (type === 'string') return validateText;
   if (type === 'double') return numberValidator(name);
@@ -94,7 +97,8 @@ function validateNested(type: string, value: unknown): string | undefined {
 function validateText(value: unknown): string | undefined {
   const text = String(value);
   if (text.length > MAX_TEXT_LENGTH) return 'is too long';
-  if (/[\ud800-\udc7f\udd00-\udfff]/u.test(text)) return 'is not valid Unicode'; // and could stand in no answer: byte-text.ts
+  // A lone surrogate that is not an escaped byte could not be encoded in a reply (see byte-text.ts).
+  if (/[\ud800-\udc7f\udd00-\udfff]/u.test(text)) return 'is not valid Unicode';
   return text.includes('\0') ? 'contains a NUL character' : undefined;
 }
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env node
-// Makes of dist/agent/krgd.js and all that it needs one file, and V8's code of it (agent/bundle.ts).
+// Build step that shortens the startup of the agent (krgd). Bundles dist/agent/krgd.js and its dependencies
+// into one file, and writes a V8 code cache for that file. agent/bundle.ts loads both.
 'use strict';
 
 const { execFileSync } = require('node:child_process');
@@ -12,7 +13,8 @@ const agent = path.join(root, 'dist/agent');
 const { CODE_CACHE_FILE } = require('../dist/agent/bundle');
 const { NODE_FLAGS } = require('../dist/agent/platform/config/node-flags');
 
-// Files that look for others beside them find them from where the one file lies.
+// Bundling changes __dirname to the folder of the bundle. This esbuild plugin rewrites __dirname in each
+// module to the module's original folder, so that the module still finds its neighboring files.
 const ownFolders = {
   name: 'own-folders',
   setup: (build) =>
@@ -31,18 +33,19 @@ const compile = `const { CODE_CACHE_FILE, loadBundle } = require(${JSON.stringif
   require('node:fs').writeFileSync(CODE_CACHE_FILE, loadBundle().script.createCachedData())`;
 
 const main = async () => {
-  rmSync(CODE_CACHE_FILE, { force: true }); // V8 takes that of any text of the same length
+  rmSync(CODE_CACHE_FILE, { force: true }); // V8 accepts a stale code cache for any source text of the same length.
   await esbuild.build({
     absWorkingDir: root,
     entryPoints: ['dist/agent/krgd.js'],
     outfile: 'dist/agent/krgd-bundle.js',
     bundle: true,
     platform: 'node',
-    external: ['@peculiar/x509', 'multicast-dns', 'reflect-metadata'], // hardly any agent ever needs them
+    // Most agents never load these packages.
+    external: ['@peculiar/x509', 'multicast-dns', 'reflect-metadata'],
     plugins: [ownFolders],
     minifyWhitespace: true,
-    lineLimit: 120, // the lines that a stack trace names can be read
-    legalComments: 'none', // the packages are in node_modules/, with their licences
+    lineLimit: 120, // keeps the lines that a stack trace refers to readable
+    legalComments: 'none', // the packages ship in node_modules/, with their licenses
     banner: { js: '(function (exports, require, __dirname) {' },
     footer: { js: '})' },
     logLevel: 'warning',

@@ -1,19 +1,20 @@
 #!/usr/bin/env node
-// Writes proto/generated/ from proto/*.proto: TypeScript types, and krg.json with every definition, which
-// programs load. The build runs this script, and Git ignores the output.
+// Generates proto/generated/ from the .proto files in proto/: the TypeScript types, and krg.json, which holds
+// all definitions and is loaded at run time. The build runs this script, and Git ignores the output.
 'use strict';
 
 const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
 const os = require('node:os');
 const path = require('node:path');
-// protobufjs is what proto-loader-gen-types parses with: the copy it uses, so that both always agree.
+// Load the same copy of protobufjs that proto-loader-gen-types uses, so that krg.json and the types agree.
 const protobuf = require(require.resolve('protobufjs', { paths: [require.resolve('@grpc/proto-loader')] }));
 
 const root = path.dirname(__dirname);
 const generatedFolder = path.join(root, 'proto', 'generated');
 
-// The types must describe what proto/index.ts reads messages as: the options are the same as there.
+// These options must match the loader options in proto/index.ts, so that the types describe the decoded
+// messages.
 const typeOptions = [
   '--longs=Number',
   '--enums=String',
@@ -35,8 +36,7 @@ const writeTypes = (names, folder) => {
     cwd: root,
     stdio: ['ignore', 'pipe', 'inherit'],
   });
-  // The generator writes helper types that a file without services does not use, which noUnusedLocals
-  // reports.
+  // For a file without services, the generator writes unused helper types, which noUnusedLocals would report.
   for (const name of names.map((proto) => path.join(folder, proto.replace(/\.proto$/, '.ts')))) {
     fs.writeFileSync(name, `// @ts-nocheck\n${fs.readFileSync(name, 'utf8')}`);
   }
@@ -58,13 +58,13 @@ const filesUnder = (folder) =>
 const same = (left, right) =>
   fs.existsSync(left) && fs.existsSync(right) && fs.readFileSync(left).equals(fs.readFileSync(right));
 
-/** The files that are not the same in both folders, or stand in one of them only. */
+/** Lists the files that differ between `fresh` and proto/generated/, or exist in only one of the two. */
 const differences = (fresh) =>
   [...new Set([...filesUnder(fresh), ...filesUnder(generatedFolder)])]
     .sort()
     .filter((name) => !same(path.join(fresh, name), path.join(generatedFolder, name)));
 
-// File by file, so that a compiler running meanwhile never finds the folder empty.
+// Updates proto/generated/ file by file, so that a concurrent compiler never finds the folder empty.
 const replace = (fresh, names) => {
   const stale = differences(fresh);
   for (const name of stale) {

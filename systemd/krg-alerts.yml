@@ -1,4 +1,5 @@
-# Sample alerts for Prometheus on krg's metrics (docs/operations.md): adjust what counts as long and as often.
+# Sample Prometheus alerting rules for krg's metrics (see docs/admin/operations.md). Adjust the durations and
+# thresholds to your cluster.
 groups:
   - name: krg
     rules:

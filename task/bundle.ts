@@ -1,31 +1,33 @@
-// A user's program as one file that runs anywhere: its own modules and what it has from npm, by esbuild. What
-// would not run elsewhere is refused before anything starts.
+// Bundles a task's source files and npm dependencies into one file with esbuild, so that any node can run the
+// task. A task is a JavaScript program that migrates by serializing its state. `krgrun --task` calls this
+// module. Code that could not run on another machine is refused before the task starts.
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { build as bundle, stop, type BuildFailure, type Metafile, type Plugin } from 'esbuild';
 
-/** A program for a runner. */
+/** A bundled task, ready for a runner (runner.ts). */
 export interface Bundle {
   readonly code: Buffer;
   /** SHA-256 of the code, in hex. */
   readonly hash: string;
-  /** The file's name, for people. */
+  /** The base name of the entry file, for display. */
   readonly name: string;
-  /** What it takes from the Node.js that runs it. */
+  /** The imports that are not bundled, and that the executing Node.js must provide. */
   readonly external: readonly string[];
 }
 
-/** Why a program cannot become a task; the message is for its author. */
+/** A program cannot be bundled as a task. The message is meant for the program's author. */
 export class BundleError extends Error {
   override readonly name = 'BundleError';
 }
 
-const NODE_TARGET = 'node20'; // the oldest that a node of the cluster may have
+const NODE_TARGET = 'node20'; // the oldest version that a cluster node may have
 
 /**
- * Bundles a .js, .mjs, .cjs or .ts file. The same sources give the same hash, wherever they lie. Throws a
- * BundleError.
+ * Bundles a .js, .mjs, .cjs or .ts file. Identical sources produce the same hash in any directory.
+ *
+ * @throws {BundleError} if the file is missing, fails to compile, or needs a native addon
  */
 export async function bundleTask(path: string): Promise<Bundle> {
   const entry = resolve(path);
@@ -64,7 +66,7 @@ export async function bundleTask(path: string): Promise<Bundle> {
   };
 }
 
-/** Ends the process that esbuild keeps for further bundles; another one is begun when it is needed. */
+/** Stops esbuild's background process. The next bundle starts a new process. */
 export async function stopBundler(): Promise<void> {
   await stop();
 }
@@ -72,7 +74,8 @@ export async function stopBundler(): Promise<void> {
 const taskApiPlugin: Plugin = {
   name: 'krg/task',
   setup: (build) => {
-    const path = require.resolve('./define'); // where it lies is not to be seen in the hash
+    // loaded under a fixed name, so that the path does not affect the hash
+    const path = require.resolve('./define');
     build.onResolve({ filter: /^krg\/task$/ }, () => ({ path: 'krg/task', namespace: 'krg' }));
     build.onLoad({ filter: /.*/, namespace: 'krg' }, () => ({
       contents: readFileSync(path),
@@ -92,12 +95,13 @@ const rejectAddonsPlugin: Plugin = {
 const addonErrorMessage = (name: string): string =>
   `${name} is a native addon, which cannot migrate with a task: use JavaScript or WebAssembly instead`;
 
-/** The package a file belongs to, by the last node_modules of its path. */
+/** Returns the name of the npm package that contains a file, from the last node_modules in the path. */
 function packageOf(path: string): string | undefined {
   return /^.*node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(path)?.[1];
 }
 
-// Most addons are found by a loader that looks for them when the program runs.
+// Most packages locate their native addon at run time, so esbuild never sees a .node import. Detect those
+// packages by their marker files.
 function assertNoNativeAddons({ inputs }: Metafile, folder: string): void {
   const packages = new Set(
     Object.keys(inputs).flatMap((path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? []),

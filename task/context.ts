@@ -1,4 +1,5 @@
-// What run() is given: the task's side of checkpoints, endings and progress.
+// Implements the `ctx` argument of a task's run() function: checkpoints, cancellation, progress and logging.
+// Runs in the task's worker thread. define.ts documents the API.
 import { constants } from 'node:os';
 import { format } from 'node:util';
 import type { MessagePort } from 'node:worker_threads';
@@ -9,11 +10,12 @@ import type { SharedControl } from './shared-control';
 import type { StateFormat } from './state';
 import type { FromWorker, ToWorker } from './worker-messages';
 
-/** The reason of ctx.signal, by the name that fetch and timers give theirs. */
+/** The abort reason of ctx.signal. The name matches the errors of fetch and the timers. */
 class TaskAbortError extends Error {
   override readonly name = 'AbortError';
 }
 
+/** A TaskContext that talks to the main thread through a message port and shared memory. */
 export class WorkerTaskContext implements TaskContext {
   readonly due: () => boolean;
   readonly signal: AbortSignal;
@@ -47,10 +49,10 @@ export class WorkerTaskContext implements TaskContext {
       if (message === 'abort') this.propagateAbort();
       if (message === 'go on') this.resume();
     });
-    port.unref(); // a task that waits for nothing more shall end, and say so
+    port.unref(); // let the thread exit if the task has nothing left to wait for
   }
 
-  // An error begins at the line of the user's that called checkpoint().
+  // Trims the stack trace of an error so that the trace starts at the user's call to checkpoint().
   private serializeState(state: unknown): Buffer {
     try {
       return this.stateFormat.write(state, HEADER_BYTES);
@@ -76,7 +78,8 @@ export class WorkerTaskContext implements TaskContext {
     this.port.postMessage(message, transferList);
   }
 
-  // A task that computes hears no message, so checkpoint() looks as well.
+  // A busy task never returns to the event loop to receive the abort message, so checkpoint() also polls the
+  // shared memory.
   private propagateAbort(): void {
     const { signal } = this.shared;
     if (signal === 0 || this.signal.aborted) return;

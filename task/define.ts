@@ -1,19 +1,22 @@
-// What a user's task imports as krg/task: the shape of a task and of what its run() is given. Nothing here
-// does anything: it is bundled into every task, so it imports nothing.
+// The public API that a task imports as `krg/task`. A task is a JavaScript program that keeps its state in
+// one serializable value, and krg migrates the task by sending that value to another machine. This file is
+// bundled into every task, so the file has no imports and no behavior. See docs/guide/tasks.md.
 
 /**
- * Turns instances of a class into plain state and back. Without one an instance in the state is refused, for
- * its class would be lost.
+ * Converts instances of a class to plain data and back. A state that contains an instance without a codec is
+ * refused, because serialization would lose the class.
  */
 export interface Codec<Instance, State> {
   readonly type: abstract new (...args: never[]) => Instance;
-  /** How the class is called in a checkpoint; its name, if not given. Two classes of one name need it. */
+  /**
+   * The class's name in a checkpoint; defaults to `type.name`. Required if two classes have the same name.
+   */
   readonly name?: string;
   readonly toState: (instance: Instance) => State;
   readonly fromState: (state: State) => Instance;
 }
 
-/** A codec of whatever class. A class with static toState() and fromState() is its own. */
+/** A codec for any class. A class with static toState() and fromState() methods is its own codec. */
 export type AnyCodec =
   | {
       readonly type: abstract new (...args: never[]) => unknown;
@@ -26,40 +29,47 @@ export type AnyCodec =
       readonly fromState: (state: never) => unknown;
     });
 
-/** What run() has of the machinery around it. */
+/** The services that krg provides to a task's run() function. */
 export interface TaskContext {
   /**
-   * True when a checkpoint is wanted, or the task shall end. Costs a few nanoseconds: ask in the innermost
-   * loop that you can go on from.
+   * Returns true when a checkpoint is requested or the task should end. Costs a few nanoseconds, so call
+   * due() in the innermost loop from which the task can resume.
    */
   due(): boolean;
   /**
-   * Hands over the state if a checkpoint is wanted, and returns at once if none is. After a move it does not
-   * return: run() is called on the other machine, with this state. Throws the reason of `signal` when the
-   * task shall end, and a sentence with the path of what cannot travel.
+   * Submits the state if a checkpoint is requested, and otherwise returns immediately. After a migration, the
+   * call never returns; instead, run() is called with this state on the other machine.
+   *
+   * @throws the abort reason of `signal`, if the task should end
+   * @throws {StateError} if the state cannot be serialized; the message names the path of the offending value
    */
   checkpoint(state: unknown): Promise<void>;
-  /** Aborted when somebody ends the task (Ctrl-C, kill). For fetch, timers and whatever else takes one. */
+  /**
+   * Aborted when the task is asked to end (Ctrl-C, kill). Pass the signal to fetch, timers and similar APIs.
+   */
   readonly signal: AbortSignal;
-  /** How far the task is, from 0 to 1. */
+  /** Reports the task's progress as a fraction from 0 to 1. */
   progress(fraction: number): void;
-  /** A line on stderr, formatted as console.log does. */
+  /** Writes a line to stderr, formatted as by console.log. */
   log(...values: readonly unknown[]): void;
 }
 
-/** A program whose state is a value. */
+/** A program that keeps its whole state in one serializable value. */
 export interface Task<State, Args extends readonly unknown[] = readonly never[], Outcome = unknown> {
   /**
-   * The state to begin with. Called once in the life of a task, with the arguments of the command line: what
-   * reads as JSON is that value, all else a string.
+   * Builds the initial state. Called only once, with the command-line arguments. An argument that parses as
+   * JSON is passed as the parsed value, and any other argument as a string.
    */
   readonly init: (...args: Args) => State | Promise<State>;
-  /** Goes on from any state that was checkpointed. What it returns is printed on stdout. */
+  /**
+   * Runs the task, and must be able to resume from any checkpointed state. The return value is printed to
+   * stdout.
+   */
   readonly run: (state: State, ctx: TaskContext) => Outcome | Promise<Outcome>;
   readonly codecs?: readonly AnyCodec[];
 }
 
-/** Gives a task its types; `export default defineTask({ init, run })`. */
+/** Infers a task's types: `export default defineTask({ init, run })`. */
 export function defineTask<State, Args extends readonly unknown[], Outcome>(
   task: Task<State, Args, Outcome>,
 ): Task<State, Args, Outcome> {
@@ -67,8 +77,9 @@ export function defineTask<State, Args extends readonly unknown[], Outcome>(
 }
 
 /**
- * A codec with its types: `codec({ type: Parser, toState: (parser) => parser.text, fromState: (text) => new
- * Parser(text) })`.
+ * Infers a codec's types:
+ *
+ *   codec({ type: Parser, toState: (parser) => parser.text, fromState: (text) => new Parser(text) })
  */
 export function codec<Instance, State>(given: Codec<Instance, State>): Codec<Instance, State> {
   return given;

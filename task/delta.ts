@@ -1,25 +1,29 @@
-// What has changed in a checkpoint since the one before, so that only this travels while a task stands still.
-// Pure, but for what it is told to write over.
+// Delta encoding of task checkpoints. A migration sends a full checkpoint while the task still runs, so that
+// only a delta must be sent during the downtime. A delta consists of a header, a JSON index of runs, and the
+// literal bytes. The functions are pure, except that applyDelta() can overwrite its input on request.
 const MAGIC = Buffer.from('krgdiff\n');
 const HEADER_BYTES = 12;
-const BLOCK_BYTES = 4096; // less costs more to look at than to send
+const BLOCK_BYTES = 4096; // smaller blocks cost more to compare than to send
 const LITERAL = -1;
-const MAX_GROWTH_FACTOR = 2; // what was there may be there twice, where a value has moved
+const MAX_GROWTH_FACTOR = 2; // old data may appear twice if a value has moved
 
-/** So many bytes are those from `from` on of the checkpoint before, or NEW ones. */
+/**
+ * A range of the new checkpoint: `bytes` bytes from offset `from` of the previous checkpoint, or from the
+ * delta's literal bytes if `from` is LITERAL.
+ */
 type Run = [from: number, bytes: number];
 
 interface DeltaIndex {
-  /** The signature of the checkpoint before (sealed.ts). */
+  /** The signature of the previous checkpoint (signed-checkpoint.ts). */
   readonly base: string;
   readonly runs: readonly Run[];
 }
 
-// The last bytes of a checkpoint's head, which no two have in common.
+// The HMAC at the end of a checkpoint's header, which is unique to each checkpoint.
 const checkpointId = (sealed: Buffer): string => sealed.toString('hex', 224, 256);
 
-// The same bytes are where they were, or as far from the end as they were: a value in front of them has
-// grown.
+// Looks for each block at the same offset from the start, and at the same offset from the end. The second
+// case matches the data that follows a value that has grown.
 function computeRuns(before: Buffer, after: Buffer): Run[] | undefined {
   const shifts = [0, before.length - after.length];
   const runs: Run[] = [];
@@ -46,7 +50,7 @@ function computeRuns(before: Buffer, after: Buffer): Run[] | undefined {
   return runs;
 }
 
-/** What whoever has `before` must be told of `after`; undefined when that is most of it. */
+/** Returns the delta from `before` to `after`, or undefined if more than half of `after` is new. */
 export function computeDelta(before: Buffer, after: Buffer): Buffer | undefined {
   const runs = computeRuns(before, after);
   if (runs === undefined) return undefined;
@@ -62,7 +66,7 @@ export function computeDelta(before: Buffer, after: Buffer): Buffer | undefined 
   return Buffer.concat([header, index, ...parts]);
 }
 
-/** Whether these bytes are a change, and not a checkpoint. */
+/** Returns whether the bytes are a delta rather than a full checkpoint. */
 export function isDelta(bytes: Buffer): boolean {
   return bytes.length >= HEADER_BYTES && bytes.subarray(0, MAGIC.length).equals(MAGIC);
 }
@@ -75,7 +79,10 @@ function parseDelta(delta: Buffer): { readonly index: DeltaIndex; readonly liter
   };
 }
 
-/** Whether the change can be made to this checkpoint, and makes nothing much larger. It may be from anybody. */
+/**
+ * Returns whether the delta is well formed, applies to `before`, and does not produce a much larger result.
+ * The delta may come from an untrusted source.
+ */
 export function isDeltaApplicable(before: Buffer | undefined, delta: Buffer): before is Buffer {
   try {
     const {
@@ -94,13 +101,14 @@ export function isDeltaApplicable(before: Buffer | undefined, delta: Buffer): be
       literalBytes === literals.length && totalBytes <= MAX_GROWTH_FACTOR * before.length + literals.length
     );
   } catch {
-    return false; // no JSON, or not what we write
+    return false; // invalid JSON, or an index of the wrong shape
   }
 }
 
 /**
- * The checkpoint after a change that fits. With `isOver` nobody needs `before` any more, and it is written
- * over where that will do.
+ * Applies a delta that isDeltaApplicable() has accepted, and returns the new checkpoint.
+ *
+ * @param mayOverwrite true if the caller no longer needs `before`, so that the delta may be applied in place
  */
 export function applyDelta(before: Buffer, delta: Buffer, mayOverwrite = false): Buffer {
   const {

@@ -1,5 +1,6 @@
-// One task in a runner: starts its thread, answers its checkpoints by what was asked for, and ends the
-// process as the task ended.
+// The main thread of a runner, the process that executes one task. A task is a JavaScript program that
+// migrates by serializing its state. This module handles the agent's messages (messages.ts), starts the
+// task's worker thread, signs the task's checkpoints, and ends the process when the task ends.
 import { createHash } from 'node:crypto';
 import { constants } from 'node:os';
 import { join } from 'node:path';
@@ -11,10 +12,10 @@ import { verifyCheckpoint, signCheckpoint, type VerifiedCheckpoint } from './sig
 import { SharedControl } from './shared-control';
 import type { FromWorker, ToWorker, WorkerTask } from './worker-messages';
 
-const POLL_INTERVAL_MS = 250; // how old what is told of progress may be
+const POLL_INTERVAL_MS = 250; // the maximum age of a progress report
 const FIRST_OVERDUE_REPORT_MS = 1000;
 const GRACE_MS = 2000;
-const STACK_MB = 64; // states are written recursively: chains of some 100,000 objects
+const STACK_MB = 64; // serialization recurses; enough for chains of about 100,000 objects
 
 interface CheckpointRequest {
   readonly reason: CheckpointReason;
@@ -24,17 +25,18 @@ interface CheckpointRequest {
 }
 
 export interface RunnerChannel {
-  /** `said` is called when the kernel has the message. */
+  /** Sends a message to the agent. `onSent` is called once the message has been written to the socket. */
   readonly send: (message: Message<FromRunner>, onSent?: () => void) => void;
 }
 
+/** Controls the worker thread of one task. */
 export class TaskExecution {
   private readonly shared = new SharedControl();
   private worker: Worker | undefined;
   private program: ToRunner['load'] | undefined;
-  /** Brought before the task began, which then is told what has changed since. */
+  /** On a migration's target: the checkpoint received before the start, to which a later delta applies. */
   private precopiedState: Buffer | undefined;
-  /** The same at the other end of a move: the checkpoint that went ahead. */
+  /** On a migration's source: the checkpoint sent ahead, against which the final delta is computed. */
   private deltaBase: Buffer | undefined;
   private hasBegun = false;
   private pendingRequest: CheckpointRequest | undefined;
@@ -42,8 +44,8 @@ export class TaskExecution {
   private reportedProgress = 0;
   private hasEnded = false;
   /**
-   * After a checkpoint for a move: the task may be going on elsewhere, and does nothing here, not even its
-   * tidying up.
+   * True while the task is paused after a checkpoint for a migration. The task may already run elsewhere, so
+   * nothing may run here, not even the task's cleanup code.
    */
   private isStopped = false;
 
@@ -80,7 +82,7 @@ export class TaskExecution {
       argv: [...args],
       resourceLimits: { stackSizeMb: STACK_MB },
       stdout: true,
-      stderr: true, // which keeps Node.js from reading them; output.ts
+      stderr: true, // keeps Node.js from piping the streams; see output.ts
     });
     this.worker.on('message', (message: FromWorker) => this.handleWorkerMessage(message));
     this.worker.on('error', ({ message, stack = message }) =>
@@ -131,7 +133,7 @@ export class TaskExecution {
   }
 
   private requestCheckpoint(reason: CheckpointReason, stop: boolean): void {
-    if (this.pendingRequest?.stop === true) return; // more than that cannot be wanted
+    if (this.pendingRequest?.stop === true) return; // a pending request with `stop` covers all others
     this.pendingRequest = {
       reason,
       stop,
@@ -165,8 +167,8 @@ export class TaskExecution {
     }
   }
 
-  // A task that only moves waits, so that nothing changes between what is wanted and what is answered; any
-  // other need not wait for what follows.
+  // For a migration, the task stays paused, so that the state cannot change after the checkpoint. For any
+  // other checkpoint, the task resumes immediately and does not wait for the signing.
   private sealCheckpoint({
     image,
     outputBytes,
@@ -203,7 +205,7 @@ export class TaskExecution {
   }
 
   private abort({ signal, graceMs = GRACE_MS }: ToRunner['abort']): void {
-    // asked twice, or there is nobody to ask
+    // Die immediately on a second signal, or if the task is not running and so cannot react.
     if (this.signal !== undefined || !this.hasBegun || this.isStopped) return this.raiseSignal(signal);
     this.signal = signal;
     this.shared.abort(constants.signals[signal]);
@@ -227,7 +229,8 @@ export class TaskExecution {
     this.end({ type: 'failed', ...failure }, () => process.exit(1));
   }
 
-  // process.exit() of the task, which is no fault, or nothing left that run() could wait for.
+  // The thread exits if the task calls process.exit(), which is not an error of the runner, or if run()
+  // awaits a promise that can never settle.
   private handleWorkerExit(code: number): void {
     const message =
       code === 0

@@ -1,7 +1,8 @@
-// The result of a task as its user wants to read it on stdout or hand it to the next program. Pure.
+// Converts between text and a task's values: formats the task's result for stdout, and parses command-line
+// arguments for init(). No I/O.
 import { inspect } from 'node:util';
 
-const BIGINT_MARKER = '\u0001bigint:'; // no text that JSON writes unescaped contains \u0001
+const BIGINT_MARKER = '\u0001bigint:'; // JSON.stringify always escapes \u0001
 const markedBigintPattern = /"\\u0001bigint:(-?\d+)"/g;
 
 const jsonReplacer = (_key: string, value: unknown): unknown => {
@@ -15,8 +16,8 @@ const jsonReplacer = (_key: string, value: unknown): unknown => {
 };
 
 /**
- * Text as it is, numbers and bigints as digits, all else as a line of JSON; '' for undefined. What JSON
- * cannot say is shown as the console does.
+ * Formats a task's result. Strings are unchanged, numbers and bigints become digits, objects become one line
+ * of JSON, and undefined becomes ''. Values that JSON cannot represent are formatted by util.inspect.
  */
 export function formatResult(result: unknown): string {
   if (result === undefined) return '';
@@ -29,14 +30,14 @@ export function formatResult(result: unknown): string {
   try {
     return JSON.stringify(result, jsonReplacer).replace(markedBigintPattern, '$1');
   } catch {
-    // it contains itself
+    // The result contains a cycle.
     return inspect(result, { depth: null, maxArrayLength: null, maxStringLength: null });
   }
 }
 
 /**
- * A word of the command line: what reads as JSON is that value, unless digits would be lost, and all else is
- * the word itself.
+ * Parses a command-line argument as JSON. Returns the text unchanged if the text is not JSON, or is an
+ * integer that would lose digits.
  */
 export function parseArgument(text: string): unknown {
   try {

@@ -1,9 +1,10 @@
-// Large pages for the states of a runner, by an environment variable that glibc reads when a program starts:
-// to find new memory page by page takes the kernel longer than v8 takes to write a state into it.
+// Makes malloc use huge pages in a task's runner process, through a tunable that glibc reads at startup. With
+// small pages, faulting in a new buffer takes longer than V8 needs to serialize the task's state into the
+// buffer.
 const TUNABLES_VARIABLE = 'GLIBC_TUNABLES';
 const HUGE_PAGE_TUNABLE = 'glibc.malloc.hugetlb=1';
 
-/** An environment with the wish in it, behind those that are there. */
+/** Returns a copy of `environment` with the huge-page tunable appended to any existing tunables. */
 export function withHugePages(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const existing = environment[TUNABLES_VARIABLE];
   return {
@@ -12,7 +13,7 @@ export function withHugePages(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv
   };
 }
 
-/** Takes it out again, for the task has the environment its user gave it. */
+/** Removes the tunable that withHugePages() added, so that the task sees the user's original environment. */
 export function removeHugePageTunable(environment: NodeJS.ProcessEnv): void {
   const rest = environment[TUNABLES_VARIABLE]?.split(':').slice(0, -1).join(':') ?? '';
   if (rest === '') delete environment[TUNABLES_VARIABLE];

@@ -1,16 +1,20 @@
-// Takes instances with a codec out of a state before it is written, and puts them in again after it was read.
-// The state given is never changed.
+// Applies codecs to a task's state. V8's serializer would lose the class of an instance. Instances with a
+// codec are therefore replaced by placeholders before serialization, and rebuilt after deserialization.
+// Extraction never modifies the task's own state.
 import { types } from 'node:util';
 import type { ValueClassifier, NamedCodec } from './value-kinds';
 import { StateError } from './validate-state';
 
 /**
- * An instance apart from the state: the empty object that stands for it there, the name of its codec, what
- * toState() gave.
+ * An extracted instance: the empty object that replaces the instance in the state, the codec's name, and the
+ * result of toState().
  */
 export type ExtractedInstance = readonly [placeholder: object, codec: string, state: unknown];
 
-/** Copies arrays, objects, maps and sets with their identities and cycles, and leaves all else as it is. */
+/**
+ * Deep-copies arrays, objects, maps and sets, preserving shared references and cycles. Replaces instances
+ * with placeholders, and leaves all other values unchanged.
+ */
 class InstanceExtractor {
   readonly extracted: ExtractedInstance[] = [];
   private readonly copies = new Map<object, object>();
@@ -78,8 +82,9 @@ class InstanceExtractor {
 }
 
 /**
- * The state with placeholders for its instances, and the instances. Throws a StateError for one that contains
- * itself.
+ * Returns a copy of the state with placeholders for instances, together with the extracted instances.
+ *
+ * @throws {StateError} if an instance contains itself through toState()
  */
 export function extractInstances(
   state: unknown,
@@ -89,7 +94,10 @@ export function extractInstances(
   return { state: extractor.copy(state), extracted: extractor.extracted };
 }
 
-/** Walks in the order in which they were taken, so that what an instance is made from is there before it. */
+/**
+ * Walks the state in the order of extraction, so that an instance's contents are restored before the
+ * instance.
+ */
 class InstanceRestorer {
   private readonly seen = new Set<object>();
   private readonly restored = new Map<object, unknown>();
@@ -128,7 +136,7 @@ class InstanceRestorer {
 
   private restoreMap(target: Map<unknown, unknown>): void {
     const entries = [...target];
-    target.clear(); // or a key that is replaced would go to the end
+    target.clear(); // rebuild the map, or a replaced key would move to the end
     for (const [key, value] of entries) target.set(this.restore(key), this.restore(value));
   }
 
@@ -139,7 +147,7 @@ class InstanceRestorer {
   }
 }
 
-/** The state with its instances again. It is changed in place. */
+/** Replaces the placeholders in `state` with rebuilt instances, in place, and returns the state. */
 export function restoreInstances(
   state: unknown,
   extracted: readonly ExtractedInstance[],
@@ -148,7 +156,7 @@ export function restoreInstances(
   return new InstanceRestorer(extracted, codecs).restore(state);
 }
 
-// __proto__ is a name like any other here.
+// Treats `__proto__` as an ordinary property name.
 function setOwnProperty(object: object, key: string, value: unknown): void {
   if (key === '__proto__')
     Object.defineProperty(object, key, { value, configurable: true, enumerable: true, writable: true });

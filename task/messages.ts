@@ -1,16 +1,25 @@
-// Messages between a runner and whoever started it: a length, JSON, and the bytes of its Buffers behind it.
-// No v8 format: the agent must not deserialise what a process with a user's code wrote.
+// The protocol between the agent and a runner, the child process that executes one task. A task is a
+// JavaScript program that migrates by serializing its state into a signed checkpoint (the `sealed` fields).
+//
+// A message consists of a 32-bit length, JSON, and the raw bytes of the message's Buffers. The protocol
+// avoids V8's serialization format, because the agent must not deserialize data from a process that runs a
+// user's code.
 
 /**
- * Why a checkpoint is wanted. `start`: once, at the beginning, so that a state that cannot travel is found at
- * once. `soon`: a move is near, and the next checkpoint is to be what has changed since this one.
+ * Why a checkpoint is requested:
+ *
+ * - `start`: once at startup, to detect an unserializable state early
+ * - `soon`: a migration is imminent, and the next checkpoint may be a delta against this one
+ * - `move`: the final checkpoint of a migration
+ * - `periodic`: a checkpoint for recovery after a failure
  */
 export type CheckpointReason = 'start' | 'soon' | 'move' | 'periodic';
 
-/** To the runner. */
+/** Messages to the runner. */
 export interface ToRunner {
   /**
-   * First, and once: the program is evaluated, and waits. `name` is for stack traces. Answered by `ready`.
+   * The first message, sent once. The runner evaluates the program, replies with `ready`, and waits. `name`
+   * appears in stack traces.
    */
   load: {
     readonly code: Buffer;
@@ -20,35 +29,36 @@ export interface ToRunner {
     readonly generation: number;
     readonly key: Buffer;
   };
-  /** A state from shortly before the task will begin. Answered by `ready`. */
+  /** A recent checkpoint, sent before the start (pre-copy). The runner replies with `ready`. */
   ahead: { readonly sealed: Buffer };
   /**
-   * Once: the task goes on from `sealed`, which may be what has changed since `ahead` (change.ts); without
-   * it, it begins with init(...args).
+   * Starts the task; sent once. The task resumes from `sealed`, which may be a delta against `ahead`
+   * (delta.ts). Without `sealed`, the task starts with init(...args).
    */
   begin: { readonly sealed?: Buffer };
-  /** A checkpoint is wanted. With `stop` the task stands still after it until `resume` or `leave`. */
+  /** Requests a checkpoint. With `stop`, the task then pauses until `resume` or `leave`. */
   due: { readonly reason: 'soon' | 'move' | 'periodic'; readonly stop: boolean };
-  /** The move did not come about: the task goes on here. */
+  /** The migration failed, so the task resumes in this runner. */
   resume: Record<never, never>;
-  /** The task goes on elsewhere: this process ends, with status 0 and without a word. */
+  /** The task now runs elsewhere, so the runner exits silently with status 0. */
   leave: Record<never, never>;
-  /** The task shall end as by this signal; after `graceMs` (2000) it is not asked any more. */
+  /** Asks the task to end as if by this signal. The runner is killed after `graceMs` (default 2000). */
   abort: { readonly signal: NodeJS.Signals; readonly graceMs?: number };
 }
 
-/** From the runner. */
+/** Messages from the runner. */
 export interface FromRunner {
-  /** What was brought is here, and the program has been evaluated. */
+  /** Acknowledges `load` or `ahead`: the data has arrived, and the program has been evaluated. */
   ready: Record<never, never>;
   /**
-   * Program and state are here and whole, and the task begins to compute. `failed` with `began` false comes
-   * in its place.
+   * The program and the state are intact, and the task has started. If the start fails, the runner sends
+   * `failed` with `began` false instead.
    */
   began: Record<never, never>;
   /**
-   * `outputBytes` were written to stdout since the start, all of them before this state. `stopped`: it now
-   * waits for `resume` or `leave`, and `sealed` may be what has changed since the checkpoint before.
+   * A checkpoint. `outputBytes` is the amount of stdout that this runner wrote before the checkpoint. If
+   * `isStopped` is true, the task waits for `resume` or `leave`, and `sealed` may be a delta against the
+   * previous checkpoint.
    */
   checkpoint: {
     readonly sealed: Buffer;
@@ -58,19 +68,19 @@ export interface FromRunner {
   };
   progress: { readonly fraction: number };
   /**
-   * A checkpoint has been wanted for so long, and the task has not come to ctx.checkpoint(). Told after 1 s,
-   * 2 s, 4 s and so on.
+   * A checkpoint was requested `ms` ago, and the task has not called ctx.checkpoint() yet. Sent after 1 s, 2
+   * s, 4 s and so on.
    */
   late: { readonly ms: number };
   log: { readonly text: string };
   /**
-   * `result` is on stdout already, as it stands, with a newline; nothing was written for undefined, which is
-   * '' here.
+   * The task has finished. `result` has already been written to stdout, followed by a newline. If run()
+   * returned undefined, `result` is '' and nothing was written.
    */
   done: { readonly result: string; readonly outputBytes: number };
   /**
-   * `began` is false when nothing of the task has run: the checkpoint is damaged, or from a newer Node.js.
-   * `signal`: it ended as asked.
+   * The task has failed. `began` is false if the task never started, for example because the checkpoint is
+   * damaged or comes from a newer Node.js. `signal` is set if the task ended on request.
    */
   failed: {
     readonly message: string;
@@ -95,7 +105,9 @@ const fieldsFromRunner: {
   failed: { message: 'string', stack: 'string', began: 'boolean' },
 };
 
-/** Whether a runner of ours would say this. The code of a user runs in its process and could say anything. */
+/**
+ * Validates a message from a runner. The user's code runs in the runner's process and could send anything.
+ */
 export function isValidRunnerMessage(message: Readonly<Record<string, unknown>>): boolean {
   const { type } = message;
   if (typeof type !== 'string' || !Object.hasOwn(fieldsFromRunner, type)) return false;
@@ -106,15 +118,15 @@ export function isValidRunnerMessage(message: Readonly<Record<string, unknown>>)
 
 export type Message<Map> = { [Type in keyof Map]: { readonly type: Type } & Map[Type] }[keyof Map];
 
-const MAX_JSON_BYTES = 16 * 2 ** 20; // arguments; states travel as bytes
+const MAX_JSON_BYTES = 16 * 2 ** 20; // for the task's arguments; states are sent as raw bytes
 /**
- * Of what a runner says: it is large texts, and those are cut. Read, it can be thirty times as much, and in the
- * agent.
+ * The limit on the JSON part of a runner's message. Only texts can be large, and those are truncated. Parsed
+ * JSON can occupy thirty times its size in the agent's memory.
  */
 export const MAX_RUNNER_JSON_BYTES = 2 ** 20;
-const MAX_TEXT_LENGTH = 50_000; // characters, of which one can take six bytes
+const MAX_TEXT_LENGTH = 50_000; // characters, each up to six bytes in JSON
 
-/** A message of a runner with its texts cut to what whoever started it takes. */
+/** Truncates the strings of a runner's message so that the message fits MAX_RUNNER_JSON_BYTES. */
 export function truncateTexts<Payload extends object>(message: Payload): Payload {
   const truncate = (value: unknown): unknown =>
     typeof value === 'string' ? value.slice(0, MAX_TEXT_LENGTH) : value;
@@ -123,7 +135,7 @@ export function truncateTexts<Payload extends object>(message: Payload): Payload
   ) as Payload;
 }
 
-/** The pieces of one message, to be written one after the other. */
+/** Encodes a message as buffers to be written in order. */
 export function encodeMessage(message: { readonly type: string }): Buffer[] {
   const fields: Array<[string, unknown]> = Object.entries(message);
   const blobs = fields.filter((entry): entry is [string, Buffer] => Buffer.isBuffer(entry[1]));
@@ -136,15 +148,20 @@ export function encodeMessage(message: { readonly type: string }): Buffer[] {
 
 type PendingRead = { readonly bytes: Buffer; readonly onFilled: (bytes: Buffer) => void };
 
-/** Puts messages together however their bytes were cut. Throws for what no runner of ours would say. */
+/**
+ * Reassembles messages from a byte stream. push() throws if a message is malformed or exceeds a size limit.
+ */
 export class MessageReader<Map> {
   private pendingRead: PendingRead;
   private filledBytes = 0;
   private readonly complete: Array<Message<Map>> = [];
-  /** Of a message that is not whole yet. */
+  /** The bytes allocated for the partially received message. */
   bufferedBytes = 0;
 
-  /** `room`: how many bytes more it may take in. `mostJson`: how much of a message may be JSON. */
+  /**
+   * @param freeBytes returns how many more bytes the reader may allocate
+   * @param maxJsonBytes the limit on the JSON part of one message
+   */
   constructor(
     private readonly freeBytes = () => 4 * 2 ** 30,
     private readonly maxJsonBytes = MAX_JSON_BYTES,

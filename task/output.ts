@@ -1,14 +1,15 @@
-// What a task writes to stdout and stderr: at once and counted, although it may compute for hours without a
-// pause. A worker thread's own streams go through the main thread and wait until the worker pauses.
+// Synchronous, byte-counting stdout and stderr for a task's worker thread. A task may compute for hours
+// without yielding. Node's own worker streams go through the main thread, and would hold back the output
+// until the worker yields.
 import { writeSync } from 'node:fs';
 import { Writable } from 'node:stream';
 
 const RETRY_MS = 2;
 const sleepCell = new Int32Array(new SharedArrayBuffer(4));
 
-/** A stream that has written when write() returns. */
+/** A stream whose write() returns only after the data has been written to the descriptor. */
 export class DirectOutput extends Writable {
-  /** Bytes the kernel has taken. */
+  /** The total number of bytes written. */
   bytes = 0;
 
   constructor(readonly fd: number) {
@@ -31,13 +32,13 @@ export class DirectOutput extends Writable {
       return written;
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error;
-      Atomics.wait(sleepCell, 0, 0, RETRY_MS); // a full pipe that somebody has made non-blocking
+      Atomics.wait(sleepCell, 0, 0, RETRY_MS); // the pipe is full, and another process made it non-blocking
       return 0;
     }
   }
 }
 
-/** Puts it in the place of process.stdout or process.stderr, for the console as well. */
+/** Replaces process.stdout or process.stderr, which also redirects the console. */
 export function replaceStream(name: 'stdout' | 'stderr', stream: DirectOutput): void {
   Object.defineProperty(process, name, { value: stream, configurable: true, enumerable: true });
 }

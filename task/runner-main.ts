@@ -1,5 +1,7 @@
-// The process of one task: stdin, stdout and stderr are the task's, fd 3 is the channel to whoever started
-// it. It signs checkpoints while the task computes in another thread, and ends when the channel closes.
+// The entry point of a runner, the process that executes one task. A task is a JavaScript program that
+// migrates by serializing its state. The task owns stdin, stdout and stderr, and descriptor 3 is the control
+// socket to the agent (messages.ts). The main thread signs checkpoints while the task computes in a worker
+// thread. The process exits when the control socket closes.
 import { fstatSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { TaskExecution } from './execution';
@@ -28,7 +30,7 @@ function main(): void {
     },
   });
   channel.on('data', (chunk) => reader.push(chunk).forEach((message) => execution.handleMessage(message)));
-  channel.on('error', () => process.exit(1)); // whoever listened is gone
+  channel.on('error', () => process.exit(1)); // the agent is gone
   channel.on('close', () => process.exit(1));
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
     process.on(signal, () => execution.handleMessage({ type: 'abort', signal }));

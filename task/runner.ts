@@ -1,5 +1,6 @@
-// Starts the process of a task and speaks to it, for the agent and for tests. Its caller decides when a
-// checkpoint is due and where the task goes on.
+// Spawns and controls a runner, the child process that executes one task. A task is a JavaScript program that
+// migrates by serializing its state. The agent and the tests use this module. The caller decides when to
+// request checkpoints and where the task continues.
 import { spawn, type ChildProcess, type SpawnOptions } from 'node:child_process';
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
@@ -16,26 +17,29 @@ import {
 } from './messages';
 
 export interface RunnerOptions extends Pick<SpawnOptions, 'env' | 'detached'> {
-  /** Another Node.js than ours. */
+  /** The Node.js executable; defaults to the current one. */
   readonly node?: string;
-  /** A command that becomes the one behind it, as env(1) does. */
+  /** A wrapper command that executes the rest of the command line, as env(1) does. */
   readonly commandPrefix?: readonly string[];
-  /** stdin, stdout and stderr of the task: as for spawn(). Ours, if not given. */
+  /** The task's stdin, stdout and stderr, as for spawn(). Inherited by default. */
   readonly stdio?: readonly [
     'pipe' | 'ignore' | 'inherit' | number,
     'pipe' | 'ignore' | 'inherit' | number,
     'pipe' | 'ignore' | 'inherit' | number,
   ];
-  /** How many bytes more may be taken from the process, asked for each checkpoint. Default 4 GiB. */
+  /**
+   * Returns how many more bytes may be buffered from the runner. Called for each checkpoint. The default is 4
+   * GiB.
+   */
   readonly freeBytes?: () => number;
 }
 
 type RunnerEvents = { [Type in keyof FromRunner]: [FromRunner[Type]] } & {
-  /** The process has ended and all it said was told; once, always. */
+  /** The process has exited, and all its messages have been emitted. Always emitted exactly once. */
   exit: [code: number | null, signal: NodeJS.Signals | null];
 };
 
-/** One process with one task. Emits what messages.ts lists in FromRunner, and `exit`. */
+/** A handle on one runner process. Emits the FromRunner messages (messages.ts) as events, and `exit`. */
 export class TaskRunner extends EventEmitter<RunnerEvents> {
   readonly process: ChildProcess;
   private readonly channel: Socket;
@@ -61,7 +65,7 @@ export class TaskRunner extends EventEmitter<RunnerEvents> {
     this.channel.on('data', (chunk) =>
       this.parseMessages(chunk).forEach((message) => this.emitMessage(message)),
     );
-    this.channel.on('error', () => undefined); // the process has ended, and `exit` says so
+    this.channel.on('error', () => undefined); // the process has died, which `exit` reports
     this.process.on('error', (error) =>
       this.emit('failed', { message: error.message, stack: error.stack ?? '', began: false }),
     );
@@ -72,49 +76,52 @@ export class TaskRunner extends EventEmitter<RunnerEvents> {
     return this.process.pid;
   }
 
-  /** Of what is on its way, from the process and to it. */
+  /** The bytes buffered for messages in both directions. */
   get bufferedBytes(): number {
     return this.reader.bufferedBytes + this.channel.writableLength;
   }
 
-  /** Whether what it says is heard now, or waits in its process. */
+  /** Pauses or resumes reading the runner's messages, for backpressure. */
   setReading(isReading: boolean): void {
     if (isReading) this.channel.resume();
     else this.channel.pause();
   }
 
-  /** Once, and first. */
+  /** Sends the program. Call once, before any other method. */
   load(program: ToRunner['load']): void {
     this.send({ type: 'load', ...program });
   }
 
-  /** Brings most of a state before the task begins. */
+  /** Sends a recent checkpoint before the task starts, so that begin() needs only a delta. */
   precopy(sealed: Buffer): void {
     this.send({ type: 'ahead', sealed });
   }
 
-  /** From a state, from what has changed since the one that was brought ahead, or from the beginning. */
+  /**
+   * Starts the task from a checkpoint, from a delta against the pre-copied checkpoint, or from init() if
+   * `sealed` is omitted.
+   */
   begin(sealed?: Buffer): void {
     this.send({ type: 'begin', ...(sealed === undefined ? {} : { sealed }) });
   }
 
-  /** load() and begin() in one. */
+  /** Calls load() and begin(). */
   start({ sealed, ...program }: ToRunner['load'] & ToRunner['begin']): void {
     this.load(program);
     this.begin(sealed);
   }
 
-  /** Asks for a checkpoint; with `stop` the task stands still after it until resume() or leave(). */
+  /** Requests a checkpoint. With `stop`, the task then pauses until resume() or leave(). */
   requestCheckpoint(reason: 'soon' | 'move' | 'periodic', stop = reason === 'move'): void {
     this.send({ type: 'due', reason, stop });
   }
 
-  /** The task goes on here after all. */
+  /** Resumes a paused task in this runner. */
   resume(): void {
     this.send({ type: 'resume' });
   }
 
-  /** The task goes on elsewhere, and this process ends. */
+  /** Ends the runner silently, because the task now runs elsewhere. */
   leave(): void {
     this.send({ type: 'leave' });
   }
@@ -127,13 +134,13 @@ export class TaskRunner extends EventEmitter<RunnerEvents> {
     for (const chunk of encodeMessage(message)) this.channel.write(chunk);
   }
 
-  // A process that says what no runner says is one whose task took the channel over.
+  // An invalid message means that the task's code has taken over the control socket, so the runner is killed.
   private parseMessages(chunk: Buffer): Array<Message<FromRunner>> {
     try {
       const messages = this.reader.push(chunk);
       if (messages.every(isValidRunnerMessage)) return messages;
     } catch {
-      // ended below
+      // Handled below, like an invalid message.
     }
     this.process.kill('SIGKILL');
     return [];

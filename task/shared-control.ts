@@ -1,9 +1,10 @@
-// The few bytes that the two threads of a runner have in common, because a task that computes hears no
-// message: whether it shall come to ctx.checkpoint(), by which signal it shall end, how far it is.
+// Shared memory between the main thread and the worker thread of a task's process. A busy task cannot receive
+// messages, so the threads share three values: whether a checkpoint is requested, the signal that should end
+// the task, and the task's progress.
 const DUE_INDEX = 0;
 const SIGNAL_INDEX = 1;
 
-/** One thread writes what the other reads; nobody waits. */
+/** A view of the shared memory. Neither thread ever blocks on the other. */
 export class SharedControl {
   private readonly flags: Int32Array;
   private readonly fraction: Float64Array;
@@ -14,7 +15,8 @@ export class SharedControl {
   }
 
   /**
-   * For the innermost loop of a task: one load from memory, which the compiler may not take out of the loop.
+   * Returns whether the task should call ctx.checkpoint(). Meant for a task's innermost loop: the cost is one
+   * atomic load, which the compiler cannot hoist out of the loop.
    */
   readonly due = (): boolean => Atomics.load(this.flags, DUE_INDEX) !== 0;
 
@@ -22,12 +24,12 @@ export class SharedControl {
     Atomics.store(this.flags, DUE_INDEX, due || this.signal !== 0 ? 1 : 0);
   }
 
-  /** The number of the signal that shall end the task, or 0. */
+  /** The number of the signal that should end the task, or 0. */
   get signal(): number {
     return Atomics.load(this.flags, SIGNAL_INDEX);
   }
 
-  /** The task is due from now on. */
+  /** Asks the task to end. due() returns true from now on. */
   abort(signal: number): void {
     Atomics.store(this.flags, SIGNAL_INDEX, signal);
     this.setDue(true);

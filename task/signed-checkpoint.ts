@@ -1,5 +1,6 @@
-// A checkpoint as it travels and lies on disks: a head of fixed length, signed with a key of the cluster, and
-// the state behind it. No state is deserialised before both were found to be genuine.
+// The format of a task's checkpoint, on the network and on disk: a signed fixed-length header, followed by
+// the serialized state. A task is a JavaScript program that migrates by serializing its state. The state is
+// never deserialized before both the header and the state have been authenticated.
 import { createCipheriv, createHmac, hkdfSync, randomBytes, timingSafeEqual } from 'node:crypto';
 import { versions } from 'node:process';
 import { serialize } from 'node:v8';
@@ -10,7 +11,7 @@ import { StateFormat } from './state';
 const MAGIC = Buffer.from('krgtask\n');
 const FORMAT = 1;
 const SALT_BYTES = 16;
-const MAX_AAD_CHUNK_BYTES = 2 ** 30; // which OpenSSL takes
+const MAX_AAD_CHUNK_BYTES = 2 ** 30; // within OpenSSL's limit for one call
 const OFFSET = {
   magic: 0,
   format: 8,
@@ -25,18 +26,18 @@ const OFFSET = {
 } as const;
 const TEXT_BYTES = { node: 32, v8: 64 } as const;
 
-/** Bytes in front of the state. */
+/** The size of the header that precedes the state. */
 export const HEADER_BYTES = 256;
 
-/** What a checkpoint says of itself. */
+/** The metadata in a checkpoint's header. */
 export interface CheckpointHeader {
   /** SHA-256 of the program, in hex. */
   readonly bundleHash: string;
-  /** How often the task had moved when it was written. */
+  /** The number of the task's run that wrote the checkpoint, which increases with each migration. */
   readonly generation: number;
 }
 
-/** A checkpoint found to be genuine; `payload` is a view of its bytes. */
+/** An authenticated checkpoint. `payload` is a view into the checkpoint's bytes, and not a copy. */
 export interface VerifiedCheckpoint extends CheckpointHeader {
   readonly payload: Buffer;
   readonly writer: EngineVersions;
@@ -50,15 +51,16 @@ export interface EngineVersions {
 const localVersions: EngineVersions = { node: versions.node, v8: versions.v8 };
 
 /**
- * A key for the tasks of one owner (or one task), made from the cluster's, which then need not be given to
- * processes that run his code.
+ * Derives a signing key for one owner's tasks, or for one task, from the cluster's key. Processes that run a
+ * user's code then never need the cluster's key.
  */
 export function deriveKey(clusterKey: Buffer, owner: string): Buffer {
   return Buffer.from(hkdfSync('sha256', clusterKey, '', `krg task ${owner}`, 32));
 }
 
 /**
- * Writes the head into the first HEAD_BYTES of `image`, which were left free for it, and returns the image.
+ * Writes the signed header into the first HEADER_BYTES of `image`, which the caller has reserved, and returns
+ * `image`.
  */
 export function signCheckpoint(
   image: Buffer,
@@ -83,7 +85,10 @@ export function signCheckpoint(
   return image;
 }
 
-/** Looks whether somebody with the key wrote this, whole, for a Node.js like ours. Deserialises nothing. */
+/**
+ * Checks that a checkpoint was signed with `key`, is complete, and has a serialization format that this
+ * Node.js can read. Does not deserialize the state.
+ */
 export function verifyCheckpoint(
   bytes: Buffer,
   { key, reader = localVersions }: { readonly key: Buffer; readonly reader?: EngineVersions },
@@ -119,7 +124,10 @@ export function verifyCheckpoint(
       });
 }
 
-/** The state of a checkpoint that was opened. A refusal names both versions of Node.js where they differ. */
+/**
+ * Deserializes the state of a verified checkpoint. On failure, the refusal names both Node.js versions if
+ * they differ.
+ */
 export function readState(
   { payload, writer }: Pick<VerifiedCheckpoint, 'payload' | 'writer'>,
   format: StateFormat,
@@ -138,7 +146,11 @@ export function readState(
   }
 }
 
-/** A state as a checkpoint. Throws a StateError with the path of what cannot travel. */
+/**
+ * Serializes and signs a state.
+ *
+ * @throws {StateError} with the path of the first value that cannot be serialized
+ */
 export function seal(
   state: unknown,
   { codecs, ...signing }: CheckpointHeader & { readonly key: Buffer; readonly codecs?: readonly AnyCodec[] },
@@ -146,7 +158,10 @@ export function seal(
   return signCheckpoint(new StateFormat(codecs).write(state, HEADER_BYTES), signing);
 }
 
-/** The state of a checkpoint and what it says of itself, or why it is not to be trusted or cannot be read. */
+/**
+ * Verifies and deserializes a checkpoint. Returns the state and the metadata, or a refusal if the checkpoint
+ * is not authentic or cannot be read.
+ */
 export function unseal(
   bytes: Buffer,
   { key, codecs }: { readonly key: Buffer; readonly codecs?: readonly AnyCodec[] },
@@ -158,8 +173,8 @@ export function unseal(
   return state.ok ? ok({ state: state.value, bundleHash, generation, writer }) : state;
 }
 
-// GMAC, for a task stands still while its state is signed or checked, and a hash takes five times as long. It
-// must not meet one nonce twice under one key: the salt gives each checkpoint a key of its own.
+// Authenticates the state with GMAC, because signing and verifying count as downtime, and a hash takes five
+// times as long. GMAC must never reuse a nonce under one key, so the salt gives each checkpoint its own key.
 function computeGmac(image: Buffer, key: Buffer): Buffer {
   const derivedKey = createHmac('sha256', key)
     .update('state')
@@ -177,7 +192,8 @@ const computeHeaderHmac = (image: Buffer, key: Buffer): Buffer =>
 const readTextField = (bytes: Buffer, field: 'node' | 'v8'): string =>
   bytes.toString('latin1', OFFSET[field], OFFSET[field] + TEXT_BYTES[field]).replace(/\0.*$/s, '');
 
-// The second byte of everything v8 serialises: it reads what has its own number or a lower one.
+// The second byte of V8's serialized data is the format version. V8 reads its own version and all lower
+// versions.
 const wireVersion = (): number => serialize(null)[1] ?? 0;
 
 const versionRefusal = (writer: EngineVersions, reader: EngineVersions): Refused =>

@@ -1,5 +1,6 @@
-// A state as bytes and back: v8's serialisation, with what it would lose without a word refused or saved.
-// Whoever reads has made sure before that the bytes are from somebody trusted (sealed.ts).
+// Serializes and deserializes a task's state with V8's serializer. Anything that V8 would lose silently is
+// either refused or preserved by fixups and codecs. Before deserializing, the caller must authenticate the
+// bytes (signed-checkpoint.ts).
 import { Deserializer, Serializer } from 'node:v8';
 import type { AnyCodec } from './define';
 import { restoreInstances, extractInstances, type ExtractedInstance } from './instances';
@@ -12,7 +13,7 @@ type SerializedState = readonly [
   apart: readonly ExtractedInstance[] | undefined,
 ];
 
-/** Writes and reads the states of one task. */
+/** Serializes and deserializes the states of one task, using the task's codecs. */
 export class StateFormat {
   private readonly codecs: readonly NamedCodec[];
   private readonly kinds: ValueClassifier;
@@ -23,12 +24,13 @@ export class StateFormat {
   }
 
   /**
-   * The bytes of a state, after `room` bytes left free. Throws a StateError with the path of what cannot
-   * travel.
+   * Serializes a state, leaving `headerBytes` zero bytes in front.
+   *
+   * @throws {StateError} with the path of the first value that cannot be serialized
    */
   write(state: unknown, headerBytes = 0): Buffer {
     const serialized = this.prepareForWrite(state);
-    // not DefaultSerializer, which makes two arrays of two views of one buffer
+    // Avoid DefaultSerializer, which turns two views of one buffer into two separate arrays.
     const serializer = new Serializer();
     if (headerBytes > 0) serializer.writeRawBytes(Buffer.alloc(headerBytes));
     serializer.writeHeader();
@@ -47,7 +49,11 @@ export class StateFormat {
     ];
   }
 
-  /** Throws a StateError when this Node.js cannot read what another one wrote. */
+  /**
+   * Deserializes a state.
+   *
+   * @throws {StateError} if this Node.js cannot read the data, which another version may have written
+   */
   read(bytes: Buffer): unknown {
     const deserializer = new Deserializer(bytes);
     const [state, repairs, extracted] = wrapStateErrors(() => {

@@ -1,11 +1,11 @@
-// Walks a state before v8 writes it and finds what would be lost without a word. It reads, and calls no
-// getter.
+// Walks a task's state before serialization, and finds the values that V8's serializer would silently lose or
+// change. The walk does not modify the state and calls no getters.
 import { inspect, types } from 'node:util';
 import type { ValueClassifier } from './value-kinds';
 
 /**
- * What v8 writes as something a little different, so that the reader puts it right: `bare` has no prototype,
- * `buffer` is a Buffer, `at` is where a RegExp searches next.
+ * Values that V8 deserializes slightly differently, and that the reader must repair: objects without a
+ * prototype, Buffers, and each RegExp's `lastIndex`.
  */
 export interface Fixups {
   readonly nullPrototype: object[];
@@ -15,20 +15,19 @@ export interface Fixups {
 
 export interface ValidationResult {
   readonly fixups: Fixups;
-  /** Whether there is anything that a codec has to save. */
+  /** True if the state contains an instance that needs a codec. */
   readonly hasInstances: boolean;
 }
 
 /**
- * Something that cannot travel; the message begins with its path: `state.queue[3].parser is an instance of
- * ...`.
+ * A state cannot be serialized or deserialized. If one value is at fault, the message starts with the value's
+ * path, such as `state.queue[3].parser`.
  */
 export class StateError extends Error {
   override readonly name = 'StateError';
 }
 
-// The longest array that is searched for named properties: their names can only be had together with those of
-// all elements.
+// Longer arrays are not checked for named properties, because listing those names also lists every index.
 const MAX_ARRAY_LENGTH_FOR_KEY_SCAN = 100;
 const ACCESSOR_MESSAGE = 'is a getter or setter, which would become a plain value: keep it in the code';
 const lookupGetter = (Object.prototype as unknown as { __lookupGetter__: (key: string) => unknown })
@@ -109,7 +108,7 @@ class StateWalker {
 
   private visitProperties(object: object): void {
     const keys = Object.keys(object);
-    const implicitKeys = Array.isArray(object) ? 1 : 0; // length
+    const implicitKeys = Array.isArray(object) ? 1 : 0; // the `length` property
     if (Reflect.ownKeys(object).length !== keys.length + implicitKeys) this.rejectHiddenKey(object, keys);
     for (const key of keys) {
       if (lookupGetter.call(object, key) !== undefined) this.reject(object, ACCESSOR_MESSAGE, key);
@@ -161,7 +160,7 @@ function* childEntries(object: object): Generator<readonly [step: string, value:
   }
 }
 
-// The shortest way, looked for only when there is something to complain about.
+// Finds the shortest path to `target` by breadth-first search. Runs only to build an error message.
 function pathTo(root: unknown, target: unknown): string {
   if (root === target) return '';
   const pathsByObject = new Map<object, string>([[root as object, '']]);
@@ -176,8 +175,10 @@ function pathTo(root: unknown, target: unknown): string {
 }
 
 /**
- * Throws a StateError for the first thing found that would not arrive as it is. `name` is what the path
- * begins with.
+ * Checks that a state survives serialization unchanged, and collects the necessary fixups.
+ *
+ * @param name the first component of the paths in error messages
+ * @throws {StateError} for the first unsupported value
  */
 export function validateState(value: unknown, kinds: ValueClassifier, name = 'state'): ValidationResult {
   const walker = new StateWalker(value, name, kinds);

@@ -1,9 +1,9 @@
-// What v8 makes of each sort of object in a state: carries it whole, or with something put right afterwards;
-// only a codec can save it; it cannot travel. Told by the prototype, so that each is looked at once.
+// Classifies the objects in a task's state by how V8's serializer treats them: preserved, preserved after a
+// fixup, in need of a codec, or unsupported. The classification is cached by prototype.
 import { types } from 'node:util';
 import type { AnyCodec } from './define';
 
-/** A codec as it is used: by the prototype of its instances when writing, by name when reading. */
+/** A normalized codec. Serialization finds the codec by `prototype`, and deserialization by `name`. */
 export interface NamedCodec {
   readonly name: string;
   readonly prototype: object;
@@ -12,8 +12,8 @@ export interface NamedCodec {
 }
 
 /**
- * `bare`: an object without prototype. `instance`: a codec has to save it. `whole`: nothing in it needs a
- * look.
+ * The category of an object. `bare` is an object without a prototype, `instance` needs a codec, and `whole`
+ * is an object whose contents need no inspection.
  */
 export type ValueKind =
   | { readonly category: 'object' | 'bare' | 'array' | 'map' | 'set' | 'regexp' | 'buffer' | 'whole' }
@@ -22,7 +22,8 @@ export type ValueKind =
 
 const ERRORS = [Error, EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError];
 
-// Node.js versions do not read each other's errors, and v8 drops what was added to them.
+// Errors need codecs, because Node.js versions cannot read each other's serialized errors, and V8 drops
+// custom properties.
 const errorCodecs = ERRORS.map((type): AnyCodec => ({
   type,
   toState: (error: Error) => ({
@@ -50,10 +51,9 @@ const errorCodecs = ERRORS.map((type): AnyCodec => ({
   },
 }));
 
-// Small Buffers are parts of a large one that Node.js keeps for all of them, and v8 would write the whole of
-// it.
+// Small Buffers are slices of Node's shared pool, and V8 would serialize the whole pool.
 const isPooled = ({ length, buffer: { byteLength } }: Buffer): boolean =>
-  // some align it
+  // Some Node.js versions pad the pool for alignment.
   length < byteLength && byteLength >= Buffer.poolSize && byteLength <= Buffer.poolSize + 4096;
 const pooledBufferCodec: AnyCodec = {
   type: Buffer as unknown as new () => Buffer,
@@ -84,8 +84,9 @@ const adviceByTag: Readonly<Record<string, string>> = {
 };
 
 /**
- * Codecs of a task and those krg has itself. Throws when two have one name: a checkpoint would not tell them
- * apart.
+ * Returns the built-in codecs and the task's codecs in normalized form.
+ *
+ * @throws {TypeError} if two codecs have the same name, because a checkpoint could not distinguish them
  */
 export function resolveCodecs(codecs: readonly AnyCodec[] = []): NamedCodec[] {
   const named = [...builtInCodecs, ...codecs].map((codec): NamedCodec => {
@@ -123,8 +124,8 @@ const categoryTests: ReadonlyArray<
   [types.isBigIntObject, 'whole'],
 ];
 
-// Prototypes are not compared: code in a vm context has its own Object, Array and Map. A derived class is
-// told by one prototype more.
+// Recognizes built-in types by the depth of the prototype chain, because each vm context has its own Object,
+// Array and Map prototypes. A subclass has one more prototype in its chain.
 function builtInKind(sample: object, prototype: object): ValueKind | undefined {
   const parent = parentPrototype(prototype);
   if (parent === null) return Object.hasOwn(prototype, 'isPrototypeOf') ? { category: 'object' } : undefined;
@@ -149,7 +150,7 @@ function unsupportedKind(sample: object, prototype: object): ValueKind {
   };
 }
 
-/** Looks at one object of each prototype and knows the others. */
+/** Classifies objects, inspecting only one object per prototype. */
 export class ValueClassifier {
   private readonly kindsByPrototype = new Map<object | null, ValueKind>([[null, { category: 'bare' }]]);
   private readonly pooledBufferKind: ValueKind | undefined;

@@ -1,5 +1,6 @@
-// The thread of a runner in which the task runs: evaluates the program, restores its state or has it make
-// one, and calls run(). It has the user's code, and neither the cluster's key nor the channel to the agent.
+// The entry point of the worker thread that runs a task, a JavaScript program that migrates by serializing
+// its state. Evaluates the program, restores the state or calls init(), and calls run(). This thread runs the
+// user's code, and is given neither the signing key nor the control socket to the agent.
 import { Module } from 'node:module';
 import { join } from 'node:path';
 import { parentPort, workerData } from 'node:worker_threads';
@@ -19,7 +20,7 @@ type AnyTask = Task<unknown, readonly unknown[], unknown>;
 function loadTask({ code, name }: WorkerTask): AnyTask {
   const path = join(process.cwd(), name);
   const module = new Module(path) as Module & { _compile: (code: string, path: string) => void };
-  module._compile(Buffer.from(code).toString(), path); // as require() does, source map included
+  module._compile(Buffer.from(code).toString(), path); // like require(), including source map support
   const exported = module.exports as { default?: Partial<AnyTask> } & Partial<AnyTask>;
   const task = exported.default ?? exported;
   if (typeof task.run === 'function' && typeof task.init === 'function') return task as AnyTask;
@@ -28,7 +29,7 @@ function loadTask({ code, name }: WorkerTask): AnyTask {
   );
 }
 
-/** The state to go on from, or none, as soon as it is known. */
+/** Waits for the start message. Resolves with the state to resume from, or with undefined for a new task. */
 function waitForStart(port: Port): Promise<WorkerState | undefined> {
   return new Promise((resolve) =>
     port.on('message', (message: ToWorker) =>
@@ -37,7 +38,7 @@ function waitForStart(port: Port): Promise<WorkerState | undefined> {
   );
 }
 
-// A Buffer arrives as a Uint8Array.
+// postMessage delivers a Buffer as a Uint8Array.
 const asBuffer = ({ buffer, byteOffset, length }: Uint8Array): Buffer =>
   Buffer.from(buffer, byteOffset, length);
 
@@ -50,12 +51,12 @@ async function main(workerTask: WorkerTask, port: Port): Promise<void> {
     port.postMessage(message, transferList);
   let began = false;
   try {
-    output.cork(); // what the program says while it is evaluated: perhaps it will not run here
+    output.cork(); // hold back top-level output, because the task may never start here
     const started = waitForStart(port);
     const task = loadTask(workerTask);
     const format = new StateFormat(task.codecs);
     const context = new WorkerTaskContext(port, new SharedControl(workerTask.shared), format, output);
-    port.ref(); // until it begins this thread waits for that alone
+    port.ref(); // keep the thread alive while waiting for the start
     post({ type: 'ready' });
     const opened = await started;
     port.unref();
@@ -80,7 +81,7 @@ async function main(workerTask: WorkerTask, port: Port): Promise<void> {
         .filter((line) => !line.includes(__dirname))
         .join('\n'),
       began,
-    }); // without our own calls
+    }); // the filter removes krg's own stack frames
   }
 }
 

@@ -1,8 +1,9 @@
-// What a runner and the thread in which its task runs say to each other.
+// The messages between the two threads of a task's process: the main thread (execution.ts) and the worker
+// thread that runs the user's code (worker-main.ts).
 
 import type { VerifiedCheckpoint } from './signed-checkpoint';
 
-/** What the main thread hands over. */
+/** The `workerData` that the main thread passes to the worker thread. */
 export interface WorkerTask {
   readonly code: Uint8Array;
   readonly name: string;
@@ -10,10 +11,13 @@ export interface WorkerTask {
   readonly shared: SharedArrayBuffer;
 }
 
-/** What the task goes on from. */
+/** The verified state from which the task resumes. */
 export type WorkerState = Pick<VerifiedCheckpoint, 'payload' | 'writer'>;
 
-/** What the thread says; `image` has room for the head of a checkpoint in front. */
+/**
+ * Messages from the worker thread. `image` is the serialized state, preceded by space for the checkpoint's
+ * header.
+ */
 export type FromWorker =
   | { readonly type: 'ready' }
   | { readonly type: 'began' }
@@ -22,5 +26,5 @@ export type FromWorker =
   | { readonly type: 'done'; readonly result: string; readonly outputBytes: number }
   | { readonly type: 'failed'; readonly message: string; readonly stack: string; readonly began: boolean };
 
-/** The task begins, once; is asked to end; or goes on after a checkpoint. */
+/** Messages to the worker thread: start the task (once), abort the task, or resume after a checkpoint. */
 export type ToWorker = { readonly begin: WorkerState | undefined } | 'abort' | 'go on';

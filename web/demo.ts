@@ -1,4 +1,5 @@
-// Something to see: three nodes on this machine, and four programs that were all started on the first.
+// The cluster behind `krgview --demo`: a lab of three virtual nodes on this machine, with four CPU-bound
+// programs that all start on the first node.
 import { spawn } from 'node:child_process';
 import type { Socket } from 'node:net';
 import { enterArguments } from '../lab/exec';
@@ -11,7 +12,10 @@ import { stopLab } from '../lab/stop';
 const NODES = 3;
 const PROGRAMS = "krgcapset -d +CAN_MIGRATE; for i in 1 2 3 4; do setsid awk 'BEGIN { for (;;) i++ }' & done";
 
-/** Runs `act` with the socket of such a cluster, which is gone afterwards. Nothing there moves by itself at first. */
+/**
+ * Starts the demo cluster, calls `callback` with the path of an agent's socket, and then stops the cluster.
+ * Automatic load balancing is initially off. Requires root.
+ */
 export async function withDemo<T>(signal: AbortSignal, callback: (socket: string) => Promise<T>): Promise<T> {
   requireRoot();
   const name = `view${process.pid}`;
@@ -38,11 +42,12 @@ export async function withDemo<T>(signal: AbortSignal, callback: (socket: string
     startPrograms(lab);
     return await callback(socketOf(lab));
   } finally {
-    await stopLab(name); // and all that runs there
+    await stopLab(name); // also kills the demo programs
   }
 }
 
-// Whatever ends this process, SIGKILL too: its end of the pipe is closed then.
+// Starts a watchdog that stops the lab when this process exits for any reason, including SIGKILL. The
+// watchdog waits for end of file on a pipe from this process.
 function stopLabOnExit(name: string): void {
   const script = 'cat; [ ! -d "$1" ] || exec "$2" --name "$3" stop';
   const args = ['sh', labFolder(name), treeFile('bin/krglab'), name];

@@ -1,4 +1,6 @@
-// krgview: the cluster in a browser. Prints an address of this machine, and opens it where there is a browser.
+// The krgview command, krg's web UI. Serves the page (web/page/) on a loopback port, prints a one-time URL,
+// and opens the URL in a browser if a display is available. krgview runs as the invoking user and gets all
+// data through RPCs to the local agent (krgd).
 import { hostname } from 'node:os';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -21,7 +23,11 @@ interface Options {
 
 const PAGE = join(__dirname, 'page');
 
-/** Serves the page until it is interrupted. Exit status 1 when that is not possible, 2 for bad arguments. */
+/**
+ * Serves the page until the command is interrupted.
+ *
+ * @returns the exit status: 0 normally, 1 if the server cannot start, or 2 for invalid arguments
+ */
 export async function krgview(argv: readonly string[], terminal: Terminal): Promise<number> {
   const command = krgviewCommand(terminal);
   const done = parseArguments(command, argv, terminal);
@@ -54,7 +60,7 @@ function viewDemo(
   }
   terminal.print('Starting three nodes on this machine ...\n');
   return withDemo(signal, (socket) => {
-    process.env['KRG_SOCKET'] = socket; // as every tool is told of another agent
+    process.env['KRG_SOCKET'] = socket; // all krg commands use the agent that this variable names
     terminal.print('Four busy programs are running on n1. Drag them to other nodes, or turn on Balancing.\n');
     return view(signal);
   });
@@ -97,14 +103,18 @@ async function serve(
   return 0;
 }
 
-// On another node the kernel could not say whose a connection is.
+// Prevents krg from migrating krgview itself. On another node, the kernel could not tell krgview which user
+// owns an incoming connection (see server/connection-owner.ts).
 async function lockToNode(agent: ViewAgent, pid: number): Promise<void> {
-  // An agent that was named may be another machine's, where this number is somebody else.
+  // An agent selected with KRG_SOCKET may belong to another node, where this PID is a different process.
   const isLocalAgent = (process.env['KRG_SOCKET'] ?? '') === '';
   if (isLocalAgent) await agent.capabilities({ pid, changes: [{ set: 'lock', spec: 'on' }] });
 }
 
-/** Whose browsers may come in: our own user's, and whoever became root by sudo sits before one of his own. */
+/**
+ * Returns the UIDs whose browsers may connect: krgview's own UID and, under sudo, the invoking user, whose
+ * browser does not run as root.
+ */
 export function allowedUids({ SUDO_UID = '' }: NodeJS.ProcessEnv, uid = ownUid()): number[] {
   return uid === 0 && /^\d+$/.test(SUDO_UID) ? [uid, Number(SUDO_UID)] : [uid];
 }

@@ -1,4 +1,4 @@
-// What the page needs of the agent.
+// The subset of the RPCs of the agent (krgd) that krgview uses. Tests substitute test/view/fake-cluster.ts.
 import type { LocalAgent } from '../cli/in-agent/agent-client';
 
 export type ViewAgent = Pick<

@@ -1,34 +1,39 @@
-// What the page and its server tell each other. Types alone.
+// The JSON types and header names that krgview's page (web/page/) and server (web/server/) exchange. The
+// fields `node`, `home`, `source` and `target` hold node IDs unless noted otherwise; `home` is the node where
+// a process started.
 
-/** A node. Memory in MiB. */
+/** The status of a node. Memory is in MiB. */
 export interface NodeRow {
   readonly id: number;
   readonly name: string;
   readonly address: string;
-  /** online, suspect, dead, left or unreachable */
+  /** One of: online, suspect (not responding), dead, left, unreachable. */
   readonly state: string;
-  /** Threads that want a CPU. */
+  /** The average number of runnable threads. */
   readonly load: number;
   readonly cpus: number;
   readonly speed: number;
   readonly memTotal: number;
   readonly memUsed: number;
   readonly isBalancing: boolean;
-  /** open, blocked, draining, quiet or tasks */
+  /**
+   * Whether the node accepts processes from other nodes. One of: open, blocked, draining, quiet (does not
+   * report its load), tasks (runs only the JavaScript tasks of one user).
+   */
   readonly admission: string;
-  /** How long it has said nothing, of one that is not online. */
+  /** Seconds since the node was last heard from; 0 for an online node. */
   readonly silentS: number;
-  /** Processes that are not told one by one. */
+  /** The number of idle processes, which the feed does not list individually. */
   readonly idle: number;
 }
 
-/** A process that computes, is away from home or is moving. */
+/** A process. The feed lists only processes that are active, run on a remote node, or are migrating. */
 export interface ProcessRow {
   readonly pid: number;
   readonly ppid: number;
   readonly node: number;
   readonly home: number;
-  /** CPUs that it would use if it had them. */
+  /** The number of CPUs that the process would use if enough CPUs were free. */
   readonly demand: number;
   readonly rssMib: number;
   readonly nmigs: number;
@@ -37,12 +42,13 @@ export interface ProcessRow {
   readonly isMigrating: boolean;
 }
 
+/** An entry of the cluster's event log (the journal). */
 export interface EntryRow {
   readonly timeMs: number;
   readonly node: number;
   readonly kind: string;
   readonly text: string;
-  /** 0: about no process. */
+  /** 0 if the entry is not about a process. */
   readonly pid: number;
   readonly migration?: MigrationRow;
 }
@@ -55,37 +61,37 @@ export interface MigrationRow {
   readonly reason: string;
 }
 
-/** What is new since the version that the page has seen. */
+/** The changes since the last version that the page has seen. */
 export interface FeedMessage {
   readonly version: number;
-  /** What was told before is void. */
+  /** True if the message replaces all earlier state. */
   readonly isSnapshot: boolean;
   readonly nowMs: number;
-  /** Why the agent tells nothing; empty: it does. */
+  /** The reason why the server gets no data from the agent (krgd); empty if the connection works. */
   readonly agentError: string;
   readonly nodes: readonly NodeRow[];
   readonly removedNodes: readonly number[];
   readonly processes: readonly ProcessRow[];
   readonly removedPids: readonly number[];
   readonly entries: readonly EntryRow[];
-  /** Who looks. */
+  /** The user who runs krgview. Sent only in snapshots. */
   readonly viewer?: ViewerRow;
 }
 
 export interface ViewerRow {
   readonly name: string;
-  /** The node whose agent tells. */
+  /** The node of the agent that krgview is connected to. */
   readonly node: number;
-  /** Why he may not make a call of the agent, by its name. */
+  /** The agent RPCs that this user may not call: the reason by RPC name. */
   readonly refused: Readonly<Record<string, string>>;
 }
 
-/** An answer, or why there is none, in a sentence of the agent's. */
+/** A successful result, or an error message for display. */
 export type Reply<T> = ({ readonly ok: true } & T) | { readonly ok: false; readonly message: string };
 
-/** Why a process cannot go to a node; a node that is not named can have it. */
+/** The reasons why nodes would refuse a process, by node ID. A node that is not listed would accept it. */
 export interface DestinationsResponse {
-  /** Why it can go nowhere; empty: see `reasons`. */
+  /** The reason why the process cannot migrate at all. If empty, `reasons` applies. */
   readonly cantmove: string;
   readonly reasons: Readonly<Record<number, string>>;
 }
@@ -95,7 +101,7 @@ export interface ProcessResponse {
     readonly args: readonly string[];
     readonly ageMs: number;
     readonly cantmove: string;
-    /** The file or stream that its output goes to; '': not known. */
+    /** The target of the link /proc/PID/fd/1 (standard output); '' if unknown. */
     readonly output: string;
   };
   readonly why: readonly string[];
@@ -106,12 +112,12 @@ export interface ProcessesResponse {
   readonly processes: readonly ProcessRow[];
 }
 
-/** The load of each node, sample by sample. */
+/** The load history of each node, as samples at regular intervals. */
 export interface LoadsResponse {
   readonly loads: readonly NodeLoads[];
 }
 
-/** What the journals say of the last hour. */
+/** The event log entries of the last hour, from all nodes. */
 export interface JournalResponse {
   readonly entries: readonly EntryRow[];
 }
@@ -127,14 +133,14 @@ export interface SpansResponse {
   readonly spans: readonly SpanRow[];
 }
 
-/** A process computed on a node for a while. */
+/** A period during which a process was active on one node. */
 export interface SpanRow {
   readonly pid: number;
   readonly node: number;
   readonly home: number;
   readonly comm: string;
   readonly startMs: number;
-  /** 0: it still does. */
+  /** 0 if the period has not ended. */
   readonly endMs: number;
   readonly demand: number;
   readonly rssMib: number;
@@ -146,20 +152,23 @@ export interface MigrateResponse {
   readonly note: string;
 }
 
-/** What becomes of a node that is emptied, one for each event. */
+/** One progress event of a drain, which migrates all migratable processes off a node. */
 export interface DrainProgress {
   readonly treeCount: number;
-  /** 0: nothing new about a process. */
+  /** 0 if the event is not about a process. */
   readonly pid: number;
   readonly comm: string;
-  /** The name of the node it runs on now; empty: it stays. */
+  /** The name of the node to which the process migrated; empty if the process stays. */
   readonly target: string;
   readonly reason: string;
-  /** Nothing was begun, or it broke off. */
+  /** The error message if the drain was refused or failed midway; otherwise empty. */
   readonly refused: string;
 }
 
-/** With these a page proves whose it is, and its server that it is still the same. */
+/**
+ * The session keys. The page sends `page` in the PAGE_KEY header to authenticate itself. The server sends
+ * `server` in the SERVER_KEY header to prove that no other program has taken over the port.
+ */
 export interface Keys {
   readonly page: string;
   readonly server: string;

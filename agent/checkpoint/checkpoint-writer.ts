@@ -1,5 +1,6 @@
-// Writes a program that runs on this node to disk: copies its memory while it runs, freezes it, has CRIU write the rest,
-// and lets it go on.
+// Writes a checkpoint of a process tree that runs on this node: pre-copies the memory while the tree runs,
+// freezes the tree, has CRIU dump the rest, and resumes the tree. Called by checkpoints.ts, which chooses the
+// destination.
 import { dirname } from 'node:path';
 import {
   ok,
@@ -74,20 +75,32 @@ type Dependencies = Pick<
 >;
 
 const DETACH_TIMEOUT_MS = 10_000;
-const SPACE_FACTOR_SPLIT = 2; // of its memory: what it writes to meanwhile is copied again
-const SPACE_FACTOR_MERGED = 3; // then all is put together
-const PREFLIGHT_OPTIONS = { keepsNetwork: true, isCheckpoint: true }; // ports and connections need not keep it
+// Free disk space needed for pre-copy, as a multiple of the tree's memory. Pages that change during pre-copy
+// are written again.
+const SPACE_FACTOR_SPLIT = 2;
+const SPACE_FACTOR_MERGED = 3; // merging the pre-copy rounds needs another copy
+// open ports and connections do not prevent a checkpoint
+const PREFLIGHT_OPTIONS = { keepsNetwork: true, isCheckpoint: true };
 const NO_DATA_ENDPOINT = { id: '', target: 0, port: 0, token: '' };
 
-/** Where a save goes. */
+/** Where a checkpoint is stored: on this node's disk, or on the home node of the process tree. */
 export interface CheckpointDestination {
-  /** It may come in parts. */
+  /**
+   * Whether a large first pre-copy round may stay a separate layer, instead of being merged into the final
+   * images.
+   */
   readonly isApart: boolean;
-  /** Puts an earlier one among the images that are to be made, and resolves with the number of its directory; 0: none. */
+  /**
+   * Links the previous checkpoint into the new images directory, as the base of an incremental checkpoint.
+   * Resolves with the round number of the base, or 0 if there is no base.
+   */
   readonly linkBaseCheckpoint: (paths: CheckpointPaths) => Promise<number>;
-  /** Called when nothing of the program runs any more, which does not go on before it resolves. */
+  /**
+   * Called after the dump, while the tree is still frozen. The tree does not resume before the promise
+   * resolves.
+   */
   readonly snapshotFiles?: (manifest: Manifest) => Promise<void>;
-  /** Has it survive a loss of power. */
+  /** Makes the checkpoint durable. */
   readonly commit: (paths: CheckpointPaths) => Promise<void>;
 }
 
@@ -113,7 +126,11 @@ export class CheckpointWriter {
     this.warmWorkers = new WarmWorkers(agent, (pid) => sandboxOf(agent, agent.table.byPid(pid)));
   }
 
-  /** Everything that can be known before it is frozen. */
+  /**
+   * Runs all checks that are possible before the freeze.
+   *
+   * @returns the reason why the tree cannot be checkpointed, or undefined
+   */
   async findObstacle(
     { pid, generation }: CheckpointRequest__Output,
     root: NodeProcess,
@@ -134,7 +151,8 @@ export class CheckpointWriter {
         ...withContext(`${agent.peers.self.name} cannot checkpoint ${label}`, criuObstacle),
         kind: 'failed',
       };
-    // SQLite has locks for moments: it is frozen without them
+    // Ignore POSIX locks here. SQLite holds such locks only briefly, and the freeze waits for a moment
+    // without them.
     const facts = await treeInspector.facts(root, {
       ...PREFLIGHT_OPTIONS,
       ignoresLock: (kind) => kind === 'POSIX',
@@ -147,14 +165,17 @@ export class CheckpointWriter {
     );
   }
 
-  /** How many bytes of memory it has to itself. */
+  /** Returns the total anonymous memory of the tree's processes, in bytes. */
   anonymousBytesOf(root: NodeProcess): number {
     return this.agent.table
       .treeOf(root)
       .reduce((sum, { outerPid }) => sum + (readStatus(outerPid)?.anonymousBytes ?? 0), 0);
   }
 
-  /** This node's disk for the save of a job, with copies of the files that it reads and writes. */
+  /**
+   * Returns the local destination for a periodic checkpoint of a job, which also stores copies of the files
+   * that the job has open for reading and writing.
+   */
   jobDestination(paths: CheckpointPaths, root: NodeProcess, capacity: DiskCapacity): CheckpointDestination {
     const { agent } = this;
     const { pid } = root;
@@ -172,7 +193,10 @@ export class CheckpointWriter {
     };
   }
 
-  /** Whatever goes wrong, it goes on. Where its memory cannot be copied while it runs, all is written while it stands still. */
+  /**
+   * Writes a checkpoint. The tree resumes after any failure. If pre-copy fails or the disk is too small for
+   * pre-copy, all memory is written while the tree is frozen.
+   */
   async write(
     paths: CheckpointPaths,
     request: CheckpointRequest__Output,
@@ -230,7 +254,8 @@ export class CheckpointWriter {
         previousCheckpoint: baseRound,
       };
       memory = await precopyMemory(agent, root, precopyPaths, noPrecopyReason === '');
-      this.warmWorkers.prewarm(pid, root.kind === 'guest'); // CRIU starts before anything stands still
+      // start CRIU now, to keep its startup out of the downtime
+      this.warmWorkers.prewarm(pid, root.kind === 'guest');
       await memory.copyRound();
       await memory.prepareFreeze();
       const freezeStartMs = performance.now();
@@ -245,13 +270,16 @@ export class CheckpointWriter {
       await agent.failpoints.trigger('source-dumped');
       const sharedBytes = await memory.complete(destination);
       setBaseRound(paths.complete, sharedBytes > 0 ? Math.max(baseRound, 1) : 0);
-      const noSpaceRefusal = checkCapacity(root, await unsharedBytes(paths.complete), capacity); // files without a name are saved as well
+      // Check the size again, because the images also contain deleted files that are still open.
+      const noSpaceRefusal = checkCapacity(root, await unsharedBytes(paths.complete), capacity);
       if (noSpaceRefusal !== undefined) return { ok: false, error: noSpaceRefusal };
       await destination.commit(paths);
       if (tree !== undefined) {
-        if (!tree.record.isOriginal) agent.guests.get(pid)?.resumeStreams(); // its shim tells of its end
+        // lets the guest's shim report the exit to the home node
+        if (!tree.record.isOriginal) agent.guests.get(pid)?.resumeStreams();
         const members = tree.record.processes.map(({ outerPid }) => outerPid);
-        agent.guests.leaveBehind({ pid, generation }, members); // was not saved, and goes on
+        // Processes in the guest's cgroup that were not checkpointed keep running.
+        agent.guests.leaveBehind({ pid, generation }, members);
         await Cgroups.kill(tree.freezeCgroup);
         frozenTrees.forget(tree);
         tree = undefined;
@@ -318,7 +346,8 @@ export class CheckpointWriter {
       serviceSocketInodes: new Set(facts.sockets.filter(isServiceConnection).map(({ inode }) => inode)),
     };
     await copied;
-    // it may wait for files of a home that is gone
+    // Stop CRIU if the guest ends, because CRIU may be blocked on files served by a home node that has
+    // failed.
     const stopCriuOnExit = (endedPid: number): void => void (endedPid === pid && criu.stop());
     agent.guests.on('ended', stopCriuOnExit);
     const refusal = await runDump(frozenTrees, tree, root, criu, dumpFacts, stepTimer).finally(() =>
@@ -327,11 +356,14 @@ export class CheckpointWriter {
     if (refusal !== undefined) return { ok: false, error: refusal };
     if (!tree.record.isOriginal) await this.writeDescription(tree, root, facts, streams);
     const manifest = { ...this.buildManifest(tree, root, facts, version), rootOpened: files.rootOpened };
-    await snapshotFiles?.(manifest); // CRIU has looked at what it has mapped, and so had written home what it had changed there
+    // CRIU has inspected the mapped files by now, which has flushed the tree's changes to those files to the
+    // home node.
+    await snapshotFiles?.(manifest);
     return ok(manifest);
   }
 
-  // With that it can be begun again as it would be after a move.
+  // Adds the description that a migration would send, so that the home node can restore the checkpoint on any
+  // node as if the tree were migrating.
   private async writeDescription(
     { record, directory }: FrozenTree,
     root: NodeProcess,
@@ -364,7 +396,8 @@ export class CheckpointWriter {
       uid,
       userName: reportedUserName(uid),
       user,
-      ledTerminal: (terminals?.sessionLeaders?.length ?? 0) > 0, // it has none of its own
+      // Any session led here belongs to the outside terminal, because trees that own a terminal are refused.
+      ledTerminal: (terminals?.sessionLeaders?.length ?? 0) > 0,
       clocks: clocksOf(root.outerPid),
       criuVersion: criuVersion(config.criu.command) ?? '',
       members: processes.map((treeProcess) => treeProcess.pid),
@@ -383,7 +416,8 @@ export class CheckpointWriter {
   }
 }
 
-// Its sockets as they are when it is begun again: ports are heard on, and connections reset.
+// Describes the sockets as they will be after a restart: listening ports listen again, and connections are
+// reset.
 function socketsAfterRestart({ sockets }: Pick<TreeFacts, 'sockets'>): HomeSocket[] {
   return sockets
     .filter((socket) => !isServiceConnection(socket))
@@ -392,7 +426,7 @@ function socketsAfterRestart({ sockets }: Pick<TreeFacts, 'sockets'>): HomeSocke
     );
 }
 
-/** Why something as large as that is not saved; undefined: there is room. */
+/** Returns a refusal if a checkpoint of `bytes` exceeds the capacity, and otherwise undefined. */
 export function checkCapacity(
   { pid, stat }: NodeProcess,
   bytes: number,

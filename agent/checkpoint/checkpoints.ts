@@ -1,5 +1,6 @@
-// Saves programs to disk: the home keeps the unit from moving, and the node where it runs freezes it, has
-// CRIU write it, and lets it go on.
+// Handles requests to checkpoint a process tree to disk. A request goes to the tree's home node (the node
+// where the tree started), which locks the tree against migration. The node where the tree runs then freezes
+// the tree, dumps it with CRIU and resumes it (checkpoint-writer.ts).
 import { join } from 'node:path';
 import {
   homeNode,
@@ -51,20 +52,22 @@ type Dependencies = Pick<
   | 'table'
 >;
 
-const CHECKPOINT_TIMEOUT_MS = 600_000; // a disk may be slow; the program stands still for a part of it only
+const CHECKPOINT_TIMEOUT_MS = 600_000; // allows for slow disks; only a part of this is downtime
 
-/** Where checkpoints go that nobody named a directory for. */
+/** Returns the directory for checkpoints whose request names no directory. */
 export function defaultCheckpointDirectory({ config }: Pick<AgentContext, 'config'>): string {
   return join(config.paths.lib, 'checkpoints');
 }
 
-/** What is asked of a program's home, which finds out where it runs. */
+/** A request to the home node, which adds the transfer details if the tree runs on another node. */
 type HomeCheckpointRequest = Omit<CheckpointRequest__Output, 'port' | 'token' | 'previousToken'>;
 
 export class Checkpoints {
   private readonly writer: CheckpointWriter;
   private readonly sentCheckpoints: SentCheckpoints;
-  private readonly perUserMutex = new KeyedMutex(); // one after the other, so that each sees what the others take
+  // Serializes each user's checkpoints, so that the quota check sees the space used by the previous
+  // checkpoint.
+  private readonly perUserMutex = new KeyedMutex();
 
   constructor(
     private readonly agent: Dependencies,
@@ -74,12 +77,15 @@ export class Checkpoints {
     this.sentCheckpoints = new SentCheckpoints(agent);
   }
 
-  /** Saves a program anywhere in the cluster, by way of its home. */
+  /**
+   * Checkpoints a process tree anywhere in the cluster, by forwarding the request to the tree's home node.
+   */
   async checkpointAnywhere(request: CheckpointRequest__Output): Promise<CheckpointReply> {
     const { peers, table } = this.agent;
     table.refreshChanged();
     const home = homeNode(request.pid);
-    // One that was started again on another node than its own has nobody else to ask.
+    // A process that was restarted from a checkpoint away from its home node is known only to this node,
+    // which acts as its home.
     if (home === peers.self.id || table.byPid(request.pid)?.kind === 'local')
       return this.checkpointAtHome(request);
     if (home === undefined || parseAlias(request.pid) !== undefined)
@@ -94,12 +100,16 @@ export class Checkpoints {
   }
 
   /**
-   * The same for one whose home is this node. Of a unit that is away any member stands for all. `room`: what there is for
-   * it, if that is not for this to find out.
+   * Checkpoints a tree whose home is this node. If the tree has migrated, the PID of any of its processes
+   * selects the whole tree.
+   *
+   * @param capacity the available space; if omitted, computed from the free space and the user's quota
    */
   async checkpointAtHome(request: HomeCheckpointRequest, capacity?: DiskCapacity): Promise<CheckpointReply> {
     const { agent } = this;
-    await agent.remoteTrees.activeLaunches.get(request.pid); // it may have said something before its home is through with that
+    // A remotely launched program can produce output, and so prompt this request, before the home node has
+    // finished the launch.
+    await agent.remoteTrees.activeLaunches.get(request.pid);
     const pid = agent.remoteTrees.findByProcess(request.pid)?.record.pid ?? request.pid;
     const treeProcesses = treeProcessesAtHome(agent, pid);
     if (treeProcesses.length === 0)
@@ -109,7 +119,7 @@ export class Checkpoints {
     return this.checkpointLocked({ ...request, pid }, capacity);
   }
 
-  // No move of it begins meanwhile.
+  // Takes the checkpoint while holding the tree's lock, so that no migration starts meanwhile.
   private async checkpointLocked(
     request: HomeCheckpointRequest,
     capacity: DiskCapacity | undefined,
@@ -131,7 +141,7 @@ export class Checkpoints {
     }
   }
 
-  // `node`: undefined: it is not away.
+  // `node` is the node where a migrated tree runs, or undefined if the tree has never left home.
   private async checkpointOnCurrentNode(
     request: HomeCheckpointRequest,
     node: number | undefined,
@@ -139,7 +149,8 @@ export class Checkpoints {
   ): Promise<CheckpointReply> {
     const { config, peers } = this.agent;
     const nodeRequest = { ...request, port: 0, token: '', previousToken: '' };
-    // Only a directory that somebody names can be one that both nodes have.
+    // Only an explicitly named directory can be shared by both nodes. For any other directory, the images
+    // must be sent to the home node.
     const isManagedDirectory =
       request.directory === '' || request.directory.startsWith(`${config.paths.lib}/`);
     if (node !== undefined && isManagedDirectory) return this.checkpointRemote(nodeRequest, node, capacity);
@@ -147,7 +158,7 @@ export class Checkpoints {
     return this.toReply(await peers.call(node, 'WriteCheckpoint', nodeRequest, CHECKPOINT_TIMEOUT_MS));
   }
 
-  // Its host writes it and sends it here.
+  // Has the remote node write the checkpoint and send it to this node's disk.
   private async checkpointRemote(
     request: CheckpointRequest__Output,
     node: number,
@@ -184,7 +195,8 @@ export class Checkpoints {
   }
 
   /**
-   * The same for one that runs on this node. Whatever goes wrong, it goes on, and nothing is left on disk.
+   * Checkpoints a tree that runs on this node, to a directory or, if `request.port` is set, to the home node.
+   * After any failure the tree keeps running and nothing is left on disk.
    */
   async checkpointLocal(
     request: CheckpointRequest__Output,
@@ -213,7 +225,8 @@ export class Checkpoints {
     }
   }
 
-  // Of jobs, which are saved all day long, the journal has what their own list says.
+  // Logs the result of a manual checkpoint and builds the reply. Jobs are checkpointed all day long, so
+  // jobs/jobs.ts decides which of those results to log.
   private journalResult(
     request: CheckpointRequest__Output,
     comm: string,
@@ -236,7 +249,8 @@ export class Checkpoints {
     return result.value;
   }
 
-  // It lies in this node's memory until its home has it.
+  // Writes the checkpoint below the run directory, which is in memory, and sends the checkpoint to the home
+  // node.
   private async checkpointAndSendHome(
     request: CheckpointRequest__Output,
     root: NodeProcess,
@@ -273,7 +287,7 @@ export class Checkpoints {
     }
   }
 
-  // A user's part of the disk is bounded, but not root's.
+  // Writes a checkpoint to this node's disk. Users other than root are subject to a disk quota.
   private checkpointWithQuota(
     request: CheckpointRequest__Output,
     root: NodeProcess,

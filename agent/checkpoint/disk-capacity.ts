@@ -1,8 +1,8 @@
-// How large a saved program may be: as the disk has room, and a user some left of his part of it.
+// Computes the maximum size of a new checkpoint, from the free disk space and the user's remaining quota.
 import { statfs } from 'node:fs/promises';
 import { formatBytes } from '../../scheduler/state/format';
 
-/** What a user's saved programs take already, and which part of the disk they may. */
+/** The bytes that a user's checkpoints already use, and the percentage of the disk that they may use. */
 export interface UserQuota {
   readonly usedBytes: number;
   readonly percent: number;
@@ -10,13 +10,15 @@ export interface UserQuota {
 
 export interface DiskCapacity {
   readonly maxBytes: number;
-  /** Why not more. */
+  /** A message that explains which limit determines `maxBytes`. */
   readonly limitReason: string;
-  /** Of a job: temporary files that were made since then (Unix time) are in its save as well. */
+  /** Set for jobs only: the checkpoint also includes temporary files created after this Unix time. */
   readonly temporarySinceMs?: number;
 }
 
-/** `share`: of a user whose part is bounded. */
+/**
+ * Returns the capacity of the file system that holds `directory`. `quota` is undefined if no quota applies.
+ */
 export async function readDiskCapacity(
   directory: string,
   quota: UserQuota | undefined,
@@ -25,7 +27,7 @@ export async function readDiskCapacity(
   return computeDiskCapacity({ totalBytes: bsize * blocks, freeBytes: bsize * bavail }, quota);
 }
 
-/** The same by the figures of the disk. Pure. */
+/** Returns the smaller of the free space and the remaining quota. Pure. */
 export function computeDiskCapacity(
   { totalBytes, freeBytes }: { readonly totalBytes: number; readonly freeBytes: number },
   quota: UserQuota | undefined,

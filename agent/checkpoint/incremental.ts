@@ -1,5 +1,6 @@
-// A save has the memory that has changed since the one before it, and hard links to the rest: each can be removed
-// without harm to the others. What it builds on lies in directories as memory that is sent ahead of a move does.
+// Incremental checkpoints. A checkpoint stores the memory that changed since the previous checkpoint, and
+// hard links to the rest, so deleting one checkpoint never damages another. The older layers are stored in
+// numbered subdirectories, in the same layout as the pre-copy rounds of a migration.
 import { link, lstat, readdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { mayExtendChain } from './policy/incremental-chain';
@@ -17,21 +18,27 @@ import {
 import { hasManifest, writePrecopyRounds } from '../migration/common/tree-manifest';
 import { findCheckpointAt, type StoredCheckpoint, type CheckpointPaths } from './store';
 
-const HASH_FILE_PATTERN = /^hashes-(\d+)$/; // krg-precopy's, of each process whose memory it has copied
+const HASH_FILE_PATTERN = /^hashes-(\d+)$/; // page hashes that krg-precopy writes for each process
 
-/** A save on which others build. */
+/** The previous checkpoint, on which an incremental checkpoint builds. */
 export interface BaseCheckpoint {
-  /** Number of the directory among their images that has its last part; 0: there is none, and all is to be written. */
+  /**
+   * The number of the round directory that holds the base's newest layer. 0 means no base, so all memory must
+   * be written.
+   */
   readonly round: number;
-  /** Token by which it came. */
+  /** The token of the transfer that brought the base from a remote node, or empty. */
   readonly transferToken: string;
 }
 
 const NO_BASE: BaseCheckpoint = { round: 0, transferToken: '' };
 
 /**
- * Links the save before this one into the images that are to be made. `node`: name of the one where that is done, for
- * what one says of a program's memory holds for its own saves alone.
+ * Hard-links the previous checkpoint into the new images directory, if the previous checkpoint can serve as a
+ * base.
+ *
+ * @param node the name of the node that writes the new checkpoint. A node's page hashes are valid only for
+ *   checkpoints written by the same node.
  */
 export async function linkBaseCheckpoint(
   { version, directory, images }: CheckpointPaths,
@@ -49,19 +56,26 @@ export async function linkBaseCheckpoint(
     if (await linkLastRound(previousDirectory, createRoundDirectory(images, nextRound)))
       return { round: nextRound, transferToken: found.value.manifest.transferToken ?? '' };
   } catch {
-    // its file system has no links, or somebody removes that save
+    // The file system has no hard links, or the previous checkpoint is being deleted. Fall back to a full
+    // checkpoint.
   }
   removeRounds(images);
   return NO_BASE;
 }
 
-/** The images are whole: what they lack is in that directory; 0: nothing is. */
+/**
+ * Records in the finished images which round directory holds the pages that the images lack. Round 0 means
+ * that the images are self-contained.
+ */
 export function setBaseRound(images: string, round: number): void {
   createFinalDirectory(images, round);
   if (hasManifest(images)) writePrecopyRounds(images, round);
 }
 
-/** The last of these saves that has no memory in common with the very last: it is good where that is damaged. */
+/**
+ * Returns the newest checkpoint that shares no memory files with the last checkpoint. That checkpoint is the
+ * fallback if the last one is damaged.
+ */
 export async function findLastIndependent(
   checkpoints: readonly StoredCheckpoint[],
 ): Promise<StoredCheckpoint | undefined> {
@@ -71,7 +85,7 @@ export async function findLastIndependent(
   return checkpoints[oldestMemoryFiles.map((inode) => inode !== oldestMemoryFiles.at(-1)).lastIndexOf(true)];
 }
 
-// Inode of what its memory begins with.
+// Returns the inode of a pages file in the oldest layer, which all checkpoints of one chain share.
 async function oldestMemoryInode(directory: string): Promise<number> {
   const [round] = roundsIn(directory);
   const oldestDirectory = round === undefined ? directory : roundDirectory(directory, round);
@@ -90,7 +104,8 @@ async function linkRound(from: string, to: string): Promise<void> {
     if (!HASH_FILE_PATTERN.test(name) && name !== PARENT) await link(join(from, name), join(to, name));
 }
 
-// Only what krg-precopy can compare with. False: nothing of it.
+// Links the previous checkpoint's newest layer, but only for processes that have page hashes for krg-precopy
+// to compare with. Returns false if the layer is unusable as a base.
 async function linkLastRound(from: string, to: string): Promise<boolean> {
   const pids = (await readdir(from)).flatMap((name) => HASH_FILE_PATTERN.exec(name)?.[1] ?? []);
   const names = pids.flatMap((pid) => {

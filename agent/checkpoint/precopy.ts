@@ -1,4 +1,5 @@
-// The memory of a program that is to be saved, copied while it runs: what is left is written while it stands still.
+// Pre-copy for checkpoints: copies a process tree's memory to disk in rounds while the tree runs, so that
+// only the recently changed pages must be written while the tree is frozen.
 import { decideNextRound, type Round } from '../migration/policy/precopy-rounds';
 import type { PrecopyHelper, PrecopyOutput } from '../platform/criu/precopy-helper';
 import type { NodeProcess } from '../platform/linux/process-table';
@@ -8,11 +9,14 @@ import type { AgentContext } from '../context';
 type Dependencies = Pick<AgentContext, 'failpoints' | 'nativeDirectory' | 'sleepTimes' | 'table'>;
 
 const TARGET_FINAL_COPY_MS = 5;
-const PRECOPY_TIMEOUT_MS = 60_000; // nobody waits for a program that writes faster than it can be copied
+const PRECOPY_TIMEOUT_MS = 60_000; // the limit for a program that dirties memory too quickly
 
 /**
- * Copies the memory of a unit until little is left. `isWatched`: false after that has failed, for then all of it is
- * written while it stands still. Rejects with a MemoryFailure.
+ * Copies a tree's memory in rounds until little remains.
+ *
+ * @param tracksWrites false to skip the rounds, for example after a failed attempt; all memory is then
+ *   written during the freeze
+ * @throws {PrecopyHelperError} if krg-precopy fails
  */
 export async function precopyMemory(
   agent: Dependencies,
@@ -30,7 +34,7 @@ export async function precopyMemory(
   }
 }
 
-// Until so little is written between two rounds that the program hardly notices the rest.
+// Runs rounds until so little memory changes between rounds that the final copy causes hardly any downtime.
 async function runRounds({ failpoints }: Dependencies, memory: PrecopyHelper): Promise<void> {
   const startMs = performance.now();
   const rounds: Round[] = [];

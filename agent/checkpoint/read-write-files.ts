@@ -1,5 +1,7 @@
-// Files that a job has open to read and write, such as databases: when its home has died they are newer than its memory.
-// So its home copies them while it stands still for a save, with the rights of its user.
+// Copies the files that a job (a periodically checkpointed process tree) has open for both reading and
+// writing, such as databases. After the home node fails, those files are newer than the checkpointed memory
+// and must be rolled back. The home node therefore copies them while the job is frozen for a checkpoint, with
+// the credentials of the job's user.
 import { constants } from 'node:fs';
 import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -21,49 +23,51 @@ import {
   selectTemporaryVariables,
 } from './temporary-files';
 
-const MAX_FILES = 64; // native/user-files/file-backups.c
-const MAX_TOTAL_BYTES = 64 << 20; // of all: the job stands still while they are copied
+const MAX_FILES = 64; // the same limit as in native/user-files/file-backups.c
+const MAX_TOTAL_BYTES = 64 << 20; // for all files; the job is frozen during the copy
 const INDEX_FILE = 'files.json';
-const JOURNAL_SUFFIXES = ['-journal', '-wal']; // SQLite's, behind the name of a database
+const JOURNAL_SUFFIXES = ['-journal', '-wal']; // SQLite appends these to the name of the database
 const SQLITE_SIDECAR_SUFFIX = /-(journal|wal|shm)$/;
 
-/** A file of which there is a copy. */
 export interface CopiedFile {
   readonly path: string;
   readonly mode: number;
   readonly sizeBytes: number;
-  /** False: it is a journal that lay beside one that is. */
+  /** False for a journal that was not open itself, but belongs to an open database. */
   readonly isOpen: boolean;
 }
 
-/** What a save knows of such files. */
+/** The index of the read-write files in a checkpoint, stored as files.json. */
 export interface ReadWriteSnapshot {
-  /** In the order of their copies; those that are open first. */
+  /** The copied files in the order of their copies, with open files first. */
   readonly copied: readonly CopiedFile[];
-  /** Journals that were not there. */
+  /** The journals that did not exist at the checkpoint. */
   readonly absent: readonly string[];
-  /** Those that somebody else had open for writing. */
+  /** The files that another process also had open for writing. */
   readonly shared: readonly string[];
-  /** Why none was copied, for half of them would be worse than nothing; empty: all were. */
+  /** Why no file was copied, or empty if all were copied. A partial copy would be worse than none. */
   readonly skipReason: string;
 }
 
-/** What the node where a job runs says of its files. */
+/** The information about a job's files that the node running the job provides. */
 export interface JobFileNames {
-  /** Paths of those that it has open to read and write. */
+  /** The paths of the files that the job has open for reading and writing. */
   readonly rewritten: readonly string[];
-  /** What its environment says of temporary ones (temporary-files.ts). */
+  /** The environment variables that refer to temporary files (temporary-files.ts). */
   readonly variables: readonly string[];
 }
 
 const EMPTY_SNAPSHOT: ReadWriteSnapshot = { copied: [], absent: [], shared: [], skipReason: '' };
 
-/** Whether this is the save of a job, which nobody has asked for. */
+/** Returns true for a periodic checkpoint of a job, and false for a checkpoint that a user requested. */
 export function isJobCheckpoint({ actor }: Pick<CheckpointRequest__Output, 'actor'>): boolean {
   return actor?.pid === SYSTEM_ACTOR.pid;
 }
 
-/** Of a job that stands still here, by its images. Of those that it has open: one more than can be copied, at most. */
+/**
+ * Collects the file names of a job that is frozen on this node, from its CRIU images. Returns at most one
+ * path more than can be copied, so that exceeding the limit can be detected.
+ */
 export async function collectJobFileNames(
   agent: Pick<AgentContext, 'files'>,
   root: NodeProcess,
@@ -76,29 +80,38 @@ export async function collectJobFileNames(
   return { rewritten, variables: await readTemporaryVariables(agent, root) };
 }
 
-/** The database to which a journal belongs; of any other file its own path. Pure. */
+/**
+ * Returns the path of the database to which a SQLite journal belongs. Any other path is returned unchanged.
+ * Pure.
+ */
 export function databaseOf(path: string): string {
   return path.replace(SQLITE_SIDECAR_SUFFIX, '');
 }
 
 /**
- * Why a job with these files open is not begun again after its home's death; undefined: it is. SQLite has a lock for as
- * long as it uses a write-ahead log, which the job would be without: the next who closes the database removes the log. Pure.
+ * Checks whether the open files include a SQLite database in WAL mode, which prevents an automatic restart.
+ * SQLite holds a lock for as long as it uses the write-ahead log. The restarted job would lack that lock, so
+ * the next program to close the database would delete the log. Pure.
+ *
+ * @returns the reason why the job cannot be restarted, or undefined
  */
 export function findWriteAheadLogObstacle(paths: readonly string[]): string | undefined {
   const database = paths.find((path) => paths.includes(`${path}-wal`) && paths.includes(`${path}-shm`));
   return database && `${database} has a write-ahead log, whose locks are lost when the home node fails`;
 }
 
-/** What the save in this directory has of them. */
+/** Reads the index of the read-write files in a checkpoint. */
 export async function readFileSnapshot(checkpointDirectory: string): Promise<ReadWriteSnapshot> {
   const text = await readFile(join(checkpointDirectory, READ_WRITE_DIRECTORY, INDEX_FILE), 'utf8').catch(
     () => undefined,
-  ); // it had none
+  ); // the job had no such files
   return text === undefined ? EMPTY_SNAPSHOT : (JSON.parse(text) as ReadWriteSnapshot);
 }
 
-/** The copies for one save. They lie beside it until its images are whole; `tidy` removes those that stay there. */
+/**
+ * Copies a job's files for one checkpoint. The copies are kept beside the checkpoint until its images are
+ * complete. `removeUnfinished` deletes copies that are left there.
+ */
 export class JobFileSnapshotter {
   private snapshot: ReadWriteSnapshot | undefined;
   private pendingSnapshot: Promise<void> | undefined;
@@ -106,7 +119,7 @@ export class JobFileSnapshotter {
   private readonly directory: string;
   private readonly temporary: TemporaryFileSnapshotter;
 
-  /** `writtenByOthers`: which of some files somebody else has open for writing. */
+  /** @param writtenByOthers returns those of the given files that another process has open for writing */
   constructor(
     private readonly agent: Pick<AgentContext, 'files'>,
     private readonly checkpointPaths: CheckpointPaths,
@@ -118,9 +131,13 @@ export class JobFileSnapshotter {
   }
 
   /**
-   * Copies these files of a job that stands still, and its temporary ones, in place of earlier copies. Of root's there are
-   * none (`user` null): it does not begin by itself. `mayWrite`: whether the job could have such a file. Rejects
-   * when a file system is silent.
+   * Copies the read-write files and temporary files of a frozen job, replacing any earlier copies. Rejects if
+   * a file system does not respond.
+   *
+   * @param user null for a job with root's credentials; nothing is copied, because such a job is not
+   *   restarted automatically
+   * @param mayWrite whether the job could have a given path open; used to validate paths that a remote node
+   *   reports
    */
   async takeSnapshot(
     user: FileUser | null,
@@ -141,13 +158,19 @@ export class JobFileSnapshotter {
     await this.pendingSnapshot;
   }
 
-  /** Resolves when nothing is being copied, and nothing will be: a host may ask for it whenever it likes. */
+  /**
+   * Waits for a copy in progress and rejects all later requests. This is needed because a remote node may
+   * request a snapshot at any time.
+   */
   async close(): Promise<void> {
     this.isClosed = true;
-    await this.pendingSnapshot?.catch(() => undefined); // who has asked for it hears of that
+    await this.pendingSnapshot?.catch(() => undefined); // the caller of takeSnapshot gets the error
   }
 
-  /** Makes them a part of the complete images, if there is room for both. The job may run again by now. */
+  /**
+   * Moves the copies into the completed checkpoint, if the capacity suffices for both. The job may already be
+   * running again.
+   */
   async addToCheckpoint(): Promise<void> {
     await this.close();
     if (this.snapshot !== undefined) await this.addReadWriteCopies(this.snapshot);
@@ -195,7 +218,7 @@ export class JobFileSnapshotter {
     await rm(this.directory, { recursive: true, force: true });
     await mkdir(this.directory, { mode: 0o700 });
     const copyArgs = plan.copied.map(({ path, sizeBytes }) => `${sizeBytes}:${path}`);
-    // A save without them is still better than none.
+    // A checkpoint without the copies is still better than no checkpoint.
     return files.run(['snapshot', formatUserArg(user), this.directory, ...copyArgs]).then(
       () => plan,
       (error: unknown) =>
@@ -204,7 +227,8 @@ export class JobFileSnapshotter {
   }
 }
 
-// By what its user has `found` under these names.
+// Decides which files to copy. `found` holds the result of looking up each of `names` with the user's
+// credentials.
 function planCopies(
   openPaths: ReadonlySet<string>,
   names: readonly string[],

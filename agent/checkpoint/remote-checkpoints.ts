@@ -1,5 +1,7 @@
-// Saves a program that is away: the first half of a move whose target is the disk of its home. Its host lets it go on
-// as soon as it is written, and then sends it. What comes from there is believed as far as in a move, and no further.
+// Checkpoints a process tree that runs on a remote node to the disk of its home node. This works like the
+// first half of a migration whose target is that disk: the remote node dumps the tree, resumes the tree, and
+// then sends the images. The home node trusts the received data only as far as it would in a migration. This
+// module contains both nodes' parts.
 import {
   homeNode,
   ok,
@@ -63,14 +65,20 @@ type Dependencies = Pick<
   | 'table'
 >;
 
-const CHECKPOINT_TIMEOUT_MS = 600_000; // of all: the disk of its home may be slow, and the program runs
-const ARRIVAL_TIMEOUT_MS = 5000; // its host has heard that all is here
-const SAVEPOINT_TIMEOUT_MS = 5000; // the program stands still meanwhile
-const FILE_COPY_TIMEOUT_MS = 15_000; // the same, where its home copies files: longer than krg-user-files may take
+// Covers the whole operation. The home node's disk may be slow, and the tree runs during most of this time.
+const CHECKPOINT_TIMEOUT_MS = 600_000;
+const ARRIVAL_TIMEOUT_MS = 5000; // the sender has already been told that all data arrived
+const SAVEPOINT_TIMEOUT_MS = 5000; // the tree is frozen meanwhile
+// Replaces SAVEPOINT_TIMEOUT_MS if the home node also copies files. Must exceed the timeout of
+// krg-user-files.
+const FILE_COPY_TIMEOUT_MS = 15_000;
 const SEND_TIMEOUT_MS = 500_000;
 const QUOTA_ERROR_CODE = 'EDQUOT';
 
-/** At its home: has `node` save the program, and resolves when that would survive a loss of power here. */
+/**
+ * Runs on the home node: has `node` checkpoint the tree and send the images, and resolves when the checkpoint
+ * is durable here.
+ */
 export async function fetchRemoteCheckpoint(
   agent: Dependencies,
   node: number,
@@ -84,7 +92,8 @@ export async function fetchRemoteCheckpoint(
   let isRemoteReachable = true;
   remoteTrees.beginCheckpoint(pid);
   const remoteTree = remoteTrees.get(pid);
-  const homeFacts = readHomeFacts(remoteTree); // by now: with `kill` it may have ended when its save comes
+  // Read these now, because with `kill` the tree may have ended by the time its images arrive.
+  const homeFacts = readHomeFacts(remoteTree);
   let fileSavepoints: FileServerSavepoint[] = [];
   const copies = new JobFileSnapshotter(agent, paths, capacity, (paths) =>
     findWrittenByOthers(agent, [pid], paths),
@@ -146,9 +155,9 @@ export async function fetchRemoteCheckpoint(
   }
 }
 
-/** What its home knows itself of a program that is away. */
+/** The facts about a remote tree that the home node knows without trusting the remote node. */
 interface HomeFacts extends Pick<TreeDescription__Output, 'limits' | 'ppid'> {
-  /** Whose rights its deputies have; null: root's. */
+  /** The credentials of the tree's deputies (its stand-ins on the home node), or null for root. */
   readonly user: UserCredentials__Output | null;
   readonly fileServer: number | undefined;
 }
@@ -160,7 +169,8 @@ function readHomeFacts(remoteTree: RemoteTree | undefined): HomeFacts | undefine
   return { user, fileServer, ppid, limits: (remoteTree.record.limits ?? null) as HomeFacts['limits'] };
 }
 
-// On another node it has this one's files only if they are served to it, and its host could name any.
+// A job on another node uses this node's files only if homefs serves them. The remote node could name
+// arbitrary paths, so the paths are checked against what the file server allows.
 async function copyReadWriteFiles(
   agent: Dependencies,
   copies: JobFileSnapshotter,
@@ -175,7 +185,10 @@ async function copyReadWriteFiles(
     await copies.takeSnapshot(user, names, await createWriteCheck(agent, user, fileServer));
 }
 
-/** What has come from `node` counts from now on; refused when it is not what its home knows. */
+/**
+ * Validates the images received from `node` and commits them as a checkpoint. Refuses if the images
+ * contradict what the home node knows about the tree.
+ */
 export async function acceptCheckpoint(
   agent: Dependencies,
   { pid, kill }: CheckpointRequest__Output,
@@ -201,13 +214,15 @@ export async function acceptCheckpoint(
   const missingFileReason = await (node === agent.peers.self.id
     ? backUpOpenFiles(agent, paths.complete, description.user)
     : backUpServedFiles(agent, paths.complete, description.user, homeFacts.fileServer));
+  // a killed tree has no other state left than this checkpoint
   if (missingFileReason !== undefined && !kill)
-    return refuse('open-file-backup-failed', { error: missingFileReason }); // one that has ended has no other
+    return refuse('open-file-backup-failed', { error: missingFileReason });
   await commitCheckpoint(paths);
   return ok({ description, manifest });
 }
 
-// The host only hears that the connection broke.
+// Replaces the remote node's error if the real cause was a lack of space here. The remote node sees only a
+// broken connection.
 function explainCheckpointFailure(
   refusal: Refusal,
   failure: string | undefined,
@@ -219,8 +234,10 @@ function explainCheckpointFailure(
 }
 
 /**
- * On the node where it runs, and stands still: resolves when its home tells later changes of its files from earlier ones,
- * and has copied those of a job.
+ * Runs on the remote node while the tree is frozen. Resolves when the home node has set a savepoint in its
+ * undo log, which separates later file changes from earlier ones, and has copied a job's files.
+ *
+ * @throws {RefusalError} if the home node fails to do so
  */
 export async function requestFileSavepoint(
   { peers }: Pick<AgentContext, 'peers'>,
@@ -241,7 +258,7 @@ export async function requestFileSavepoint(
   throw new RefusalError({ ...withContext(context, refusal), kind: 'busy' });
 }
 
-/** On the node where it runs: resolves when its home has these images whole. */
+/** Runs on the remote node: sends the images, and resolves when the home node has received all of them. */
 export async function sendCheckpoint(
   agent: Dependencies,
   { pid, generation, port, token }: CheckpointRequest__Output,
@@ -264,7 +281,8 @@ export async function sendCheckpoint(
   }
 }
 
-// Its rights are those that it has here, or fewer: the host may say anything.
+// Checks that the images describe `pid` with at most the credentials that the tree has at home, because the
+// remote node could claim anything. Returns the reason for a rejection.
 function findIdentityMismatch(
   pid: number,
   homeCredentials: UserCredentials__Output | null,
@@ -280,17 +298,19 @@ function findIdentityMismatch(
     : refuse('checkpoint-identity-mismatch', { pid }).error;
 }
 
-// Whoever begins it again believes the images, which are its home's then.
+// Sanitizes the description from an untrusted node. A later restart trusts the images, because by then they
+// come from the home node.
 function sanitizeImages(images: string, home: HomeFacts): TreeDescription__Output {
   const { description: reported, ...plan } = readManifest(images);
-  // the next host would be lent any file that it names, and any could be cut back
+  // Clear the file list. Any file in the list would be exported to the next remote node, and could be
+  // truncated by a rollback.
   const description = { ...sanitizeDescription(reported, home), ppid: home.ppid, files: [] };
   writeManifest(images, description, plan, undefined);
   return description;
 }
 
-// What root has given a program, or opened for it, root would give again when it begins again. A host could name
-// anything.
+// Rejects images that claim a root-opened file or a privileged scheduling priority. Root would grant both
+// again at a restart, and an untrusted node could claim anything.
 async function findPrivilegeEscalation(
   { files }: Pick<AgentContext, 'files'>,
   images: string,
@@ -312,7 +332,7 @@ function hasNoExtraPrivileges(
   return hasSameUid && findExtraPrivilege(user, homeCredentials) === undefined;
 }
 
-// A job may have moved with who started it.
+// Checks all processes, because a job may have migrated as part of its parent's tree.
 function hasSurviveCapability({ processes }: TreeDescription__Output): boolean {
   return processes.some(({ capabilities, pid }) =>
     hasCapability(effectiveSetsFor(capabilities, pid)?.effective ?? 0, 'SURVIVE'),

@@ -1,5 +1,6 @@
-// A copy of a checkpoint for one restart: CRIU restores with the rights of the program's user, whose it must be,
-// and names in it are good for one time only.
+// Prepares a private copy of a checkpoint's images for one restart. A copy is needed because CRIU restores
+// with the credentials of the program's user, who must own the images, and because some names in the images
+// are valid for only one restore.
 import { readdirSync } from 'node:fs';
 import { ok, refused, type Result, type UserCredentials__Output } from '../../proto';
 import { PSTREE_FIELD } from '../platform/criu/image-sessions';
@@ -8,12 +9,12 @@ import { changeEntries, changeImage, entriesOf, numberIn, withFields } from '../
 import { removeCopyOnError, removeCopy, makeDecompressedCopy } from '../platform/criu/compressed-memory';
 import { prepareImagesForUser } from '../platform/criu/unprivileged-images';
 
-const FIRST_EXTERNAL_ID = 2; // nobody's who is restored
+const FIRST_EXTERNAL_ID = 2; // a low ID that no restored process has
 const THREAD_IMAGE_PATTERN = /^core-(\d+)\.img$/;
 
 /**
- * Makes it beside the checkpoint, below a directory that only root can enter, and returns its path; krg-restart
- * removes it. Throws when the disk refuses.
+ * Creates the copy next to the checkpoint, below a directory that only root can enter, and returns its path.
+ * krg-restart removes the copy. Throws on a disk error.
  */
 export async function copyImages(
   directory: string,
@@ -31,15 +32,16 @@ export async function copyImages(
   return refused({ ...refusal, kind: 'not-permitted' });
 }
 
-/** Of all threads that are in these images. */
+/** Returns the highest PID or thread ID in the images. */
 export function highestPid(images: string): number {
   const pids = readdirSync(images).map((name) => Number(THREAD_IMAGE_PATTERN.exec(name)?.[1] ?? 0));
   return pids.reduce((highest, pid) => Math.max(highest, pid), 0);
 }
 
 /**
- * The image with small numbers for groups and sessions that are led from outside, which CRIU replaces by its own: it
- * would raise pid_max to what they had in the guest namespace, and a user's cannot.
+ * Rewrites pstree.img so that process groups and sessions whose leaders are outside the tree get small IDs.
+ * CRIU replaces those IDs with its own anyway. But with the original IDs from the guest PID namespace, CRIU
+ * would first try to raise pid_max, which fails when CRIU runs as a user.
  */
 export function renumberExternalLeaders(image: Buffer): Buffer {
   const treePids = new Set(entriesOf(image).map(({ message }) => numberIn(message, PSTREE_FIELD.pid)));

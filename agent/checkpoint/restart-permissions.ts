@@ -1,5 +1,5 @@
-// Whether a saved program may be started again by its user: only with rights that he has where he asks for it, for a
-// checkpoint remembers those of its time.
+// Checks whether a user may restart a checkpoint. A checkpoint records the credentials that the program had
+// at the time, so a restart must not give the caller any privilege that the calling process lacks now.
 import { refusal, type UserCredentials__Output, type Refusal } from '../../proto';
 import { attempt, readProcLink } from '../platform/linux/proc/proc';
 import { readProcessSnapshot } from '../platform/linux/proc/process-snapshot';
@@ -8,7 +8,10 @@ import type { Manifest } from './store';
 
 const NAMESPACES = ['user', 'pid', 'mnt', 'net'];
 
-/** Why not for the process that asks; undefined: it may be. */
+/**
+ * Returns the reason why the calling process may not restart the checkpoint, or undefined if the restart is
+ * allowed.
+ */
 export function checkCallerMayRestart(manifest: Manifest, callerPid: number): Refusal | undefined {
   const status = attempt(() => readProcessSnapshot(callerPid)?.status);
   const isInOtherNamespace = NAMESPACES.some(
@@ -18,7 +21,10 @@ export function checkCallerMayRestart(manifest: Manifest, callerPid: number): Re
   return checkStatusMayRestart(manifest, status);
 }
 
-/** The same by /proc/PID/status of that process. Pure. */
+/**
+ * Compares the checkpoint's credentials with the caller's /proc/PID/status. Returns the reason for a refusal,
+ * or undefined. Pure.
+ */
 export function checkStatusMayRestart(
   { pid, comm, user, rootOpened = [] }: Pick<Manifest, 'pid' | 'comm' | 'user' | 'rootOpened'>,
   status: string,
@@ -35,7 +41,10 @@ export function checkStatusMayRestart(
   return file === undefined ? undefined : refusal('restart-restricted-file', { pid, comm, path: file.path });
 }
 
-/** What these rights have that those of `now` have not; undefined: nothing. */
+/**
+ * Describes a group or bounding capability that `recorded` has and `current` lacks, or returns undefined if
+ * there is none.
+ */
 export function findExtraPrivilege(
   recorded: UserCredentials__Output,
   current: UserCredentials__Output,

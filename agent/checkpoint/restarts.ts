@@ -1,5 +1,6 @@
-// Whether a saved program can be started again on this node, and the arguments for that. krg-restart does it,
-// so that the program has the streams, terminal and parent of where it was typed.
+// Lists and removes the checkpoints on this node, checks whether a checkpoint can be restarted here, and
+// builds the arguments for krg-restart. That helper performs the restore, so that the program gets the
+// streams, terminal and parent of the `restart` command.
 import { release } from 'node:os';
 import { join } from 'node:path';
 import {
@@ -62,13 +63,13 @@ import { readStat } from '../platform/linux/proc/proc';
 import { userMismatchReason } from '../platform/linux/user-names';
 import { toRefusalMessage } from '../cluster/rpc/peer-client';
 
-const CALLER_FD = 3; // descriptor of the connection to whoever has asked
-const FIRST_DESCRIPTOR = 200; // as the shim has it: out of the way of CRIU's own
+const CALLER_FD = 3; // the descriptor of the connection to the user's process
+const FIRST_DESCRIPTOR = 200; // as in the shim: above CRIU's own descriptors
 const DOWN_STATES = new Set(['dead', 'unreachable', 'left']);
 
-/** One restart that only has to be begun. */
+/** A restart that is ready to be executed. */
 export interface PreparedRestart {
-  /** The copy for it, which krg-restart removes. */
+  /** The copy of the images for this restart, which krg-restart removes. */
   readonly images: string;
   /** The arguments of krg-restart. */
   readonly args: readonly string[];
@@ -81,7 +82,10 @@ interface ClusterListing {
 }
 
 export class Restarts {
-  /** Users for whom a copy is there: each has one at a time, since he can stop the CRIU that reads it. */
+  /**
+   * The users with a restart in progress. Each user may have only one copy of images at a time, because a
+   * user can stop the CRIU process that reads the copy.
+   */
   private readonly restartingUids = new Set<number>();
 
   constructor(
@@ -102,7 +106,7 @@ export class Restarts {
     return { checkpoints: await Promise.all(found.filter(isVisibleTo(uid)).map(toCheckpointMessage)) };
   }
 
-  /** Removes what `checkpoint` has saved of a program: one version, or all for 0. */
+  /** Removes one version of a PID's manual checkpoints, or all versions if `version` is 0. */
   async remove(
     { pid, version, directory }: RestartRequest__Output,
     { uid }: Pick<Caller, 'uid'>,
@@ -116,8 +120,9 @@ export class Restarts {
   }
 
   /**
-   * The arguments of krg-restart, or why this program cannot be started again here and now. That of a user has the
-   * agent do it (`serve`).
+   * Returns the arguments for krg-restart, or the reason why the checkpoint cannot be restarted here now. For
+   * a caller other than root, the arguments make krg-restart ask the agent to perform the restore (see
+   * `serve`).
    */
   async plan(request: RestartRequest__Output, { uid }: Pick<Caller, 'uid'>): Promise<RestartReply> {
     const found = await this.find(request, uid);
@@ -130,7 +135,10 @@ export class Restarts {
       : { refusal: toRefusalMessage(prepared.error) };
   }
 
-  /** Answers the krg-restart of a user: by one of root's that has the connection from then on. */
+  /**
+   * Serves the request of a user's krg-restart, by starting another krg-restart as root and handing the
+   * connection over to that process.
+   */
   async serve(
     client: RunClient,
     { outerPid }: NodeProcess,
@@ -158,8 +166,8 @@ export class Restarts {
     }
   }
 
-  // Resolves when krg-restart has removed the images, or was killed, as a user can who has the cgroup. Rejects when
-  // there is none.
+  // Resolves when krg-restart has removed the images or has been killed, which a user who controls the cgroup
+  // can do. Rejects if krg-restart cannot be started.
   private async spawnRestart(client: RunClient, args: readonly string[]): Promise<void> {
     const program = join(this.agent.nativeDirectory, 'krg-restart');
     const caller = client.detachSocket();
@@ -167,7 +175,7 @@ export class Restarts {
       stdio: ['ignore', 'pipe', 'ignore', caller],
       detached: true,
     });
-    caller.destroy(); // before this process reads anything of it
+    caller.destroy(); // before the agent reads any data from the socket
     child.unref();
     await new Promise<void>((resolve, reject) => {
       child.once('error', reject);
@@ -187,7 +195,12 @@ export class Restarts {
     return pid === 0 ? findCheckpointAt(directory, version) : findCheckpoint(base, String(pid), version);
   }
 
-  /** `asker`: below whose cgroup it is to be; undefined: it is root's, or nobody has asked. */
+  /**
+   * Checks a checkpoint, copies its images, and builds the arguments for krg-restart.
+   *
+   * @param callerPid the process below whose cgroup the program will run; undefined for root and for
+   *   automatic restarts
+   */
   async prepare(
     { manifest, directory }: StoredCheckpoint,
     callerPid?: number,
@@ -239,7 +252,8 @@ export class Restarts {
       : undefined;
   }
 
-  // A PID belongs to one program in the whole cluster, and its home gives it out again.
+  // Checks that the checkpoint's PIDs are free in the whole cluster. Also refuses if the PIDs belong to
+  // another node that is up, because that home node could assign them again.
   private async checkPidConflicts({ pid, comm, members }: Manifest): Promise<Refusal | undefined> {
     const { peers } = this.agent;
     const takenPid = members.find((treePid) => readStat(treePid) !== undefined);
@@ -318,7 +332,8 @@ function userArguments(
   return [...userPlanLines(user, offsetsFrom(clocks), capabilities), ...(ledTerminal ? ['leader=1'] : [])];
 }
 
-// Those of other nodes lie behind the fence of this one, which is where its own end.
+// Has krg-restart raise pid_max during the restore if needed. This node's pid_max is the end of its own PID
+// range, and PIDs that other nodes assigned can lie above that limit.
 function pidMaxArguments(images: string, { high }: PidRange): string[] {
   const highest = highestPid(images);
   return highest > high && hasPerNamespacePidMax(release()) ? [`pids=${highest}:${high + 1}`] : [];

@@ -1,11 +1,15 @@
-// Files that a saved program had open and its user may not open, such as a log: root, who starts it again, opens them
-// for it, if they are still the same.
+// Verifies the root-opened files of a checkpoint: files that the program had open but that its user may not
+// open, such as a log inherited from a privileged parent. When root restarts the program, root opens these
+// files on the program's behalf, provided that they are still the same files.
 import { ok, refuse, type Result } from '../../proto';
 import type { RootOpenedFile } from '../platform/criu/image-root-opened';
 import type { FoundFile, UserFiles } from '../platform/native/user-files';
 import { isWritten } from '../migration/preflight/file-identity';
 
-/** These files as they are here and now. Rejects when a file system does not answer. */
+/**
+ * Returns the files with their current device numbers, or a refusal if a file has changed. Rejects if a file
+ * system does not respond.
+ */
 export async function verifyRootOpenedFiles(
   files: Pick<UserFiles, 'findForRoot'>,
   recordedFiles: readonly RootOpenedFile[],
@@ -20,7 +24,8 @@ export async function verifyRootOpenedFiles(
     : refuse('restricted-file-replaced', { path: changed.path });
 }
 
-// Devices have other numbers after a start of the machine. What is only read has to be as it was.
+// Device numbers are not compared, because they can change at a reboot. A file that is only read must also
+// have the same size.
 function isUnchanged(file: RootOpenedFile, current: FoundFile | undefined): boolean {
   if (current === undefined || !(isWritten(file.use) ? current.mayWrite : current.mayRead)) return false;
   const attributes = ['inode', 'mode', 'uid', 'gid'] as const;

@@ -1,5 +1,5 @@
-// What programs that run here were when they were last saved to the disk of their home: hashes of their memory, so that
-// the next save has only what has changed since.
+// Runs on a remote node, and keeps the page hashes of the last checkpoint that each guest (a migrated process
+// tree) sent to its home node. The next checkpoint then needs to send only the memory that has changed.
 import { readdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { makePrivateDirectory, removePrivateDirectory } from '../platform/daemon/private-directory';
@@ -10,13 +10,17 @@ const FIRST_ROUND = 1;
 const RETAINED_FILE_PATTERN = /^(hashes-\d+|pagemap-\d+\.img)$/;
 
 export class SentCheckpoints {
-  private readonly tokens = new Map<number, string>(); // by PID, of the transfer by which it went
+  private readonly tokens = new Map<number, string>(); // by PID: the token of the last transfer
 
   constructor(private readonly agent: Pick<AgentContext, 'guests' | 'config'>) {
     agent.guests.on('changed', () => this.pruneDepartedGuests());
   }
 
-  /** Puts what is known among images that are to be made, if it was sent by `token`. Resolves as `linkEarlier` does. */
+  /**
+   * Moves the retained hashes into the new images directory, if they belong to the transfer `token`.
+   *
+   * @returns the round number of the base, or 0 if there is no usable base
+   */
   async useAsBase(pid: number, token: string, images: string): Promise<number> {
     const hasMatchingBase = token !== '' && this.tokens.get(pid) === token;
     this.tokens.delete(pid);
@@ -25,7 +29,7 @@ export class SentCheckpoints {
     return FIRST_ROUND;
   }
 
-  /** The home has these images. */
+  /** Keeps the page hashes of images that the home node has received. */
   async retainHashes(pid: number, token: string, images: string): Promise<void> {
     const directory = this.directoryOf(pid);
     removePrivateDirectory(directory);
@@ -43,7 +47,7 @@ export class SentCheckpoints {
       }
   }
 
-  // The next agent removes it.
+  // If the agent exits, the next agent removes this directory.
   private directoryOf(pid: number): string {
     return join(this.agent.config.paths.run, 'images', `${pid}.sent.out`);
   }

@@ -1,5 +1,5 @@
-// Checkpoints on disk: DIRECTORY/PID/vN with CRIU's images and a file that says what they are of. One is
-// there whole or not at all; a name with a dot is being written.
+// The on-disk store of checkpoints. A checkpoint is the directory BASE/PID/vN, which holds CRIU's images and
+// a manifest. A checkpoint appears atomically: while being written, its directory name starts with a dot.
 import type { Stats } from 'node:fs';
 import { lstat, open, readdir, readFile, rename, rm, rmdir, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
@@ -12,16 +12,18 @@ import { compressMemory, removeOldCopies } from '../platform/criu/compressed-mem
 import { makeRootOwnedDirectory, resolveRootOwnedDirectory } from './root-owned-directory';
 
 const MANIFEST_FILE = 'checkpoint.json';
-const HOME_ONLY_FILE_PATTERN = /\.zst$|^open-\d+$|^(rewritten|temporary)$/; // packed-memory.ts, native/user-files/file-backups.c, and below
+// Files that only the home node adds: compressed memory (compressed-memory.ts), backups of open files
+// (native/user-files/file-backups.c), and the two directories named below.
+const HOME_ONLY_FILE_PATTERN = /\.zst$|^open-\d+$|^(rewritten|temporary)$/;
 const UNFINISHED_PATTERN = /^\.v\d+(\.images|\.copies|\.temporary)?$/;
-/** The directory in a job's save with copies of what it reads and writes (rewritten-files.ts). */
+/** The subdirectory of a job's checkpoint with copies of its read-write files (read-write-files.ts). */
 export const READ_WRITE_DIRECTORY = 'rewritten';
-/** The one with copies of its temporary files (temporary-files.ts). */
+/** The subdirectory of a job's checkpoint with copies of its temporary files (temporary-files.ts). */
 export const TEMPORARY_DIRECTORY = 'temporary';
-/** Of the manifest. */
+/** The version of the manifest's format. Checkpoints with another version are refused. */
 export const MANIFEST_FORMAT = 3;
 
-/** What a checkpoint is of, beside CRIU's images. */
+/** The description of a checkpoint, stored as checkpoint.json next to CRIU's images. */
 export interface Manifest {
   readonly format: number;
   readonly pid: number;
@@ -31,38 +33,38 @@ export interface Manifest {
   readonly timeMs: number;
   readonly node: string;
   readonly uid: number;
-  /** Who that was where it was saved. */
+  /** The name of `uid` on the node that stored the checkpoint. */
   readonly userName: string;
-  /** Whose rights all its processes had; null: root's. */
+  /** The credentials that all processes had, or null for root. */
   readonly user: UserCredentials__Output | null;
-  /** One of its processes led the session of its terminal. */
+  /** True if one of the processes was the session leader of its terminal. */
   readonly ledTerminal: boolean;
-  /** As it saw them when it was saved. */
+  /** The clock values that the processes saw at the checkpoint. */
   readonly clocks: ClocksUs;
   readonly criuVersion: string;
-  /** PIDs of all its processes, the root's first. */
+  /** The PIDs of all processes, starting with the root of the tree. */
   readonly members: readonly number[];
-  /** Name of the root's capability cgroup; empty: it had none. */
+  /** The name of the root process's capability cgroup (proto/capability-cgroup.ts), or empty. */
   readonly capabilities: string;
-  /** What its user might not open. */
+  /** The open files that the user has no permission to open, so that root must open them. */
   readonly rootOpened?: readonly RootOpenedFile[];
-  /** Connections by TCP, which it finds reset. */
-  /** Token by which it came from the node that it ran on. */
+  /** The token of the transfer, if the checkpoint was received from a remote node. */
   readonly transferToken?: string;
+  /** The TCP connections, which the program finds reset after a restart. */
   readonly lost?: readonly { readonly pid: number; readonly fd: number }[];
-  /** What led outside. */
+  /** The pipes, sockets, terminals and files that connected the tree to the outside. */
   readonly channels: readonly Pick<ChannelPlan, 'id' | 'kind' | 'direction' | 'fd' | 'restoreKey'>[];
 }
 
-/** One checkpoint, found. */
+/** A complete checkpoint on disk. */
 export interface StoredCheckpoint {
   readonly manifest: Manifest;
   readonly directory: string;
 }
 
 /**
- * A checkpoint that is being made: first `images`, which go when the program goes on; then `complete`, and in
- * the end `directory`.
+ * The successive names of a checkpoint's directory. CRIU writes to `images`, which is deleted when the
+ * program resumes. The finished dump is renamed to `complete`, and finally to `directory` once durable.
  */
 export interface CheckpointPaths {
   readonly version: number;
@@ -72,8 +74,9 @@ export interface CheckpointPaths {
 }
 
 /**
- * The next checkpoint of a PID. What earlier attempts and restarts left, whose node lost power, goes. Refuses a
- * directory that is not root's alone; rejects when the disk refuses.
+ * Allocates the paths of a PID's next checkpoint, and deletes the leftovers of checkpoints and restarts that
+ * a power loss interrupted. Refuses a directory that users other than root can modify. Rejects on a disk
+ * error.
  */
 export async function allocateCheckpointPaths(base: string, pid: number): Promise<Result<CheckpointPaths>> {
   const created = await makeRootOwnedDirectory(join(base, String(pid)));
@@ -91,17 +94,20 @@ export async function allocateCheckpointPaths(base: string, pid: number): Promis
   });
 }
 
-/** Where copies of files lie that are made before the images are whole. */
+/** Returns the directory for file copies that are made before the images are complete. */
 export function fileCopiesPath({ complete }: Pick<CheckpointPaths, 'complete'>): string {
   return `${complete}.copies`;
 }
 
-/** The same of temporary files. */
+/** Returns the path for the archive of temporary files, which is made before the images are complete. */
 export function temporaryArchivePath({ complete }: Pick<CheckpointPaths, 'complete'>): string {
   return `${complete}.temporary`;
 }
 
-/** The images are whole: they stay when the program goes on, which `letGoOn` sees to as soon as it may. */
+/**
+ * Renames the finished images so that they are kept when the program resumes, and adds the manifest.
+ * `resumeProgram` is called right after the rename, to keep the downtime short.
+ */
 export async function completeImages(
   { images, complete }: CheckpointPaths,
   manifest: Manifest,
@@ -113,15 +119,19 @@ export async function completeImages(
 }
 
 /**
- * Throws for images that came with what their home adds: packed memory could become as large as who made them likes, and
- * copies of open files become files of its user's again.
+ * Throws if images received from another node contain files that only the home node may add. Compressed
+ * memory could expand to any size that the sender chooses, and backups of open files would be restored as the
+ * user's files.
  */
 export async function assertOnlyCriuImages(images: string): Promise<void> {
   const unexpectedFile = (await readdir(images)).find((name) => HOME_ONLY_FILE_PATTERN.test(name));
   if (unexpectedFile !== undefined) throw new Error(`${unexpectedFile} is not a CRIU image`);
 }
 
-/** Makes complete images the checkpoint. Resolves when it would survive a loss of power. */
+/**
+ * Compresses the completed images, adds checksums, and renames the directory to its final name. Resolves when
+ * the checkpoint is durable.
+ */
 export async function commitCheckpoint({ complete, directory }: CheckpointPaths): Promise<void> {
   await compressMemory(complete);
   await writeChecksums(complete);
@@ -131,19 +141,19 @@ export async function commitCheckpoint({ complete, directory }: CheckpointPaths)
   for (const ancestor of ['..', '../..']) await sync(join(directory, ancestor));
 }
 
-/** Removes what did not become a checkpoint, and the directory of a PID that has none. */
+/** Removes the temporary directories of a checkpoint, and the PID's directory if that is empty. */
 export async function removeUnfinished({ images, complete, directory }: CheckpointPaths): Promise<void> {
   for (const path of [images, complete, fileCopiesPath({ complete }), temporaryArchivePath({ complete })])
     await remove(path);
-  await rmdir(dirname(directory)).catch(() => undefined); // it has some
+  await rmdir(dirname(directory)).catch(() => undefined); // fails if the PID has checkpoints
 }
 
-// In a directory that is root's alone.
+// Recursive removal by path is safe here, because only root can modify the parent directory.
 function remove(path: string): Promise<void> {
   return rm(path, { recursive: true, force: true });
 }
 
-// A disk takes seconds for a large program.
+// Asynchronous, because flushing a large checkpoint takes seconds.
 async function sync(path: string): Promise<void> {
   const file = await open(path, 'r');
   try {
@@ -159,7 +169,7 @@ async function listVersions(parent: string): Promise<number[]> {
   );
 }
 
-/** All checkpoints below a directory, in order of PID and version; what is none is left out. */
+/** Lists all valid checkpoints below a directory, sorted by PID and version. */
 export async function listAllCheckpoints(base: string): Promise<StoredCheckpoint[]> {
   const pids = (await listDirectory(base))
     .filter((name) => /^\d+$/.test(name))
@@ -179,14 +189,17 @@ async function listCheckpointsOfPid(parent: string): Promise<StoredCheckpoint[]>
   return checkpoints;
 }
 
-/** Whether a user may see it, and start it again: root all, others what had their rights. */
+/**
+ * Returns a filter for the checkpoints that a user may see and restart. Root sees all checkpoints; other
+ * users see those that ran with their UID.
+ */
 export function isVisibleTo(uid: number): (found: StoredCheckpoint) => boolean {
   return ({ manifest: { user } }) => uid === 0 || user?.uid === uid;
 }
 
 /**
- * The checkpoints of a PID that are a user's, the last one last: all of them, or the one with this version. Of
- * others' he hears nothing.
+ * Returns a user's checkpoints of a PID, oldest first: the given version, or all versions for 0. The result
+ * reveals nothing about other users' checkpoints.
  */
 export async function findUserCheckpoints(
   base: string,
@@ -200,21 +213,24 @@ export async function findUserCheckpoints(
   return found.length === 0 ? refuse('no-own-checkpoint', { name }) : ok(found);
 }
 
-/** Removes a checkpoint, and the directory of a PID that has no other: whole, or it is still there. */
+/**
+ * Deletes a checkpoint atomically, by renaming it first. Also removes the PID's directory if that becomes
+ * empty.
+ */
 export async function deleteCheckpoint(directory: string): Promise<void> {
   const unfinished = join(dirname(directory), `.${basename(directory)}`);
-  await remove(unfinished); // of a removal that lost power
+  await remove(unfinished); // left by a deletion that a power loss interrupted
   await rename(directory, unfinished);
   await remove(unfinished);
   await removeOldCopies(dirname(directory));
-  await rmdir(dirname(directory)).catch(() => undefined); // it has others
+  await rmdir(dirname(directory)).catch(() => undefined); // fails if other checkpoints remain
 }
 
 function listDirectory(directory: string): Promise<string[]> {
-  return readdir(directory).catch(() => []); // nothing was ever saved there
+  return readdir(directory).catch(() => []); // no checkpoint was ever written there
 }
 
-/** The checkpoint in this very directory, or the one meant of those below it. */
+/** Reads a checkpoint given either its own directory, or the PID directory that contains the versions. */
 export async function findCheckpointAt(
   directory: string,
   version: number,
@@ -224,7 +240,7 @@ export async function findCheckpointAt(
     : findCheckpoint(dirname(directory), basename(directory), version);
 }
 
-/** The checkpoint with this version, or the last one for 0. */
+/** Finds the checkpoint with the given version, or the newest checkpoint for version 0. */
 export async function findCheckpoint(
   base: string,
   pid: string,
@@ -245,8 +261,8 @@ export async function findCheckpoint(
 }
 
 /**
- * The checkpoint in this very directory. What anybody but root could have made, or changed, is none: it says
- * what runs as whom.
+ * Reads the checkpoint in `directory`. Refuses a checkpoint that anyone but root could have created or
+ * changed, because a checkpoint determines which code runs as which user.
  */
 async function readCheckpoint(directory: string): Promise<Result<StoredCheckpoint>> {
   try {
@@ -260,7 +276,7 @@ async function readCheckpoint(directory: string): Promise<Result<StoredCheckpoin
   }
 }
 
-/** A checkpoint as the tools are told of it. */
+/** Converts a stored checkpoint into the protobuf message for the command-line tools. */
 export async function toCheckpointMessage({
   manifest: { pid, version, command, timeMs, node, uid },
   directory,
@@ -277,7 +293,7 @@ export async function toCheckpointMessage({
   };
 }
 
-/** What these checkpoints take on disk, where files of one may be links to those of another. */
+/** Returns the disk space that the checkpoints use together, counting hard-linked files once. */
 export async function bytesOnDisk(
   checkpoints: readonly Pick<StoredCheckpoint, 'directory'>[],
 ): Promise<number> {
@@ -287,24 +303,28 @@ export async function bytesOnDisk(
   return [...sizes.values()].reduce((sum, size) => sum + size, 0);
 }
 
-/** What a checkpoint that is being made has added to others. */
+/**
+ * Returns the disk space that a new checkpoint adds, excluding files that are hard-linked with other
+ * checkpoints.
+ */
 export async function unsharedBytes(directory: string): Promise<number> {
   const files = (await statFilesIn(directory)).filter(({ nlink }) => nlink === 1);
   return files.reduce((sum, file) => sum + allocatedBytes(file), 0);
 }
 
 async function statFilesIn(directory: string): Promise<Stats[]> {
-  const names = await readdir(directory, { recursive: true }).catch(() => []); // it is being removed
+  // the checkpoint is being deleted
+  const names = await readdir(directory, { recursive: true }).catch(() => []);
   const files = await Promise.all(names.map((name) => lstat(join(directory, name))));
   return files.filter((file) => file.isFile());
 }
 
-// Memory that is all zeros makes holes.
+// Uses the block count, because zero pages are stored as holes.
 function allocatedBytes({ size, blocks }: Pick<Stats, 'size' | 'blocks'>): number {
   return Math.min(size, 512 * blocks);
 }
 
-/** What all checkpoints of a user's programs take below a directory. */
+/** Returns the disk space that a user's checkpoints use below a directory. */
 export async function userCheckpointBytes(base: string, uid: number): Promise<number> {
   return bytesOnDisk((await listAllCheckpoints(base)).filter(isVisibleTo(uid)));
 }

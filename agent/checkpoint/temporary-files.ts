@@ -1,5 +1,7 @@
-// The temporary files of a job, open or not: when its home has died it may have removed them since its save, and a machine
-// that starts empties /tmp. So its home copies them while it stands still, with the rights of its user.
+// Saves and restores the temporary files of a job (a periodically checkpointed process tree), whether open or
+// not. When the job is restarted after a failure of its home node, those files may be gone: the job may have
+// deleted them since the checkpoint, and a reboot empties /tmp. The home node therefore copies them while the
+// job is frozen, with the credentials of the job's user.
 import { mkdir, readFile, rename, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ok, refuse, type Result } from '../../proto';
@@ -10,17 +12,18 @@ import type { AgentContext } from '../context';
 import type { DiskCapacity } from './disk-capacity';
 import { unsharedBytes, TEMPORARY_DIRECTORY, temporaryArchivePath, type CheckpointPaths } from './store';
 
-const TEMPORARY_DIRECTORIES = ['/tmp', '/var/tmp']; // not /dev/shm: what is put there is meant to be on no disk
+// not /dev/shm, whose contents are meant to stay off the disk
+const TEMPORARY_DIRECTORIES = ['/tmp', '/var/tmp'];
 const TMPDIR_PREFIX = 'TMPDIR=';
-const ARCHIVE_FILE = 'files'; // in a directory, which is sent to no other node
+const ARCHIVE_FILE = 'files'; // kept in a subdirectory, which is never sent to other nodes
 const NOTE_FILE = 'note';
 const MAX_VARIABLES = 64;
 const MAX_VARIABLE_BYTES = 4096;
 const MAX_ENVIRONMENT_BYTES = 128 << 10;
-const COPY_TIMEOUT_MS = 2000; // the job stands still, and its host does not wait for long
-const RESTORE_TIMEOUT_MS = 300_000; // all of its memory is read
+const COPY_TIMEOUT_MS = 2000; // the job is frozen, and a remote node waits only briefly
+const RESTORE_TIMEOUT_MS = 300_000; // the restore scans all of the job's checkpointed memory
 
-/** Those variables with which a process began that say where temporary files are, as NAME=VALUE. */
+/** Returns the variables in a process's initial environment that refer to temporary files, as NAME=VALUE. */
 export async function readTemporaryVariables(
   { files }: Pick<AgentContext, 'files'>,
   process: NodeProcess,
@@ -30,8 +33,10 @@ export async function readTemporaryVariables(
 }
 
 /**
- * The same of a whole environment, or of what a host says. `mayWrite`: whether the job could have files in a directory.
- * Pure.
+ * Selects TMPDIR and the variables that mention a temporary directory. The input is a whole environment, or
+ * an unchecked list from a remote node. Pure.
+ *
+ * @param mayWrite whether the job could have a file at the given path
  */
 export function selectTemporaryVariables(
   environment: readonly string[],
@@ -43,7 +48,7 @@ export function selectTemporaryVariables(
   const tmpdir = validVariables
     .find((text) => text.startsWith(`${TMPDIR_PREFIX}/`))
     ?.slice(TMPDIR_PREFIX.length);
-  // Of a home directory a host is not lent what begins with a dot.
+  // Test a dotfile, because dotfiles in a user's home directory are not exported to an untrusted node.
   const writableTmpdirs = tmpdir !== undefined && mayWrite(join(tmpdir, '.any')) ? [tmpdir] : [];
   const referencingVariables = validVariables.filter(
     (text) =>
@@ -56,7 +61,10 @@ export function selectTemporaryVariables(
   );
 }
 
-/** The copies for one save. They lie beside it until its images are whole; `tidy` removes those that stay there. */
+/**
+ * Copies a job's temporary files for one checkpoint. The archive is kept beside the checkpoint until its
+ * images are complete. `removeUnfinished` deletes an archive that is left there.
+ */
 export class TemporaryFileSnapshotter {
   private snapshotResult: Result<string> | undefined;
 
@@ -66,7 +74,10 @@ export class TemporaryFileSnapshotter {
     private readonly capacity: DiskCapacity,
   ) {}
 
-  /** Copies those of a job that stands still. Never rejects: a save without them is better than none. */
+  /**
+   * Archives the temporary files of a frozen job. Never rejects, because a checkpoint without these files is
+   * better than no checkpoint.
+   */
   async takeSnapshot(user: FileUser, variables: readonly string[]): Promise<void> {
     const { temporarySinceMs } = this.capacity;
     if (temporarySinceMs === undefined) return;
@@ -79,7 +90,10 @@ export class TemporaryFileSnapshotter {
     this.snapshotResult = await toResult(this.agent.files.run(args, COPY_TIMEOUT_MS));
   }
 
-  /** Makes them a part of the complete images, if there are any, and room for both. */
+  /**
+   * Moves the archive into the completed checkpoint, if the archive is not empty and the capacity suffices
+   * for both.
+   */
   async addToCheckpoint(): Promise<void> {
     const { paths, capacity, snapshotResult } = this;
     if (snapshotResult === undefined) return;
@@ -96,14 +110,19 @@ export class TemporaryFileSnapshotter {
   }
 }
 
-/** Why the save in this directory has not all of them; empty: nothing is known of that. */
+/**
+ * Returns the reason why a checkpoint lacks some temporary files, or an empty string if none are known to be
+ * missing.
+ */
 export function readTemporaryFilesNote(checkpointDirectory: string): Promise<string> {
   return readFile(join(checkpointDirectory, TEMPORARY_DIRECTORY, NOTE_FILE), 'utf8').catch(() => '');
 }
 
 /**
- * Makes those again that are gone, by a copy of its `images` that is this user's. Resolves with what he should know;
- * refused where the job has to wait.
+ * Recreates the job's missing temporary files.
+ *
+ * @param images a copy of the checkpoint that `user` owns
+ * @returns notes for the user, or a refusal if the job cannot be restarted yet
  */
 export async function restoreTemporaryFiles(
   { files }: Pick<AgentContext, 'files'>,

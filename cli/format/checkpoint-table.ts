@@ -1,4 +1,5 @@
-// What `checkpoint` says of programs saved to disk.
+// Formats the output of the `checkpoint` command: the report of a new checkpoint, and the table of existing
+// checkpoints.
 import type { Checkpoint__Output as Checkpoint } from '../../proto';
 import { formatBytes, printable } from './printable';
 import { layoutTable, type TableColumn } from './table';
@@ -12,12 +13,14 @@ const COLUMNS: readonly TableColumn[] = [
   { header: 'COMMAND', align: 'left' },
 ];
 
-/** What was saved, as Kerrighed's `checkpoint` said it, which scripts read. */
+/**
+ * Describes a new checkpoint in the format of Kerrighed's `checkpoint` command. Scripts parse this format.
+ */
 export function checkpointText({ pid, version, timeMs, directory, node }: Checkpoint): string {
   return `Identifier: ${pid}\nVersion: ${version}\nDate: ${dateOf(timeMs)}\nDirectory: ${printable(directory)}\nNode: ${node}\n`;
 }
 
-/** One line a checkpoint, cut at `maxWidth` columns if there is one. */
+/** Returns a table with one line per checkpoint. Lines are truncated to `maxWidth` columns, if given. */
 export function checkpointLines(checkpoints: readonly Checkpoint[], maxWidth?: number): string[] {
   const rows = checkpoints.map(({ pid, version, timeMs, sizeBytes, command }) => [
     String(pid),

@@ -1,4 +1,5 @@
-// The `-o` and `--sort` of krgps, in ps's grammar: which columns, and in which order the processes.
+// Parses the `-o` and `--sort` options of krgps, which use the syntax of ps(1) to select the columns and the
+// order of the processes.
 import type { Process__Output as Process } from '../../proto';
 import { ok, refuse, type Refused, type Result } from '../../proto/errors';
 import type { NameResolver } from './name-resolver';
@@ -13,8 +14,9 @@ export interface SortKey {
 export const DEFAULT_COLUMNS = 'pid,node,home,nmigs,cantmove,stat,time,args';
 
 /**
- * The columns of all `-o` arguments in order. Keys are separated by commas or blanks; `key=HEADER` renames
- * one header, and unlike in POSIX the name ends at the next comma. `key=` leaves the header empty.
+ * Returns the columns named by all `-o` arguments, in order. Keys are separated by commas or whitespace.
+ * `key=HEADER` renames one header; unlike in POSIX, the header ends at the next separator. `key=` leaves the
+ * header empty.
  */
 export function parseColumnList(lists: readonly string[]): Result<readonly ProcessColumn[]> {
   const columns: ProcessColumn[] = [];
@@ -27,7 +29,7 @@ export function parseColumnList(lists: readonly string[]): Result<readonly Proce
   return ok(columns);
 }
 
-/** The keys of `--sort`: `[+|-]key,...`, the first one weighing most, `-` meaning largest first. */
+/** Parses the `--sort` value, `[+|-]key,...`. The first key is the primary key, and `-` means descending. */
 export function parseSortKeys(text: string): Result<readonly SortKey[]> {
   const keys: SortKey[] = [];
   for (const item of text.split(/[,\s]+/)) {
@@ -39,7 +41,7 @@ export function parseSortKeys(text: string): Result<readonly SortKey[]> {
   return ok(keys);
 }
 
-/** The processes in the order of the keys; equal ones by PID, so that the same list prints the same twice. */
+/** Returns the processes sorted by `keys`. Ties are broken by PID, so that the order is deterministic. */
 export function sortProcesses(
   processes: readonly Process[],
   keys: readonly SortKey[],

@@ -1,11 +1,11 @@
-// What `krgadm config show` says: each value in force and where it came from.
+// Formats the output of `krgadm config show`: each effective configuration value and its source.
 import type { ConfigReply__Output as ConfigReply, ConfigValue__Output as ConfigValue } from '../../proto';
 import { printable } from './printable';
 import { layoutTable, type TableColumn } from './table';
 
 const COLUMNS: readonly TableColumn[] = ['KEY', 'VALUE', 'FROM'].map((header) => ({ header, align: 'left' }));
 
-/** One line a value. */
+/** Returns a table with one line per configuration value. */
 export function configLines({ file, values }: ConfigReply): string[] {
   return layoutTable(
     COLUMNS,

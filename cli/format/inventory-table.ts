@@ -1,4 +1,5 @@
-// What nodes are made of, a line for each part, so that a node's or a kind's can be picked with grep.
+// Formats the hardware and software inventory of the nodes for `krgadm nodes status --long`. Each component
+// has its own line, so that grep can select a node or a component type.
 import type { Inventory__Output as Inventory } from '../../proto';
 import { formatBytes } from './printable';
 import { layoutTable, type TableColumn } from './table';
@@ -8,7 +9,7 @@ const COLUMNS: readonly TableColumn[] = ['NODE', 'PART', 'DESCRIPTION'].map((hea
   align: 'left',
 }));
 
-/** The table, in order of node; what is not known is left out. */
+/** Returns the inventory table, sorted by node ID. Components without a description are omitted. */
 export function inventoryLines(
   inventories: readonly Inventory[],
   nodeName: (id: number) => string,
@@ -45,7 +46,10 @@ function partsOf(inventory: Inventory): [string, string][] {
   ];
 }
 
-/** A line for each number that is another user on some of the nodes: programs of that user do not move between them. */
+/**
+ * Returns a warning for each UID that has different user names on different nodes. Processes with such a UID
+ * cannot migrate between those nodes.
+ */
 export function userMismatchWarnings(
   inventories: readonly Inventory[],
   nodeName: (id: number) => string,

@@ -1,4 +1,5 @@
-// What `krgadm jobs` says of programs that are saved while they run.
+// Formats the output of `krgadm jobs`. A job is a process tree that krg checkpoints periodically and restarts
+// after a node failure.
 import type { Job__Output as Job } from '../../proto';
 import type { NameResolver } from './name-resolver';
 import { truncate, formatBytes } from './printable';
@@ -17,9 +18,12 @@ const COLUMNS: readonly TableColumn[] = [
   { header: 'REASON', align: 'left' },
 ];
 
-const COMMAND_WIDTH = 32; // what follows says more
+// The command is truncated to leave space for the state and the reason, which are more informative.
+const COMMAND_WIDTH = 32;
 
-/** One line a job, in order of PID, cut at `maxWidth` columns if there is one. */
+/**
+ * Returns a table with one line per job, sorted by PID. Lines are truncated to `maxWidth` columns, if given.
+ */
 export function jobLines(jobs: readonly Job[], names: NameResolver, maxWidth?: number): string[] {
   const rows = [...jobs]
     .sort((a, b) => a.pid - b.pid)

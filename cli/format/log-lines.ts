@@ -1,13 +1,16 @@
-// The journals of all nodes as one log, a line an entry.
+// Merges, filters and formats the event journals of all nodes for `krgadm log`, which prints one line per
+// entry.
 import type { LogEntry__Output as LogEntry } from '../../proto';
 import { formatTimestamp } from './time';
 import type { NameResolver } from './name-resolver';
 import { printable } from './printable';
 
-/** All entries in order of time. Entries of one node keep their order even if its clock was set back. */
+/**
+ * Sorts the entries by time. The entries of each node keep their order even if the node's clock was set back.
+ */
 export function mergeEntries(entries: readonly LogEntry[]): LogEntry[] {
-  // Agents send what they wrote in the order they wrote it: a time before its predecessor's counts as that
-  // one's.
+  // Each agent sends its entries in the order in which they were written. An entry that is older than its
+  // predecessor is therefore sorted with the predecessor's time.
   const latestMs = new Map<number, number>();
   const timed = entries.map((entry) => {
     const orderMs = Math.max(entry.timeMs, latestMs.get(entry.node) ?? entry.timeMs);
@@ -17,16 +20,13 @@ export function mergeEntries(entries: readonly LogEntry[]): LogEntry[] {
   return timed.sort((a, b) => a.orderMs - b.orderMs).map(({ entry }) => entry);
 }
 
-/** One line: when, where, what kind, what happened, and in which attempt to move something. */
+/** Formats an entry as one line: time, node, kind, text and, if present, the ID of the migration attempt. */
 export function formatEntry(entry: LogEntry, names: NameResolver): string {
   const id = entry.id === '' ? '' : ` [${printable(entry.id)}]`;
   return `${formatTimestamp(entry.timeMs)} ${names.nodeName(entry.node)} ${entry.kind} ${printable(entry.text)}${id}`;
 }
 
-/**
- * Whether an entry is about a process, named by its PID, or about one attempt to move something, named by its
- * id.
- */
+/** Returns whether an entry concerns `subject`, which is either a PID or the ID of a migration attempt. */
 export function isAbout(subject: string, { pid, id, migration, text }: LogEntry): boolean {
   if (!/^\d+$/.test(subject)) return id === subject;
   return (
@@ -37,17 +37,17 @@ export function isAbout(subject: string, { pid, id, migration, text }: LogEntry)
 }
 
 /**
- * Tells new entries from those seen before when the newest entries are asked for again and again. It compares
- * whole entries instead of times, because the clocks of the nodes differ and may be set back; equal entries
- * are counted.
+ * Detects new entries for `krgadm log --follow`, which repeatedly fetches the newest entries. The follower
+ * compares whole entries instead of timestamps, because the nodes' clocks differ and may be set back.
+ * Identical entries are counted, so a repeated entry is not lost.
  */
 export class LogFollower {
-  /** Of each node, how often each entry was in its last answer. */
+  /** For each node ID, the number of occurrences of each entry in the node's last reply. */
   private readonly seen = new Map<number, ReadonlyMap<string, number>>();
 
   /**
-   * The entries of this answer that were not in the one before. A node that is missing keeps what it said
-   * last.
+   * Returns the entries that were not in the previous reply. If a node is absent from this reply, the node's
+   * last entries are remembered for the next comparison.
    */
   takeNew(entries: readonly LogEntry[]): LogEntry[] {
     const counts = new Map<number, Map<string, number>>();

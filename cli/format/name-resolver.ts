@@ -1,4 +1,5 @@
-// Names behind the numbers in messages. What has no name keeps its number, as in ps.
+// Translates node IDs and UIDs to names for command output. An ID without a name is printed as a number, as
+// in ps(1).
 import type { NodeStatus__Output as NodeStatus } from '../../proto';
 
 export interface NameResolver {
@@ -6,7 +7,7 @@ export interface NameResolver {
   userName(uid: number): string;
 }
 
-/** A book of these nodes and of the users by their numbers, who are read when one is looked up. */
+/** Creates a resolver for the given nodes. `readUsers` is called once, at the first lookup of a user name. */
 export function createNameResolver(
   nodes: readonly NodeStatus[],
   readUsers: () => ReadonlyMap<number, string>,
@@ -22,7 +23,10 @@ export function createNameResolver(
   };
 }
 
-/** The names in the text of a passwd file, by uid; the first of several names of one uid counts. */
+/**
+ * Parses the contents of a passwd file into a map from UID to name. If a UID has several names, the first
+ * name wins.
+ */
 export function parsePasswd(text: string): ReadonlyMap<number, string> {
   const names = new Map<number, string>();
   for (const line of text.split('\n')) {

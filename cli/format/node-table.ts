@@ -1,4 +1,5 @@
-// What krgadm says about nodes: Kerrighed's `1:online` lines, and a table with everything the agents know.
+// Formats the output of `krgadm nodes status`: Kerrighed's short `1:online` lines, and the detailed table for
+// `--long`.
 import type { NodeStatus__Output as NodeStatus } from '../../proto';
 import { layoutTable, type TableColumn } from './table';
 import { formatBytes } from './printable';
@@ -20,36 +21,41 @@ const COLUMNS: readonly TableColumn[] = [
 ];
 
 /**
- * One line per node, `id:state`, as `krgadm nodes status` of Kerrighed 3: scripts know two states, whatever
- * the failure detector calls the second.
+ * Returns one `id:state` line per node, like `krgadm nodes status` of Kerrighed 3. Scripts expect only two
+ * states, so every failure detector state other than online is printed as unreachable.
  */
 export function shortStatus(nodes: readonly NodeStatus[]): string[] {
   return byId(nodes).map((node) => `${node.id}:${node.state === 'online' ? 'online' : 'unreachable'}`);
 }
 
 /**
- * The table of `krgadm nodes status --long`. MEM is used/total; what is not known of a silent node is `-`.
+ * Returns the table of `krgadm nodes status --long`. MEM is used/total. The metrics of a node that is not
+ * online are shown as `-`.
  */
 export function longStatus(nodes: readonly NodeStatus[]): string[] {
   return layoutTable(COLUMNS, byId(nodes).map(cells));
 }
 
-/** How many nodes take part. */
 export function countOnline(nodes: readonly NodeStatus[]): number {
   return nodes.filter((node) => node.state === 'online').length;
 }
 
 /**
- * Whether it is no machine but the agent of a user without root: there are no processes to speak of, and it
- * is not the administrator's.
+ * Returns whether the node is a rootless agent (`krgd --user`) instead of a whole machine. Such a node runs
+ * only tasks (JavaScript programs that migrate without CRIU), and belongs to a user, not to the
+ * administrator.
  */
 export function isRootlessNode({ admission }: Pick<NodeStatus, 'admission'>): boolean {
   return admission === 'tasks';
 }
 
-/** Whether a node keeps its load from the one that was asked (`krgadm node quiet`); itself it knows it. */
+/**
+ * Returns whether a node hides its load (`krgadm node quiet`) from the agent that was queried. A quiet node
+ * reports zero load and all memory free to its peers, but the node's own agent returns the real values.
+ */
 export function hidesLoad({ admission, load, memFreeBytes, memTotalBytes }: NodeStatus): boolean {
-  return admission === 'quiet' && load === 0 && memFreeBytes >= memTotalBytes - 2 ** 20; // told in MiB
+  // nodes report memory in whole MiB
+  return admission === 'quiet' && load === 0 && memFreeBytes >= memTotalBytes - 2 ** 20;
 }
 
 function byId(nodes: readonly NodeStatus[]): NodeStatus[] {
@@ -74,13 +80,13 @@ function cells(node: NodeStatus): string[] {
       node.speed.toFixed(2),
       `-/${formatBytes(node.memTotalBytes)}`,
     );
-  // The last figures of a node that does not answer would pass for its present ones.
+  // Hide the last known metrics of an unresponsive node, because they would be mistaken for current values.
   const shown = node.state === 'online' ? metrics : metrics.map(() => '-');
   return [String(node.id), node.name, node.address, stateText(node), ...shown];
 }
 
-// One that takes nobody in, because it is being emptied for example, is online all the same: what runs there
-// runs.
+// Returns the STATE cell. A node that admits no guests, for example during a drain, shows its admission mode.
+// Such a node is still online, and its processes keep running.
 function stateText({ state, admission, untrusted }: NodeStatus): string {
   if (state !== 'online') return state;
   return admission !== 'open' && admission !== '' ? admission : untrusted ? 'untrusted' : state;

@@ -1,31 +1,32 @@
-// Text of unknown origin (command lines, names, log lines) made fit for a terminal, and sizes in bytes.
+// Text helpers for command output: sanitizes untrusted text (command lines, names, log entries) for a
+// terminal, truncates text, and formats sizes in bytes.
 
-// Control characters, halves of pairs, line separators, and the marks that reverse the direction of writing:
-// all of them let the author of a command line draw on somebody else's terminal.
+// Matches control characters, lone surrogates, line and paragraph separators, and bidirectional formatting
+// marks. These characters would let the author of a command line manipulate another user's terminal.
 const UNPRINTABLE = /[\p{Cc}\p{Cs}\p{Zl}\p{Zp}\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu;
 
-/** The text with everything a terminal could obey replaced by `?`. */
+/** Replaces every character that a terminal could interpret as a command with `?`. */
 export function printable(text: string): string {
   return text.replace(UNPRINTABLE, '?');
 }
 
-/** How many columns a text takes, counting every character as one. */
+/** Returns the width of a text in terminal columns, counting every code point as one column. */
 export function widthOf(text: string): number {
   return [...text].length;
 }
 
-/** The first columns of a text. */
+/** Truncates a text to at most `columns` code points. */
 export function truncate(text: string, columns: number): string {
   return text.length <= columns ? text : [...text].slice(0, Math.max(0, columns)).join('');
 }
 
 const UNITS = ['', 'K', 'M', 'G', 'T', 'P'] as const;
 
-/** A number of bytes in at most five columns: `512`, `1.5K`, `12M`, `3.1G` (powers of 1024). */
+/** Formats a number of bytes in at most five columns: `512`, `1.5K`, `12M`, `3.1G` (powers of 1024). */
 export function formatBytes(sizeBytes: number): string {
   let value = Math.max(0, sizeBytes);
   let unit = 0;
-  // 1023.5 would be rounded to 1024.
+  // Switch to the next unit at 1023.5, which would otherwise be rounded to 1024.
   while (value >= 1023.5 && unit < UNITS.length - 1) {
     value /= 1024;
     unit += 1;

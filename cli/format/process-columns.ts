@@ -1,4 +1,5 @@
-// The columns krgps can show: their names, headers, and how each is read from a process.
+// Defines the columns that krgps computes from the agent's process list: each column's key, header, cell text
+// and sort value. Columns that only ps(1) provides are in ps-columns.ts.
 import type { Process__Output as Process } from '../../proto';
 import { formatAge, formatCpuTime } from './time';
 import type { NameResolver } from './name-resolver';
@@ -6,12 +7,12 @@ import type { TableColumn } from './table';
 
 export interface ProcessColumn extends TableColumn {
   readonly key: string;
-  /** Other names ps knows it by. */
+  /** Other names that ps(1) accepts for this column. */
   readonly aliases: readonly string[];
   text(process: Process, names: NameResolver): string;
-  /** Texts by PID, of a column that is filled by ps. */
+  /** Cell texts by PID. Present only for a column whose values come from running ps(1). */
   readonly texts?: Map<number, string>;
-  /** What `--sort` compares. */
+  /** Returns the value that `--sort` compares. */
   sortValue(process: Process, names: NameResolver): number | string;
 }
 
@@ -39,15 +40,18 @@ const number = (details: Details = {}): Details => ({ align: 'right', ...details
 const defunct = (process: Process): string => (process.state.startsWith('Z') ? ' <defunct>' : '');
 
 /**
- * The command line as ps shows it: the arguments, or `[name]` of a process that has none (kernel threads,
- * zombies).
+ * Returns the command line as ps(1) shows it: the arguments, or `[name]` for a process without arguments (a
+ * kernel thread or a zombie).
  */
 export function commandLine(process: Process): string {
   const joined = process.args.join(' ').trimEnd();
   return joined === '' ? `[${process.comm}]${defunct(process)}` : joined;
 }
 
-/** Why it cannot move, or does not by itself; empty: it does. */
+/**
+ * Returns the reason why a process cannot migrate or is not migrated automatically, or an empty string if
+ * there is no obstacle.
+ */
 export function stayReason({ cantmove, noAutoReason }: Pick<Process, 'cantmove' | 'noAutoReason'>): string {
   return cantmove || (noAutoReason === '' ? '' : `manual only: ${noAutoReason}`);
 }
@@ -131,7 +135,7 @@ function kibibytes(process: Process): string {
   return String(Math.round(process.rssBytes / 1024));
 }
 
-/** The column a key or one of its aliases means. */
+/** Looks up a column by key or alias. */
 export function findColumn(key: string): ProcessColumn | undefined {
   return PROCESS_COLUMNS.find((candidate) => candidate.key === key || candidate.aliases.includes(key));
 }

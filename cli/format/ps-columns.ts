@@ -1,8 +1,8 @@
-// The columns that ps has and krg's own form of krgps has not. Their texts come from the real ps, which looks
-// at the whole cluster.
+// Defines the ps(1) columns that krgps does not compute from the agent's data. The values come from running
+// the real ps against the cluster-wide /proc (see cli/in-agent/ps-output.ts).
 import type { ProcessColumn } from './process-columns';
 
-/** What `ps L` of procps 4 lists. */
+/** Column names as listed by `ps L` of procps 4. */
 const NAMES = new Set(
   (
     '%cpu %mem ag_id ag_nice atime blocked bsdstart bsdtime c caught cgname cgroup cgroupns class cls context cp cpuid cputimes cuc cuu drs dsiz egid egroup eip esp ' +
@@ -15,7 +15,8 @@ const NAMES = new Set(
 );
 
 /**
- * A column of ps's by its name there; whoever asks ps fills its `texts`. The header is the name in capitals.
+ * Returns the ps(1) column with the given name, or undefined for an unknown name. The header is the name in
+ * upper case. The column's `texts` map is empty until `fillColumns` runs ps.
  */
 export function psColumn(key: string): ProcessColumn | undefined {
   if (!NAMES.has(key)) return undefined;
@@ -33,7 +34,8 @@ export function psColumn(key: string): ProcessColumn | undefined {
   };
 }
 
-// Numbers as numbers, whatever stands behind them; everything else as text.
+// Returns the sort value of a cell. A text that looks like a number sorts numerically, whatever the number
+// means; any other text sorts as a string.
 function orderOf(text: string): number | string {
   return /^-?\d+(\.\d+)?$/.test(text) ? Number(text) : text;
 }

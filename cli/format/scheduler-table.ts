@@ -1,4 +1,5 @@
-// What `krgadm scheduler show` says: the policy, speeds and knobs in force, each with its reason.
+// Formats the output of `krgadm scheduler show`: the effective policy, node speeds and tuning parameters
+// (knobs), each with the reason for its value.
 import type { NodeScheduler__Output as NodeScheduler } from '../../proto';
 import { printable } from './printable';
 import { layoutTable, type TableColumn } from './table';
@@ -8,7 +9,7 @@ const COLUMNS: readonly TableColumn[] = ['NAME', 'VALUE', 'DEFAULT', 'REASON'].m
   align: 'left',
 }));
 
-/** A table for all nodes that are set alike, which is the rule. */
+/** Returns one table for each group of nodes with identical settings. Usually all nodes form one group. */
 export function schedulerText(nodes: readonly NodeScheduler[]): string {
   const groups = new Map<string, NodeScheduler[]>();
   for (const node of nodes) {

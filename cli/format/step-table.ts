@@ -1,4 +1,5 @@
-// The steps of a move as a table: what took how long where, and which part of the whole that was.
+// Formats the output of `migrate --trace`: the steps of a migration, each with its node, its duration and its
+// share of the total time.
 import type { Step__Output as Step } from '../../proto';
 import { layoutTable, type TableColumn } from './table';
 
@@ -10,8 +11,9 @@ const COLUMNS: readonly TableColumn[] = [
 ];
 
 /**
- * A line for each step, one for what lies between them, and one for the whole of `totalMs`. The shares add up
- * to it: of a step that ran beside another only what it took longer counts.
+ * Returns a table with a line per step, a line for the time between steps, and a line for `totalMs`. The
+ * shares add up to the total, because the time during which a step overlapped another step is excluded from
+ * the step's share.
  */
 export function stepTable(
   steps: readonly Step[],

@@ -1,25 +1,31 @@
-// Lays out a table: columns as wide as what is in them, the last one as long as its text.
+// Lays out plain-text tables for the command-line tools. Each column is as wide as its widest cell, and a
+// left-aligned last column is not padded.
 import { truncate, printable, widthOf } from './printable';
 
 export interface TableColumn {
   readonly header: string;
   readonly align: 'left' | 'right';
-  /** May be cut when the table does not fit and the last column would have no room. */
+  /** Whether the column may be truncated when the table is too wide to leave space for the last column. */
   readonly shrinks?: boolean;
 }
 
 export interface TableOptions {
-  /** Print the line with the headers; a line of empty headers is never printed. */
+  /**
+   * Whether to print the header line (default: true). The line is always omitted if all headers are empty.
+   */
   readonly headers?: boolean;
-  /** Cut every line at that many columns. */
+  /** Truncate every line to this many terminal columns. */
   readonly maxWidth?: number;
 }
 
-/** What the last column keeps, if it needs it, before columns that shrink have to. */
+/**
+ * The width reserved for the last column, if its content is that wide. Shrinkable columns are truncated to
+ * provide this width.
+ */
 const LAST_COLUMN_WIDTH = 24;
 const SHRUNK_WIDTH = 10;
 
-/** The lines of the table, without newlines. A row has one cell for each column. */
+/** Returns the lines of the table, without newlines. Each row must have one cell per column. */
 export function layoutTable(
   columns: readonly TableColumn[],
   rows: ReadonlyArray<readonly string[]>,
@@ -59,7 +65,8 @@ function layoutLine(
   return cells.join(' ').trimEnd();
 }
 
-// A reason why a process cannot move is a sentence, and would push its command off the screen.
+// Narrows the shrinkable columns so that the last column fits within `maxWidth`. Otherwise a long cell, such
+// as the reason why a process cannot migrate, would push the command off the screen.
 function shrink(
   columns: readonly TableColumn[],
   naturalWidths: readonly number[],

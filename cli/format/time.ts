@@ -1,10 +1,10 @@
-// Spans of time and moments as people read them in a list.
+// Formats and parses durations and timestamps for the command-line tools.
 
 const SECONDS_PER_DAY = 86_400;
 
 const pad = (value: number, digits = 2): string => String(value).padStart(digits, '0');
 
-/** CPU time as ps prints it: `[D-]HH:MM:SS`, whole seconds, rounded down. */
+/** Formats CPU time like ps(1): `[D-]HH:MM:SS`, rounded down to whole seconds. */
 export function formatCpuTime(durationMs: number): string {
   const seconds = Math.max(0, Math.floor(durationMs / 1000));
   const days = Math.floor(seconds / SECONDS_PER_DAY);
@@ -14,7 +14,7 @@ export function formatCpuTime(durationMs: number): string {
   return `${days > 0 ? `${days}-` : ''}${clock.join(':')}`;
 }
 
-/** Unix time in milliseconds as `2026-11-21 09:08:07.006`, in the time zone of the reader. */
+/** Formats a Unix time in milliseconds as `2026-11-21 09:08:07.006`, in the local time zone. */
 export function formatTimestamp(timeMs: number): string {
   const at = new Date(timeMs);
   const date = [pad(at.getFullYear(), 4), pad(at.getMonth() + 1), pad(at.getDate())].join('-');
@@ -31,13 +31,17 @@ const UNIT_MS: Readonly<Record<string, number>> = {
   d: 86_400_000,
 };
 
-/** Milliseconds of a text such as 10 (seconds), 500ms, 10s, 30min, 1.5h or 2d; undefined: it is none. */
+/**
+ * Parses a duration such as 10 (seconds), 500ms, 10s, 30min, 1.5h or 2d.
+ *
+ * @returns the duration in milliseconds, or undefined if the text is not a duration
+ */
 export function parseDuration(text: string): number | undefined {
   const [, amount, unit = 's'] = /^(\d+(?:\.\d+)?)(ms|min|[smhd])?$/.exec(text) ?? [];
   return amount === undefined ? undefined : Number(amount) * (UNIT_MS[unit] ?? 0);
 }
 
-/** Such as `45s`, `12min`, `3.5h`, `2d`: how long ago, or how soon, in a narrow column. */
+/** Formats an elapsed or remaining time for a narrow column, such as `45s`, `12min`, `3.5h` or `2d`. */
 export function formatAge(durationMs: number): string {
   const seconds = Math.max(0, Math.round(durationMs / 1000));
   if (seconds < 90) return `${seconds}s`;

@@ -1,4 +1,6 @@
-// What the commands ask of the agent of their machine, and what its answers and its silence mean.
+// The client through which commands call the Local gRPC service of the agent (krgd) on their own node. The
+// client applies deadlines, and converts gRPC errors and timeouts into refusals: expected failures with a
+// message for the user.
 import { status, type CallOptions, type ServiceError } from '@grpc/grpc-js';
 import type {
   ControlReply__Output,
@@ -44,18 +46,25 @@ import { decodeRefusal, refuse, ok, refused, type Refused, type Result } from '.
 import { printable } from '../format/printable';
 
 /**
- * What the tools ask of the agent. Every answer is the agent's reply or the sentence to show instead of it; a
- * refusal inside a reply is such a sentence too, so that callers have one place to look.
+ * The agent's API as seen by commands. Every call resolves to either the agent's reply or a refusal to show
+ * to the user. A refusal inside a reply is returned in the same way as a transport error, so callers need
+ * only one check.
  */
 export interface LocalAgent {
   listProcesses(request: ListRequest): Promise<Result<ProcessList__Output>>;
   migrate(request: MigrateRequest): Promise<Result<MigrateReply__Output>>;
   checkpoint(request: CheckpointRequest): Promise<Result<CheckpointReply__Output>>;
-  /** What was saved below a directory of this node; empty: the agent's own. */
+  /**
+   * Lists the checkpoints under a directory on this node. An empty string means the agent's default
+   * directory.
+   */
   checkpoints(directory: string): Promise<Result<CheckpointList__Output>>;
-  /** Answers what was removed. */
+  /** Resolves to the checkpoints that were removed. */
   removeCheckpoints(request: RestartRequest): Promise<Result<CheckpointList__Output>>;
-  /** Programs that survive their machines, of all homes. */
+  /**
+   * Lists the jobs (process trees that are checkpointed periodically and restarted after a failure) of all
+   * home nodes.
+   */
   jobs(): Promise<Result<JobList__Output>>;
   restart(request: RestartRequest): Promise<Result<RestartReply__Output>>;
   capabilities(request: CapabilityRequest): Promise<Result<CapabilityReply__Output>>;
@@ -69,36 +78,46 @@ export interface LocalAgent {
   createToken(request: TokenRequest): Promise<Result<TokenReply__Output>>;
   listTokens(): Promise<Result<TokenReply__Output>>;
   revokeToken(id: string): Promise<Result<TokenReply__Output>>;
-  /** Machines that ask to join without a token: `{ act: 'allow' }` lets them ask, and tells where. */
+  /**
+   * Manages requests to join the cluster without a token. The `allow` action enables such requests, and the
+   * reply gives the address to which machines send them.
+   */
   pendingJoins(request: PendingJoinsRequest): Promise<Result<PendingJoinsReply__Output>>;
-  /** Resolves with the names of the nodes that could not be told. */
+  /** Removes a node from the cluster. The reply names the nodes that could not be notified. */
   remove(node: number): Promise<Result<BalanceReply__Output>>;
   /**
-   * Ends all nodes, `poweroff` or `reboot`, the own one when this connection is closed, or another `node`
-   * alone. Resolves with the names of those that did not answer.
+   * Powers off or reboots (`action` is `poweroff` or `reboot`) all nodes, or only `node`, which must be
+   * another node. The local node acts when this connection closes. The reply names the nodes that did not
+   * respond.
    */
   power(
     action: string,
     node?: string,
     next?: { readonly image: string; readonly dryRun?: boolean },
   ): Promise<Result<BalanceReply__Output>>;
-  /** Machines that boot from the network; to start takes seconds, for others in it are asked. */
+  /**
+   * Controls the network boot service. Starting the service takes seconds, because the agent first probes the
+   * network for other DHCP servers.
+   */
   netboot(request: NetbootRequest): Promise<Result<NetbootReply__Output>>;
   control(request: ControlRequest): Promise<Result<ControlReply__Output>>;
-  /** Resolves when the process has ended, however long that takes. */
+  /** Resolves when the process has exited. This call has no deadline. */
   awaitExit(pid: number): Promise<Result<AwaitExitReply__Output>>;
-  /** Resolves when the node's agent has nothing more to tell; until `stop` it begins moves. */
+  /**
+   * Drains a node (migrates its processes elsewhere) and reports the progress to `onEvent`. After `stop` is
+   * aborted, the agent starts no more migrations. Resolves when the agent has sent its last event.
+   */
   drain(
     request: DrainRequest,
     onEvent: (event: DrainEvent__Output) => void,
     stop: AbortSignal,
   ): Promise<Result<undefined>>;
   /**
-   * Hears what goes on in the cluster until `stop`, or until the agent has gone. The next change comes when `hear` is
-   * done with one, and is the newest then.
+   * Subscribes to changes in the cluster until `stop` is aborted or the agent disconnects. The next change is
+   * requested only after `onEvent` has finished, and reflects the newest state at that time.
    */
   watch(onEvent: ChangeHandler, stop: AbortSignal): Promise<Result<undefined>>;
-  /** Where a process could go. */
+  /** Lists the nodes to which a process could migrate. */
   destinations(pid: number): Promise<Result<DestinationsReply__Output>>;
   history(request: HistoryRequest): Promise<Result<HistoryReply__Output>>;
   close(): void;
@@ -106,28 +125,30 @@ export interface LocalAgent {
 
 export type ChangeHandler = (change: ClusterChange__Output) => void | Promise<void>;
 
-/** How long an answer may take, in milliseconds. */
+/** RPC deadlines in milliseconds. */
 export interface Deadlines {
   readonly listMs: number;
   readonly migrateMs: number;
   readonly otherMs: number;
-  /** Of signals and priorities; default that of other questions. */
+  /** Deadline for signal and renice requests and other slow calls. Defaults to `otherMs`. */
   readonly controlMs?: number;
   readonly netbootMs?: number;
 }
 
 const DEADLINES: Deadlines = {
-  listMs: 3_000, // a person waits for it; a node that is slower than this is as good as gone
-  // as long as the agent itself waits for a move; less would call a move failed that goes on
+  listMs: 3_000, // A user is waiting for the list, so a slower node is treated as unreachable.
+  // As long as the agent's own migration timeout. A shorter deadline would report a failure while the
+  // migration is still running.
   migrateMs: 600_000,
-  otherMs: 5_000, // small questions, the slowest of which goes round all nodes
-  controlMs: 12_000, // the agent itself waits for others for five seconds, and then says which
-  netbootMs: 30_000, // two programs are started, after eight seconds without a word of a DHCP server
+  otherMs: 5_000, // Small queries; the slowest of them contacts every node.
+  // The agent waits five seconds for other nodes, then reports which nodes did not respond.
+  controlMs: 12_000,
+  netbootMs: 30_000, // The agent listens for eight seconds for another DHCP server, then starts two programs.
 };
 
 type RpcCallback<T> = (error: ServiceError | null, reply?: T) => void;
 
-/** The agent behind a client of its Local service. `socketPath` is for sentences about it. */
+/** Wraps a gRPC client of the agent's Local service. `socketPath` is used only in error messages. */
 export function createAgentClient(
   client: LocalClient,
   socketPath: string,
@@ -239,7 +260,8 @@ function drain(
   });
 }
 
-// What runs there may call itself anything, and so may a host whose root is somebody else.
+// Sanitizes an event for the terminal. A process can choose any name, and the root user of an untrusted node
+// controls the strings that the node sends.
 function printableEvent(event: DrainEvent__Output): DrainEvent__Output {
   const [comm, target] = [printable(event.comm), printable(event.target)];
   return { ...event, comm, target, reason: printable(event.reason), nodeName: printable(event.nodeName) };
@@ -255,7 +277,7 @@ function watch(
   const cancel = (): void => stream.cancel();
   let idleTimer: NodeJS.Timeout | undefined;
   return new Promise<Result<undefined>>((resolve) => {
-    // An agent that lives has something to say every second.
+    // A healthy agent sends a change every second, so a long silence means that the agent is unreachable.
     const armIdleTimer = (): void => {
       idleTimer = setTimeout(() => {
         resolve(timeoutRefusal(socketPath, idleTimeoutMs));
@@ -283,7 +305,7 @@ function watch(
   });
 }
 
-// An empty refusal is how some senders say "none".
+// Turns a refusal inside a reply into a failed result. Some senders use an empty refusal to mean no refusal.
 function unwrapRefusal<T extends { refusal: Refusal__Output | null }>(result: Result<T>): Result<T> {
   if (!result.ok || result.value.refusal === null) return result;
   const { refusal } = result.value;
@@ -296,7 +318,8 @@ function toRefusal(error: ServiceError | null, socketPath: string, timeoutMs: nu
   switch (error?.code) {
     case status.UNAVAILABLE:
       return unavailableRefusal(socketPath, error.details);
-    // Nobody here cancels: it is how a server that shuts down ends what is under way.
+    // This client does not cancel its requests. CANCELLED means that the server is shutting down and has
+    // aborted the pending calls.
     case status.CANCELLED:
       return refuse('agent-disconnected', { socketPath });
     case status.DEADLINE_EXCEEDED:
@@ -314,7 +337,7 @@ function toRefusal(error: ServiceError | null, socketPath: string, timeoutMs: nu
   }
 }
 
-// grpc-js tells these cases apart only in its text.
+// grpc-js distinguishes these causes of UNAVAILABLE only in the error text.
 function unavailableRefusal(socketPath: string, details: string): Refused {
   if (/\bE(?:ACCES|PERM)\b/.test(details)) return refuse('agent-socket-denied', { socketPath });
   if (/No connection established/.test(details)) return refuse('agent-not-running', { socketPath });

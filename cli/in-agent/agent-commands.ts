@@ -1,4 +1,5 @@
-// The commands that an agent runs for somebody: they only ask it and print.
+// The table of commands that the agent (krgd) runs in its own process on a user's behalf; see
+// agent/api/services/command-server.ts. These commands only call the agent's API and print the result.
 import type { Tool } from './command';
 import { krgadmInAgent } from './krgadm/query-verbs';
 import { krgcapset } from './krgcapset';

@@ -1,5 +1,5 @@
-// Reads a krgcapset command line, whose values begin with + or -: `-d -CAN_MIGRATE` is one option and its
-// value.
+// Parses the command line of krgcapset, which changes a process's Kerrighed capabilities. Option values can
+// start with + or -: `-d -CAN_MIGRATE` is one option and its value.
 import type { SetChange, SetName } from '../../proto/capabilities';
 import { ok, refuse, type Refused, type Result } from '../../proto/errors';
 import { parsePid } from './arguments/pid-list';
@@ -7,15 +7,15 @@ import { parsePid } from './arguments/pid-list';
 export interface CapsetRequest {
   readonly help: boolean;
   readonly version: boolean;
-  /** Also when nothing else was asked for. */
+  /** Whether to show the capability sets. This is the default when no change is requested. */
   readonly show: boolean;
   readonly force: boolean;
-  /** Undefined: the parent of krgcapset. */
+  /** The target process. Undefined means the parent of krgcapset. */
   readonly pid: number | undefined;
   readonly changes: readonly SetChange[];
-  /** True to lock the process to its node, false to unlock it, undefined to leave that alone. */
+  /** True to lock the process to its current node, false to unlock the process, undefined for no change. */
   readonly lock: boolean | undefined;
-  /** What was written twice, in Kerrighed's words. */
+  /** Warnings about repeated options, in Kerrighed's wording. */
   readonly notices: readonly string[];
 }
 
@@ -49,7 +49,7 @@ interface ParsedOption {
 const takesValue = (option: Option): boolean => option.meaning === 'pid' || 'set' in option.meaning;
 const nameOf = (option: Option): string => `-${option.short} (--${option.long})`;
 
-/** The request in a command line, or what is wrong with it. */
+/** Parses krgcapset's arguments. An invalid command line yields a `bad-input` refusal. */
 export function parseCapsetArguments(argv: readonly string[]): Result<CapsetRequest> {
   const args = [...argv];
   const parsed: ParsedOption[] = [];
@@ -65,7 +65,7 @@ export function parseCapsetArguments(argv: readonly string[]): Result<CapsetRequ
 function readLong(arg: string, rest: string[]): Result<readonly ParsedOption[]> {
   const [name = '', ...parts] = arg.slice(2).split('=');
   const attached = parts.length > 0 ? parts.join('=') : undefined;
-  // getopt_long takes any beginning that fits one option only.
+  // Like getopt_long, accept any unambiguous prefix of an option name.
   const matches = OPTIONS.filter((option) => name !== '' && option.long.startsWith(name));
   const option = matches.find((candidate) => candidate.long === name) ?? matches[0];
   if (option === undefined) return unknownOption(arg);
@@ -81,7 +81,7 @@ function readLong(arg: string, rest: string[]): Result<readonly ParsedOption[]> 
     : refuse('option-takes-no-value', { option: `--${option.long}` });
 }
 
-// `-sf`, `-k123`, `-d -CAN_MIGRATE` and `-d-CAN_MIGRATE` are all right.
+// Parses a group of short options. `-sf`, `-k123`, `-d -CAN_MIGRATE` and `-d-CAN_MIGRATE` are all valid.
 function readShort(arg: string, rest: string[]): Result<readonly ParsedOption[]> {
   if (!arg.startsWith('-') || arg === '-') return unknownOption(arg);
   const parsed: ParsedOption[] = [];

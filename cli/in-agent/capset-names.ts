@@ -1,19 +1,21 @@
-// The capability names a user typed: known and unknown ones, because krgcapset goes on without the unknown,
-// and those that change nothing.
+// Checks the Kerrighed capability names given to krgcapset. Unknown names are separated from known names,
+// because krgcapset reports the unknown names and applies the rest. The module also warns about capabilities
+// that have no effect in krg.
 import { capabilityNamed, SUPPORTED, type CapabilityName, type SetChange } from '../../proto/capabilities';
 import { formatNames } from '../../proto/capability-show';
 
 export interface CheckedChanges {
   /**
-   * The changes with only the names that exist; a change without any is left out, never turned into an empty
-   * set.
+   * The requested changes without the unknown names. A change that has no known name is dropped, so that a
+   * typo never clears a capability set.
    */
   readonly changes: readonly SetChange[];
   readonly unknown: readonly string[];
 }
 
 /**
- * The changes that can be asked for, and the names that do not exist. Numbers are left to the agent to judge.
+ * Splits the requested changes into valid changes and unknown capability names. Numeric values pass through
+ * unchanged, and the agent validates them.
  */
 export function checkNames(changes: readonly SetChange[]): CheckedChanges {
   const unknown: string[] = [];
@@ -32,12 +34,12 @@ export function checkNames(changes: readonly SetChange[]): CheckedChanges {
   return { changes: valid, unknown };
 }
 
-/** What Kerrighed's tool wrote about an unknown name, to the letter. */
+/** Returns the exact message that Kerrighed's krgcapset printed for an unknown capability name. */
 export function unknownNameText(name: string): string {
   return `Unrecognized capability: ${name}\nAuthorized capability names are:\n${formatNames(SUPPORTED)}`;
 }
 
-/** Why a capability that can be given has no effect in krg. */
+/** Capabilities that can be granted but have no effect in krg, each with an explanation. */
 const WITHOUT_EFFECT: Partial<Record<CapabilityName, string>> = {
   CHECKPOINTABLE: 'checkpoint checks only the permitted set, which contains it by default',
   FORK_DELAY: 'krg does not delay forks',
@@ -50,7 +52,7 @@ const WITHOUT_EFFECT: Partial<Record<CapabilityName, string>> = {
   SYSCALL_EXIT_HOOK: 'krg does not run in the kernel',
 };
 
-/** A sentence for each capability that these changes give and that changes nothing. */
+/** Returns a warning for each capability that the changes grant and that has no effect in krg. */
 export function ineffectiveWarnings(changes: readonly SetChange[]): readonly string[] {
   const granted = new Set(
     changes

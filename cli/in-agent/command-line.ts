@@ -1,8 +1,9 @@
-// Builds commander commands that speak like the rest of krg: one sentence, exit status 2, no stack trace.
+// Sets up the commander library for krg's commands, so that a usage error produces a one-line message and
+// exit status 2 instead of a stack trace.
 import { Command, CommanderError } from 'commander';
 import type { Terminal } from './command';
 
-/** A commander command that prints through the terminal and never ends the process by itself. */
+/** Creates a commander command that prints through `terminal` and never calls `process.exit`. */
 export function newCommand(name: string, description: string, terminal: Terminal): Command {
   return new Command(name)
     .description(description)
@@ -17,7 +18,8 @@ export function newCommand(name: string, description: string, terminal: Terminal
     .exitOverride()
     .configureOutput({
       writeOut: (text) => terminal.print(text),
-      // The error comes back as an exception, which becomes one sentence below.
+      // Discard commander's error output. The error is also thrown, and `parseArguments` reports the
+      // exception in one line.
       writeErr: () => undefined,
       getOutHelpWidth: () => terminal.columns ?? 80,
     });
@@ -26,15 +28,18 @@ export function newCommand(name: string, description: string, terminal: Terminal
 let last: Command | undefined;
 
 /**
- * The command that the last arguments were read into: with all its options, for who describes it
- * (completion.ts).
+ * Returns the command most recently passed to `parseArguments`. The shell completion generator
+ * (cli/standalone/krgadm/completion.ts) uses this function to discover a command's options.
  */
 export function lastCommand(): Command | undefined {
   return last;
 }
 
 /**
- * Reads the arguments into the command. A number is the exit status of a tool that has nothing more to do.
+ * Parses the arguments into `command`.
+ *
+ * @returns undefined if the tool should continue, or the exit status if the tool is finished (0 after help or
+ *   version output, 2 after a usage error)
  */
 export function parseArguments(
   command: Command,
@@ -47,14 +52,14 @@ export function parseArguments(
     return undefined;
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error;
-    // Help and version are errors to commander, with status 0.
+    // commander reports --help and --version as errors with exit code 0.
     if (error.exitCode === 0) return 0;
     terminal.printError(`${describeError(error)}; see ${command.name()} --help`);
     return 2;
   }
 }
 
-/** For options that may be given several times: collects their values. */
+/** A commander callback that collects the values of a repeatable option. */
 export function collect(value: string, previous: readonly string[]): readonly string[] {
   return [...previous, value];
 }

@@ -1,65 +1,74 @@
-// What a command of krg's has around it, whether it is a process of its own (cli/standalone/tool.ts) or is run by the agent
-// for somebody (agent/api/services/command-server.ts).
+// The environment in which a krg command runs. The same command code runs either in its own process
+// (cli/standalone/tool.ts) or inside the agent on a user's behalf (agent/api/services/command-server.ts).
 import { exitCodeOf, formatRefusal, type Refusal, type Result } from '../../proto/errors';
 import { printable } from '../format/printable';
 import type { LocalAgent } from './agent-client';
 
 /**
- * Where a command was typed. `columns` and `rows` are undefined when stdout is no terminal.
+ * A command's access to its output streams, its caller and the agent. `columns` and `rows` are undefined when
+ * stdout is not a terminal.
  */
 export interface Terminal {
-  /** Writes to stdout, as it stands. */
+  /** Writes text to stdout unchanged. */
   print(text: string): void;
-  /** Writes one sentence to stderr, after the name of the tool. */
+  /** Writes a message to stderr, prefixed with the name of the tool. */
   printError(message: string): void;
-  /** Writes to stderr, as it stands. */
+  /** Writes text to stderr unchanged. */
   warn(text: string): void;
   readonly columns: number | undefined;
   readonly rows: number | undefined;
-  /** The PIDs of the command, and of whoever started it. */
+  /** The PID of the command's process. `parentPid` is the PID of the process that started the command. */
   readonly pid: number;
   readonly parentPid: number;
-  /** The names of this machine's users by their numbers. */
+  /** Returns the user names of this machine by UID. */
   readonly readUsers: () => ReadonlyMap<number, string>;
-  /** Opens the way to the agent of this machine, asks, and closes it again whatever happens. */
+  /** Connects to the local agent, calls `use`, and always closes the connection afterwards. */
   withAgent<T>(use: (agent: LocalAgent) => Promise<T>): Promise<T>;
   /**
-   * What only a process can do. In the agent it throws `NeedsProcess`, and the command is run anew in a process
-   * of its own: call it before anything is changed.
+   * Returns the features that require the command to run in its own process. Inside the agent, this method
+   * throws `NeedsStandaloneProcess`, and the command is rerun from the start in its own process. Therefore
+   * call this method before causing any side effect.
    */
   standalone(): StandaloneFeatures;
 }
 
 export interface StandaloneFeatures {
-  /** Of krg. An agent may be older than the commands beside it. */
+  /** The krg version of the installed commands. The running agent may be older. */
   readonly version: string;
-  /** Signals the process group of the command, itself as well. */
+  /** Sends a signal to the command's process group, including the command's own process. */
   signalGroup(signal: number): void;
-  /** Resolves after so many milliseconds. */
+  /** Resolves after `ms` milliseconds. */
   pause(ms: number): Promise<unknown>;
-  /** The next line that somebody types; undefined when nobody is there. */
+  /** Reads a line from stdin. Resolves to undefined if no user is available to answer. */
   readLine(): Promise<string | undefined>;
-  /** The uids of a list such as `ann,1001`. */
+  /** Resolves a list of user names or UIDs, such as `ann,1001`, to UIDs. */
   parseUsers(list: string): Result<readonly number[]>;
-  /** The lines that ps prints with these options, with the whole cluster for its /proc. */
+  /** Runs ps(1) with the given options against the cluster-wide /proc, and returns the output lines. */
   runPs(options: readonly string[]): Result<readonly string[]>;
 }
 
+/** Thrown by `Terminal.standalone` inside the agent, so that the command is rerun in its own process. */
 export class NeedsStandaloneProcess extends Error {}
 
-/** A command: its arguments without node and the script's name; resolves to the exit status. */
+/**
+ * The entry point of a command. `argv` excludes the Node.js executable and the script name. Resolves to the
+ * exit status.
+ */
 export type Tool = (argv: readonly string[], terminal: Terminal) => Promise<number>;
 
 /**
- * Says why something was refused; returns the exit status that goes with it (2 bad input, 1 any other
- * reason).
+ * Prints a refusal (an expected failure) to stderr and returns the matching exit status: 2 for invalid input,
+ * otherwise 1.
  */
 export function reportRefusal(refusal: Refusal, terminal: Terminal): number {
   terminal.printError(formatRefusal(refusal));
   return exitCodeOf(refusal);
 }
 
-/** A sentence on stderr. It may name programs of others, or be another user's. */
+/**
+ * Formats an error message for stderr. The message is sanitized, because it may name other users' programs or
+ * originate from another user.
+ */
 export function formatError(name: string, message: string): string {
   return `${name}: ${message.split('\n').map(printable).join('\n')}\n`;
 }

@@ -1,5 +1,5 @@
-// krgcapset: shows and changes what a process and its children may do, with Kerrighed's options, texts and
-// prompts.
+// krgcapset: shows and changes the Kerrighed capabilities (such as CAN_MIGRATE) of a process and its
+// children. The options, output and prompts are those of Kerrighed's tool.
 import { printable } from '../format/printable';
 import {
   applyChanges,
@@ -16,7 +16,7 @@ import { checkNames, ineffectiveWarnings, unknownNameText } from './capset-names
 import type { LocalAgent } from './agent-client';
 import { reportRefusal, type Terminal } from './command';
 
-/** Asks the person for a line; undefined when nobody is there to answer. */
+/** Reads the user's answer to a prompt. Resolves to undefined if no user is available to answer. */
 export type Prompt = () => Promise<string | undefined>;
 
 const WIRE_NAMES: Readonly<Record<SetName, string>> = {
@@ -26,7 +26,10 @@ const WIRE_NAMES: Readonly<Record<SetName, string>> = {
   inheritablePermitted: 'inheritable_permitted',
 };
 
-/** Shows or changes sets. Exit status 0; 1 when refused or a name was unknown; 2 for bad arguments. */
+/**
+ * Shows or changes capability sets. Returns exit status 0 on success, 1 if the request was refused or a
+ * capability name was unknown, and 2 for invalid arguments.
+ */
 export async function krgcapset(
   argv: readonly string[],
   terminal: Terminal,
@@ -95,7 +98,8 @@ function wireChanges(
   return lock === undefined ? wire : [...wire, { set: 'lock', spec: lock ? 'on' : 'off' }];
 }
 
-// The exit status when the person does not want to give up the right; undefined to go on.
+// Asks for confirmation if the changes would remove the process's permission to change its capabilities.
+// Returns undefined to proceed, or the exit status if the user does not confirm.
 async function confirmChange(
   agent: LocalAgent,
   pid: number,
@@ -112,7 +116,9 @@ async function confirmChange(
   return /^\s*y/i.test(answer) ? undefined : status;
 }
 
-// Kerrighed asked whenever the right was missing afterwards; asking who never had it would be odd.
+// Returns whether the changes would take CHANGE_KERRIGHED_CAP away from the process. Kerrighed prompted
+// whenever the capability was missing afterwards; krg does not prompt if the process already lacks the
+// capability.
 async function losesChangeCap(
   agent: LocalAgent,
   pid: number,
@@ -122,7 +128,7 @@ async function losesChangeCap(
   const before = await readSets(agent, pid);
   if (!before.ok) return false;
   const after = applyChanges(before.value, changes);
-  // What would be refused is for the agent to refuse.
+  // An invalid change needs no confirmation, because the agent will refuse the change.
   return after.ok && mayChange(before.value) && !mayChange(after.value);
 }
 

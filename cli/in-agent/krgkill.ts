@@ -1,4 +1,5 @@
-// krgkill: signals processes of the whole cluster, from any node, with the options and messages of kill(1).
+// krgkill: sends signals to processes anywhere in the cluster, from any node, with the options and messages
+// of kill(1).
 import { refuse, ok, type Result } from '../../proto/errors';
 import { requestControl, succeeded, describeFailure } from './process-control';
 import type { ControlTarget } from '../../proto';
@@ -23,7 +24,10 @@ interface Request {
   readonly targets: readonly string[];
 }
 
-/** Sends a signal. Exit status 0 when all were sent, 1 when any was not, 2 for bad arguments. */
+/**
+ * Sends a signal. Returns exit status 0 if every target was signaled, 1 if any was not, and 2 for invalid
+ * arguments.
+ */
 export async function krgkill(argv: readonly string[], terminal: Terminal): Promise<number> {
   const text = informationalOutput(argv, terminal);
   if (text !== undefined)
@@ -41,7 +45,8 @@ function printText(terminal: Terminal, text: string): number {
   return 0;
 }
 
-// What a command line asks for that signals nobody; undefined when it is about signalling.
+// Returns the output of the options that send no signal (help, version, signal lists), or undefined if the
+// command line requests a signal.
 function informationalOutput(
   [first = '-h', ...rest]: readonly string[],
   terminal: Terminal,
@@ -65,8 +70,8 @@ function translateAll(args: readonly string[]): Result<string> {
 }
 
 /**
- * The signal and the words that name whom it is for. A first word that begins with - names the signal, every
- * later one a group.
+ * Splits the arguments into the signal and the targets. A first argument that starts with `-` names the
+ * signal; any later argument that starts with `-` names a process group.
  */
 export function parseKill(argv: readonly string[]): Result<Request> {
   const [first = '', ...rest] = argv;
@@ -118,7 +123,7 @@ function send(signal: number, targets: readonly ControlTarget[], terminal: Termi
       terminal.printError(`(${kind === 'group' ? '-' : ''}${id}): ${describeFailure(result)}`);
       status = 1;
     });
-    // Last, for it may be the end of this tool.
+    // Signal krgkill's own process group (target 0) last, because the signal may terminate krgkill.
     standalone?.signalGroup(signal);
     return status;
   });

@@ -1,4 +1,4 @@
-// krgps: the processes of the whole cluster, in ps's manner.
+// krgps: lists the processes of the whole cluster, in the style of ps(1).
 import type {
   ListRequest,
   Process__Output as Process,
@@ -21,7 +21,10 @@ import { PROCESS_COLUMNS, type ProcessColumn } from '../format/process-columns';
 import { layoutTable } from '../format/table';
 import { reportRefusal, type Terminal } from './command';
 
-/** Options that are krg's own form's, and what ps takes besides. */
+/**
+ * `KRGPS_OPTION` matches the options that krgps implements. `PS_OPTION` matches additional options that krgps
+ * passes to the real ps.
+ */
 const KRGPS_OPTION =
   /^(-[op].*|--(format|pid|sort)(=.*)?|--no-headers|-w|--wide|-e|-A|--every|-h|--help|--version)$/;
 const PS_OPTION = /^(-[aCdfFGgHjNsTtUux].*|--(user|User|group|Group|ppid|quick-pid|tty|sid|deselect)(=.*)?)$/;
@@ -40,7 +43,7 @@ interface ListOptions {
   readonly pids: readonly number[];
   readonly headers: boolean;
   readonly wide: boolean;
-  /** Options of ps's that choose processes; empty: all. */
+  /** Options with which the real ps selects processes. Empty means all processes. */
   readonly psSelectors: readonly string[];
 }
 
@@ -51,8 +54,8 @@ interface Listing {
 }
 
 /**
- * Lists the processes. Exit status 0; 1 when `-p` matched nothing or the agent did not answer; 2 for bad
- * arguments.
+ * Lists the processes. Returns exit status 0 on success, 1 if `-p` matched nothing or the agent did not
+ * respond, and 2 for invalid arguments.
  */
 export async function krgps(argv: readonly string[], terminal: Terminal): Promise<number> {
   const command = newCommand('krgps', 'List the processes of the whole cluster.', terminal)
@@ -75,7 +78,9 @@ export async function krgps(argv: readonly string[], terminal: Terminal): Promis
     : reportRefusal(listing.error, terminal);
 }
 
-// Only a list with a column that ps does not have comes here with options of ps's (native/proc-view/needs.c).
+// Separates krgps's own options from options for the real ps. A command line with ps options reaches this
+// code only if a krg-specific column is requested; otherwise the real ps handles the whole command (see
+// native/proc-view/needs.c).
 function splitArguments(argv: readonly string[]): { krgpsArgs: string[]; psArgs: string[] } {
   const krgpsArgs: string[] = [];
   const psArgs: string[] = [];
@@ -118,7 +123,8 @@ async function fetchListing(
   listOptions: ListOptions,
   terminal: Terminal,
 ): Promise<Result<Listing>> {
-  // Reasons cost the agents a look at every descriptor of every process: ask only when they are shown.
+  // Request the reasons why processes cannot migrate only if a column needs them, because the agents must
+  // inspect every descriptor of every process to find the reasons.
   const request = { pids: [...listOptions.pids], withReasons: uses(listOptions, 'cantmove'), node: 0 };
   const [list, nodes] = await Promise.all([
     uses(listOptions, 'ckpt') ? listWithCheckpointAges(agent, request) : agent.listProcesses(request),
@@ -137,12 +143,13 @@ async function fetchListing(
     chosen === undefined
       ? list.value.processes
       : list.value.processes.filter(({ pid }) => chosen.value.includes(pid));
-  // Without the list of nodes their ids are shown: a process list is worth more than the names in it.
+  // If the node list is unavailable, show node IDs instead of names rather than failing the whole listing.
   const names = createNameResolver(nodes?.ok === true ? nodes.value.nodes : [], terminal.readUsers);
   return ok({ ...list.value, processes, names });
 }
 
-// Their homes know when they were saved, wherever they run.
+// Lists the processes with the age of each process's last checkpoint. The ages come from the job list,
+// because the home node tracks a job's checkpoints wherever the job runs.
 async function listWithCheckpointAges(agent: LocalAgent, request: ListRequest): Promise<Result<ProcessList>> {
   const [list, jobs] = await Promise.all([agent.listProcesses(request), agent.jobs()]);
   if (!list.ok || !jobs.ok) return jobs.ok ? list : jobs;

@@ -1,4 +1,4 @@
-// krgrenice: gives processes of the whole cluster another priority, with the options and messages of
+// krgrenice: changes the nice value of processes anywhere in the cluster, with the options and messages of
 // renice(1).
 import type { ControlTarget } from '../../proto';
 import { ok, refuse, type Result } from '../../proto/errors';
@@ -35,7 +35,10 @@ interface Request {
   readonly targets: readonly ControlTarget[];
 }
 
-/** Changes priorities. Exit status 0 when all were changed, 1 when any was not, 2 for bad arguments. */
+/**
+ * Changes nice values. Returns exit status 0 if every target was changed, 1 if any was not, and 2 for invalid
+ * arguments.
+ */
 export async function krgrenice(argv: readonly string[], terminal: Terminal): Promise<number> {
   const [first = ''] = argv;
   if (argv.length === 0 || first === '-h' || first === '--help' || first === '-V' || first === '--version') {
@@ -47,8 +50,8 @@ export async function krgrenice(argv: readonly string[], terminal: Terminal): Pr
 }
 
 /**
- * Priority and targets in a command line: `-n` is optional, and -p, -g and -u say what the words behind them
- * are.
+ * Parses the nice value and the targets. `-n` is optional. `-p`, `-g` and `-u` determine whether the
+ * following arguments are PIDs, process groups or users.
  */
 export function parseRenice(
   [first = '', ...rest]: readonly string[],

@@ -1,17 +1,17 @@
-// krgwait: waits until processes have ended, wherever they run and whoever's children they are, and ends with
-// the status of the last.
+// krgwait: waits for processes to exit, on any node and regardless of their parents, and exits with the
+// status of the last process listed.
 import type { AwaitExitReply__Output } from '../../proto';
 import { formatRefusal, type Result } from '../../proto/errors';
 import { newCommand, parseArguments } from './command-line';
 import { parsePidList } from './arguments/pid-list';
 import { reportRefusal, type Terminal } from './command';
 
-const NO_SUCH_PROCESS = 127; // as `wait` of a shell
+const NO_SUCH_PROCESS = 127; // as returned by the shell's `wait`
 const SIGNAL_STATUS_BASE = 128;
 
 /**
- * Waits for all. Exit status: that of the last; 127 if there is no such process, 1 if it cannot be waited
- * for, 2 for bad arguments.
+ * Waits for all given processes. Returns the exit status of the last process listed, 127 if that process does
+ * not exist, 1 if waiting failed, or 2 for invalid arguments.
  */
 export async function krgwait(argv: readonly string[], terminal: Terminal): Promise<number> {
   const command = newCommand(
@@ -48,7 +48,7 @@ function statusOf(
   return shellStatus(exit.value.status);
 }
 
-/** A status as wait(2) has it in the words of a shell: the exit status, or 128 and the signal. */
+/** Converts a wait(2) status to the shell's convention: the exit code, or 128 plus the signal number. */
 export function shellStatus(status: number): number {
   const signal = status & 0x7f;
   return signal === 0 ? (status >> 8) & 0xff : SIGNAL_STATUS_BASE + signal;

@@ -1,5 +1,5 @@
-// migrate: moves a process and waits until it runs there; silent on success, as openMosix's and Kerrighed's
-// were.
+// migrate: migrates a process tree and waits until the tree runs on the target node. Like the openMosix and
+// Kerrighed commands, migrate prints nothing on success.
 import { parseRequestedMode } from '../../proto/migration-mode';
 import { newCommand, parseArguments } from './command-line';
 import { parsePid } from './arguments/pid-list';
@@ -8,7 +8,10 @@ import { printable } from '../format/printable';
 import { stepTable } from '../format/step-table';
 import { reportRefusal, type Terminal } from './command';
 
-/** Moves one process. Exit status 0 when it runs there, 1 when it was refused, 2 for bad arguments. */
+/**
+ * Migrates a process and its descendants. Returns exit status 0 once the process runs on the target, 1 if the
+ * migration was refused, and 2 for invalid arguments.
+ */
 export async function migrate(argv: readonly string[], terminal: Terminal): Promise<number> {
   const command = newCommand(
     'migrate',

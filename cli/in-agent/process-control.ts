@@ -1,5 +1,5 @@
-// What krgkill, krgpkill and krgrenice ask of the agent, and its answers in the words of the programs they
-// are named after.
+// Sends the signal and renice requests of krgkill, krgpkill and krgrenice to the agent, and describes
+// failures in the wording of kill(1) and renice(1).
 import { getSystemErrorMap } from 'node:util';
 import type { ControlResult__Output, ControlTarget } from '../../proto';
 import type { LocalAgent } from './agent-client';
@@ -7,14 +7,15 @@ import { reportRefusal, type Terminal } from './command';
 
 export interface ControlAction {
   readonly action: 'kill' | 'renice';
-  /** The signal's number, or the priority. */
+  /** The signal number or the nice value. */
   readonly value: number;
   readonly targets: readonly ControlTarget[];
 }
 
 /**
- * Asks for it; the kernel tells the agent who asks. A number is the exit status after a refusal that was
- * reported.
+ * Sends a signal or renice request to the agent, which obtains the caller's identity from the kernel.
+ *
+ * @returns one result per target, or an exit status if the request failed and the error has been printed
  */
 export async function requestControl(
   agent: LocalAgent,
@@ -25,12 +26,14 @@ export async function requestControl(
   return reply.ok ? reply.value.results : reportRefusal(reply.error, terminal);
 }
 
-/** Whether it was done. */
 export function succeeded({ errno, message }: ControlResult__Output): boolean {
   return errno === 0 && message === '';
 }
 
-/** Why it was not, as strerror(3) says it where the kernel refused. */
+/**
+ * Returns the reason for a failure: the agent's message if there is one, otherwise the strerror(3)-style text
+ * of the errno.
+ */
 export function describeFailure({ errno, message }: ControlResult__Output): string {
   if (message !== '') return message;
   const text = getSystemErrorMap().get(-errno)?.[1] ?? `error ${errno}`;

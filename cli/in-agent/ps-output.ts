@@ -1,9 +1,10 @@
-// What the real ps says of the cluster's processes.
+// Runs the real ps(1) against the cluster-wide /proc, for the columns and selection options that krgps does
+// not implement.
 import { ok, type Result } from '../../proto/errors';
 import type { ProcessColumn } from '../format/process-columns';
 import type { Terminal } from './command';
 
-/** Asks ps for the texts of all columns that are its own, once for each. */
+/** Fills the `texts` of every column that only ps provides, running ps once per column. */
 export function fillColumns(columns: readonly ProcessColumn[], terminal: Terminal): Result<undefined> {
   for (const { key, texts } of columns) {
     if (texts === undefined) continue;
@@ -17,7 +18,7 @@ export function fillColumns(columns: readonly ProcessColumn[], terminal: Termina
   return ok(undefined);
 }
 
-/** The PIDs that options of ps's choose, in its order. */
+/** Returns the PIDs that ps selects with the given options, in the order of ps's output. */
 export function selectPids(options: readonly string[], terminal: Terminal): Result<number[]> {
   const lines = terminal.standalone().runPs([...options, '-o', 'pid=']);
   return lines.ok ? ok(lines.value.map(Number)) : lines;

@@ -1,5 +1,5 @@
-// Finds the agent of this machine and loads the client only when a command really asks something: `--help`
-// and typing errors should not pay for loading gRPC.
+// Locates the local agent for standalone commands. The gRPC client is loaded only when a command calls the
+// agent, so that `--help` and usage errors do not pay for loading gRPC.
 import { existsSync } from 'node:fs';
 import { userRunDirectory } from '../../proto/user-directory';
 import type { LocalAgent } from '../in-agent/agent-client';
@@ -7,8 +7,8 @@ import type { LocalAgent } from '../in-agent/agent-client';
 const DEFAULT_SOCKET = '/run/krg/krgd.sock';
 
 /**
- * The path of the agent's socket: what the environment variable KRG_SOCKET says, else that of the machine,
- * else that of the user's own agent.
+ * Returns the path of the agent's socket: $KRG_SOCKET if set, otherwise the root agent's socket. If only the
+ * user's rootless agent has a socket, returns that socket.
  */
 export function socketPath(): string {
   const configured = process.env['KRG_SOCKET'];
@@ -21,16 +21,17 @@ function rootlessSocket(): string {
 }
 
 /**
- * Whether the tools speak to an agent without root (krgd --user): that of the user, where the machine has
- * none.
+ * Returns whether the commands connect to the user's rootless agent (`krgd --user`), which is used when the
+ * machine has no root agent.
  */
 export function isRootlessAgent(): boolean {
   return socketPath() === rootlessSocket();
 }
 
-/** Opens the way to the agent, asks, and closes it again whatever happens. */
+/** Connects to the local agent, calls `use`, and always closes the connection afterwards. */
 export async function withAgent<T>(use: (agent: LocalAgent) => Promise<T>): Promise<T> {
-  // Loaded late and as one file: to find the hundred files of ./client takes a seventh of a command.
+  // Load the client lazily and as a single bundle. Resolving the roughly one hundred modules behind ./client
+  // would take a seventh of a command's run time.
   // oxlint-disable-next-line typescript/no-require-imports
   const { connect } = require('./client-bundle') as typeof import('./client');
   const agent = connect(socketPath());

@@ -1,9 +1,9 @@
-// How a child ended, in the numbers of a shell.
+// Converts the way a child process ended into a shell-style exit status.
 import { constants } from 'node:os';
 
 const SIGNAL_STATUS_BASE = 128;
 
-/** The exit status, or 128 and the number of the signal. */
+/** Returns the exit code, or 128 plus the signal number if the process was killed by a signal. */
 export function shellStatusOf(code: number | null, signal: NodeJS.Signals | null): number {
   return code ?? SIGNAL_STATUS_BASE + (signal === null ? 0 : constants.signals[signal]);
 }

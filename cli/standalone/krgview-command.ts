@@ -1,4 +1,5 @@
-// The command line of krgview. The definition lives here so that shell completion does not import web/.
+// The command line of krgview, the browser view of the cluster. The definition lives here so that shell
+// completion does not import web/.
 import type { Command } from 'commander';
 import type { Terminal } from '../in-agent/command';
 import { newCommand } from '../in-agent/command-line';

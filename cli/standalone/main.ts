@@ -1,9 +1,10 @@
-// What krg-command (native/command) becomes when the agent does not run a command: the same in a process of its own.
-// Called with the name of the command before its arguments.
+// Runs a command in its own Node.js process. The launcher krg-command (native/command) executes this script
+// when the agent does not run the command for the user. The first argument is the name of the command, and
+// the command's own arguments follow.
 import type { Tool } from '../in-agent/command';
 import { run } from './tool';
 
-/** Where each is; only one is loaded. */
+/** The module of each command. Only the requested module is loaded. */
 const FILES: Readonly<Record<string, string>> = {
   krgadm: './krgadm/krgadm',
   krgcapset: '../in-agent/krgcapset',

@@ -1,29 +1,31 @@
-// Text for /bin/sh that the shell calling a tool runs in its place: so a chosen command has the very process
-// of the tool, with its parent, streams and terminal, which a Node.js program cannot hand on.
+// Builds shell code for commands such as krgsh and restart, which must replace themselves with another
+// program. Node.js cannot call exec(2), so a wrapper script in bin/ runs the Node.js tool and evaluates the
+// tool's output in /bin/sh. The chosen program thereby keeps the wrapper's PID, parent, streams and terminal.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** One word for a shell, whatever is in it. */
+/** Quotes any string as a single shell word. */
 export function quote(arg: string): string {
   return /^[\w@%+=:,./-]+$/.test(arg) ? arg : `'${arg.replace(/'/g, `'\\''`)}'`;
 }
 
-// In the tree; and below the prefix of npm install -g, which links every command there but has no links in
+// The directories that may hold krg's commands: bin/ in the source tree, and bin/ under the prefix of `npm
+// install -g`. npm links every command under the prefix, but omits symbolic links from the package's own
 // bin/.
 const COMMAND_FOLDERS = ['../../../bin', '../../../../../../bin'].map((folder) => join(__dirname, folder));
 
-/** The path of another command of krg, beside this one's. */
+/** Returns the path of another krg command in the same installation. */
 export function krgCommand(name: string): string {
   const paths = COMMAND_FOLDERS.map((folder) => join(folder, name));
   return paths.find((path) => existsSync(path)) ?? paths[0] ?? name;
 }
 
-/** Has the shell become a command. */
+/** Returns shell code that replaces the shell with the given command. */
 export function execCommand(args: readonly string[]): string {
   return `exec ${args.map(quote).join(' ')}`;
 }
 
-/** Has the shell print a text and end well. */
+/** Returns shell code that prints a text and succeeds. */
 export function printfCommand(text: string): string {
   return `printf %s ${quote(text)}`;
 }

@@ -1,4 +1,5 @@
-// What commands can do because they have a process of their own.
+// Implements the features that a command can use only in its own process, not inside the agent: reading
+// stdin, signaling the command's process group, and running programs such as ps. See cli/in-agent/command.ts.
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,8 +11,10 @@ import { parsePasswd } from '../format/name-resolver';
 import { parseUsers } from './arguments/user-names';
 import { toolVersion } from './version';
 
-const LAUNCHER = join(__dirname, '../../../native/build/krg-proc-view'); // beside dist/ in the package
-const PS_TIMEOUT_MS = 10_000; // one silent node costs a second; more than that is a bug
+// native/ is a sibling of dist/ in the package
+const LAUNCHER = join(__dirname, '../../../native/build/krg-proc-view');
+// An unresponsive node delays ps by a second; a much longer run indicates a bug.
+const PS_TIMEOUT_MS = 10_000;
 const MAX_OUTPUT_BYTES = 64 * 2 ** 20;
 
 export const STANDALONE_FEATURES: StandaloneFeatures = {
@@ -25,7 +28,10 @@ export const STANDALONE_FEATURES: StandaloneFeatures = {
   runPs,
 };
 
-/** The names of this machine's users by their numbers; without the file every user is a number, which is still right. */
+/**
+ * Returns this machine's user names by UID. If /etc/passwd is unreadable, returns an empty map, and users are
+ * then shown by UID.
+ */
 export function readUsers(): ReadonlyMap<number, string> {
   try {
     return parsePasswd(readFileSync('/etc/passwd', 'utf8'));
@@ -42,7 +48,7 @@ function readLine(): Promise<string | undefined> {
   }).finally(() => lines.close());
 }
 
-// krg-proc-view becomes the real ps, with the whole cluster for its /proc.
+// krg-proc-view executes the real ps with a /proc that shows the whole cluster.
 function runPs(options: readonly string[]): Result<string[]> {
   const done = spawnSync(LAUNCHER, options, {
     argv0: 'krgps',
@@ -52,7 +58,7 @@ function runPs(options: readonly string[]): Result<string[]> {
   });
   const firstLine = done.stderr?.split('\n')[0] ?? '';
   if (done.error !== undefined) return refuse('ps-failed', { error: done.error.message });
-  // Status 1 without a word is ps's way of saying that no process was chosen.
+  // ps exits with status 1 and no message when no process matches, which is not an error.
   if (done.status !== 0 && done.stdout === '' && firstLine !== '')
     return refuse('ps-rejected-arguments', { error: firstLine.replace(/^(krgps|error|ps): */, '') });
   return ok(done.stdout.split('\n').filter((line) => line !== ''));

@@ -1,17 +1,19 @@
-// Runs a command as a process of its own: streams, exit status, and no stack trace whatever happens.
+// Runs a krg command in its own Node.js process. Connects the command to the standard streams, sets the exit
+// status, and reports any exception as a one-line message instead of a stack trace.
 import { formatError, type Terminal, type Tool } from '../in-agent/command';
 import { withAgent } from './connection';
 import { STANDALONE_FEATURES, readUsers } from './standalone-features';
 
-/** Runs a command as this whole process. */
+/** Runs `tool` as the main program of this process. */
 export function run(name: string, tool: Tool): void {
-  // Nobody reads what we have to say: there is no better place to say so.
+  // Ignore write errors on stderr, because there is nowhere else to report them.
   process.stderr.on('error', () => undefined);
   const terminal = processTerminal(name);
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-    // What has begun something takes it back first, as when its terminal is closed.
+    // If the command has a SIGHUP handler, treat the error as a terminal hangup, so that the command can roll
+    // back its work in progress.
     if (process.emit('SIGHUP', 'SIGHUP')) return;
-    // `krgps | head -1` is no failure of krgps.
+    // A closed pipe, as in `krgps | head -1`, is not a failure of the command.
     if (error.code === 'EPIPE') process.exit(0);
     terminal.printError(`cannot write to stdout: ${error.message}`);
     process.exit(1);
@@ -40,7 +42,7 @@ function processTerminal(name: string): Terminal {
   };
 }
 
-/** What is the same for all commands that have a process of their own. */
+/** The members of `Terminal` that are the same for every command running in its own process. */
 export const PROCESS_CONTEXT = {
   pid: process.pid,
   parentPid: process.ppid,

@@ -1,10 +1,10 @@
-// Says which version of krg this is.
+// Reads krg's version for the commands' `--version` output.
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 
 /**
- * The version in the package.json above this file, which lies one folder deeper once it is compiled into
- * dist/.
+ * Returns the version from krg's package.json, or `unknown`. The compiled file in dist/ is one directory
+ * deeper than the source file, so both locations are tried.
  */
 export function toolVersion(): string {
   for (const folder of ['../..', '../../..']) {
@@ -14,7 +14,7 @@ export function toolVersion(): string {
       };
       return version;
     } catch {
-      // Not in this folder: try the next one.
+      // No package.json in this directory; try the next.
     }
   }
   return 'unknown';

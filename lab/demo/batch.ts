@@ -1,4 +1,5 @@
-// One run of the loops: a shell on the first node starts them and waits, while we watch where they are.
+// One run of the load-balancing demo's busy loops. A shell on the lab's first node starts the loops and waits
+// for them, while this module polls the cluster for each loop's location.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { refusal } from '../../proto/errors';
@@ -10,30 +11,33 @@ import type { ClusterView, ClusterPoller } from './cluster-view';
 import { launchScript, LOOPS } from './loops';
 
 export interface LoopRecord {
-  /** 1.. as in out.1 */
+  /** The loop's number, starting at 1, as in the output file name out.1. */
   readonly number: number;
   readonly pid: number;
-  /** Names of nodes in the order it was seen on them. */
+  /** The names of the nodes on which the loop was seen, in order. */
   readonly visited: string[];
   migrations: number;
   cpuMs: number;
-  /** What the launching shell's wait said; undefined while it waits. */
+  /** The exit status reported by the launching shell's `wait`. Undefined until then. */
   status: number | undefined;
 }
 
 export interface Batch {
   readonly loops: LoopRecord[];
   view: ClusterView | undefined;
-  /** From the first loop's start to the last one's end, or to now. */
+  /** The time from the first loop's start to the last loop's end, or to now while loops are running. */
   elapsedMs: number;
 }
 
-/** Often enough to see every stop of a loop that is moved twice in a second. */
+/** Short enough to see every node that a loop visits, even if the loop migrates twice in a second. */
 const POLL_INTERVAL_MS = 250;
-/** Something is wrong when even one after the other they would have been done three times over. */
+/** A run has failed if it takes this many times as long as running the loops sequentially would. */
 const TIMEOUT_FACTOR = 3;
 
-/** Runs the loops of `rounds` rounds in a folder that the node sees too; `show` is called after each look. */
+/**
+ * Runs the loops, with `work.rounds` iterations each, in a directory that is shared with the first node.
+ * Calls `show` after each poll.
+ */
 export async function runBatch(
   lab: Lab,
   poller: ClusterPoller,
@@ -54,7 +58,7 @@ export async function runBatch(
       await sleep(POLL_INTERVAL_MS, undefined, { signal });
     }
   } finally {
-    shell.kill('SIGKILL'); // what it started ends with the lab
+    shell.kill('SIGKILL'); // the shell's children are killed when the lab stops
   }
   if (batch.loops.length < LOOPS || batch.loops.some((loop) => loop.status === undefined)) {
     throw new LabRefusal(refusal('demo-shell-failed', { stderr: monitor.stderr() }));
@@ -73,14 +77,14 @@ function startShell(lab: Lab, rounds: number, folder: string): ChildProcess {
 }
 
 interface ShellMonitor {
-  /** When the shell had started its first loop, on performance.now's clock. */
+  /** The time at which the shell started the first loop, from `performance.now()`. */
   startedMs: number;
   finishedMs: number | undefined;
   readonly ended: () => boolean;
   readonly stderr: () => string;
 }
 
-// Takes down what the shell says, the moment it says it.
+// Parses the shell's output as it arrives, so that the start and end times are accurate.
 function monitorShell(shell: ChildProcess, batch: Batch): ShellMonitor {
   let rest = '';
   let stderr = '';

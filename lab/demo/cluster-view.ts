@@ -1,5 +1,5 @@
-// What the cluster says of itself, asked through a node's own socket so that looking costs the nodes next to
-// nothing: load of each node, and where each loop is.
+// Polls the lab cluster for the load-balancing demo: the load of each node and the location of each busy
+// loop. The poller connects directly to an agent's socket, so that polling adds almost no load to the nodes.
 import { credentials, loadPackageDefinition, type ServiceError } from '@grpc/grpc-js';
 import {
   packageDefinition,
@@ -12,7 +12,7 @@ import { socketOf, type Lab } from '../state';
 
 export interface NodeView {
   readonly name: string;
-  /** Runnable threads, smoothed. */
+  /** The smoothed number of runnable threads. */
   readonly load: number;
 }
 
@@ -25,19 +25,21 @@ export interface LoopView {
 
 export interface ClusterView {
   readonly nodes: readonly NodeView[];
-  /** Those of the asked PIDs that run. */
+  /** The requested PIDs that are still running. */
   readonly loops: readonly LoopView[];
 }
 
 export interface ClusterPoller {
-  /** One look, or undefined when the agent did not answer in time: the next one will. */
+  /**
+   * Polls once. Resolves to undefined if the agent did not answer in time, and the caller simply polls again.
+   */
   readonly poll: (pids: readonly number[]) => Promise<ClusterView | undefined>;
   readonly close: () => void;
 }
 
 const RPC_TIMEOUT_MS = 2000;
 
-/** Looks at the cluster through the lab's first node. */
+/** Connects to the agent of the lab's first node. */
 export function openPoller(lab: Lab): ClusterPoller {
   const definition = loadPackageDefinition(packageDefinition) as unknown as LocalPackage;
   const client = new definition.krg.Local(`unix:${socketOf(lab)}`, credentials.createInsecure());

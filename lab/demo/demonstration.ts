@@ -1,5 +1,6 @@
-// The demo from beginning to end: the test that ClusterKnoppix users typed to see their machines become one,
-// with balancing off, then on, and what it was worth. Its lab and its folder are gone afterwards.
+// The load-balancing demo, based on the test with which ClusterKnoppix users checked their openMosix
+// clusters. Runs busy loops in a lab (virtual nodes on this machine), first with balancing off and then on,
+// and reports the speedup. The lab and the temporary directory are removed afterwards.
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,7 +15,7 @@ import { drawComparison, drawFrame, drawLine, drawOutcome, isCorrect, type Outco
 import type { Screen } from './screen';
 
 export interface DemoOptions {
-  /** CPU time of one loop. */
+  /** The CPU time of one loop. */
   readonly loopCpuMs: number;
 }
 
@@ -26,7 +27,7 @@ interface DemoContext {
   readonly signal: AbortSignal;
 }
 
-/** Runs the demo; true when every loop came through unharmed. */
+/** Runs the demo. Returns true if every loop exited with status 0 and the expected output. */
 export async function demonstrate(
   options: DemoOptions,
   screen: Screen,
@@ -51,7 +52,8 @@ export async function demonstrate(
   }
 }
 
-// One node for each CPU; two at least, or nothing could move; four at most, or six loops would not fill them.
+// Uses one node per CPU. Migration needs at least two nodes, and six loops would not keep more than four
+// busy.
 function chooseNodes(): number {
   return Math.min(4, Math.max(2, usableCpus().length));
 }
@@ -78,7 +80,8 @@ async function runScenario(context: DemoContext, balance: boolean): Promise<Outc
     },
     context.signal,
   );
-  // Where nothing moves by itself a helping hand would spoil the comparison.
+  // Offer the browser view only with balancing on. A manual migration during the baseline run would spoil the
+  // comparison.
   const page = balance ? await servePage(lab) : undefined;
   if (page?.address !== undefined) context.screen.print(`  in a browser: ${page.address}`);
   try {

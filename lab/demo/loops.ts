@@ -1,5 +1,5 @@
-// The work of the demo: ordinary busy loops in awk, as one would type them into a shell, made to last a
-// chosen time.
+// The workload of the load-balancing demo: ordinary awk busy loops, as a user would type them into a shell,
+// calibrated to use a chosen amount of CPU time.
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,17 +9,19 @@ import { LabRefusal } from '../refusal';
 
 export const LOOPS = 6;
 
-/** Long enough that starting awk does not count, short enough that nobody waits. */
+/** Long enough that awk's startup time is negligible, and short enough not to keep the user waiting. */
 const CALIBRATION_CPU_MS = 800;
 
 const run = promisify(execFile);
 
-/** The test program that was passed around among ClusterKnoppix users, with `rounds` for its upper limit. */
+/**
+ * Returns the awk test program that circulated among ClusterKnoppix users, with `rounds` outer iterations.
+ */
 export function loopProgram(rounds: number): string {
   return `BEGIN {for(i=0; i<${rounds}; i++) for(j=0; j<10000; j++); print "done", i}`;
 }
 
-/** How many rounds take about `cpuMs` of CPU time on this machine. */
+/** Returns the number of rounds that take about `cpuMs` of CPU time on this machine. */
 export async function calibrate(cpuMs: number, signal: AbortSignal): Promise<number> {
   for (let rounds = 50; rounds < 2 ** 30; rounds *= 3) {
     const usedMs = await measure(rounds, signal);
@@ -29,8 +31,9 @@ export async function calibrate(cpuMs: number, signal: AbortSignal): Promise<num
 }
 
 /**
- * The shell script that starts the loops and waits for each. It says "pid K PID" when it has started one and
- * "status K N" when the shell's own wait has told it N. Output goes to out.K in the working directory.
+ * Returns the shell script that starts the loops and waits for each. The script prints "pid K PID" after
+ * starting loop K, and "status K N" when the shell's `wait` returns N. Loop K writes to out.K in the working
+ * directory.
  */
 export function launchScript(rounds: number): string {
   const numbers = Array.from({ length: LOOPS }, (_, index) => index + 1);
@@ -41,7 +44,7 @@ export function launchScript(rounds: number): string {
   ].join('\n');
 }
 
-/** What a loop that ran to its end undisturbed has written, and nothing else. */
+/** Returns the exact output of a loop that ran correctly to its end. */
 export function expectedOutput(rounds: number): string {
   return `done ${rounds}\n`;
 }
@@ -50,7 +53,8 @@ export function readOutput(folder: string, loop: number): string {
   return readFileSync(join(folder, `out.${loop}`), 'utf8');
 }
 
-// CPU time and not the clock: whoever else is busy on this machine must not make the loops shorter.
+// Returns the CPU time of a loop in milliseconds. With wall-clock time, other load on the machine would make
+// the calibrated loops too short.
 async function measure(rounds: number, signal: AbortSignal): Promise<number> {
   const { stdout } = await run('sh', ['-c', `awk '${loopProgram(rounds)}' >/dev/null; times`], { signal });
   const [minutes, seconds] = /^\S+ \S+\n(\d+)m([\d.]+)s/m.exec(stdout)?.slice(1) ?? [];

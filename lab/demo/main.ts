@@ -1,4 +1,5 @@
-// The demo's command line: `npm run demo`, or with `-- --seconds S` for loops of another length.
+// The entry point of the load-balancing demo: `npm run demo`. Add `-- --seconds S` to change the CPU time of
+// each loop.
 import { parseArgs } from 'node:util';
 import { exitCodeOf, formatRefusal, refusal } from '../../proto/errors';
 import { Interrupted, interruptible } from '../interruption';
@@ -6,7 +7,10 @@ import { LabRefusal } from '../refusal';
 import { demonstrate } from './demonstration';
 import { openScreen } from './screen';
 
-/** Off, six of them take 48 s on one CPU: long enough to watch, short enough to be watched to the end. */
+/**
+ * With balancing off, six loops take 48 s on one CPU: long enough to observe, and short enough to watch to
+ * the end.
+ */
 const LOOP_SECONDS = 8;
 
 async function main(): Promise<void> {
@@ -39,7 +43,7 @@ function readOption(): string | undefined {
 }
 
 function report(error: unknown): number {
-  // What was interrupted in the middle reports it in its own words, with ours as the cause.
+  // An aborted Node.js operation throws its own error, with the `Interrupted` error as the cause.
   const cause = error instanceof Error && error.cause instanceof Interrupted ? error.cause : error;
   const fallback = cause instanceof Interrupted ? cause.message : String(cause);
   const message = cause instanceof LabRefusal ? formatRefusal(cause.refusal) : fallback;

@@ -1,4 +1,5 @@
-// krgview beside the demo: the same loops in a browser. It costs nothing worth mentioning while nobody looks.
+// Runs krgview alongside the load-balancing demo, so that the loops can be watched in a browser. The overhead
+// is negligible while no browser is connected.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
@@ -9,19 +10,19 @@ import { socketOf, type Lab } from '../state';
 const START_TIMEOUT_MS = 5_000;
 
 export interface DemoPage {
-  /** Opens once, within a minute; undefined: there is none. */
+  /** The page's URL, which can be opened once, within a minute. Undefined if krgview did not start. */
   readonly address: string | undefined;
   readonly end: () => void;
 }
 
-/** Serves the page until `end`, as the user who runs the demo. */
+/** Starts krgview as the user who runs the demo. krgview serves the page until `end` is called. */
 export async function servePage(lab: Lab): Promise<DemoPage> {
   const env = { ...process.env, KRG_SOCKET: socketOf(lab) };
   const krgview = spawn(treeFile('bin/krgview'), ['--no-browser'], {
     env,
     stdio: ['ignore', 'pipe', 'ignore'],
   });
-  krgview.on('error', () => undefined); // then there is no address
+  krgview.on('error', () => undefined); // a failed spawn leaves `address` undefined
   const lines = createInterface({ input: krgview.stdout });
   const first = once(lines, 'line').then(([line]) => String(line));
   const ended = once(lines, 'close').then(() => undefined);

@@ -1,22 +1,29 @@
-// How a run looks: pure text from what was seen, and the table at the end.
+// Formats the progress display and the final report of the load-balancing demo, which runs busy loops in a
+// lab cluster. This module does no I/O.
 import type { Batch, LoopRecord } from './batch';
 import { expectedOutput, LOOPS } from './loops';
 
 export interface Outcome {
   readonly batch: Batch;
-  /** What each loop has written, by its number. */
+  /** The output of each loop, by loop number. */
   readonly outputs: ReadonlyMap<number, string>;
   readonly rounds: number;
 }
 
 const PROGRESS_WIDTH = 40;
-/** The agent, starting up and looking take some of it by themselves. */
+/**
+ * The comparison counts as unfair if other programs took more than this share of the CPU. The agent, the
+ * startup and the polling always take some CPU time.
+ */
 const UNFAIR_SHARE = 0.2;
-// With six PIDs behind it a line fits into 80 columns.
+// Characters per unit of load, chosen so that a bar followed by six PIDs fits in 80 columns.
 const BAR_PER_LOAD = 4;
 const BAR_WIDTH = LOOPS * BAR_PER_LOAD + BAR_PER_LOAD;
 
-/** The share of all work that is done, 0..1, by CPU time used; a loop that has ended has done its share. */
+/**
+ * Returns the fraction of the total work that is done, from 0 to 1, estimated from CPU time. A loop that has
+ * exited counts as complete.
+ */
 export function progressOf(batch: Batch, loopCpuMs: number): number {
   const done = batch.loops.map((loop) =>
     loop.status === undefined ? Math.min(0.99, loop.cpuMs / loopCpuMs) : 1,
@@ -24,7 +31,10 @@ export function progressOf(batch: Batch, loopCpuMs: number): number {
   return done.reduce((sum, share) => sum + share, 0) / LOOPS;
 }
 
-/** The picture that is redrawn once a second: progress, and a bar of load and the PIDs for each node. */
+/**
+ * Returns the frame that is redrawn once per second: the overall progress, and a load bar and the loops' PIDs
+ * for each node.
+ */
 export function drawFrame(title: string, batch: Batch, loopCpuMs: number): string[] {
   const progress = progressOf(batch, loopCpuMs);
   const bar = '#'.repeat(Math.round(progress * PROGRESS_WIDTH)).padEnd(PROGRESS_WIDTH, '.');
@@ -38,7 +48,7 @@ export function drawFrame(title: string, batch: Batch, loopCpuMs: number): strin
   ];
 }
 
-/** The same in one line, for output that is no terminal. */
+/** Returns the progress and each node's load and PIDs in one line, for output that is not a terminal. */
 export function drawLine(title: string, batch: Batch, loopCpuMs: number): string {
   const nodes = (batch.view?.nodes ?? []).map(
     ({ name, load }) => `${name} ${load.toFixed(1)}: ${pidsOn(batch, name).join(' ') || '-'}`,
@@ -50,12 +60,15 @@ export function drawLine(title: string, batch: Batch, loopCpuMs: number): string
   ].join(' | ');
 }
 
-/** True when every loop ended with 0 and wrote what it should, and not a byte more. */
+/** Returns whether every loop exited with status 0 and wrote exactly the expected output. */
 export function isCorrect(outcome: Outcome): boolean {
   return outcome.batch.loops.every((loop) => loop.status === 0 && hasCorrectOutput(outcome, loop));
 }
 
-/** The table at the end: where each loop has been, what its shell was told, what it wrote. */
+/**
+ * Returns the final table: the nodes that each loop visited, the exit status seen by the shell, and the
+ * loop's output.
+ */
 export function drawOutcome(outcome: Outcome): string[] {
   const rows = outcome.batch.loops.map((loop) => [
     String(loop.pid),
@@ -69,7 +82,7 @@ export function drawOutcome(outcome: Outcome): string[] {
   return alignColumns([['PID', 'NODES VISITED', 'NMIGS', 'EXIT STATUS', 'OUTPUT'], ...rows]);
 }
 
-/** The last lines: both makespans and what balancing was worth. */
+/** Returns the closing lines: the total run times with balancing off and on, and the speedup. */
 export function drawComparison(off: Batch, on: Batch): string[] {
   return [
     `all six done, balancing off: ${seconds(off.elapsedMs)} s`,
@@ -83,7 +96,8 @@ export function drawComparison(off: Batch, on: Batch): string[] {
   ];
 }
 
-// With balancing off the loops have one CPU among them; what they did not get of it, others got.
+// Returns the share of the CPU that other programs took during the run with balancing off. In that run all
+// loops share one CPU, so any time that the loops did not use went to other programs.
 function lostShare(off: Batch): number {
   return 1 - off.loops.reduce((sum, loop) => sum + loop.cpuMs, 0) / off.elapsedMs;
 }

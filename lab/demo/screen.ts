@@ -1,18 +1,22 @@
-// Where the demo's pictures go: redrawn in place on a terminal, a line now and then elsewhere.
+// The output of the load-balancing demo. Progress is redrawn in place on a terminal, and otherwise printed as
+// an occasional line.
 export interface Screen {
   /**
-   * Shows a new state of the same picture; most calls draw nothing, so call it often. The `last` one always
-   * draws.
+   * Updates the progress display. Drawing is rate-limited, so the function can be called often. A call with
+   * `last` always draws.
    */
   readonly draw: (frame: () => string[], line: () => string, last?: boolean) => void;
-  /** Lines that stay. */
+  /** Prints lines that are never overwritten. */
   readonly print: (...lines: string[]) => void;
 }
 
 const REDRAW_MS = 1000;
 const LINE_MS = 2000;
 
-/** A screen on a stream. Frames are cut at its width: a line that wraps would spoil the redrawing. */
+/**
+ * Creates a `Screen` on a stream. Frames are truncated to the terminal's width, because a wrapped line would
+ * break the redrawing.
+ */
 export function openScreen(stream: NodeJS.WriteStream): Screen {
   let drawn = 0;
   let nextMs = 0;

@@ -1,17 +1,17 @@
 // The kinds of refusals, and the shape of an entry in the table of refusals (table.ts).
 
 /**
- * The broad categories of refusals. A closed list, because tools turn it into exit codes and peers into RPC status
- * codes.
+ * The broad categories of refusals. The list is closed, because tools map each kind to an exit code and peers
+ * map each kind to an RPC status code.
  *
  * - `bad-input`: the request itself is malformed; trying again unchanged is pointless
  * - `not-found`: the process, node or checkpoint named does not exist
  * - `not-permitted`: the caller's uid or the process's capabilities do not allow it
  * - `cannot-move`: the process uses something that cannot be moved
- * - `no-room`: the target has not the memory, PIDs or slots for it
+ * - `no-room`: the target lacks the memory, PIDs or guest slots for the process
  * - `unreachable`: the other node did not answer in time
- * - `busy`: something else is going on with this process or node; trying later may succeed
- * - `failed`: it was tried and did not work
+ * - `busy`: another operation is in progress on the process or node; trying later may succeed
+ * - `failed`: the operation was attempted and failed
  */
 export const REFUSAL_KINDS = [
   'bad-input',

@@ -1,5 +1,6 @@
-// The environment of cluster tests: when a test fails, what the nodes of its labs run at that moment and what
-// their agents said last go to the console, since both are gone a second later.
+// Jest environment for the cluster tests, which run in labs (clusters of virtual nodes, started by krglab).
+// When a test fails, the environment prints each node's process list and the end of each agent's log, because
+// the teardown destroys both a second later.
 'use strict';
 const { execFileSync } = require('node:child_process');
 const { readdirSync, readFileSync } = require('node:fs');
@@ -11,7 +12,7 @@ const krglab = join(__dirname, '../../bin/krglab');
 const LOG_TAIL_LINES = 12;
 const LINE_WIDTH = 180;
 const PS_COMMAND = ['ps', '-eo', 'pid,ppid,pgid,sid,tpgid,stat,wchan:24,args', '--no-headers'];
-// One look must not take longer than the test had, not even where a node hangs.
+// Limits each diagnostic command, so that a hung node cannot delay the failure report indefinitely.
 const COMMAND_TIMEOUT_MS = 5000;
 
 const runKrglab = (args) => {
@@ -45,7 +46,7 @@ const describeNode = (folder, node) => {
   const agentLog = lastLines(join(RUN_DIR, folder, node, 'krgd.log'));
   const log = agentLog.some((line) => line !== '')
     ? agentLog
-    : execOnNode('journalctl', '-o', 'cat', '-n', String(LOG_TAIL_LINES)); // it boots systemd
+    : execOnNode('journalctl', '-o', 'cat', '-n', String(LOG_TAIL_LINES)); // for nodes that boot systemd
   const userProcesses = programs.filter((line) => !/dist\/agent|krg-init|\bps -eo\b/.test(line));
   return `  ${folder} ${node}\n${formatLines(userProcesses)}\n   last log lines:\n${formatLines(log)}`;
 };
@@ -57,7 +58,8 @@ const describeLab = (folder) =>
     .map((node) => describeNode(folder, node))
     .join('\n');
 
-// What outlives a test file: the lab that the files of a worker have in common (test/helpers/shared-lab.ts).
+// State that outlives a test file: the lab that all test files of one Jest worker share
+// (test/helpers/shared-lab.ts).
 const kept = { idle: undefined, hasFailed: false, started: 0 };
 
 class ClusterEnvironment extends TestEnvironment {

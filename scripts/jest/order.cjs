@@ -1,13 +1,16 @@
-// The order of test files: longest first, as jest has it, but those that mostly wait for limits and outages
-// evenly among the others, which then have the machine nearly to themselves; short ones at the end.
+// Jest sequencer that orders the test files. The base order is Jest's default, longest first. Files that
+// mostly wait for timeouts and outages are spread evenly among the other files, so that a CPU-heavy file
+// tends to run next to a nearly idle file. The short files come last.
 'use strict';
 
 const { default: Sequencer } = require('@jest/test-sequencer');
 
 const MOSTLY_WAITING =
   /\/(crash-(agents|timeouts|helpers|network|power)|in-doubt|membership|postcopy-failures|precopy)[.]test/;
-const SLOWEST = /\/debian-package[.]test/; // jest, which never ran it here, takes few lines for little work
-const INTERLEAVE_SHARE = 0.7; // of the others, among which they are
+// Always runs first. Without timings from an earlier run, Jest estimates the duration from the file size, and
+// this file is small but slow.
+const SLOWEST = /\/debian-package[.]test/;
+const INTERLEAVE_SHARE = 0.7; // the waiting files are spread over this fraction of the other files
 
 module.exports = class extends Sequencer {
   sort(tests) {

@@ -1,5 +1,6 @@
-// Puts the directory of the real python3 first in PATH, for workers and labs too: a version manager's is a
-// script that starts a dozen processes each time, and tests start python3 some hundred times.
+// Puts the directory of the real python3 executable first in PATH. Jest's workers and the test labs inherit
+// the setting. The python3 of a version manager is a wrapper script that starts a dozen processes per call,
+// and the tests start python3 several hundred times.
 'use strict';
 
 const { execFileSync } = require('node:child_process');
@@ -11,5 +12,5 @@ try {
   }).trim();
   process.env.PATH = [path.dirname(program), process.env.PATH].join(path.delimiter);
 } catch {
-  // Tests that need it say so.
+  // python3 is missing. The tests that need Python will report the error.
 }

@@ -1,5 +1,6 @@
-// Lists every skipped test with its reason, and fails in CI unless its title, that of its describe, or the
-// console of its file says krg-skip-ok and a reason.
+// Jest reporter that lists every skipped test with the reason for the skip. In CI, the reporter fails the run
+// unless the skip is marked as intended: `krg-skip-ok` and a reason must appear in the test's title, in the
+// title of its describe block, or in the console output of its file.
 'use strict';
 
 const SKIP_MARKER = 'krg-skip-ok';
@@ -13,7 +14,7 @@ const reasonOf = (test, consoleLines) => {
 
 class SkipReporter {
   constructor(globalConfig) {
-    // With -t everything else is "pending" by wish: nothing to explain.
+    // With -t, Jest reports all deselected tests as "pending". Those skips need no explanation.
     this.enabled = !globalConfig.testNamePattern;
     this.unexplained = [];
   }
@@ -38,7 +39,7 @@ class SkipReporter {
     process.stderr.write(`${this.error.message}\n`);
   }
 
-  /** What makes jest fail although no test did. */
+  /** Called by Jest after the run. A returned error fails the run even if all tests passed. */
   getLastError() {
     return this.error;
   }

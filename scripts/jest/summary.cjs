@@ -1,6 +1,7 @@
 #!/usr/bin/env node
-// What a stage of tests came to: summary.cjs RESULTS, a file of jest's --outputFile. Prints three numbers: passed, failed, skipped;
-// and on stderr what failed and how it began, as the end of a long run is all that some look at, or keep.
+// Summarizes one stage of scripts/test. Usage: summary.cjs RESULTS, where RESULTS was written by Jest's
+// --outputFile. Prints three numbers on stdout: passed, failed and skipped. Also repeats each failed test and
+// the start of its error on stderr, because often only the end of a long log is read or kept.
 'use strict';
 const { readFileSync } = require('node:fs');
 const { relative } = require('node:path');
@@ -14,7 +15,7 @@ const countOf =
   (...statuses) =>
   (file) =>
     file.assertionResults.filter((test) => statuses.includes(test.status)).length;
-// A file that did not load, or could not tidy up, counts as one test that failed.
+// A file that failed to load, or failed in its teardown, counts as one failed test.
 const failedIn = (file) => countOf('failed')(file) || Number(file.status === 'failed');
 process.stdout.write(`${sum(countOf('passed'))} ${sum(failedIn)} ${sum(countOf('pending', 'todo'))}\n`);
 

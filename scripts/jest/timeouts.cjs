@@ -1,3 +1,4 @@
-// Gives each test of a project the time its kind needs; jest itself knows only one limit for a whole run.
+// Applies the test timeout of the current project (see jest.config.cjs). Jest's own setting allows only one
+// timeout for the whole run.
 /* global jest, krgTestTimeoutMs */
 jest.setTimeout(krgTestTimeoutMs);

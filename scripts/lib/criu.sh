@@ -1,15 +1,16 @@
-# Finds or makes a CRIU that works: the installed one when it is new enough, else a private copy of Debian's newer
-# one under $KRG_PREFIX (default /opt/krg). Nothing of the machine's own packages changes.
+# Shell functions that provide a working CRIU: the installed CRIU if it is new enough, or else a private copy
+# of a newer Debian package under $KRG_PREFIX (default /opt/krg). The system's installed packages never
+# change.
 
-wanted_criu=4.2 # older ones cannot dump a process with an inet socket on kernels from 6.16 on
-criu_suite=forky # the oldest Debian suite that has it
+wanted_criu=4.2 # older versions cannot dump a process with an inet socket on Linux 6.16 or later
+criu_suite=forky # the oldest Debian suite with that version
 prefix=${KRG_PREFIX:-/opt/krg}
 private_criu=$prefix/criu/criu
 
-# criu_version COMMAND...: prints the version of that criu, or nothing.
+# criu_version COMMAND...: prints the version of the CRIU that COMMAND runs, or nothing.
 criu_version() { "$@" --version 2>/dev/null | sed -n 's/^Version: //p'; }
 
-# criu_works COMMAND...: whether that criu is new enough and finds what it needs in this kernel.
+# criu_works COMMAND...: succeeds if the CRIU is new enough and `criu check` accepts this kernel.
 criu_works() {
   local version
   version=$(criu_version "$@")
@@ -17,15 +18,15 @@ criu_works() {
   "$@" check >"$work/criu-check" 2>&1 && grep -q 'Looks good' "$work/criu-check"
 }
 
-# find_criu: sets $criu to a working one; fails when there is none yet.
+# find_criu: sets $criu to the path of a working CRIU, or fails if there is none.
 find_criu() {
   criu=$(command -v criu) && criu_works "$criu" && return
   criu=$private_criu
   [ -x "$criu" ] && criu_works "$criu"
 }
 
-# debian_mirror: prints the address of the machine's own Debian archive, as apt knows it: what calls itself Debian is
-# neither the security archive nor a third party's.
+# debian_mirror: prints the URL of the Debian mirror that apt uses on this machine. Matching the label
+# "Debian" excludes the security archive and third-party repositories.
 debian_mirror() {
   apt-get indextargets --format '$(LABEL)|$(COMPONENT)|$(REPO_URI)' 'Created-By: Packages' 2>/dev/null \
     | awk -F '|' '$1 == "Debian" && $2 == "main" { print $3; exit }'
@@ -39,12 +40,13 @@ debian_keyring() {
   return 1
 }
 
-# write_apt_configuration MIRROR KEYRING: an apt of its own in $work/apt, which knows one suite and no installed package.
-# It is read after the machine's own settings, so that proxies and credentials stay as they are.
+# write_apt_configuration MIRROR KEYRING: sets up a private apt state in $work/apt, with one suite and no
+# installed packages. apt reads this configuration after the system's, so proxy settings and credentials still
+# apply.
 write_apt_configuration() {
   local apt=$work/apt
   mkdir -p "$apt/lists/partial" "$apt/cache/archives/partial" "$apt/parts"
-  chmod 755 "$work" "$apt" # apt downloads as a user of its own
+  chmod 755 "$work" "$apt" # apt downloads as an unprivileged user
   : >"$apt/status"
   printf 'Types: deb\nURIs: %s\nSuites: %s\nComponents: main\nSigned-By: %s\n' "$1" "$criu_suite" "$2" >"$apt/krg.sources"
   cat >"$apt/configuration" <<END
@@ -72,8 +74,8 @@ Acquire::Languages "none";
 END
 }
 
-# update_lists: fetches and verifies the suite's index. A signature that the machine's keys cannot verify is a
-# sentence of its own, for the remedy is another.
+# update_lists: fetches and verifies the suite's package index. A signature failure gets a separate error
+# message, because the fix is different.
 update_lists() {
   apt_get -c "$work/apt/configuration" update >"$work/output" 2>&1
   if grep -qE 'NO_PUBKEY|is not signed|Missing key|No public key|couldn.t be verified|verification failed' "$work/output"; then
@@ -86,7 +88,8 @@ update_lists() {
   fail "The configured Debian mirror does not serve the suite $criu_suite, which provides CRIU $wanted_criu: see above."
 }
 
-# unpack_criu: fills $prefix/criu.tmp from the downloaded packages and writes the command that starts it.
+# unpack_criu: unpacks the downloaded packages into $prefix/criu.tmp, writes a wrapper script, and checks that
+# the unpacked CRIU works.
 unpack_criu() {
   local target=$prefix/criu.tmp libraries=usr/lib/x86_64-linux-gnu package
   rm -rf "$target"
@@ -96,8 +99,8 @@ unpack_criu() {
   done
   cat >"$target/criu" <<END
 #!/bin/sh
-# CRIU from Debian $criu_suite with the libraries it was built for, whatever the machine's own are.
-here=\${0%/*} # it may be copied to other machines, and to another place
+# Runs CRIU from Debian $criu_suite with the libraries of that suite instead of the system's libraries.
+here=\${0%/*} # relative, because this directory may be copied to another machine or path
 exec "\$here/$libraries/ld-linux-x86-64.so.2" --library-path "\$here/$libraries" "\$here/usr/sbin/criu" "\$@"
 END
   chmod 755 "$target/criu"
@@ -110,7 +113,7 @@ END
 make_private_criu() {
   local mirror keyring
   mirror=$(debian_mirror)
-  if [ -z "$mirror" ]; then # apt knows who an archive is only after it has asked once
+  if [ -z "$mirror" ]; then # apt knows a repository's label only after an update
     apt_get update >"$work/output" 2>&1
     mirror=$(debian_mirror)
   fi
@@ -129,13 +132,13 @@ make_private_criu() {
   finish 'done'
 }
 
-# provide_criu: sets $criu to a working one, and makes one where there is none.
+# provide_criu: sets $criu to the path of a working CRIU, and fetches a private copy if necessary.
 provide_criu() {
   find_criu || make_private_criu
   find_criu || fail "The CRIU in $prefix/criu does not run from that location; remove $prefix/criu and run this again."
 }
 
-# install_criu: makes sure there is a working one and notes its path in dist/criu-command.
+# install_criu: provides a working CRIU and records the path in dist/criu-command.
 install_criu() {
   provide_criu
   mkdir -p dist

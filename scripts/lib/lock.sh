@@ -1,4 +1,6 @@
-# Sourced by setup and build before they change anything: one of them at a time in this tree. Waits for the other.
+# Sourced by scripts/setup and scripts/build before they change anything. Takes an exclusive lock on
+# descriptor 9, so that only one setup or build runs in this tree at a time. Waits up to ten minutes for the
+# lock.
 mkdir -p dist
 exec 9>dist/.lock
 flock -w 600 9 || fail 'Timed out after 10 minutes waiting for another setup or build of this tree: stop that process and try again.'

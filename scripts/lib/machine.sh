@@ -1,4 +1,5 @@
-# What the machine must bring: root, Linux on x86-64, Node, a kernel that can checkpoint, cgroup v2. Changes nothing.
+# Read-only checks of the prerequisites for scripts/setup: root, Debian on x86-64, Node.js, a kernel with
+# checkpoint/restore support, and cgroup v2.
 
 # kernel_config: prints the running kernel's configuration, or nothing when it cannot be read.
 kernel_config() {
@@ -7,8 +8,8 @@ kernel_config() {
   fi 2>/dev/null
 }
 
-# can_checkpoint: whether the kernel has CONFIG_CHECKPOINT_RESTORE; without a readable configuration, whether
-# /proc shows one of its traces (/proc/PID/map_files came with it, timerslack and children lists too).
+# can_checkpoint: succeeds if the kernel has CONFIG_CHECKPOINT_RESTORE. If the kernel configuration is
+# unreadable, looks for /proc entries that were introduced with that option (map_files and children).
 can_checkpoint() {
   local config
   config=$(kernel_config | grep -m 1 'CONFIG_CHECKPOINT_RESTORE[ =]')
@@ -25,7 +26,7 @@ cgroup2_mount() {
     /proc/self/mountinfo
 }
 
-# debian_name: prints the distribution's name; fails on anything that is not Debian or made from it.
+# debian_name: prints the distribution's name. Fails unless the distribution is Debian or a derivative.
 debian_name() {
   (
     . /etc/os-release 2>/dev/null || exit 1

@@ -1,8 +1,8 @@
-# The Debian packages krg builds and runs with. Installs what is missing and upgrades nothing.
+# The Debian packages that krg needs to build and run. Installs the missing packages and upgrades nothing.
 
 wanted_packages='gcc make musl-tools libc6-dev libssl-dev iproute2 util-linux procps psmisc python3 strace tmux htop vim-tiny zstd'
 
-# missing_packages: prints those of the wanted packages that are not installed.
+# missing_packages: prints the packages in $wanted_packages that are not installed.
 missing_packages() {
   local package installed
   # shellcheck disable=SC2086 # a list of words
@@ -12,12 +12,13 @@ missing_packages() {
   done
 }
 
-# apt_get ARGUMENT...: apt-get that asks nothing, waits for another apt to finish, and keeps to its step.
+# apt_get ARGUMENT...: runs apt-get quietly and without prompts, and waits if another apt holds the dpkg lock.
 apt_get() {
   DEBIAN_FRONTEND=noninteractive apt-get -qq -o DPkg::Lock::Timeout=120 -o APT::Get::Assume-Yes=true "$@"
 }
 
-# fetch_packages PACKAGE...: a list that could not be fetched matters only if a package is not found without it.
+# fetch_packages PACKAGE...: installs the packages. A failed index update is ignored, because the failure
+# matters only if the installation then fails too.
 fetch_packages() {
   apt_get update
   apt_get install --no-install-recommends --no-upgrade "$@"

@@ -1,8 +1,10 @@
-# GNU parallel to measure against: the installed one, or the machine's own Debian package unpacked beside podman, which nothing else sees.
+# Provides GNU parallel, which the benchmarks compare krg against. Uses the installed version, or unpacks the
+# Debian package under $KRG_PREFIX without installing the package. Sourced by scripts/setup-bench.
 
 parallel_root=${KRG_PREFIX:-/opt/krg}/parallel
 
-# find_parallel: notes in dist/parallel-root where it is (- for the installed one); fails when there is none yet.
+# find_parallel: records the root directory of GNU parallel in dist/parallel-root ("-" for the installed
+# version). Fails if GNU parallel is not available.
 find_parallel() {
   local root
   if parallel --version 2>/dev/null | grep -q '^GNU parallel'; then root=-
@@ -13,10 +15,11 @@ find_parallel() {
   ok parallel "benchmark baseline, in ${root/#-/the system directories}"
 }
 
-# download_parallel: the package alone; what it needs, a Perl, every Debian has. apt verifies it as always.
+# download_parallel: downloads only the package itself, because every Debian system has its dependency, Perl.
+# apt verifies the download as usual.
 download_parallel() {
   mkdir -p "$work/parallel"
-  chmod 755 "$work" "$work/parallel" # apt downloads as a user of its own
+  chmod 755 "$work" "$work/parallel" # apt downloads as an unprivileged user
   (cd "$work/parallel" && apt_get download parallel)
 }
 
@@ -28,7 +31,7 @@ unpack_parallel() {
   mv "$parallel_root.tmp" "$parallel_root"
 }
 
-# fetch_parallel: fails, and says so, where it cannot be fetched.
+# fetch_parallel: downloads and unpacks GNU parallel, or prints the error and fails.
 fetch_parallel() {
   begin parallel "fetching Debian's GNU parallel (a benchmark baseline) into $parallel_root"
   if { download_parallel || { apt_get update && download_parallel; }; } >"$work/output" 2>&1 && unpack_parallel >>"$work/output" 2>&1 && find_parallel >/dev/null; then

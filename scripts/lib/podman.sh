@@ -1,8 +1,10 @@
-# A podman to measure against: the installed one, or the packages of the machine's own Debian unpacked beside each other, which nothing else sees.
+# Provides podman, which the benchmarks compare krg against. Uses the installed version, or unpacks the Debian
+# packages under $KRG_PREFIX without installing them. Sourced by scripts/setup-bench.
 
 podman_root=${KRG_PREFIX:-/opt/krg}/podman
 
-# find_podman: notes in dist/podman-root where podman is (- for the installed one); fails when there is none yet.
+# find_podman: records the root directory of podman in dist/podman-root ("-" for the installed version). Fails
+# if podman is not available.
 find_podman() {
   local root
   if command -v podman >/dev/null && command -v runc >/dev/null; then root=-
@@ -13,10 +15,11 @@ find_podman() {
   ok podman "benchmark baseline, in ${root/#-/the system directories}"
 }
 
-# download_podman: the packages that the machine lacks for it, without their recommendations; apt verifies them as always.
+# download_podman: downloads podman, runc and their missing dependencies, without recommended packages. apt
+# verifies the downloads as usual.
 download_podman() {
   mkdir -p "$work/archives/partial"
-  chmod 755 "$work" "$work/archives" # apt downloads as a user of its own
+  chmod 755 "$work" "$work/archives" # apt downloads as an unprivileged user
   apt_get -o Dir::Cache::archives="$work/archives" -o Debug::NoLocking=true --no-install-recommends --download-only install podman runc
 }
 
@@ -29,7 +32,7 @@ unpack_podman() {
   mv "$podman_root.tmp" "$podman_root"
 }
 
-# fetch_podman: fails, and says so, where it cannot be fetched.
+# fetch_podman: downloads and unpacks podman, or prints the error and fails.
 fetch_podman() {
   begin podman "fetching Debian's podman (a benchmark baseline) into $podman_root"
   if { download_podman || { apt_get update && download_podman; }; } >"$work/output" 2>&1 && unpack_podman >>"$work/output" 2>&1 && find_podman >/dev/null; then

@@ -1,16 +1,18 @@
-# The parts of the tree that are made, not written: node_modules, dist/ and native/build/. Each step does nothing when
-# what it makes is newer than what it is made from.
+# Shell functions that build the generated parts of the tree: node_modules, dist/ and native/build/.
+# install_modules and build_when_stale skip a step whose output is newer than its sources.
 
 typescript_sources='agent bench cli lab proto scheduler task web test/sim/engine test/sim/workloads test/view package-lock.json tsconfig.json tsconfig.build.json'
 
-# newer_than STAMP PATH...: whether anything at PATH changed after STAMP was made (a folder changes when a file goes).
+# newer_than STAMP PATH...: succeeds if STAMP is missing, or if anything under a PATH is newer than STAMP.
+# Deleted files count too, because a deletion updates the directory's modification time.
 newer_than() {
   local stamp=$1
   shift
   [ ! -e "$stamp" ] || [ -n "$(find "$@" \( -path native/build -o -path bench/results \) -prune -o -newer "$stamp" -print -quit 2>/dev/null)" ]
 }
 
-# npm_ci: a registry that resets one connection of some hundred makes npm ci fail as a whole; what came is in npm's cache.
+# npm_ci: runs `npm ci` up to three times. One reset connection out of several hundred fails the whole
+# command, and a retry finds the completed downloads in npm's cache.
 npm_ci() {
   local try
   for try in 1 2 3; do
@@ -26,7 +28,7 @@ install_modules() {
     ok npm 'node_modules matches package-lock.json'
     return
   fi
-  # npm ci would empty the folder that the link leads to, which is somebody else's.
+  # npm ci would empty the link's target, which belongs to another tree.
   if [ -L node_modules ]; then
     ok npm "node_modules is a link to $(readlink node_modules); not modified"
     return
@@ -37,7 +39,8 @@ install_modules() {
   finish 'done'
 }
 
-# remove_stale_output: deletes compiled files whose source is gone, so that dist/ is the tree.
+# remove_stale_output: deletes compiled files whose source no longer exists, so that dist/ mirrors the
+# sources.
 remove_stale_output() {
   local output source
   find dist -type f \( -name '*.js' -o -name '*.js.map' -o -name '*.d.ts' \) | while read -r output; do
@@ -47,7 +50,8 @@ remove_stale_output() {
   done
 }
 
-# build_typescript / build_native: always; their results carry the time their sources were looked at.
+# build_typescript and build_native always build. Each dates its stamp file to the start of the compilation,
+# so that a source edited during the build still counts as newer.
 build_typescript() {
   begin build 'compiling TypeScript into dist/'
   mkdir -p dist
@@ -62,7 +66,7 @@ build_typescript() {
   finish 'done'
 }
 
-# build_page: what a browser gets from krgview.
+# build_page: bundles the web page that krgview serves.
 build_page() {
   node_modules/.bin/esbuild page=web/page/main.tsx --bundle --minify --format=esm --target=es2022 --jsx=automatic \
     --jsx-import-source=preact --legal-comments=none --log-level=warning --outdir=dist/web/page && cp web/page/index.html dist/web/page/
@@ -70,7 +74,7 @@ build_page() {
 
 build_native() {
   begin native 'compiling native/ into native/build/'
-  mkdir -p dist native/build # a folder that appears in native/ later would look like a change there
+  mkdir -p dist native/build # creating native/build after the stamp would make native/ look modified
   touch "$work/looked"
   quietly 'native/ does not compile: see above.' make -s -j "$(nproc)" -C native
   touch -r "$work/looked" dist/.stamp-native

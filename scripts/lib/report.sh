@@ -1,22 +1,24 @@
-# How setup and build speak: one line a step on stdout, the noise of the tools in a file that is shown on failure.
-# Needs $work, a scratch directory its caller removes.
+# Progress output for the setup and build scripts: one line per step on stdout. The tools' own output goes to
+# a file, which is shown only on failure. The caller must set $work to a scratch directory and remove that
+# directory afterward.
 
-# ok NAME TEXT: the step NAME had nothing (left) to do.
+# ok NAME TEXT: reports that the step NAME is already complete.
 ok() { printf '%-10s ok: %s\n' "$1" "$2"; }
 
-# fail SENTENCE: says what is missing and what to do, and ends the run.
+# fail MESSAGE: prints MESSAGE, which should say what failed and what to do, and exits with status 1.
 fail() { printf '%s\n' "$1" >&2; exit 1; }
 
-# begin NAME TEXT / finish TEXT: one line for a step that takes a while.
+# begin NAME TEXT and finish TEXT: print the start and the end of the line for a slow step.
 begin() { printf '%-10s %s ... ' "$1" "$2"; }
 finish() { printf '%s\n' "$1"; }
 
-# quietly SENTENCE COMMAND...: runs COMMAND; when it fails shows its output, of much of it
-# the beginning and the end, and fails with SENTENCE.
+# quietly MESSAGE COMMAND...: runs COMMAND with its output hidden. If COMMAND fails, prints the first and last
+# 20 lines of the output, and exits with MESSAGE.
 quietly() {
   local sentence=$1
   shift
-  "$@" >"$work/output" 2>&1 </dev/null 9>&- && return 0 # 9 is the lock: nothing that stays may keep it
+  # Close descriptor 9, the build lock (lock.sh), so that a leftover background process cannot hold the lock.
+  "$@" >"$work/output" 2>&1 </dev/null 9>&- && return 0
   printf 'failed\n'
   awk '{ line[NR] = $0 } END { for (i = 1; i <= NR; i++) if (i <= 20 || i > NR - 20) print line[i] }' "$work/output" >&2
   fail "$sentence"

@@ -1,12 +1,14 @@
-# Finds and ends what a test run started, wherever it went: every process of a run carries $mark in its environment, and
-# a process that left its session or its parent still does. Ends nothing else.
+# Finds and kills the processes that a test run has left behind. Sourced by scripts/test. Every process of a
+# run has KRG_TEST_RUN=$mark in its environment, even after leaving its session or losing its parent. No other
+# process is ever signaled.
 
-# survivors: prints the PIDs that carry the mark.
+# survivors: prints the PIDs of the run's processes.
 survivors() {
   grep -lsxzF -- "KRG_TEST_RUN=$mark" /proc/[0-9]*/environ | sed 's#^/proc/##; s#/.*##'
 }
 
-# wait_for_none TENTHS: waits until no process carries the mark, at most so long.
+# wait_for_none TENTHS: waits until all processes of the run have exited. Fails after TENTHS tenths of a
+# second.
 wait_for_none() {
   local left
   for ((left = $1; left > 0; left--)); do
@@ -16,13 +18,13 @@ wait_for_none() {
   return 1
 }
 
-# signal_survivors SIGNAL
+# signal_survivors SIGNAL: sends SIGNAL to all processes of the run.
 signal_survivors() {
   local pid
   for pid in $(survivors); do kill -s "$1" "$pid" 2>/dev/null; done
 }
 
-# end_survivors: politely first, so that a lab can clean up after itself; then not.
+# end_survivors: sends SIGTERM first, so that a test cluster (lab) can clean up, and SIGKILL after 10 seconds.
 end_survivors() {
   signal_survivors TERM
   wait_for_none 100 && return
@@ -30,7 +32,7 @@ end_survivors() {
   wait_for_none 20
 }
 
-# describe_survivors: one line each, for the person who has to find out why it stayed.
+# describe_survivors: prints the PID and command line of each leftover process, for debugging.
 describe_survivors() {
   local pid
   for pid in $(survivors); do

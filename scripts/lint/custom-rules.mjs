@@ -1,11 +1,15 @@
-// Rules of this tree's own for oxlint: who may import whom, and what pure code does without.
+// krg's own oxlint rules: import restrictions between folders, and the constructs that pure code may not use.
+// oxlint.config.mjs configures the rules.
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '../..');
 const isBelow = (folder) => (path) => path === folder || path.startsWith(`${folder}/`);
 
-/** `fences`: [{ target, from: [folder], except: [path], message }]; who is below `target` imports nothing below `from`. */
+/**
+ * Rule that restricts imports. The option is a list of { target, from: [folder], except: [path], message }:
+ * a file under `target` may not import anything under a `from` folder, apart from the paths in `except`.
+ */
 const fences = {
   meta: { schema: false },
   create: (context) => {
@@ -31,7 +35,10 @@ const fences = {
   },
 };
 
-/** A rule whose one option is its message: no node of this type for which `isMeant` holds. */
+/**
+ * Creates a rule that reports each AST node of `type` for which `matches` returns true. The rule's only
+ * option is the error message.
+ */
 const forbidNode = (type, matches = () => true) => ({
   meta: { schema: false },
   create: (context) => ({

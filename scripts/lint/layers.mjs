@@ -26,7 +26,7 @@ const LAYERS = {
   'web/page': ['model', 'stage', 'panels'],
 };
 
-// These know nothing of each other.
+// Pairs of folders that may not import each other, in either direction.
 const INDEPENDENT = [
   ['agent/migration/source', 'agent/migration/target'],
   ['agent/cluster/swim', 'agent/migration/protocol'],

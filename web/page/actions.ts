@@ -1,15 +1,17 @@
-// What one can have done, by hand, key or menu, and what is said of it. Instead of questions there is a way back.
+// The user actions of krgview's page (migrate, lock, signal, balance, drain), whether triggered by mouse, key
+// or menu. Each action reports its outcome in a toast. Migrations and drains offer an Undo button instead of
+// asking for confirmation.
 import type { Reply, MigrateResponse } from '../wire';
 import type { Cluster } from './model/cluster';
 import { pluralize, formatSentence } from './model/format';
 import { perform, drain } from './server';
 
-/** Something that was said at the foot of the page. */
+/** A temporary notification at the bottom of the page. */
 export interface Toast {
   readonly id: number;
   readonly kind: 'plain' | 'bad';
   readonly text: string;
-  /** What the button beside it says and does. */
+  /** The label and click handler of an optional button. */
   readonly button?: readonly [string, () => void];
 }
 
@@ -24,9 +26,12 @@ export type SignalName = keyof typeof SIGNALS;
 const TOAST_MS = 6_000;
 const UNDO_MS = 12_000;
 const ERROR_TOAST_MS = 10_000;
-/** Until the agents tell of a process where it has come to. */
+/**
+ * After a successful migration, the pending target is kept this long, until the feed reports the new node.
+ */
 const ARRIVAL_GRACE_MS = 3_000;
 
+/** Sends user actions to the krgview server, and manages the toasts that report the results. */
 export class Actions {
   #serial = 0;
 
@@ -44,7 +49,7 @@ export class Actions {
     this.#dismissAfter(this.#show({ kind: 'bad', text: formatSentence(text) }), ERROR_TOAST_MS);
   }
 
-  /** To a node by its name, `home`, or `balance`: where it is best. */
+  /** Migrates the processes. `target` is a node name, `home`, or `balance` for the scheduler's choice. */
   async migrate(pids: readonly number[], target: string): Promise<void> {
     const before = pids.map((pid) => this.cluster.processes.get(pid));
     const replies = await Promise.all(pids.map((pid) => this.#requestMigration(pid, target)));
@@ -77,7 +82,8 @@ export class Actions {
     }
   }
 
-  // It stands there at once: a move takes a second, in which it would seem that nothing happens.
+  // Draws the process on the target node optimistically. A migration takes about a second, during which the
+  // page would otherwise seem unresponsive.
   async #requestMigration(pid: number, target: string): Promise<Reply<MigrateResponse>> {
     const { cluster } = this;
     const node =
@@ -100,7 +106,7 @@ export class Actions {
     this.setToasts((toasts) => [...toasts]);
   }
 
-  /** Keeps processes where they are, or lets them go; by default the other way than now. */
+  /** Locks processes to their current nodes, or unlocks them. Without `shouldLock`, toggles each lock. */
   async lock(pids: readonly number[], shouldLock?: boolean): Promise<void> {
     for (const pid of pids) {
       const process = this.cluster.processes.get(pid);
@@ -127,7 +133,7 @@ export class Actions {
     else this.notifyError(done.message);
   }
 
-  /** Sends all that may move by itself away from a node. */
+  /** Migrates all automatically migratable processes off a node, and shows the progress in a toast. */
   async drain(node: number): Promise<void> {
     const name = this.cluster.name(node);
     const stop = new AbortController();

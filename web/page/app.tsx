@@ -1,4 +1,5 @@
-// The whole page.
+// The root Preact component of krgview's page (krg's web UI). Holds the shared UI state, follows the server's
+// feed of cluster updates, and lays out the header, the nodes, the side panel and the footer.
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useReducer, useRef, useState } from 'preact/hooks';
 import type { FeedMessage } from '../wire';
@@ -96,7 +97,7 @@ export function App(): JSX.Element {
   );
 }
 
-/** What the feed tells; each message draws the page anew. */
+/** Returns the live cluster model and the connection state. Each feed message triggers a re-render. */
 function useCluster(): readonly [Cluster, ConnectionState] {
   const [, redraw] = useReducer((count: number) => count + 1, 0);
   const [connection, setConnection] = useState<ConnectionState>('asking');
@@ -115,7 +116,7 @@ function useCluster(): readonly [Cluster, ConnectionState] {
       redraw(0);
     };
     const onStateChange = (next: ConnectionState): void => {
-      // that nothing is new is news, too
+      // An empty reply also confirms that the displayed data is current.
       if (next === 'live' && cluster.agentError === '') cluster.lastUpdateMs = Date.now();
       setConnection(next);
     };

@@ -1,2 +1,2 @@
-// esbuild makes one file of what is imported so.
+// Lets TypeScript accept CSS imports. esbuild bundles the imported style sheets into one file.
 declare module '*.css';

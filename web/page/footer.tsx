@@ -1,4 +1,5 @@
-// The last hour at the foot of the page: click or drag in it, or play it, and the machines show that moment.
+// The footer of krgview's page: a load chart of the last hour, with replay controls. Clicking or dragging in
+// the chart, or pressing Play, makes the page show the cluster as of that moment.
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { JournalResponse, LoadsResponse, SpansResponse } from '../wire';
@@ -27,7 +28,10 @@ interface FooterProps {
 }
 
 const REPLAY_WINDOW_MS = 600_000;
-/** However long what is played: a young cluster is not over in a moment. */
+/**
+ * The intended duration of a replay, regardless of the period covered, so that the short history of a new
+ * cluster does not flash by.
+ */
 const REPLAY_DURATION_MS = 20_000;
 const MAX_FRAME_MS = 1_000;
 
@@ -49,7 +53,7 @@ export function Footer({
     if (ms > now() - STEP_MS) return returnToLive();
     isSeeking.current = true;
     cachedHistory.current ??= await fetchHistory();
-    // Meanwhile one may have gone back to now.
+    // The user may have returned to the live view during the fetch.
     if (isSeeking.current && cachedHistory.current !== undefined)
       onSnapshot(snapshotAt(cachedHistory.current, cluster.ordered, ms));
   };
@@ -110,7 +114,8 @@ export function Footer({
   );
 }
 
-// The hour is asked for once; then the page writes on what it hears.
+// Fetches the last hour of loads and log entries once per connection, then extends the load curve from the
+// live feed.
 function useCurve(cluster: Cluster, isLive: boolean): Curve | undefined {
   const [loadCurve, setLoadCurve] = useState<Curve>();
   const hasNodes = cluster.nodes.size > 0;

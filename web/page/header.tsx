@@ -1,4 +1,5 @@
-// The line of figures above the machines, and the legend below them.
+// The header of krgview's page (cluster totals, search field, load balancing switch and theme button), and
+// the color legend below the nodes.
 import type { JSX } from 'preact';
 import type { NodeRow, ProcessRow, ViewerRow } from '../wire';
 import { computeTotals } from './model/cluster';
@@ -10,7 +11,7 @@ interface HeaderProps {
   readonly text: string;
   readonly theme: string;
   readonly onText: (text: string) => void;
-  /** Look among all processes, idle ones too; without words: show those that compute. */
+  /** Searches all processes, including idle ones. An empty query lists the active processes. */
   readonly onSearch: (query: string) => void;
   readonly onBalance: (on: boolean) => void;
   readonly onTheme: (theme: string) => void;
@@ -18,7 +19,7 @@ interface HeaderProps {
 
 const THEME = 'krg-theme';
 
-/** What was chosen in this tab before it was loaded anew; '' when nothing was. */
+/** Applies and returns the theme that was chosen in this tab before a reload, or '' if none was chosen. */
 export function chosenTheme(): string {
   const theme = sessionStorage.getItem(THEME) ?? '';
   if (theme !== '') document.documentElement.dataset['theme'] = theme;
@@ -119,7 +120,10 @@ interface LegendProps {
   readonly onHighlight: (home: number | undefined) => void;
 }
 
-/** Which colour stands for which home; pointing at one dims all others. */
+/**
+ * Shows the color of each home node (the node where a process started). Hovering over an entry dims the
+ * processes of all other home nodes.
+ */
 export function Legend({ nodes, hues, highlighted, onHighlight }: LegendProps): JSX.Element | null {
   const homes = nodes.filter(({ id }) => hues.has(id));
   if (nodes.length < 2 || homes.length === 0) return null;

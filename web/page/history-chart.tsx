@@ -1,5 +1,5 @@
-// The chart of the last hour: the white line is the mean load per CPU, the band reaches from the least to the most
-// loaded node, the comb below it are moves.
+// The chart of the last hour in the footer of krgview's page, drawn with uPlot. The line is the mean load per
+// CPU, the band spans from the least to the most loaded node, and the bars along the bottom count migrations.
 import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import uPlot from 'uplot';
@@ -8,9 +8,9 @@ import { formatClock } from './model/format';
 
 interface HistoryChartProps {
   readonly curve: Curve | undefined;
-  /** When something moved, in seconds. */
+  /** The time of each migration, in Unix seconds. */
   readonly migrationTimes: readonly number[];
-  /** The moment that is shown, in seconds. */
+  /** The moment that the page shows, in Unix seconds; undefined in the live view. */
   readonly at: number | undefined;
   readonly theme: string;
   readonly onSeek: (seconds: number) => void;
@@ -100,7 +100,8 @@ function optionsOf(element: HTMLElement, migrationTimes: () => readonly number[]
   };
 }
 
-// One at the very edge would be cut off, and of those within a minute the others would say the same.
+// Formats the time axis as HH:MM. Omits a label at the right edge, which would be clipped, and labels between
+// full minutes, which would repeat the same text.
 function timesOf(plot: uPlot, splits: readonly number[]): string[] {
   const width = plot.bbox.width / devicePixelRatio;
   const isShown = (at: number): boolean => at % 60 === 0 && plot.valToPos(at, 'x') < width - 14;
@@ -123,7 +124,7 @@ function listen(plot: uPlot, seek: (seconds: number) => void): void {
   });
 }
 
-// The line up to which every CPU has one to run.
+// Draws the dashed 100% line, at which each CPU has one runnable thread.
 function drawCapacity(plot: uPlot): void {
   const { ctx, bbox } = plot;
   const y = plot.valToPos(100, 'y', true);
@@ -138,7 +139,7 @@ function drawCapacity(plot: uPlot): void {
   ctx.restore();
 }
 
-// As high as there were many in those pixels.
+// Draws a histogram of migrations with 3-pixel bins. A bar's height grows with the square root of the count.
 function drawMigrations(plot: uPlot, migrationTimes: readonly number[]): void {
   const { ctx, bbox } = plot;
   const step = 3 * devicePixelRatio;

@@ -1,19 +1,19 @@
-// What keys do, wherever one is on the page.
+// The global keyboard shortcuts of krgview's page.
 import type { Picked } from './stage/drag';
 
 export interface KeyActions {
   readonly escape: () => void;
   readonly pick: (picked: Picked) => void;
-  /** By letter, in lower case. */
+  /** Handlers by key, with letters in lowercase. */
   readonly letters: Readonly<Record<string, () => void>>;
 }
 
-/** Whether what is typed now goes into a field. */
+/** Returns whether an input field has the keyboard focus. */
 export function isTyping(): boolean {
   return document.activeElement?.matches('input') === true;
 }
 
-/** Does what a key stands for, if anything. */
+/** Runs the action bound to the key, if any. Ignores combinations with Ctrl, Meta or Alt. */
 export function handleKey(event: KeyboardEvent, actions: KeyActions): void {
   if (event.ctrlKey || event.metaKey || event.altKey) return;
   const handler = handlerFor(event, actions);

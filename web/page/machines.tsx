@@ -1,4 +1,6 @@
-// The stage, its legend, and what is said when there is nothing on it.
+// The main area of krgview's page. Wraps the stage (stage/stage.ts), which draws each node as a machine and
+// each active process as a brick, in a Preact component. Adds the legend, the tooltip, and the messages for
+// an empty or disconnected cluster.
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { DestinationsResponse, ProcessRow } from '../wire';
@@ -19,11 +21,11 @@ interface MachinesProps {
   readonly selection: Selection;
   readonly connection: ConnectionState;
   readonly snapshot: Snapshot | undefined;
-  /** In the search field. */
+  /** The text in the search field. */
   readonly text: string;
   readonly hues: ReadonlyMap<number, number>;
   readonly color: (home: number) => string;
-  /** The brick in the order of Tab. */
+  /** The PID of the only brick that the Tab key reaches. */
   readonly focus: number | undefined;
   readonly onFocus: (pid: number) => void;
 }
@@ -89,7 +91,10 @@ async function destinationsOf(pid: number): Promise<DestinationsResponse> {
   return answer.ok ? answer : { cantmove: answer.message, reasons: {} };
 }
 
-/** Which processes are meant by the words in the search field, or by the home one points at. */
+/**
+ * Returns a predicate for the processes to highlight: the matches of the search text, or else the processes
+ * of the home node that is hovered in the legend. Returns undefined if no filter applies.
+ */
 function createFilter(
   text: string,
   highlighted: number | undefined,

@@ -1,4 +1,4 @@
-// The page begins here.
+// The entry point of krgview's page (krg's web UI). esbuild bundles this file into page.js and page.css.
 import 'uplot/dist/uPlot.min.css';
 import './styles/base.css';
 import './styles/header.css';

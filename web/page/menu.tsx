@@ -1,4 +1,5 @@
-// Where to? The same as dragging, for the keyboard and for fingers: nodes with room first, the others grey with their
+// The dialog for choosing a migration target on krgview's page: the keyboard and touch alternative to
+// dragging. Eligible nodes come first, least loaded at the top. The other nodes are grayed out and show the
 // reason.
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
@@ -34,7 +35,7 @@ export function Menu({ pids, cluster, onClose, onMigrate }: MenuProps): JSX.Elem
     if (node !== undefined && refusalOf(node) === '') onMigrate(node.name);
   };
   const onKeyDown = (event: KeyboardEvent): void => {
-    event.stopPropagation(); // the page's keys mean something else
+    event.stopPropagation(); // keeps the page's global shortcuts from handling the key
     const handler = {
       ArrowDown: () => setAt(Math.min(nodes.length - 1, at + 1)),
       ArrowUp: () => setAt(Math.max(0, at - 1)),

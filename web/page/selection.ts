@@ -1,13 +1,14 @@
-// What is picked on the page: processes, a machine, or what was sought.
+// The selection state of krgview's page, which determines the side panel: some processes, one node, or a
+// search.
 import { useRef, useState } from 'preact/hooks';
 import type { Picked } from './stage/drag';
 
 export interface Selection {
   readonly picked: ReadonlySet<number>;
   readonly node: number | undefined;
-  /** Words that were sought among all processes; '': all that compute. */
+  /** The submitted search query. '' lists all active processes; undefined means no search. */
   readonly query: string | undefined;
-  /** On a phone: what stands beside the machines elsewhere is shown. */
+  /** Whether the side panel is open. Matters on a phone, where the panel is hidden by default. */
   readonly isOpen: boolean;
   readonly pick: (picked: Picked) => void;
   readonly search: (searchText: string) => void;
@@ -26,7 +27,8 @@ const EMPTY_SELECTION: State = { picked: new Set(), hasJournal: false };
 
 export function useSelection(): Selection {
   const [state, setState] = useState(EMPTY_SELECTION);
-  // Those who listen to the stage keep what they got at first.
+  // The callbacks must not change between renders, because the stage's event listeners keep the callbacks
+  // from the first render.
   const { current: actions } = useRef({
     pick: (picked: Picked) => setState((before) => pickedFrom(before, picked)),
     search: (query: string) => setState({ ...EMPTY_SELECTION, query }),

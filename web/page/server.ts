@@ -1,20 +1,32 @@
-// How the page speaks with its server. The secret stands behind `#` in the address, which browsers send nobody; it is
-// changed for keys that stay in this tab and go as a header.
+// The HTTP client with which krgview's page talks to the krgview server (web/server/view-server.ts).
+//
+// The URL that krgview prints has a one-time token in the fragment (after `#`), which browsers never send
+// over the network. The page exchanges the token for session keys, stores the keys in the tab's
+// sessionStorage, and sends the page key in a header of every request.
 import { PAGE_KEY, SERVER_KEY, type Reply, type DrainProgress, type FeedMessage, type Keys } from '../wire';
 
-/** `stranger`: no keys; `ended`: the server they were for is there no more. */
+/**
+ * The state of the page's connection to the krgview server:
+ * - `asking`: connecting for the first time
+ * - `live`: the feed is responding
+ * - `lost`: the feed failed, and the page is retrying
+ * - `ended`: the server that issued the session keys has exited
+ * - `stranger`: the page has no session keys
+ */
 export type ConnectionState = 'asking' | 'live' | 'lost' | 'ended' | 'stranger';
 
 const STORAGE_KEY = 'krg';
 const RETRY_DELAY_MS = 1_000;
-const FEED_TIMEOUT_MS = 15_000; // three times as long as an answer waits for news
+const FEED_TIMEOUT_MS = 15_000; // three times the server's long-poll timeout (HEARTBEAT_MS)
 const HIDDEN_DISCONNECT_MS = 20_000;
 
 class ServerGoneError extends Error {}
 
 let keys: Keys | undefined;
 
-/** Finds the keys, or gets them for the word in the address. */
+/**
+ * Exchanges the token in the URL for session keys, or loads stored keys. Returns whether the page has keys.
+ */
 export async function authenticate(): Promise<boolean> {
   const word = location.hash.slice(1);
   if (word !== '') {
@@ -28,7 +40,10 @@ export async function authenticate(): Promise<boolean> {
   return keys !== undefined;
 }
 
-/** Resolves when another address is opened in this tab: what differs behind `#` loads no page. */
+/**
+ * Resolves when the user opens a new krgview URL in this tab. The new URL differs only in the fragment, so
+ * the browser does not reload the page.
+ */
 export function nextHashChange(): Promise<unknown> {
   return new Promise((resolve) => addEventListener('hashchange', resolve, { once: true }));
 }
@@ -36,7 +51,7 @@ export function nextHashChange(): Promise<unknown> {
 async function call(path: string, init: RequestInit = {}): Promise<Response> {
   const headers = { [PAGE_KEY]: keys?.page ?? '', 'Content-Type': 'application/json' };
   const response = await fetch(path, { ...init, headers });
-  // Another one may have taken over the port of a server that has ended: it cannot know this.
+  // Another program may have taken over the port after krgview exited, but cannot know the server key.
   if (response.status === 401 || response.headers.get(SERVER_KEY) !== keys?.server)
     throw new ServerGoneError();
   return response;
@@ -56,16 +71,21 @@ async function parseReply<T>(pending: Promise<Response>): Promise<Reply<T>> {
   }
 }
 
+/** Calls GET /api/`name` (see web/server/queries.ts). Reports failures in the reply and never rejects. */
 export function query<T>(name: string, params: Readonly<Record<string, number>> = {}): Promise<Reply<T>> {
   const search = new URLSearchParams(Object.entries(params).map(([key, value]) => [key, String(value)]));
   return parseReply(call(`/api/${name}?${search}`));
 }
 
+/** Calls POST /do/`name` (see web/server/actions.ts). Reports failures in the reply and never rejects. */
 export function perform<T = object>(name: string, body: object): Promise<Reply<T>> {
   return parseReply(call(`/do/${name}`, { method: 'POST', body: JSON.stringify(body) }));
 }
 
-/** Empties a node; it stops when `signal` says so. Resolves when nothing more happens. */
+/**
+ * Drains a node (migrates its processes to other nodes), and calls `onMessage` for each progress event.
+ * Aborting `signal` stops the drain. Resolves when the drain has finished, failed or been stopped.
+ */
 export async function drain(
   node: string,
   onMessage: (event: DrainProgress) => void,
@@ -88,7 +108,10 @@ export async function drain(
   }
 }
 
-/** Listens until the server has ended; a page that nobody sees costs nothing. */
+/**
+ * Long-polls the feed of cluster updates, and retries after errors. Resolves when the server has exited.
+ * Polling pauses while the tab is hidden, so that a background tab causes no load.
+ */
 export async function followFeed(
   onMessage: (message: FeedMessage) => void,
   onStateChange: (state: ConnectionState) => void,
@@ -100,7 +123,7 @@ export async function followFeed(
     try {
       await pollFeed(onMessage, () => onStateChange('live'), stop);
     } catch (error) {
-      // The page never loads itself again: who knows who would answer.
+      // Never reload the page automatically: an untrusted program may now be listening on the port.
       if (error instanceof ServerGoneError) return onStateChange('ended');
       if (!document.hidden) onStateChange('lost');
     } finally {
@@ -122,7 +145,7 @@ async function pollFeed(
       const response = await call(`/api/feed?seen=${seenVersion}`, { signal: stop.signal });
       const message = (await response.json()) as Partial<FeedMessage>;
       onLive();
-      if (message.version === undefined) continue; // nothing is new
+      if (message.version === undefined) continue; // a heartbeat without changes
       seenVersion = message.version;
       onMessage(message as FeedMessage);
     } finally {

@@ -1,4 +1,5 @@
-// What stands where there is nothing to see, or nothing new: one sentence that helps.
+// The status messages of krgview's page: a hint when there is nothing to draw, and a banner when the data is
+// stale.
 import type { ComponentChildren, JSX } from 'preact';
 import { formatSentence } from './model/format';
 import type { ConnectionState } from './server';
@@ -11,6 +12,7 @@ interface EmptyProps {
   readonly isQuiet: boolean;
 }
 
+/** Explains why the page is empty and what to do next. Renders nothing if no hint applies. */
 export function Empty({ connection, agentError, nodes, isQuiet }: EmptyProps): JSX.Element | null {
   if (connection === 'stranger')
     return (
@@ -66,7 +68,7 @@ interface BannerProps {
   readonly nodes: number;
 }
 
-/** Says that what one sees is old. */
+/** Warns that the displayed data is stale, because krgview or the agent does not respond. */
 export function Banner({ connection, agentError, lastUpdateMs, nodes }: BannerProps): JSX.Element | null {
   if (connection === 'ended')
     return (

@@ -1,4 +1,4 @@
-// What is said of a brick one points at.
+// The tooltip that krgview's page shows when the pointer hovers over a process.
 import type { JSX } from 'preact';
 import type { Cluster } from './model/cluster';
 import { formatMemory } from './model/format';

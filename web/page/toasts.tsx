@@ -1,4 +1,5 @@
-// What was said of an action, at the foot of the page, with the way back.
+// Renders the toasts at the bottom of krgview's page: short reports on user actions, with an optional button
+// such as Undo.
 import type { JSX } from 'preact';
 import type { Toast } from './actions';
 

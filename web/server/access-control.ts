@@ -1,5 +1,9 @@
-// Who may come in. Loopback is open to all users of the machine and to all pages of the browser, so an address alone
-// is not enough. No cookie: cookies know no ports, and another user's server would get it by one link.
+// Authentication and cross-origin checks for krgview's HTTP server (view-server.ts).
+//
+// Listening on loopback is not enough protection, because every user of the machine and every web page in the
+// browser can reach a loopback port. Each request is therefore checked for the connecting user, the Host and
+// Origin headers, and a session key. The key is sent in a header rather than a cookie: cookies are not
+// restricted by port, so a single link to another user's local server would leak the cookie.
 import { randomBytes, timingSafeEqual } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import { PAGE_KEY, type Keys } from '../wire';
@@ -8,11 +12,11 @@ export interface IncomingRequest {
   readonly method: string;
   readonly path: string;
   readonly headers: IncomingHttpHeaders;
-  /** The user at the other end of the connection; undefined: not known. */
+  /** The UID that owns the client end of the connection; undefined if unknown. */
   readonly uid: number | undefined;
 }
 
-/** A status of HTTP, and a sentence. */
+/** The HTTP status and the error message for a rejected request. */
 export interface Rejection {
   readonly status: number;
   readonly message: string;
@@ -20,7 +24,7 @@ export interface Rejection {
 
 const INVITATION_TTL_MS = 60_000;
 
-/** Headers of every answer. */
+/** The security headers of every response. */
 export const HEADERS = {
   'Content-Security-Policy':
     "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'",
@@ -31,12 +35,13 @@ export const HEADERS = {
   'Cache-Control': 'no-store',
 };
 
+/** Issues one-time tokens, exchanges them for session keys, and decides whether to serve a request. */
 export class AccessControl {
   readonly #keys: Keys = { page: secret(), server: secret() };
   readonly #host: string;
   #invitation: { readonly token: string; readonly untilMs: number } | undefined;
 
-  /** For connections of the users `uids` to a port of loopback. */
+  /** Accepts connections to the loopback port `port` from the users in `uids`. */
   constructor(
     port: number,
     private readonly uids: readonly number[],
@@ -45,13 +50,13 @@ export class AccessControl {
     this.#host = `127.0.0.1:${port}`;
   }
 
-  /** A word that opens once, within a minute. The one before opens no more. */
+  /** Returns a new token that can be redeemed once, within a minute. Invalidates the previous token. */
   invite(): string {
     this.#invitation = { token: secret(), untilMs: this.now() + INVITATION_TTL_MS };
     return this.#invitation.token;
   }
 
-  /** The keys for whoever knows the word. */
+  /** Exchanges a token for the session keys. Returns undefined if the token is wrong, used or expired. */
   redeem(token: string): Keys | undefined {
     const invitation = this.#invitation;
     if (invitation === undefined || !constantTimeEquals(token, invitation.token)) return undefined;
@@ -59,12 +64,15 @@ export class AccessControl {
     return this.now() <= invitation.untilMs ? this.#keys : undefined;
   }
 
-  /** What a server that took over our port cannot know. */
+  /**
+   * The key that authenticates this server to the page. A program that takes over the port cannot know the
+   * key.
+   */
   get proof(): string {
     return this.#keys.server;
   }
 
-  /** Undefined: come in. */
+  /** Returns the reason to reject the request, or undefined if the request is allowed. */
   check(request: IncomingRequest): Rejection | undefined {
     return this.#checkUserAndHost(request) ?? this.#checkOrigin(request) ?? this.#checkKey(request);
   }
@@ -72,7 +80,8 @@ export class AccessControl {
   #checkUserAndHost({ uid, headers: { host = '' } }: IncomingRequest): Rejection | undefined {
     if (uid === undefined || !this.uids.includes(uid))
       return { status: 403, message: 'this krgview belongs to another user. Start your own krgview.' };
-    // Any name may lead to 127.0.0.1, and localhost to ::1 as well, where another user can listen.
+    // Accept only the literal address. Any DNS name can resolve to 127.0.0.1 (DNS rebinding), and "localhost"
+    // can also resolve to ::1, where another user could listen.
     if (host !== this.#host)
       return { status: 421, message: `unexpected Host header "${host}". Open the URL that krgview prints.` };
     return undefined;
@@ -82,7 +91,7 @@ export class AccessControl {
     const { host = '', origin, 'sec-fetch-site': site, 'content-type': type } = headers;
     const crossOrigin = { status: 403, message: 'cross-origin requests are not allowed' };
     if (origin !== undefined && origin !== `http://${host}`) return crossOrigin;
-    // A link leads to the page itself from anywhere: there is nothing in it yet.
+    // Any site may link to the page itself, because the static HTML contains no data.
     const isLink = method === 'GET' && path === '/';
     if (site !== undefined && site !== 'same-origin' && !isLink) return crossOrigin;
     if (method === 'POST' && (origin === undefined || type !== 'application/json')) return crossOrigin;
@@ -97,7 +106,7 @@ export class AccessControl {
   }
 }
 
-/** What is not for everybody who may open the page. */
+/** Returns whether a path requires the session key. Queries and actions do; the static files do not. */
 export function needsKey(path: string): boolean {
   return path.startsWith('/api/') || path.startsWith('/do/');
 }

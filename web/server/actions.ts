@@ -1,4 +1,5 @@
-// What the page has the agent do, in the name of whoever started krgview. The words of a request are looked at here.
+// The handlers for krgview's POST /do/NAME requests. Each handler validates the request body and calls the
+// agent (krgd), with the permissions of the user who started krgview.
 import { array, boolean, integer, number, object, parse, picklist, pipe, string } from 'valibot';
 import type { ViewAgent } from '../view-agent';
 import type { Reply, DrainProgress, MigrateResponse } from '../wire';
@@ -14,7 +15,7 @@ const SignalBody = object({ pids: array(pid), number: picklist([9, 15, 18, 19]) 
 const BalanceBody = object({ on: boolean() });
 const DrainBody = object({ node: string() });
 
-/** By their names in the address. */
+/** The handlers by NAME in the path /do/NAME. */
 export const ACTIONS: Readonly<Record<string, ActionHandler>> = { move, lock, signal, balance };
 
 async function move(agent: ViewAgent, body: unknown): Promise<Reply<MigrateResponse>> {
@@ -49,7 +50,10 @@ async function balance(agent: ViewAgent, body: unknown): Promise<Reply<object>> 
   return toReply(done, ({ unreachable }) => ({ unreachable }));
 }
 
-/** Sends away what may move by itself, until nothing of it is left or `stop`; tells each step. */
+/**
+ * Migrates all automatically migratable processes off a node, until none is left or `stop` is aborted. Calls
+ * `send` for each progress event, and for a failure.
+ */
 export async function drain(
   agent: ViewAgent,
   body: unknown,

@@ -1,5 +1,8 @@
-// What is known of the cluster, each thing with the version in which it changed. Whoever has seen a version is told
-// what is newer, however long he did not read: nothing waits in a queue for anybody. Pure.
+// The krgview server's copy of the cluster state, built from the change events of the agent (krgd).
+//
+// Every item is stamped with the version in which the item last changed. A client sends the last version that
+// it has seen and receives all newer items, however far behind the client is. The server therefore needs no
+// queue per client. This module does no I/O.
 import type { ClusterChange__Output, NodeStatus__Output, Process__Output } from '../../proto';
 import type { EntryRow, FeedMessage, ViewerRow } from '../wire';
 import { entryRow, nodeRow, processRow, viewerRow } from './rows';
@@ -14,7 +17,7 @@ const MAX_ENTRIES = 600;
 
 export class ClusterState {
   #version = 1;
-  /** Whoever has seen less than this gets everything. */
+  /** A client whose version is older than this value gets a full snapshot instead of a delta. */
   #snapshotBefore = 1;
   readonly #nodes = new Map<number, Versioned<NodeStatus__Output>>();
   readonly #idle = new Map<number, number>();
@@ -48,7 +51,7 @@ export class ClusterState {
     this.#trimRemoved();
   }
 
-  /** Why nothing is heard; what was known stays. */
+  /** Records why the connection to the agent failed. The last known state is kept. */
   setAgentError(message: string): void {
     if (message === this.#agentError) return;
     this.#agentError = message;
@@ -59,7 +62,7 @@ export class ClusterState {
     return this.#version;
   }
 
-  /** Everything newer than `seen`, 0 for everything; undefined when there is nothing. */
+  /** Returns the changes after `seenVersion`, or undefined if there are none. Pass 0 for a full snapshot. */
   since(seenVersion: number, nowMs: number): FeedMessage | undefined {
     if (seenVersion === this.#version) return undefined;
     const isSnapshot = seenVersion < this.#snapshotBefore;
@@ -110,7 +113,7 @@ export class ClusterState {
   }
 }
 
-// It says no more than that the agent lives.
+// Returns whether the change event is only a heartbeat from the agent.
 function isEmpty({ isSnapshot, migrationsChanged, ...change }: ClusterChange__Output): boolean {
   const { nodes, removedNodes, processes, removedPids, idle, entries } = change;
   const lists = [nodes, removedNodes, processes, removedPids, idle, entries];

@@ -1,5 +1,5 @@
-// Whose a connection from this machine is: a port on loopback is open to all users, and the kernel knows who has
-// opened the other end.
+// Finds the user who owns the client end of a loopback TCP connection, for krgview's access control. Any
+// local user can connect to a loopback port, but the kernel lists the owner of each socket in /proc/net/tcp.
 import { readFileSync } from 'node:fs';
 import { isIPv4 } from 'node:net';
 
@@ -14,13 +14,13 @@ type Owners = ReadonlyMap<string, number>;
 
 const BATCH_DELAY_MS = 20;
 const ESTABLISHED = '01';
-const MAPPED = /^0{16}F{4}0{4}/; // an IPv6 address that stands for one of IPv4
+const MAPPED = /^0{16}F{4}0{4}/; // the prefix of an IPv4-mapped IPv6 address
 
 let reading: Promise<Owners> | undefined;
 
 /**
- * The user at the other end; undefined when nobody holds it any more. The kernel takes milliseconds for its list, so
- * all who come at about the same time are looked up in one.
+ * Returns the UID that owns the client socket, or undefined if the connection is no longer established.
+ * Reading the kernel's socket table takes milliseconds, so calls within BATCH_DELAY_MS share one read.
  */
 export async function connectionOwner(endpoints: ConnectionEndpoints): Promise<number | undefined> {
   reading ??= new Promise((resolve) =>
@@ -33,8 +33,8 @@ export async function connectionOwner(endpoints: ConnectionEndpoints): Promise<n
 }
 
 /**
- * The same for all in the text of /proc/net/tcp and tcp6, by `nameOf`. A connection whose program has gone is said to
- * be root's there, so only those that are established count.
+ * Parses the text of /proc/net/tcp and /proc/net/tcp6 into a map from connectionKey() to UID. Only
+ * established connections count, because the kernel reports UID 0 for a socket whose process has exited.
  */
 export function readOwners(table: string): Owners {
   const owners = new Map<string, number>();
@@ -46,12 +46,16 @@ export function readOwners(table: string): Owners {
   return owners;
 }
 
-/** A connection in the words of the kernel, from its other end. Of both the whole: each alone others may have too. */
+/**
+ * Returns the local and remote address of the client's socket, in the notation of /proc/net/tcp. The key
+ * needs both addresses and both ports, because other sockets can share either endpoint.
+ */
 export function connectionKey({ address, port, serverAddress, serverPort }: ConnectionEndpoints): string {
   return `${kernelAddress(address, port)} ${kernelAddress(serverAddress, serverPort)}`;
 }
 
-// In the byte order of this machine.
+// Formats an IPv4 endpoint as /proc/net/tcp does: in hexadecimal, with the address in host (little-endian)
+// byte order.
 function kernelAddress(address: string, port: number): string {
   const bytes = address.replace(/^::ffff:/, '');
   if (!isIPv4(bytes)) return 'not an IPv4 address';
@@ -67,6 +71,6 @@ function readTable(path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch {
-    return ''; // a kernel without IPv6
+    return ''; // a kernel without IPv6 has no /proc/net/tcp6
   }
 }

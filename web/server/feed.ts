@@ -1,13 +1,20 @@
-// What a page hears: it asks for whatever is newer than what it has seen, and the answer waits until there is something.
-// So nothing old is ever on its way, however slow the line or the page.
+// The long-polling feed that keeps krgview's page up to date (GET /api/feed). The page requests everything
+// newer than the last version that it has seen, and the server delays the response until there is a change.
+// Stale updates therefore never queue up, however slow the connection or the browser is.
 import type { ServerResponse } from 'node:http';
 import type { FeedMessage } from '../wire';
 import type { Watcher } from './watcher';
 
-/** Through a tunnel nothing else tells a quiet cluster from a dead line. */
+/**
+ * The server sends an empty response after this time. Through an SSH tunnel, the page has no other way to
+ * distinguish a quiet cluster from a dead connection.
+ */
 const HEARTBEAT_MS = 5_000;
 
-/** Resolves with undefined when there is nothing new for long, or nobody waits for it any more. */
+/**
+ * Resolves with the changes after `seenVersion` as soon as there are any. Resolves with undefined after
+ * HEARTBEAT_MS without a change, or when the client disconnects.
+ */
 export function awaitUpdate(
   seenVersion: number,
   watcher: Watcher,

@@ -1,4 +1,5 @@
-// What the page asks the agent, in the name of whoever started krgview.
+// The handlers for krgview's GET /api/NAME requests. Each handler queries the agent (krgd), with the
+// permissions of the user who started krgview.
 import { readlink } from 'node:fs/promises';
 import type { Result } from '../../proto/errors';
 import type {
@@ -13,13 +14,13 @@ import type {
 import type { ViewAgent } from '../view-agent';
 import { entryRow, loadsOf, processRow, spansOf } from './rows';
 
-/** `proc`: the cluster's /proc. */
+/** `proc` is the mount point of the cluster-wide /proc. */
 type QueryHandler = (agent: ViewAgent, params: URLSearchParams, proc: string) => Promise<Reply<object>>;
 
 const HOUR_MS = 3_600_000;
-const MAX_ENTRIES = 6_000; // of all nodes together
+const MAX_ENTRIES = 6_000; // event log entries, from all nodes together
 
-/** By their names in the address. */
+/** The handlers by NAME in the path /api/NAME. */
 export const QUERIES: Readonly<Record<string, QueryHandler>> = {
   destinations: (agent, params) => destinations(agent, Number(params.get('pid'))),
   process: (agent, params, proc) => process(agent, Number(params.get('pid')), proc),
@@ -44,7 +45,7 @@ async function process(agent: ViewAgent, pid: number, proc: string): Promise<Rep
     agent.listProcesses({ pids: [pid], withReasons: true }),
     agent.why(pid),
     agent.history({ pid, fromMs: Date.now() - HOUR_MS }),
-    readlink(`${proc}/${pid}/fd/1`).catch(() => ''), // another user's: nobody's business
+    readlink(`${proc}/${pid}/fd/1`).catch(() => ''), // fails for another user's process
   ]);
   if (!list.ok) return { ok: false, message: list.error.message };
   const [found] = list.value.processes;
@@ -63,13 +64,13 @@ async function processes(agent: ViewAgent, node: number): Promise<Reply<Processe
   return toReply(list, (reply) => ({ processes: reply.processes.map((row) => processRow(row)) }));
 }
 
-/** The process, who started it, and whom it has started. */
+/** Lists the process with its ancestors and children. */
 async function family(agent: ViewAgent, pid: number): Promise<Reply<ProcessesResponse>> {
   const list = await agent.listProcesses({ pids: [pid], withRelatives: true });
   return toReply(list, (reply) => ({ processes: reply.processes.map((row) => processRow(row)) }));
 }
 
-/** Asked once: from then on a page hears what is new. */
+/** Returns the last hour of the event log. The page calls this once, and gets later entries from the feed. */
 async function journal(agent: ViewAgent, nodes: number): Promise<Reply<JournalResponse>> {
   const log = await agent.log({ last: Math.ceil(MAX_ENTRIES / Math.max(1, nodes)) });
   const sinceMs = Date.now() - HOUR_MS;
@@ -90,7 +91,10 @@ async function spans(agent: ViewAgent): Promise<Reply<SpansResponse>> {
   return toReply(history, ({ nodes }) => ({ spans: nodes.flatMap(spansOf) }));
 }
 
-/** The agent's answer as the page gets it: what `pick` takes of it, or its sentence. */
+/**
+ * Converts the result of an agent call to a reply for the page: the fields that `pick` selects, or the error
+ * message.
+ */
 export function toReply<T, U extends object>(result: Result<T>, pick: (value: T) => U): Reply<U> {
   return result.ok ? { ok: true, ...pick(result.value) } : { ok: false, message: result.error.message };
 }

@@ -1,4 +1,5 @@
-// What the agent says, in the few words that the page needs. Pure.
+// Converts the protobuf messages of the agent (krgd) to the compact rows that the krgview server sends to the
+// page (web/wire.ts).
 import type {
   LogEntry__Output,
   NodeLoadHistory__Output,
@@ -10,6 +11,7 @@ import type { EntryRow, NodeLoads, NodeRow, ProcessRow, SpanRow, ViewerRow } fro
 
 const MIB = 2 ** 20;
 
+/** Converts a node's status. `idle` is the number of processes on the node that the feed omits. */
 export function nodeRow(node: NodeStatus__Output, idle: number): NodeRow {
   const { id, name, address, state, cpus, admission, memTotalBytes, memFreeBytes } = node;
   return {

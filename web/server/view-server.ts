@@ -1,4 +1,5 @@
-// Serves the page to one person, on loopback alone.
+// krgview's HTTP server. Serves the page's static files, the feed of cluster updates, queries (/api/) and
+// actions (/do/) to a single user. Listens only on 127.0.0.1; access-control.ts checks every request.
 import { readFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
@@ -24,13 +25,13 @@ const FILES: Readonly<Record<string, readonly [string, string]>> = {
 };
 
 export interface ViewOptions {
-  /** Where index.html, page.js and page.css are. */
+  /** The directory that contains index.html, page.js and page.css. */
   readonly files: string;
-  /** The cluster's /proc, which agents show beside their sockets. */
+  /** The mount point of the cluster-wide /proc, which is next to the agent's socket. */
   readonly proc: string;
-  /** Whose browsers may come in. */
+  /** The users whose browsers may connect. */
   readonly uids: readonly number[];
-  /** 0: any that is free. */
+  /** 0, the default, selects any free port. */
   readonly port?: number;
 }
 
@@ -52,7 +53,7 @@ export class ViewServer {
     this.#server.on('connection', (socket) => void this.#onConnection(socket));
   }
 
-  /** Rejects when the port is taken. */
+  /** Starts listening. Rejects if the port is in use. */
   async listen(): Promise<void> {
     await new Promise<void>((resolve, reject) => {
       this.#server.once('error', reject);
@@ -65,7 +66,7 @@ export class ViewServer {
     return (this.#server.address() as AddressInfo).port;
   }
 
-  /** An address that opens the page once, within a minute. */
+  /** Returns a URL that opens the page once, within a minute. Invalidates the previous URL. */
   invite(): string {
     if (this.#accessControl === undefined) throw new Error('invite() was called before listen()');
     return `http://127.0.0.1:${this.port}/#${this.#accessControl.invite()}`;
@@ -77,7 +78,9 @@ export class ViewServer {
     this.#server.closeAllConnections();
   }
 
-  // Other users are told why they are refused, but cannot have everything wait by holding thousands of connections.
+  // Identifies the user of a new connection. A few connections from other users stay open so that they
+  // receive an error message. Any further ones are reset, so that another user cannot stall the server with
+  // thousands of connections.
   async #onConnection(socket: Socket): Promise<void> {
     const input = ownerOf(socket);
     this.#owners.set(socket, input);
@@ -127,7 +130,10 @@ export class ViewServer {
     return send(response, await handler(this.agent, input));
   }
 
-  /** A line for each step; it stops when the page hangs up, as a command does at Ctrl-C. */
+  /**
+   * Streams the progress of a drain as one JSON line per event. The drain stops when the page closes the
+   * connection, just as Ctrl-C stops `krgadm nodes expel`.
+   */
   async #drain(input: unknown, response: ServerResponse): Promise<void> {
     const stop = new AbortController();
     response.on('close', () => stop.abort());

@@ -1,10 +1,14 @@
-// Listens to the agent while somebody looks at the page, and begins anew when the agent has been away.
+// Keeps the krgview server's ClusterState up to date by subscribing to the change events of the agent (krgd).
+// The subscription exists only while a page is polling the feed, and is retried if the agent disconnects.
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ViewAgent } from '../view-agent';
 import { ClusterState } from './cluster-state';
 
 const RETRY_DELAY_MS = 1_000;
-/** A page that is loaded anew finds everything as it was. */
+/**
+ * The subscription stays open this long after the last listener leaves, so that the state survives a page
+ * reload.
+ */
 const LINGER_MS = 10_000;
 
 export class Watcher {
@@ -15,7 +19,7 @@ export class Watcher {
 
   constructor(private readonly agent: ViewAgent) {}
 
-  /** Calls `tell` whenever something is new, until the returned function is called. */
+  /** Calls `listener` after each event or error from the agent. Returns a function that unsubscribes. */
   listen(listener: () => void): () => void {
     this.#listeners.add(listener);
     clearTimeout(this.#lingering);

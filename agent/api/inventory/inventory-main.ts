@@ -1,5 +1,6 @@
-// Writes what this machine is made of to stdout, as JSON. A process of its own, of user nobody, because
-// systeminformation starts a dozen programs of the distribution.
+// Writes this machine's hardware and software inventory to stdout as JSON. The agent (inventory.ts) runs this
+// script as a separate process of the user nobody, because the systeminformation package starts about a dozen
+// of the distribution's programs.
 import { totalmem } from 'node:os';
 import { blockDevices, cpu, graphics, networkInterfaces, osInfo, system } from 'systeminformation';
 import type { Inventory } from '../../../proto';
@@ -29,7 +30,8 @@ async function readInventory(): Promise<Inventory> {
     gpus: controllers.map(({ vendor, model }) => joinNonEmpty(vendor, model)),
     networks: interfaces
       .filter(({ internal, virtual }) => !internal && !virtual)
-      .map(({ iface, speed }) => ({ name: iface, mbitPerS: Math.max(0, speed ?? 0) })), // -1: its driver does not say
+      // The speed is -1 if the driver does not report a speed.
+      .map(({ iface, speed }) => ({ name: iface, mbitPerS: Math.max(0, speed ?? 0) })),
     users: loginUsers(),
   };
 }

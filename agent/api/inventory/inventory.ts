@@ -1,4 +1,5 @@
-// What the nodes are made of: machine, processor, disks, cards. Gathered when somebody asks, and kept for a while.
+// The hardware inventory of the nodes: machine model, processor, disks, graphics and network cards. Each
+// agent gathers its own node's inventory on demand, by running inventory-main.ts, and caches the result.
 import { join } from 'node:path';
 import * as v from 'valibot';
 import type { Inventory as InventoryMessage, InventoryList } from '../../../proto';
@@ -7,10 +8,11 @@ import { dropPrivilegesPrefix } from '../../platform/linux/unprivileged';
 import type { Peers } from '../../cluster/rpc/peers';
 
 const CACHE_TTL_MS = 600_000;
-const GATHER_TIMEOUT_MS = 30_000; // a second on an idle machine
-const INVENTORY_RPC_TIMEOUT_MS = 10_000; // what comes later is kept for whoever asks next
+const GATHER_TIMEOUT_MS = 30_000; // takes about 1 s on an idle machine
+const INVENTORY_RPC_TIMEOUT_MS = 10_000; // a late result is still cached for the next request
 
-// Other programs of user nobody could have written it.
+// The schemas validate the output of inventory-main.ts, which other processes of the user nobody could have
+// written to.
 const shortText = v.pipe(v.string(), v.maxLength(200));
 const nonNegativeInteger = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 const boundedArray = <Item extends v.GenericSchema>(item: Item): v.GenericSchema<v.InferOutput<Item>[]> =>
@@ -28,16 +30,17 @@ const inventorySchema = v.object({
   users: boundedArray(v.object({ uid: nonNegativeInteger, name: shortText })),
 });
 
+/** Serves the cached inventory of this node, and collects the inventories of the other nodes. */
 export class Inventory {
   private cached: { readonly sinceMs: number; readonly value: Promise<InventoryMessage> } | undefined;
 
-  /** `isThere`: whether a node answers, as far as is known. */
+  /** @param isReachable whether the failure detector currently considers a node reachable */
   constructor(
     private readonly peers: Peers,
     private readonly isReachable: (node: number) => boolean,
   ) {}
 
-  /** Of this node; rejects when it cannot be found out. */
+  /** Returns this node's inventory. Rejects if gathering fails; failures are not cached. */
   ofLocalNode(): Promise<InventoryMessage> {
     const nowMs = performance.now();
     if (this.cached === undefined || nowMs - this.cached.sinceMs > CACHE_TTL_MS) {
@@ -47,7 +50,7 @@ export class Inventory {
     return this.cached.value;
   }
 
-  /** Of all nodes that are there. */
+  /** Returns the inventories of all reachable nodes, and the names of the nodes whose call failed. */
   async ofCluster(): Promise<InventoryList> {
     const { members, self } = this.peers;
     const unreachable: string[] = [];
@@ -57,7 +60,8 @@ export class Inventory {
         .map(async ({ id, name, owner }) => {
           const reply = await this.peers.call(id, 'Inventory', {}, INVENTORY_RPC_TIMEOUT_MS);
           if (!reply.ok) unreachable.push(name);
-          // the users of a laptop are others, whatever their numbers
+          // A rootless agent (a member with an owner) may run on a laptop, where the same UIDs belong to
+          // different people, so its user list is dropped.
           const users = owner === undefined && reply.ok ? reply.value.users : [];
           return reply.ok ? [{ ...reply.value, node: id, users }] : [];
         }),
@@ -70,7 +74,8 @@ async function gatherInventory(): Promise<InventoryMessage> {
   const command = [process.execPath, join(__dirname, 'inventory-main.js')];
   const [program = '', ...args] =
     process.getuid?.() === 0 ? [...dropPrivilegesPrefix(), ...command] : command;
-  // whoever else is user nobody can stop it, and then only this signal ends it
+  // Any other process of the user nobody can stop the child with SIGSTOP, and only SIGKILL ends a stopped
+  // process.
   const { stdout } = await execFile(program, args, { timeout: GATHER_TIMEOUT_MS, killSignal: 'SIGKILL' });
   return v.parse(inventorySchema, JSON.parse(stdout));
 }

@@ -1,5 +1,6 @@
-// What every agent answers for the whole cluster, with root or without: who runs, what was logged, whether
-// processes move by themselves.
+// The cluster-wide requests that both root and rootless agents serve: the process list, the journal, the load
+// history, and the switch for automatic migration. The agent that receives such a request calls the other
+// nodes and merges their replies.
 import type {
   ListRequest__Output,
   LogEntries,
@@ -18,10 +19,11 @@ import { RequestCoalescer } from '../../platform/daemon/request-coalescer';
 import { filterLog, filterHistory, filterProcesses } from '../../cluster/rpc/untrusted-filter';
 import type { ClusterContext } from '../../cluster/membership/cluster-context';
 
-const LIST_TIMEOUT_MS = 2000; // who asks waits for 3 s
-const SUSPECT_TIMEOUT_MS = 1000; // a node that is silent anyway is named instead of waited for
+const LIST_TIMEOUT_MS = 2000; // the command-line client waits for 3 s
+// A node that the failure detector already suspects gets less time before being reported as unreachable.
+const SUSPECT_TIMEOUT_MS = 1000;
 const RPC_TIMEOUT_MS = 2000;
-const MAX_SPANS = 60_000; // in one answer: some megabytes
+const MAX_SPANS = 60_000; // per reply, which is then a few megabytes
 
 interface BroadcastResult<Reply> {
   readonly replies: readonly { readonly node: ClusterNode; readonly reply: Reply }[];
@@ -29,6 +31,7 @@ interface BroadcastResult<Reply> {
   readonly unreachable: string[];
 }
 
+/** The base class of `ProcessRequests` (root agent) and `TaskRequests` (rootless agent). */
 export abstract class ClusterRequests {
   private readonly processLists = new RequestCoalescer<ProcessList>();
   private readonly histories = new RequestCoalescer<HistoryReply>();
@@ -38,10 +41,10 @@ export abstract class ClusterRequests {
     protected readonly balancer: Balancer,
   ) {}
 
-  /** What this node alone answers to the same request. */
+  /** Returns only this node's part of the process list. */
   abstract localProcesses(request: ListRequest__Output): Promise<Process[]>;
 
-  /** The processes of all nodes, or of the one asked for, in order of PID. */
+  /** Returns the processes of all nodes, or of `request.node` if that is not 0, sorted by PID. */
   clusterProcesses(request: ListRequest__Output): Promise<ProcessList> {
     return this.processLists.run(JSON.stringify(request), () => this.collectProcesses(request));
   }
@@ -89,7 +92,11 @@ export abstract class ClusterRequests {
     return { nodes: [this.balancer.history.query(this.context.peers.self.id, request)] };
   }
 
-  /** The last hour of all nodes that answer. All of it is asked for, so that who asks for other minutes shares it. */
+  /**
+   * Returns the requested time range from the last hour's history of all nodes that reply. The nodes are
+   * always asked for the whole hour, so that concurrent callers with different ranges can share one round of
+   * calls.
+   */
   async clusterHistory({ fromMs, toMs, ...query }: HistoryRequest__Output): Promise<HistoryReply> {
     const { nodes = [] } = await this.histories.run(JSON.stringify(query), async () => {
       const request = { ...query, fromMs: 0, toMs: 0 };
@@ -110,20 +117,25 @@ export abstract class ClusterRequests {
     };
   }
 
-  /** Turns automatic migration of this node on or off. */
+  /** Turns automatic migration on or off on this node. */
   setLocalBalance(on: boolean): void {
     this.balancer.setBalance(on);
   }
 
-  /** The same on all nodes; resolves with the names of those that did not answer. */
+  /**
+   * Turns automatic migration on or off on all nodes.
+   *
+   * @returns the names of the nodes that did not reply
+   */
   async setClusterBalance(on: boolean): Promise<string[]> {
     const { self, otherNodes: remoteResults } = this.context.peers;
     this.setLocalBalance(on);
-    if (self.owner !== undefined) return []; // machines do not take this from the agent of a user
+    if (self.owner !== undefined) return []; // root agents reject this call from a rootless agent
     return (await this.broadcast(remoteResults, 'SetBalance', { on }, () => RPC_TIMEOUT_MS)).unreachable;
   }
 
-  // An agent of a user that is away is nothing to wait for or to complain of: his tasks went with it.
+  // Returns the other members, without unreachable rootless agents. An absent rootless agent is not worth a
+  // timeout or a warning, because its user's tasks disappeared with the agent.
   private reachableNodes(): readonly ClusterNode[] {
     const { peers, gossip } = this.context;
     return peers.otherMembers.filter(
@@ -149,7 +161,8 @@ export abstract class ClusterRequests {
   }
 }
 
-// Its home tells of a program whose host is silent, which may answer us all the same.
+// A home node that cannot reach the node running one of its processes lists a placeholder row with state F.
+// That node may still have replied to this agent, in which case its real row replaces the placeholder.
 function dropStalePlaceholders(processes: readonly Process[]): Process[] {
   const livePids = new Set(processes.filter(({ state }) => state !== 'F').map(({ pid }) => pid));
   return processes.filter(({ pid, state }) => state !== 'F' || !livePids.has(pid));

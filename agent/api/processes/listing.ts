@@ -1,4 +1,7 @@
-// The processes of this node as messages for krgps: under cluster PIDs, deputies left out, reasons on demand.
+// Builds this node's process list as `Process` messages for krgps. Processes appear under their cluster-wide
+// PIDs. Deputies (the relays that replace migrated processes on their home node) are omitted, and guests
+// (processes that migrated to this node) are included. The reasons why a process cannot migrate are computed
+// only on request.
 import {
   homeNode,
   homeOf,
@@ -27,11 +30,15 @@ type Dependencies = Pick<
   'cgroups' | 'files' | 'guests' | 'peers' | 'remoteTrees' | 'table' | 'taskHost' | 'tasks'
 >;
 
-const MAX_CHILDREN = 100; // that are told with their parent
-const STATE_WAITING_FOR_NODE = 'F'; // it waits for its home, or its home for its host
-const STATE_POSTCOPY = 'm'; // part of its memory is still on the node it came from
+const MAX_CHILDREN = 100; // listed with `withRelatives`
+// The process waits for its home node, or the home node cannot reach the node that runs the process.
+const STATE_WAITING_FOR_NODE = 'F';
+const STATE_POSTCOPY = 'm'; // part of the memory is still on the source node
 
-/** The letter of the state with ps' additions: nice, session leader, threads, foreground. */
+/**
+ * Returns the state letter followed by the modifiers of ps(1): nice value, session leader, multithreaded,
+ * foreground.
+ */
 export function stateLetters(
   { stat, pid }: Pick<NodeProcess, 'stat' | 'pid'>,
   { group, session, ttyNr, foreground: foregroundGroup }: Required<ProcessRelations>,
@@ -43,12 +50,13 @@ export function stateLetters(
   return `${stat.state}${nice}${leader}${threads}${foreground}`;
 }
 
-// In place of the kernel's letter F: it waits for its home.
+// Replaces the kernel's state letter with F while the process waits for its home node, and appends m during
+// post-copy.
 function formatState(letters: string, isInDoubt: boolean, isPostcopyActive: boolean): string {
   return `${isInDoubt ? `${STATE_WAITING_FOR_NODE}${letters.slice(1)}` : letters}${isPostcopyActive ? STATE_POSTCOPY : ''}`;
 }
 
-/** Who knows of units that are not simply here. */
+/** The components that track process trees in the middle of a migration. */
 export interface MigrationState {
   readonly frozenTrees: FrozenTrees;
   readonly incomingMigrations: IncomingMigrations;
@@ -65,8 +73,8 @@ export class ProcessListing {
   ) {}
 
   /**
-   * All processes of this node, or those asked for. With reasons every descriptor is looked at, too: about 1 ms
-   * a process.
+   * Lists all processes of this node, or only `request.pids` if given. With `withReasons`, every file
+   * descriptor is inspected too, which costs about 1 ms per process.
    */
   async list(request: ListRequest__Output): Promise<Process[]> {
     this.agent.table.refresh();
@@ -85,14 +93,16 @@ export class ProcessListing {
       ...this.unreachableRowFields(process),
       args: args[index] ?? [],
       ...this.agent.tasks.rowOf(this.clusterPid(process)),
-    })); // of a task its home tells where it is
+    })); // For a task, `rowOf` overrides the row of the local krgrun process with the task's real location.
     if (request.withReasons) await this.addMigrationReasons(selected, rows);
     return request.node === 0
       ? rows
       : [...rows.filter(({ node }) => node === request.node), ...this.guestTasks(wantedPids)];
   }
 
-  // Whoever has started them here, whether they are still here or away, and whom they have started.
+  // Returns a filter that accepts the relatives of the wanted processes: their ancestors on this node up to
+  // the session leader (also if the wanted process has migrated and left a deputy), and up to MAX_CHILDREN of
+  // their children.
   private makeRelativeFilter(wantedPids: ReadonlySet<number>): (process: NodeProcess) => boolean {
     const { guests, cgroups, table } = this.agent;
     const ancestors = new Set<number>();
@@ -124,7 +134,8 @@ export class ProcessListing {
     }
   }
 
-  // For who asks for this node alone: else their homes tell of them, and know more.
+  // Lists the tasks of other home nodes that run here. These rows are used only when a request names this
+  // node. Otherwise the tasks' home nodes list the tasks, with more detail.
   private guestTasks(wantedPids: ReadonlySet<number>): Process[] {
     const {
       taskHost,
@@ -139,8 +150,8 @@ export class ProcessListing {
   }
 
   /**
-   * Those the cluster is to see, as they were read last: no deputies, nothing of krg's own, no copy of which
-   * nobody knows yet whether it will run.
+   * Returns the processes that the cluster should see, as of the last scan of the process table. Excludes
+   * deputies, krg's own helpers, and restored copies whose migration is not yet known to be committed.
    */
   visibleProcesses(): NodeProcess[] {
     return this.agent.table
@@ -154,18 +165,19 @@ export class ProcessListing {
       );
   }
 
-  // Of a body that has moved on, and was killed here: its threads end one after the other.
+  // Detects the remains of a guest that migrated onward and was killed here. The process shows as a zombie
+  // while its threads exit one by one.
   private isMigratedZombie({ outerPid, stat }: NodeProcess): boolean {
     const { guests, cgroups } = this.agent;
     return stat.state === 'Z' && guests.ofCgroup(cgroups.nameOf(outerPid)) === undefined;
   }
 
-  /** The PID under which the cluster sees it. */
+  /** Returns the process's cluster-wide PID, or an alias if its PID is outside the cluster's ranges. */
   clusterPid(process: Pick<NodeProcess, 'pid' | 'outerPid'>): number {
     return clusterVisiblePid(this.agent, process);
   }
 
-  /** One of them as it was read last, without arguments. */
+  /** Builds the row of one process from the last scan, without the command-line arguments. */
   toRow(process: NodeProcess): Process {
     const guest = this.agent.guests.ofCgroup(this.agent.cgroups.nameOf(process.outerPid));
     const isRoot = guest?.record.pid === process.pid;
@@ -203,8 +215,9 @@ export class ProcessListing {
   }
 
   /**
-   * Of a copy that waits for its home: what it waits for. Mostly it is no longer, or not yet, a body of which
-   * more is known.
+   * Explains why a frozen or paused process is waiting for its home node, or returns undefined if the process
+   * is not waiting. Such a process is usually no longer, or not yet, registered as a guest, so the migration
+   * state is searched first.
    */
   waitReasonOf(process: NodeProcess): string | undefined {
     const frozenTree = this.migrationState.frozenTrees
@@ -225,7 +238,8 @@ export class ProcessListing {
     return home === undefined ? undefined : `frozen until home node ${peers.name(home)} responds`;
   }
 
-  // Programs of this home whose host is silent, and does not tell of them.
+  // Returns the deputies of this home node's processes whose remote node is unreachable and therefore cannot
+  // list them.
   private deputiesOfUnreachableGuests(): NodeProcess[] {
     const { remoteTrees, table } = this.agent;
     const outerPids = remoteTrees
@@ -235,7 +249,8 @@ export class ProcessListing {
     return outerPids.flatMap((outerPid) => table.byOuterPid(outerPid) ?? []);
   }
 
-  // What is read of a deputy tells nothing of its program but who it is.
+  // Overrides the location and state in a deputy's row. The deputy's /proc entry identifies the migrated
+  // process, but says nothing about that process's condition.
   private unreachableRowFields(process: NodeProcess): Partial<Process> {
     const tree =
       process.kind === 'deputy' ? this.agent.remoteTrees.findByProcess(this.clusterPid(process)) : undefined;
@@ -244,12 +259,16 @@ export class ProcessListing {
     return { node, nmigs, state: STATE_WAITING_FOR_NODE, cantmove: tree.describeOutage() ?? '' };
   }
 
-  // What was born here in a body can leave by itself.
+  // Returns the root of the tree with which a guest migrates, or 0 for a local process. A process that a
+  // guest forked on this node can migrate on its own, and so is its own root.
   private treeRootOf(process: NodeProcess, guest: EnclosingGuest | undefined): number {
     return isNestedRoot(this.agent, process) ? process.pid : (guest?.record.pid ?? 0);
   }
 
-  /** Its parent's PID; a moved root's is the one it has at home, not its shim. */
+  /**
+   * Returns the parent's cluster-wide PID, or 0 if the parent is hidden. The root of a migrated tree reports
+   * its parent on the home node, not the shim that is its parent here.
+   */
   parentPid(process: NodeProcess, guest: EnclosingGuest | undefined): number {
     if (guest?.record.pid === process.pid) return guest.record.ppid;
     const parent = this.agent.table.byOuterPid(process.parentOuterPid);

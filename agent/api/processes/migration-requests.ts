@@ -1,5 +1,6 @@
-// Whoever wants a process moved, a person or the scheduler, asks here. Its home does it: that knows where the
-// process is, and whether it is a unit of its own.
+// The entry point for all requests to migrate a process or task, from users and from the scheduler. A request
+// is forwarded to the process's home node (the node where the process started), because the home node knows
+// where the process runs and whether the process is the root of a tree that can migrate on its own.
 import {
   homeNode,
   homeOf,
@@ -30,7 +31,7 @@ type Dependencies = Pick<
 >;
 
 const MIGRATE_TIMEOUT_MS = 600_000;
-const DESTINATIONS_TIMEOUT_MS = 11_000; // the home waits for the unit's node, and then for all others
+const DESTINATIONS_TIMEOUT_MS = 11_000; // the home calls the tree's node, then all other nodes
 const MAX_REASON_LENGTH = 100;
 
 export class MigrationRequests implements Migrator {
@@ -42,7 +43,7 @@ export class MigrationRequests implements Migrator {
     private readonly processes: Pick<ClusterRequests, 'localProcesses' | 'clusterProcesses'>,
   ) {}
 
-  /** Moves a process or task of any home. */
+  /** Migrates a process or task of any home node. Failures are returned as a refusal in the reply. */
   async migrate(request: MigrateRequest__Output): Promise<MigrateReply> {
     const { peers } = this.agent;
     try {
@@ -56,7 +57,11 @@ export class MigrationRequests implements Migrator {
     }
   }
 
-  /** Moves a process of krg's own accord, come what may; resolves with why it was not moved. */
+  /**
+   * Migrates a process on krg's own behalf, without the restrictions that apply to a user.
+   *
+   * @returns the reason why the process was not migrated, or undefined on success
+   */
   async migrateAsSystem(
     pid: number,
     target: string,
@@ -66,7 +71,11 @@ export class MigrationRequests implements Migrator {
     return this.migrateAs(SYSTEM_ACTOR, pid, target, reason, options);
   }
 
-  /** The same in somebody's name: only what he could signal. */
+  /**
+   * Migrates a process on behalf of `actor`, who must be permitted to signal the process.
+   *
+   * @returns the reason why the process was not migrated, or undefined on success
+   */
   async migrateAs(
     actor: Actor__Output,
     pid: number,
@@ -84,7 +93,8 @@ export class MigrationRequests implements Migrator {
     const { self, nodes, members } = this.agent.peers;
     if (this.isTask(pid)) return ok(self.id);
     const rootlessAgent = members.find(({ id, owner }) => owner !== undefined && id === homeOf(pid));
-    if (rootlessAgent !== undefined) return ok(rootlessAgent.id); // which knows its tasks, and all of them may move
+    // A rootless agent knows its own tasks, and every task may migrate.
+    if (rootlessAgent !== undefined) return ok(rootlessAgent.id);
     const home = homeNode(pid);
     if (home === undefined || parseAlias(pid) !== undefined)
       return refused(withContext(`${pid} cannot migrate`, refusal('started-before-krg', { pid })));
@@ -101,7 +111,7 @@ export class MigrationRequests implements Migrator {
     return result.ok ? { ...result.value } : { refusal: toRefusalMessage(result.error) };
   }
 
-  /** Where a process or task of any home could go, were this actor to move it. */
+  /** Lists the nodes to which the requesting user could migrate a process or task of any home node. */
   destinations(request: DestinationsRequest__Output): Promise<DestinationsReply> {
     return this.destinationQueries.run(JSON.stringify(request), () => this.findDestinations(request));
   }
@@ -119,14 +129,16 @@ export class MigrationRequests implements Migrator {
     if (refusal !== undefined) return { cantmove: formatRefusal(refusal) };
     if (!this.isTask(pid)) return listDestinations(this.agent, pid);
     const otherNodes = peers.members.filter(({ id }) => id !== this.agent.tasks.nodeOf(pid));
-    return { nodes: otherNodes.map(({ id }) => ({ node: id })) }; // each judges a task when it comes
+    // a node checks a task only when the task arrives
+    return { nodes: otherNodes.map(({ id }) => ({ node: id })) };
   }
 
   private isTask(pid: number): boolean {
     return this.agent.tasks.outerPid(pid) !== undefined;
   }
 
-  // Why this is nobody's to move by itself, or not this actor's.
+  // Refuses if the process can migrate only as part of a larger tree, or if the actor may not signal the
+  // tree's processes.
   private async checkMigrationRequest({
     pid,
     actor,
@@ -137,7 +149,8 @@ export class MigrationRequests implements Migrator {
       : refusal('part-of-tree', { pid, root });
   }
 
-  // Other nodes are asked only about what was born in a body here and went away with that.
+  // Returns the root of the tree with which `pid` migrates. Other nodes are queried only if the process is
+  // unknown here, as when a guest forked the process on this node and both then migrated away.
   private async findTreeRoot(pid: number): Promise<number> {
     const { remoteTrees, table } = this.agent;
     const remoteTree = remoteTrees
@@ -167,7 +180,8 @@ export class MigrationRequests implements Migrator {
   }
 }
 
-// Every node's log shows it: what a user says there is short, and does not look like somebody else's word.
+// The reason appears in the log that every node shows. A user's text is therefore truncated and attributed,
+// so that the text cannot pass for a message from root or from krg.
 function formatReason({ actor, reason }: MigrateRequest__Output): string {
   const uid = actor?.uid ?? 0;
   return uid === 0 ? reason : `reason given by user ${uid}: ${reason.slice(0, MAX_REASON_LENGTH)}`;

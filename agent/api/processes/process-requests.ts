@@ -1,4 +1,6 @@
-// What tools and other nodes ask of an agent with root about processes, but for moving and signalling them.
+// Serves the requests about processes that command-line tools and other nodes send to a root agent: listing
+// processes and changing their capabilities (Kerrighed's permissions such as CAN_MIGRATE, not Linux
+// capabilities). Migration is in migration-requests.ts, and signals are in signals.ts.
 import {
   homeNode,
   parseAlias,
@@ -27,7 +29,10 @@ type Dependencies = Pick<
 
 const RPC_TIMEOUT_MS = 2000;
 
-/** Looks at what is executed on this node, while capabilities and balancing ask for it. */
+/**
+ * Controls the monitor that intercepts execve on this node in order to start programs on other nodes. The
+ * monitor runs only while balancing is on and some process has the capability for remote exec.
+ */
 export interface ExecPlacementControl {
   refresh(): Promise<void>;
   ensureMonitoring(): Promise<void>;
@@ -53,13 +58,13 @@ export class ProcessRequests extends ClusterRequests {
     void this.execPlacement.refresh();
   }
 
-  /** Shows or changes the sets of a process, on the node where it runs. */
+  /** Reads or changes the capability sets and node sets of a process, on the node where the process runs. */
   async changeCapabilities(
     clientRequest: Omit<CapabilityRequest__Output, 'deputy'>,
   ): Promise<CapabilityReply> {
     const request = { ...clientRequest, deputy: false };
     const localReply = await this.localCapabilities(request);
-    // so that what is executed next is seen
+    // Start the monitor before replying, so that the process's next execve is intercepted.
     if (localReply !== undefined && request.changes.length > 0) await this.execPlacement.ensureMonitoring();
     if (localReply !== undefined) return this.updateDeputyCapabilities(request, localReply);
     const { processes } = await this.clusterProcesses({
@@ -79,7 +84,9 @@ export class ProcessRequests extends ClusterRequests {
       : { refusal: toRefusalMessage(answer.error) };
   }
 
-  // Which saves what has SURVIVE, wherever that runs: one that has come home has a deputy there all the same.
+  // Repeats a successful change on the process's deputy (its stand-in on the home node). The home node
+  // checkpoints every process that has SURVIVE, wherever the process runs, and so must learn of the change. A
+  // process that has migrated back home still has a deputy.
   private async updateDeputyCapabilities(
     request: CapabilityRequest__Output,
     reply: CapabilityReply,
@@ -92,7 +99,12 @@ export class ProcessRequests extends ClusterRequests {
     return reply;
   }
 
-  /** The same for a process that runs here; undefined when none of that PID does. */
+  /**
+   * Reads or changes the capability sets and node sets of a process on this node, or of its deputy if
+   * `request.deputy` is set.
+   *
+   * @returns undefined if no such process runs here
+   */
   async localCapabilities(request: CapabilityRequest__Output): Promise<CapabilityReply | undefined> {
     const { table, peers } = this.agent;
     table.refreshChanged();
@@ -116,7 +128,9 @@ export class ProcessRequests extends ClusterRequests {
       : { refusal: toRefusalMessage(result.error) };
   }
 
-  // Only a process of which its home has a deputy becomes a job there.
+  // Warns if SURVIVE was requested for a guest but has no effect. A guest becomes a job (is checkpointed
+  // periodically) only if the guest has a deputy on its home node, and a child forked after the migration has
+  // none.
   private surviveWarning(
     process: NodeProcess,
     { changes }: CapabilityRequest__Output,
@@ -129,7 +143,8 @@ export class ProcessRequests extends ClusterRequests {
       : undefined;
   }
 
-  // What the change of a node set comes to where the process is now.
+  // Returns a note for the user if a changed node set forbids the node where the process now runs, or else an
+  // empty string.
   private nodeSetNote(process: NodeProcess, { changes }: CapabilityRequest__Output): string {
     const { peers, table } = this.agent;
     const sets = intersectNodeSets(

@@ -1,5 +1,7 @@
-// Signals and priorities for processes anywhere in the cluster, in the name of whoever asks. Each is done at
-// the home of the process, by krg-procctl with that user's rights: the kernel judges, and the deputy passes it on.
+// Sends signals to, and changes the priority of, processes anywhere in the cluster on behalf of the calling
+// user. Each operation runs on the process's home node, in the helper krg-procctl with that user's
+// credentials, so the kernel checks the permission. If the process has migrated, the operation reaches its
+// deputy (the stand-in on the home node) and is forwarded from there.
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import type {
@@ -27,7 +29,7 @@ const NO_SUCH_PROCESS: ControlResult = { errno: ESRCH };
 const KILL_TARGET_KINDS = ['process', 'group'];
 const RENICE_TARGET_KINDS = [...KILL_TARGET_KINDS, 'user'];
 
-/** What became of each target; one that is not in it was not found. */
+/** The result for each target. A target without an entry was not found. */
 type ResultsByTarget = ReadonlyMap<ControlTarget__Output, ControlResult>;
 
 export class Signals {
@@ -41,8 +43,9 @@ export class Signals {
   }
 
   /**
-   * Does it wherever each process has its home; what a user is to be done to, on all nodes. A signal to a
-   * thread is one to its process. What its home does not know any more is looked for.
+   * Performs a kill or renice request on the home node of each target, or on all nodes if the target is a
+   * user. A target that its home node does not know is searched for in the whole cluster. A signal to a
+   * thread ID is sent to the thread's process.
    */
   async actOnCluster(request: ControlRequest__Output): Promise<ControlReply> {
     const { targets } = request;
@@ -63,7 +66,9 @@ export class Signals {
     };
   }
 
-  // Those of the targets that are there, and who is to be asked: the home of a thread's process, or else where it runs.
+  // Searches the cluster for targets that their home nodes did not know. For each target found, returns the
+  // target to retry and the node to call: for a thread, its process and that process's home node; for a
+  // process, the node where the process runs.
   private async locateTargets(
     { action }: ControlRequest__Output,
     targets: readonly ControlTarget__Output[],
@@ -111,7 +116,7 @@ export class Signals {
       : new Map(targets.map((target) => [target, { message: answer.error.message }]));
   }
 
-  /** The same for processes whose home is this node. */
+  /** Performs a kill or renice request for the targets whose home is this node. */
   async actLocally(request: ControlRequest__Output): Promise<ControlReply> {
     const { targets, actor, action } = request;
     if (actor === null)
@@ -128,7 +133,7 @@ export class Signals {
       for (const [target, result] of zipResults([...kernelIds.keys()], helperResults))
         results.set(target, result);
     }
-    // bodies follow before anybody is told that it is done
+    // Propagate the new priorities from the deputies to the migrated processes before reporting success.
     if (action === 'renice') await this.priorities.poll();
     return { results: targets.map((target) => resultOf(results, target)) };
   }
@@ -138,7 +143,7 @@ export class Signals {
     return kind === 'group' ? outerGroupOf(this.agent, id) : outerPidOf(this.agent, id);
   }
 
-  // One line of krg-procctl for each number: errno, and of a priority what it was before.
+  // Runs krg-procctl, which prints one line per ID: the errno and, for renice, the previous priority.
   private async runProcessControl(
     { action, value, actor }: ControlRequest__Output,
     kind: string,
@@ -182,8 +187,8 @@ function resultOf(results: ResultsByTarget, target: ControlTarget__Output): Cont
   return results.get(target) ?? NO_SUCH_PROCESS;
 }
 
-// Of what several nodes say of one user: done anywhere is done, and any other reason says more than that
-// there is nobody.
+// Merges two nodes' results for the same user. Success on any node counts as success, and any other error is
+// more informative than ESRCH.
 function mergeResults(left: ControlResult, right: ControlResult): ControlResult {
   const isSuccess = (result: ControlResult): boolean =>
     (result.errno ?? 0) === 0 && (result.message ?? '') === '';

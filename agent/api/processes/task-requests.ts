@@ -1,5 +1,6 @@
-// What tools and other nodes ask of an agent without root (user-agent.ts), which knows no processes but tasks.
-// Each is asked about at its home.
+// Serves the requests that command-line tools and other nodes send to a rootless agent (rootless-agent.ts). A
+// rootless agent manages only tasks: JavaScript programs that migrate without CRIU. A request about a task is
+// forwarded to the task's home node, where the krgrun process that started the task represents the task.
 import { constants } from 'node:os';
 import {
   homeNode,
@@ -25,7 +26,7 @@ import { awaitTask, awaitOnNode, type AwaitCallback, type AwaitCall } from './wa
 import { ClusterRequests } from './cluster-requests';
 import type { ClusterContext } from '../../cluster/membership/cluster-context';
 
-const RPC_TIMEOUT_MS = 1000; // a node that does not answer in a second is named instead of waited for
+const RPC_TIMEOUT_MS = 1000; // a slower node is reported as unreachable
 const MIGRATE_TIMEOUT_MS = 600_000;
 const { ESRCH } = constants.errno;
 
@@ -38,14 +39,17 @@ export class TaskRequests extends ClusterRequests {
     super(context, balancer);
   }
 
-  /** Those whose home is here. */
+  /** Lists the tasks whose home is this node. */
   override async localProcesses({ pids, node }: ListRequest__Output): Promise<Process[]> {
     return this.tasks
       .list(pids.map((pid) => this.toClusterPid(pid)))
       .filter((task) => node === 0 || node === task.node);
   }
 
-  /** Those of all nodes, in order of PID; it is their homes that know who runs on the node asked for. */
+  /**
+   * Lists the tasks of the cluster, sorted by PID. All nodes are queried even if the request names one node,
+   * because only the home nodes know which tasks run there.
+   */
   override async clusterProcesses(request: ListRequest__Output): Promise<ProcessList> {
     const pids = request.pids.map((pid) => this.toClusterPid(pid));
     const { processes = [], ...list } = await super.clusterProcesses({ ...request, pids, node: 0 });
@@ -55,7 +59,7 @@ export class TaskRequests extends ClusterRequests {
     };
   }
 
-  /** Moves a task, through its home. */
+  /** Migrates a task. The task's home node performs the migration. */
   async migrate(request: MigrateRequest__Output): Promise<MigrateReply> {
     const { peers } = this.context;
     const pid = this.toClusterPid(request.pid);
@@ -81,7 +85,7 @@ export class TaskRequests extends ClusterRequests {
     return peers.findMember(String(findLeastLoadedNode(this.balancer, () => true) ?? peers.self.id));
   }
 
-  /** Answers when a task has ended, with its status. */
+  /** Replies with a task's exit status once the task has ended. */
   waitForExit(call: AwaitCall, respond: AwaitCallback): void {
     const { peers } = this.context;
     const pid = this.toClusterPid(call.request.pid);
@@ -90,7 +94,9 @@ export class TaskRequests extends ClusterRequests {
     else awaitOnNode(peers, home, pid, null, call, respond);
   }
 
-  /** Signals tasks: each krgrun gets the signal, and passes it on. */
+  /**
+   * Signals tasks. The signal is sent to each task's krgrun process, which forwards the signal to the task.
+   */
   async act(request: ControlRequest__Output): Promise<ControlReply> {
     const results = await Promise.all(
       request.targets.map(async (target): Promise<ControlResult> => {
@@ -128,7 +134,10 @@ export class TaskRequests extends ClusterRequests {
     return answer.ok ? (answer.value.results[0] ?? { errno: ESRCH }) : { message: answer.error.message };
   }
 
-  /** Why a task is where it is, from the node where it runs; its home knows which that is. */
+  /**
+   * Explains why a task runs on its current node. The request goes to the task's home node, which forwards
+   * the request to the node that runs the task.
+   */
   async explainPlacement(requestedPid: number): Promise<WhyReply> {
     const { peers } = this.context;
     const pid = this.toClusterPid(requestedPid);
@@ -144,7 +153,10 @@ export class TaskRequests extends ClusterRequests {
     return answer.ok ? { ...answer.value } : { refusal: toRefusalMessage(answer.error) };
   }
 
-  /** The same of one that runs here; of one of this home that does not, from where it does. */
+  /**
+   * Explains the placement of a task that runs here. For a task of this home node that runs elsewhere,
+   * queries that other node.
+   */
   explainLocalPlacement(pid: number): WhyReply | Promise<WhyReply> {
     const { peers } = this.context;
     const node = this.tasks.nodeOf(pid);
@@ -153,7 +165,7 @@ export class TaskRequests extends ClusterRequests {
       : this.explainPlacement(pid);
   }
 
-  // A number as the kernel here knows it is a task of this node, if there is one.
+  // Translates the kernel PID of a local task into its cluster-wide PID. Other PIDs are returned unchanged.
   private toClusterPid(pid: number): number {
     return parseAlias(pid) === undefined && this.tasks.outerPid(this.tasks.clusterPid(pid)) !== undefined
       ? this.tasks.clusterPid(pid)

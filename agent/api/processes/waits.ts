@@ -1,5 +1,6 @@
-// Waiting for the end of processes and tasks on behalf of others than their parents: at the home, where the
-// process, its deputy or its krgrun ends with the status.
+// Lets a caller other than the parent wait for a process or task to exit (krgwait). The wait takes place on
+// the home node, where the exit status is always visible: either the process itself exits there, or its
+// stand-in does (the deputy of a migrated process, or the krgrun process of a task).
 import type { sendUnaryData, ServerUnaryCall, ServiceError } from '@grpc/grpc-js';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -33,7 +34,10 @@ export class ProcessWaits {
     this.threadResolver = new ThreadResolver(agent);
   }
 
-  /** Waits for a process of any node, in the name of a user. */
+  /**
+   * Waits for a process of any node on behalf of `actor`. If the home node does not know the PID, searches
+   * the cluster for the process.
+   */
   waitAnywhere(call: AwaitCall, actor: Actor__Output | null, respond: AwaitCallback): void {
     const { pid } = call.request;
     const node = responsibleNodeOf(this.agent, pid);
@@ -85,7 +89,9 @@ function notPermittedReply(pid: number): AwaitExitReply {
   return { refusal: toRefusalMessage(refusal('wait-not-permitted', { pid })) };
 }
 
-/** What krg-procctl said, as an answer. */
+/**
+ * Converts the output of `krg-procctl wait` into a reply. Empty output means that the process does not exist.
+ */
 export function parseWaitOutput(pid: number, output: string): AwaitExitReply {
   const ended = /^ended ?(?<status>\d*)$/m.exec(output)?.groups;
   if (ended !== undefined) return { statusKnown: ended['status'] !== '', status: Number(ended['status']) };
@@ -95,7 +101,9 @@ export function parseWaitOutput(pid: number, output: string): AwaitExitReply {
     : { refusal: toRefusalMessage(refusal('wait-helper-killed', { pid })) };
 }
 
-/** Answers when the task of this home has ended; at once when there is none. */
+/**
+ * Replies when a task of this home node has ended, or immediately with a refusal if there is no such task.
+ */
 export function awaitTask(tasks: HomeTasks, pid: number, call: AwaitCall, respond: AwaitCallback): void {
   const unsubscribe = tasks.onceEnded(pid, (status) =>
     respond(null, { statusKnown: status !== undefined, status: status ?? 0 }),
@@ -108,8 +116,8 @@ export function awaitTask(tasks: HomeTasks, pid: number, call: AwaitCall, respon
 }
 
 /**
- * Waits at another node, the home of a process or task. There is no deadline, since a job may take weeks: the
- * connection's own pings tell when the other end is gone.
+ * Forwards a wait to another node, normally the home node of the process or task. The call has no deadline,
+ * because a job may take weeks. The connection's keepalive pings detect a dead peer.
  */
 export function awaitOnNode(
   peers: Peers,

@@ -1,35 +1,40 @@
-// What of the cluster's /proc is told to whom: what the kernel of its node would let him read there. Pure.
+// Access control for the cluster-wide /proc: a user may read only what the kernel on the process's node would
+// let that user read. A "row" is the encoded data of one process (row-format.ts). A "kind" is an optional
+// item that a reader requests for every row, usually a file name such as `environ`. Pure functions.
 import { PRIVATE_FILES } from '../../platform/linux/proc/view-files';
 import type { Caller } from '../../platform/native/peer-credentials';
 import { partNumberOf, withoutParts } from './row-format';
 
 type Reader = Pick<Caller, 'uid' | 'gid'>;
 
-/** The kind that asks for those of processes that are no user's alone, as setuid programs are. Root's. */
+/**
+ * The kind that also requests the private files of processes that do not belong to a single user, such as
+ * setuid programs. Only root may request this kind.
+ */
 export const RESTRICTED_KIND = 'restricted';
 
 const PRIVATE_PARTS: ReadonlySet<number> = new Set(PRIVATE_FILES.map((name) => partNumberOf(name) ?? 0));
-const UID_OFFSET = 12; // of a row; row-format.ts
+const UID_OFFSET = 12; // within a row; see row-format.ts
 const GID_OFFSET = 16;
 
-/** The kinds that this reader may ask for. */
+/** Removes empty names, and the kinds that this reader may not request. */
 export function permittedKinds({ uid }: Reader, kinds: readonly string[]): string[] {
   return kinds.filter((kind) => kind !== '' && (kind !== RESTRICTED_KIND || uid === 0));
 }
 
-/** Whether rows of these kinds hold what not everybody may read. */
+/** Returns true if any of the kinds is a file that only the process's owner and root may read. */
 export function includesPrivateFiles(kinds: readonly string[]): boolean {
   return kinds.some((kind) => PRIVATE_FILES.includes(kind));
 }
 
-/** A row as this reader may have it. */
+/** Removes the private files from a row, unless the reader is root or owns the process. */
 export function redactRow({ uid, gid }: Reader, row: Buffer): Buffer {
   const isOwnerOrRoot =
     uid === 0 || (row.readUInt32LE(UID_OFFSET) === uid && row.readUInt32LE(GID_OFFSET) === gid);
   return isOwnerOrRoot ? row : withoutParts(row, PRIVATE_PARTS);
 }
 
-/** Whether this reader may have a file of that owner. */
+/** Returns true if the reader may read the file `name` of a process that belongs to `owner`. */
 export function mayReadFile(
   reader: Reader,
   name: string,
@@ -40,8 +45,11 @@ export function mayReadFile(
 }
 
 /**
- * Whether a process is one user's alone: all its users and groups are the same (proc(5), status), and the
- * kernel gives its files to nobody else.
+ * Returns true if a process belongs to one user alone: its real, effective and saved UIDs are equal, so are
+ * its GIDs, and the kernel shows that user as the owner of the process's /proc files.
+ *
+ * @param status the text of /proc/PID/status; see proc(5)
+ * @param fileOwner the UID that owns the process's private /proc files
  */
 export function hasSingleOwner(status: string, fileOwner: number | undefined): boolean {
   const ids = (key: string): Set<string> =>

@@ -1,19 +1,24 @@
-// How the clocks of the nodes stand to each other, so that a start time means the same everywhere. The answer
-// that was fastest tells best when a node read its uptime. Pure.
+// Estimates the offsets between the nodes' uptime clocks, so that the cluster-wide /proc (the "view") can
+// show all process start times on one clock. The sample with the shortest round trip is kept, because that
+// sample best pins down when the other node read its uptime. No I/O.
 
 interface ClockOffset {
-  /** A node's uptime less that of this node. */
+  /** The other node's uptime minus this node's uptime. */
   readonly offsetMs: number;
-  /** How long the call took from which it is known: it is right within half of that. */
+  /** The round-trip time of the call that measured the offset. The error is at most half of this time. */
   readonly roundTripMs: number;
 }
 
-const SAME_BOOT_TOLERANCE_MS = 1000; // clocks of machines that were not rebooted do not part by more in a while
+// A larger jump in the offset is taken for a reboot, because clocks do not drift this far between samples.
+const SAME_BOOT_TOLERANCE_MS = 1000;
 
 export class ViewClocks {
   private readonly offsets = new Map<number, ClockOffset>();
 
-  /** A node answered with its uptime; our own was this when it was asked and when the answer was there. */
+  /**
+   * Records the uptime that a node reported. `sentMs` and `receivedMs` are this node's uptime when the
+   * request was sent and when the reply arrived.
+   */
   recordSample(node: number, uptimeMs: number, sentMs: number, receivedMs: number): void {
     const roundTripMs = receivedMs - sentMs;
     const offsetMs = uptimeMs - (sentMs + receivedMs) / 2;
@@ -24,13 +29,14 @@ export class ViewClocks {
   }
 
   /**
-   * By how much the clock of the view, that of the node that has been up longest, is ahead of this node's.
+   * How far the view's clock is ahead of this node's uptime. The view uses the clock of the node that has
+   * been up longest.
    */
   get aheadMs(): number {
     return Math.max(0, ...[...this.offsets.values()].map(({ offsetMs }) => offsetMs));
   }
 
-  /** What must be added to the start times of a node to have them on the clock of the view. */
+  /** Returns the amount to add to a node's process start times to convert them to the view's clock. */
   shiftMs(node: number): number {
     return this.aheadMs - (this.offsets.get(node)?.offsetMs ?? 0);
   }

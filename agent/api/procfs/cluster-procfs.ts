@@ -1,5 +1,5 @@
-// The cluster's /proc on this node: what it tells others of itself, what it hears of them, and the programs
-// that show it.
+// Assembles the parts of the cluster-wide /proc in a root agent: the source that reports this node's
+// processes, the server that merges all nodes' reports for local readers, and the FUSE mount.
 import { join } from 'node:path/posix';
 import type { Logger } from 'pino';
 import type { RootAgentContext } from '../../root-context';
@@ -24,9 +24,9 @@ type Dependencies = Pick<
 >;
 
 export class ClusterProcfs {
-  /** This node's own part, for others. */
+  /** Reports this node's processes, to other nodes too. */
   readonly source: ViewSource;
-  /** Tells whoever shows the view. */
+  /** Serves the merged view to the local programs krg-proc-view and krg-procfs. */
   readonly server: ViewServer;
 
   constructor(
@@ -44,16 +44,16 @@ export class ClusterProcfs {
   }
 }
 
-// Starts the program that shows the cluster's /proc at /run/krg/proc (native/procfs/main.c). It asks this
-// agent when somebody reads, and sleeps otherwise.
-
 /**
- * Mounts the view anew; one that an earlier agent has left is replaced, and whoever has it open keeps it.
- * What goes wrong is logged: krg works without.
+ * Starts krg-procfs (native/procfs/main.c), the FUSE server that shows the cluster-wide /proc at
+ * /run/krg/proc. The server queries this agent only when somebody reads a file.
+ *
+ * A mount left by an earlier agent is replaced, but processes that have the old mount open keep using that
+ * mount. Errors are only logged, because krg works without the mount.
  */
 export function mountClusterProc(runDirectory: string, nativeDirectory: string, log: Logger): void {
   const directory = join(runDirectory, 'proc');
-  // Detached: whoever looks while the agent is restarted sees what was known last.
+  // The server is detached so that readers still see the last view while the agent restarts.
   const child = spawn(join(nativeDirectory, 'krg-procfs'), [directory], {
     detached: true,
     stdio: ['ignore', 'ignore', 'pipe'],

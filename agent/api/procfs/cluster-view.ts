@@ -1,5 +1,6 @@
-// The cluster's /proc as this node shows it: all nodes are asked at once, for a second at most. What a silent
-// node said last is shown as such.
+// Builds the cluster-wide /proc (the "view") for readers on this node. All nodes are queried concurrently,
+// for at most one second. A node that does not reply is shown with its last rows, marked as stale. A "row" is
+// the encoded data of one process; "kinds" are the optional items, mostly file names, that a reader requests.
 import { setImmediate as breathe, setTimeout as delay } from 'node:timers/promises';
 import type { ProcFileReply, ProcFileRequest__Output } from '../../../proto';
 import type { ClusterContext } from '../../cluster/membership/cluster-context';
@@ -14,10 +15,12 @@ import { encodeView, type NodePart } from './sections';
 import type { NodeView, ViewSource } from './node-view';
 import { countCpus } from './totals';
 
-const VIEW_TIMEOUT_MS = 1000; // a node that does not answer in a second is named instead of waited for
-const UNRESPONSIVE_TIMEOUT_MS = 100; // one that did not answer is waited for no longer than this until it does
-const STALE_VIEW_TTL_MS = 600_000; // what a silent node said last is shown no longer than this
-const MAX_KIND_SETS = 8; // different ones at a time, each with all rows of all nodes; as node-view.ts tells
+const VIEW_TIMEOUT_MS = 1000; // a slower node is shown as stale
+const UNRESPONSIVE_TIMEOUT_MS = 100; // used after a failed call, until the node replies again
+const STALE_VIEW_TTL_MS = 600_000; // how long an unreachable node's last rows are shown
+// How many different sets of kinds are cached, each with all rows of all nodes. Matches MAX_ACTIVE_SERIES in
+// node-view.ts.
+const MAX_KIND_SETS = 8;
 const EACCES = 13;
 const EHOSTUNREACH = 113;
 
@@ -35,7 +38,7 @@ interface QueuedSnapshot {
 
 export class ClusterView {
   private readonly lastViews = new Map<number, CachedView>();
-  /** By what was asked for, the newest last, and by node. */
+  /** Delta decoders by set of kinds (most recently used last), and then by node ID. */
   private readonly receiversByKinds = new Map<string, Map<number, RowDeltaDecoder>>();
   private readonly unresponsiveNodes = new Set<number>();
   private readonly clocks = new ViewClocks();
@@ -48,8 +51,9 @@ export class ClusterView {
   ) {}
 
   /**
-   * The whole view, of after this call. Whoever asks while one is being made shares the one after it with all
-   * who did.
+   * Returns the encoded view of the whole cluster, read after this call began. Callers that arrive while a
+   * snapshot is in progress share the next snapshot, provided that they request the same kinds and may see
+   * the same data.
    */
   snapshot(requestedKinds: readonly string[], reader: Reader): Promise<Buffer> {
     const kinds = permittedKinds(reader, requestedKinds);
@@ -60,7 +64,8 @@ export class ClusterView {
       return this.gather(kinds, reader);
     });
     this.queuedSnapshot = { kinds: shareKey, pendingView };
-    this.currentSnapshot = pendingView.catch(() => undefined); // whoever waits for it hears why
+    // the callers get the error through pendingView
+    this.currentSnapshot = pendingView.catch(() => undefined);
     return pendingView;
   }
 
@@ -69,7 +74,7 @@ export class ClusterView {
     const pendingParts = new Map(
       nodes.filter(({ id }) => id !== self.id).map((node) => [node.id, this.fetchPart(node, kinds)]),
     );
-    await breathe(); // the others read while this node does
+    await breathe(); // send the calls first, so that all nodes read in parallel
     const localPart = this.readLocalPart(kinds);
     const parts = (await Promise.all(nodes.map(({ id }) => pendingParts.get(id) ?? localPart))).filter(
       (part) => part !== undefined,
@@ -102,7 +107,7 @@ export class ClusterView {
     return toNodePart(node, { rows: [], uptimeMs: 0, machine: new Map() }, true);
   }
 
-  // What it says is remembered also when nobody waits for it any more.
+  // Fetches one node's rows. The reply is cached even if it arrives after the caller has stopped waiting.
   private async fetchView(node: ClusterNode, kinds: readonly string[]): Promise<NodeView | undefined> {
     const sentMs = readUptimeMs();
     const receiver = this.receiverFor(node.id, kinds);
@@ -135,7 +140,10 @@ export class ClusterView {
     return receiver;
   }
 
-  /** One file of one process, from the node that shows it, as far as this reader may have it. */
+  /**
+   * Reads one /proc file of one process from the node that lists the process. The reply's `error` is EACCES
+   * if the reader may not read the file, or EHOSTUNREACH if the node does not reply.
+   */
   async readFile(node: number, request: ProcFileRequest__Output, reader: Reader): Promise<ProcFileReply> {
     const reply = await this.fetchFile(node, request);
     const { error = 0, uid = 0, gid = 0 } = reply;

@@ -1,5 +1,6 @@
-// This node's part of the cluster's /proc, made when somebody looks: its processes as rows, single files on
-// demand.
+// Produces this node's part of the cluster-wide /proc, on demand: one encoded row per process
+// (row-format.ts), and single files of a process. The callers are cluster-view.ts on this node and, through
+// the Peer service, on other nodes.
 import { setImmediate as breathe } from 'node:timers/promises';
 import {
   parseAlias,
@@ -34,23 +35,27 @@ type Dependencies = Pick<
   'cgroups' | 'epoch' | 'files' | 'guests' | 'peers' | 'table' | 'tasks'
 >;
 
-const BATCH_SIZE = 200; // processes read in one turn of the event loop: about 10 ms
-// what others can change of a process that sleeps (allowed CPUs, pending signals) is not older than this
+const BATCH_SIZE = 200; // processes per event loop iteration: about 10 ms
+// Limits the staleness of the values that others can change while a process sleeps, such as its CPU affinity
+// and pending signals.
 const MAX_CACHE_AGE_MS = 2000;
-const CACHE_IDLE_TIMEOUT_MS = 30_000; // nobody looks any more
+const CACHE_IDLE_TIMEOUT_MS = 30_000; // the caches are freed after this long without a reader
 const MAX_FILE_BYTES = 65_536;
-const MAX_ENVIRONMENT_BYTES = 8 << 20; // the kernel takes no larger one
-const MAX_TOTAL_FILE_BYTES = 8 << 20; // of one file of all processes
-/** Those of VIEW_FILES for which the kernel waits for the memory of the process. */
+const MAX_ENVIRONMENT_BYTES = 8 << 20; // the kernel accepts no larger environment
+const MAX_TOTAL_FILE_BYTES = 8 << 20; // for one file name, summed over all processes
+/**
+ * The files in VIEW_FILES whose read can block, because the kernel waits for access to the process's memory.
+ */
 const MEMORY_FILES = ['environ', 'io'] as const;
-const MAX_ACTIVE_SERIES = 8; // different wishes at a time
-const MAX_SERIES_PER_RUN = 2 ** 20; // of one run of the agent; behind the point of its number
+const MAX_ACTIVE_SERIES = 8; // different sets of kinds with a delta encoder
+// A series ID is the agent's epoch plus a fraction: the series counter divided by this value.
+const MAX_SERIES_PER_RUN = 2 ** 20;
 const NO_FILES: ReadonlyMap<string, string> = new Map();
 const ENOENT = 2;
 const ESRCH = 3;
 const EINVAL = 22;
 
-/** What was read of a process that has not run since. */
+/** The /proc data of a process, which can be reused as long as the process has not run. */
 interface CachedProcess {
   readonly counted: string;
   readonly startTicks: number;
@@ -59,20 +64,25 @@ interface CachedProcess {
   readonly cmdline: string;
   readonly uid: number;
   readonly gid: number;
-  /** The status file in the cluster's words, and whom it was related to then. */
+  /** The status file rewritten with cluster-wide IDs, and the relations that were used for the rewrite. */
   rewritten?: { readonly relations: Relations; readonly status: string };
 }
 
-/** Texts by the name of the file and the PID here. Undefined: whoever reads it would wait. */
+/**
+ * File contents by file name and then by outer PID (the PID in the agent's namespace). The text is undefined
+ * if the read would have blocked.
+ */
 type MemoryFileTexts = Map<string, ReadonlyMap<number, string | undefined>>;
 
-/** Files that are wanted of each process, and whether also those of which root is the only reader. */
+/**
+ * The files to read for each process. `restricted` also requests the private files that only root may read.
+ */
 interface RequestedFiles {
   readonly names: readonly string[];
   readonly restricted: boolean;
 }
 
-/** What a node says of itself. */
+/** One node's processes, uptime and machine-wide files such as meminfo. */
 export interface NodeView {
   readonly rows: readonly Buffer[];
   readonly uptimeMs: number;
@@ -91,8 +101,11 @@ export class ViewSource {
   ) {}
 
   /**
-   * All processes of this node. Kinds: names of files that are wanted of each, `threads`, `machine`. About 40
-   * us a process, 20 us for one that sleeps.
+   * Reads all visible processes of this node. Takes about 40 microseconds per process, or 20 for a sleeping
+   * process.
+   *
+   * @param kinds the names of the files to read for each process, `threads` to add a row per thread, and
+   *   `machine` to add further machine-wide files
    */
   async snapshot(kinds: readonly string[]): Promise<NodeView> {
     this.agent.table.refreshChanged();
@@ -109,7 +122,7 @@ export class ViewSource {
     for (let index = 0; index < visible.length; index += BATCH_SIZE) {
       const batch = visible.slice(index, index + BATCH_SIZE);
       const texts = await this.readMemory(batch, requested, previousCache, visible.length);
-      await breathe(); // others are served in between
+      await breathe(); // let the event loop serve other requests
       for (const process of batch) {
         const processRow = this.buildRow(
           process,
@@ -132,8 +145,8 @@ export class ViewSource {
     };
   }
 
-  // What is wanted of these that the kernel reads in their memory; arguments of those alone of which they are not
-  // known.
+  // Reads the requested files that the kernel takes from process memory. `cmdline` is read only for processes
+  // without a fresh cache entry.
   private async readMemory(
     processes: readonly NodeProcess[],
     { names }: RequestedFiles,
@@ -159,7 +172,10 @@ export class ViewSource {
     return texts;
   }
 
-  /** The same for another node, which has heard some of it before. */
+  /**
+   * Takes a snapshot for another node, and returns only the rows that changed since the `series` and
+   * `generation` that the other node last received.
+   */
   async snapshotDelta({ kinds, series, generation }: ProcViewRequest__Output): Promise<ProcViewReply> {
     const name = [...kinds].sort().join(',');
     const { rows, uptimeMs, machine } = await this.snapshot(kinds);
@@ -178,7 +194,10 @@ export class ViewSource {
     };
   }
 
-  /** One file of one process, whoever owns it: who may read it is the reader's node's to say. */
+  /**
+   * Reads one /proc file of one process without checking permissions. The reader's node checks the
+   * permissions against the owner in the reply.
+   */
   async readFile({ pid, tid, name }: Required<ProcFileRequest>): Promise<ProcFileReply> {
     const emptyFile = { uid: 0, gid: 0, text: Buffer.alloc(0) };
     if (name !== 'fd' && partNumberOf(name) === undefined) return { error: EINVAL, ...emptyFile };
@@ -316,7 +335,7 @@ export class ViewSource {
     const guest = process.kind === 'guest' ? enclosingGuestOf(this.agent, process) : undefined;
     const pid = this.listing.clusterPid(process);
     const isRoot = guest?.record.pid === process.pid;
-    const taskMs = this.agent.tasks.cpuMsOf(pid); // its krgrun stands for it
+    const taskMs = this.agent.tasks.cpuMsOf(pid); // defined if this process is a task's krgrun
     const { group, session, ttyNr, foreground } = processRelationsOf(this.agent, process, guest);
     return {
       pid,
@@ -344,7 +363,8 @@ export class ViewSource {
   }
 }
 
-// Of a process that has not been given a CPU since, what only it can change stands.
+// Returns true if the process has not been scheduled since the cache entry was made. The values that only the
+// process itself can change are then still valid.
 function isCacheFresh({ schedstat, stat }: NodeProcess, previous: CachedProcess | undefined): boolean {
   return (
     previous !== undefined &&
@@ -359,7 +379,8 @@ function isCacheFresh({ schedstat, stat }: NodeProcess, previous: CachedProcess 
 
 const taskState = (taskMs: number | undefined): string => (taskMs === undefined ? '' : 'R');
 
-// What is private of a process that is no user's alone is root's, whoever its user is just now.
+// Drops the private files of a process that does not belong to a single user, unless root requested them with
+// the restricted kind. Only root may read those files, whatever the process's current UID is.
 function permittedFileNames(
   outerPid: number,
   { names, restricted }: RequestedFiles,
@@ -374,7 +395,8 @@ function permittedFileNames(
   return names.filter((name) => !PRIVATE_FILES.includes(name));
 }
 
-// Of one that sleeps it is the same as before, unless somebody it is related to has changed.
+// Rewrites the status file for the cluster. For a sleeping process, the previous result is reused unless its
+// PID, parent, group, session or state has changed.
 function clusterStatus(cached: CachedProcess, relations: Relations): string {
   const previous = cached.rewritten?.relations;
   const isSame =

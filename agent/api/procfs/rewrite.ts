@@ -1,7 +1,8 @@
-// Texts of one node's /proc in the words of the cluster: its PIDs, the parent at home, the CPU time of all
-// nodes. Start time and processor go by the reader's figures, so they are handed on beside. Pure.
+// Rewrites one node's /proc/PID/stat and /proc/PID/status for the cluster-wide /proc: cluster-wide PIDs, the
+// parent on the home node, and the CPU time used on all nodes. The start time and the processor number depend
+// on the reader's clock and CPU numbering, so those two fields are passed on separately. Pure functions.
 
-/** How the cluster calls whom a process is related to. */
+/** The cluster-wide values that replace the kernel's values for one process or thread. */
 export interface Relations {
   readonly pid: number;
   readonly tgid: number;
@@ -10,15 +11,18 @@ export interface Relations {
   readonly session: number;
   readonly ttyNr: number;
   readonly tpgid: number;
-  /** In place of the kernel's letter; empty: the kernel's. */
+  /** Replaces the kernel's state letter, unless empty. */
   readonly state: string;
-  /** What it used on the nodes it was on before, in ticks. */
+  /** CPU time used on earlier nodes, in clock ticks. */
   readonly priorCpuTicks: number;
-  /** In place of the kernel's start time, which for a body is when it arrived; in ticks of the same clock. */
+  /**
+   * Replaces the kernel's start time, which for a migrated process is the time of its arrival. In ticks since
+   * this node's boot.
+   */
   readonly startTicks: number | undefined;
 }
 
-/** A stat line without its start time (field 22) and processor (39). */
+/** A stat line split around its start time (field 22) and processor (field 39). */
 export interface SplitStat {
   readonly head: string;
   readonly startTicks: number;
@@ -37,12 +41,15 @@ const FIELD = {
   userTicks: 14,
   startTicks: 22,
   processor: 39,
-} as const; // proc(5)
-const MIDDLE_ADDRESSES = { before: 3, zeros: 5 }; // vsize, rss and its limit, then startcode to kstkeip
-// behind rt_priority to cguest_time: start_data to env_end, and the exit code
+} as const; // field numbers from proc(5)
+const MIDDLE_ADDRESSES = { before: 3, zeros: 5 }; // keep vsize, rss and rsslim; zero startcode to kstkeip
+// Keep rt_priority to cguest_time; zero start_data to env_end, and the exit code.
 const TAIL_ADDRESSES = { before: 5, zeros: 8 };
 
-/** A line of /proc/PID/stat for the cluster. Fields behind the processor are missing in old kernels. */
+/**
+ * Rewrites and splits a line of /proc/PID/stat. On old kernels, the fields after the processor are missing
+ * and `tail` is empty.
+ */
 export function splitStat(text: string, relations: Relations): SplitStat {
   const commEnd = text.lastIndexOf(')');
   const start = endOfField(text, commEnd + 1, FIELD.startTicks - FIELD.state) + 1;
@@ -58,8 +65,9 @@ export function splitStat(text: string, relations: Relations): SplitStat {
   };
 }
 
-// Where a program has its code and stack the kernel tells nobody who may not read its memory: in the view
-// nobody, root included.
+// Replaces `zeros` fields with 0, after skipping `before` fields. The kernel hides a process's code and stack
+// addresses from readers who may not read its memory. The cluster-wide /proc hides the addresses from
+// everyone, including root.
 function zeroAddressFields(text: string, { before, zeros }: typeof MIDDLE_ADDRESSES): string {
   const from = endOfField(text, 0, before);
   if (from < 0) return text;
@@ -68,15 +76,15 @@ function zeroAddressFields(text: string, { before, zeros }: typeof MIDDLE_ADDRES
   return `${text.slice(0, from)}${' 0'.repeat(zeros)}${to < 0 ? '' : text.slice(to)}`;
 }
 
-// Where the field ends that is `count` fields behind the one that begins at `from`: the place of a blank. A
-// search for blanks, because a list of all fifty fields of thousands of lines costs more than reading them.
+// Returns the index of the `count`th space after `from`, which is the end of a field. Searching for spaces
+// avoids splitting thousands of lines into fifty fields each, which would cost more than reading the lines.
 function endOfField(text: string, from: number, count: number): number {
   let offset = from;
   for (let remaining = count; remaining > 0; remaining--) offset = text.indexOf(' ', offset + 1);
   return offset;
 }
 
-// The fields from the state to the one before the start time.
+// Rewrites the fields from the state (3) to the field before the start time (21).
 function rewriteStatHead(text: string, relations: Relations): string {
   const fields = text.split(' ');
   const setField = (field: number, value: number | string): void => {
@@ -94,8 +102,8 @@ function rewriteStatHead(text: string, relations: Relations): string {
 }
 
 /**
- * A status file for the cluster: its identities, and no numbers of PID namespaces, which are nobody's
- * business elsewhere.
+ * Rewrites a status file with cluster-wide IDs. The NS* lines keep a single value, because the IDs in this
+ * node's PID namespaces mean nothing on other nodes.
  */
 export function rewriteStatus(text: string, relations: Relations): string {
   const lines: Readonly<Record<string, string>> = {
@@ -123,7 +131,7 @@ export function rewriteStatus(text: string, relations: Relations): string {
 const UID_PATTERN = /^Uid:\t\d+\t(\d+)/m;
 const GID_PATTERN = /^Gid:\t\d+\t(\d+)/m;
 
-/** Effective user and group of a status file, who own the directory of the process. */
+/** Extracts the effective UID and GID from a status file. These IDs own the directory /proc/PID. */
 export function ownerOf(status: string): { uid: number; gid: number } {
   return { uid: Number(UID_PATTERN.exec(status)?.[1] ?? 0), gid: Number(GID_PATTERN.exec(status)?.[1] ?? 0) };
 }

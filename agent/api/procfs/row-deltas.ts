@@ -1,8 +1,9 @@
-// The rows of a node that have changed since somebody heard them. Most processes sleep, and carrying the same
-// megabyte again costs more than reading it. Pure.
+// Delta encoding for the cluster-wide /proc: a node sends only the rows (one per process) that changed since
+// the receiver's last request. Most processes sleep, and sending the same megabyte again would cost more than
+// reading it from /proc. No I/O.
 import { rowKey } from './row-format';
 
-/** A part of a series that somebody has heard, or is told. */
+/** Identifies one snapshot: `series` names the encoder, and `generation` counts that encoder's snapshots. */
 export interface SeriesPosition {
   readonly series: number;
   readonly generation: number;
@@ -10,19 +11,25 @@ export interface SeriesPosition {
 
 export interface RowDelta extends SeriesPosition {
   readonly rows: readonly Buffer[];
-  /** Keys of all rows, in their order. */
+  /** The keys of all current rows, in order, 8 bytes each. The receiver drops rows that are not listed. */
   readonly present: Buffer;
 }
 
-/** The side that tells. One for each set of kinds. */
+/** The sending side. A node has one encoder for each set of files that readers request. */
 export class RowDeltaEncoder {
   private generation = 0;
   private rows = new Map<bigint, { readonly bytes: Buffer; readonly changedInGeneration: number }>();
 
-  /** `series` must be unique among all that anybody may have heard of. */
+  /**
+   * `series` must differ from every series that a receiver may have seen, including those of earlier runs of
+   * the agent.
+   */
   constructor(private readonly series: number) {}
 
-  /** The rows of now, less those that who has heard `before` knows. */
+  /**
+   * Starts a new generation with `rows`, and returns the rows that changed since `receiverPosition`. A
+   * receiver from another series gets all rows.
+   */
   encode(rows: readonly Buffer[], receiverPosition: SeriesPosition): RowDelta {
     const previousRows = this.rows;
     this.generation += 1;
@@ -51,13 +58,13 @@ export class RowDeltaEncoder {
 const KEY_OFFSET = 4;
 const KEY_BYTES = 8;
 
-/** The side that listens. */
+/** The receiving side, which rebuilds a node's full list of rows from deltas. */
 export class RowDeltaDecoder implements SeriesPosition {
   series = 0;
   generation = 0;
   private rows = new Map<bigint, Buffer>();
 
-  /** Takes an answer in, unless a later one has come before it. */
+  /** Applies a delta, unless a later delta of the same series has already been applied. */
   apply({ series, generation, rows, present }: RowDelta): void {
     if (series === this.series && generation <= this.generation) return;
     const mergedRows = series === this.series ? this.rows : new Map<bigint, Buffer>();

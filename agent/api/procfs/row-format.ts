@@ -1,11 +1,17 @@
-// The bytes in which a node's processes travel to whoever shows them (native/cluster-proc/rows.h): a thousand
-// are one message, and nobody on the way looks inside. Pure.
+// The binary format of a row: the /proc data of one process, as sent from its node to the programs that show
+// the cluster-wide /proc (native/cluster-proc/rows.h). A thousand rows travel in one message, and the agents
+// in between do not decode the texts. Pure functions.
 import { VIEW_FILES, VIEW_LINKS } from '../../platform/linux/proc/view-files';
 
-/** Numbers of the parts of a row. Those of other files follow in the order of the lists in view-files.ts. */
+/**
+ * The part numbers of a row. Optional files are numbered from `files` upward, in the order of the lists in
+ * view-files.ts.
+ */
 const PART = { head: 1, middle: 2, tail: 3, status: 4, cmdline: 5, files: 6 } as const;
 
-/** A process, or a thread of one (`tgid` differs from `pid`). Texts are latin1: a character is a byte. */
+/**
+ * A process, or a thread if `tgid` differs from `pid`. The texts are latin1, so one character is one byte.
+ */
 export interface ViewRow {
   readonly pid: number;
   readonly tgid: number;
@@ -24,18 +30,21 @@ export interface ViewRow {
 const FIXED_BYTES = 32;
 const PART_HEADER_BYTES = 5;
 
-/** The number a file or link travels under; undefined for one that is not shown. */
+/**
+ * Returns the part number of a /proc file or link, or undefined if the cluster-wide /proc does not show that
+ * name.
+ */
 export function partNumberOf(name: string): number | undefined {
   const index = ([...VIEW_FILES, ...VIEW_LINKS] as readonly string[]).indexOf(name);
   return index < 0 ? undefined : PART.files + index;
 }
 
-/** Who a row is of: pid and tgid in one. */
+/** Returns a row's identity: its pid and tgid as one 64-bit number. */
 export function rowKey(row: Buffer): bigint {
   return row.readBigUInt64LE(4);
 }
 
-/** Rows that stand one after the other. */
+/** Splits concatenated rows, without copying. */
 export function splitRows(bytes: Buffer): Buffer[] {
   const rows: Buffer[] = [];
   for (let offset = 0; offset + FIXED_BYTES <= bytes.length; offset += bytes.readUInt32LE(offset))
@@ -43,7 +52,7 @@ export function splitRows(bytes: Buffer): Buffer[] {
   return rows;
 }
 
-/** A row without these parts. */
+/** Returns a copy of the row without the given parts. */
 export function withoutParts(row: Buffer, partNumbers: ReadonlySet<number>): Buffer {
   const retained = [row.subarray(0, FIXED_BYTES)];
   for (let offset = FIXED_BYTES; offset < row.length;) {
@@ -57,8 +66,8 @@ export function withoutParts(row: Buffer, partNumbers: ReadonlySet<number>): Buf
 }
 
 /**
- * A row: length, pid, tgid, uid, gid (u32 each), start (f64), processor (u32), parts: number (u8), length
- * (u32), bytes. Little endian.
+ * Encodes a row, little-endian: length, pid, tgid, uid and gid (u32 each), start time (f64), processor (u32),
+ * and then the parts. Each part is a part number (u8), a length (u32) and the bytes.
  */
 export function encodeRow(row: ViewRow): Buffer {
   const parts: [number, string][] = [

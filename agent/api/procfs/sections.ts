@@ -1,5 +1,6 @@
-// A view as it goes to whoever shows it (native/cluster-proc/rows.c): the rows of every node, its clock and
-// CPUs, and the texts about machines. Pure.
+// Encodes the merged cluster-wide /proc (the "view") for the C programs that show the view (decoded in
+// native/cluster-proc/rows.c). The view contains each node's process rows, clock offset and first CPU number,
+// followed by machine-wide files such as meminfo. Pure functions.
 import {
   joinCpuInfo,
   localStat,
@@ -14,18 +15,19 @@ import {
 const SECTION = { node: 1, text: 2 } as const;
 const NODE_HEADER_BYTES = 15;
 
-/** What one node said. */
+/** One node's contribution to the view. */
 export interface NodePart extends NodeSystemFiles {
   readonly id: number;
-  /** It did not answer; this is what it said before, if anything. */
+  /** True if the node did not reply. The data is then the node's previous reply, or empty. */
   readonly isStale: boolean;
   readonly rows: readonly Buffer[];
   readonly cpus: number;
 }
 
 /**
- * Sections one after the other: number (u8), length (u32), bytes. `shiftTicks`: what puts the start times of
- * a node on the view's clock.
+ * Encodes the view as consecutive sections, each with a type (u8), a length (u32) and the bytes.
+ *
+ * @param shiftTicks returns the offset that converts a node's start times to the view's clock
  */
 export function encodeView(
   parts: readonly NodePart[],
@@ -88,7 +90,8 @@ function clusterTexts(parts: readonly NodePart[], clock: ViewClock): VirtualFile
     ['meminfo', sumLines(parts, 'meminfo')],
   ];
   const hasCpuInfo = parts.some(({ texts: files }) => files.has('cpuinfo'));
-  // ps wants the file without looking for more in it than how many there are.
+  // ps needs a cpuinfo file, but only counts the processors, so a stub is enough when the real files were not
+  // requested.
   if (!hasCpuInfo)
     return [
       ...texts,
@@ -109,8 +112,8 @@ function nodeTexts(parts: readonly NodePart[]): VirtualFile[] {
   );
 }
 
-// For who has the capability SEE_LOCAL_PROC_STAT. The uptime stays that of the view, because the start times
-// count on it.
+// Returns this node's own files, for readers with the capability SEE_LOCAL_PROC_STAT. The uptime remains that
+// of the view, because process start times are relative to the view's clock.
 function localTexts(localPart: NodePart | undefined, clock: ViewClock): VirtualFile[] {
   return [...(localPart?.texts ?? [])]
     .filter(([file]) => file !== 'uptime')

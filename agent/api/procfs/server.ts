@@ -1,5 +1,6 @@
-// Serves the cluster's /proc to the programs that show it (native/proc-view, native/procfs), to each what he may
-// know. Lines and bytes, because starting gRPC would take longer than a whole ps.
+// Serves the cluster-wide /proc over a Unix socket to the local programs that show it (native/proc-view and
+// native/procfs), filtered by the caller's permissions. Requests are text lines and replies are
+// length-prefixed bytes, because starting gRPC would take longer than a whole run of ps.
 import type { Socket } from 'node:net';
 import type { ProcFileReply } from '../../../proto';
 import type { Caller } from '../../platform/native/peer-credentials';
@@ -11,18 +12,18 @@ const MAX_LINE_LENGTH = 1024;
 export class ViewServer {
   constructor(private readonly cluster: ClusterView) {}
 
-  /** Closes a connection that is not served: whoever asks sees that nobody answers. */
+  /** Rejects a connection by closing it. The client sees only that no reply arrives. */
   refuse(socket: Socket): void {
     socket.destroy();
   }
 
-  /** Answers what is asked on this connection. */
+  /** Serves the requests on a connection until the client disconnects. */
   serve(socket: Socket, caller: Caller): void {
-    this.readRequests(socket, caller).catch(() => socket.destroy()); // whoever asked has ended
+    this.readRequests(socket, caller).catch(() => socket.destroy()); // the client has gone
   }
 
-  // The next question is not read before the last answer has gone out: what waits for a reader who does not
-  // read is one answer.
+  // Applies backpressure: the next request is read only after the previous reply has been sent, so at most
+  // one reply is buffered for a client that does not read.
   private async readRequests(socket: Socket, caller: Caller): Promise<void> {
     let line = '';
     socket.setEncoding('latin1');
@@ -54,14 +55,14 @@ export class ViewServer {
   }
 }
 
-// Error, user, group (u32 each), bytes.
+// Encodes a file reply: errno, UID and GID (u32 each), followed by the contents.
 function encodeFile({ error, uid, gid, text }: ProcFileReply): Buffer {
   const header = Buffer.alloc(12);
   [error, uid, gid].forEach((value, index) => header.writeUInt32LE(value ?? 0, 4 * index));
   return Buffer.concat([header, Buffer.from((text ?? Buffer.alloc(0)) as Uint8Array)]);
 }
 
-// Resolves when the kernel has it.
+// Sends a length-prefixed reply, and resolves when the kernel has accepted the bytes.
 function send(socket: Socket, bytes: Buffer): Promise<void> {
   const length = Buffer.alloc(4);
   length.writeUInt32LE(bytes.length, 0);

@@ -1,29 +1,30 @@
-// What /proc says of one machine, added up over the nodes as Kerrighed did: all CPUs, all memory, all load.
-// Pure: texts in, text out.
+// Combines the nodes' machine-wide /proc files (stat, cpuinfo, loadavg, uptime, meminfo, vmstat) so that the
+// cluster looks like one machine with all CPUs, memory and load, as in Kerrighed. Pure functions from text to
+// text.
 
-/** One node's figures and how its clock stands to that of the view. */
+/** One node's name and machine-wide /proc files, by file name. */
 export interface NodeSystemFiles {
   readonly name: string;
   readonly texts: ReadonlyMap<string, string>;
 }
 
 /**
- * The whole cluster's clock: seconds since the longest running node was booted, and when that was (Unix
- * seconds).
+ * The clock of the cluster-wide /proc: the uptime of the longest-running node in seconds, and that node's
+ * boot time in Unix seconds.
  */
 export interface ViewClock {
   readonly uptimeS: number;
   readonly bootS: number;
 }
 
-/** How many CPUs a stat file lists. */
+/** Counts the CPUs in a /proc/stat file. */
 export function countCpus(stat: string): number {
   return [...stat.matchAll(/^cpu\d+ /gm)].length;
 }
 
 /**
- * /proc/stat: the first line is the sum, the CPUs are numbered through, counters are summed. Interrupts only
- * as a sum: their numbers mean something else on every machine.
+ * Builds the cluster's /proc/stat. The first line and the counters are sums, and the CPUs are numbered
+ * consecutively. Interrupts appear only as a total, because interrupt numbers differ between machines.
  */
 export function sumStat(nodes: readonly NodeSystemFiles[], clock: ViewClock): string {
   const texts = nodes.map(({ texts: files }) => files.get('stat') ?? '');
@@ -46,12 +47,12 @@ export function sumStat(nodes: readonly NodeSystemFiles[], clock: ViewClock): st
   ].join('\n');
 }
 
-/** The stat file of one node for who wants its figures alone, on the clock of the view. */
+/** Returns one node's /proc/stat with the boot time replaced by that of the cluster's clock. */
 export function localStat(stat: string, clock: ViewClock): string {
   return stat.replace(/^btime .*$/m, `btime ${clock.bootS}`);
 }
 
-/** /proc/cpuinfo: the CPUs are numbered through. */
+/** Builds the cluster's /proc/cpuinfo, with the CPUs numbered consecutively. */
 export function joinCpuInfo(nodes: readonly NodeSystemFiles[]): string {
   let count = 0;
   return nodes
@@ -64,7 +65,10 @@ export function joinCpuInfo(nodes: readonly NodeSystemFiles[]): string {
     .join('');
 }
 
-/** /proc/loadavg: averages and counts are summed, the last PID is the largest. */
+/**
+ * Builds the cluster's /proc/loadavg. Averages and counts are summed, and the last PID is the largest of all
+ * nodes.
+ */
 export function sumLoad(nodes: readonly NodeSystemFiles[]): string {
   const texts = nodes.map(({ texts: files }) => (files.get('loadavg') ?? '').split(/[ /\n]/).map(Number));
   const sum = (index: number): number =>
@@ -73,7 +77,10 @@ export function sumLoad(nodes: readonly NodeSystemFiles[]): string {
   return `${sum(0).toFixed(2)} ${sum(1).toFixed(2)} ${sum(2).toFixed(2)} ${sum(3)}/${sum(4)} ${lastPid}\n`;
 }
 
-/** /proc/uptime: since the first of these nodes was booted; idle time is summed. */
+/**
+ * Builds the cluster's /proc/uptime from the uptime of the longest-running node and the sum of all idle
+ * times.
+ */
 export function sumUptime(nodes: readonly NodeSystemFiles[], clock: ViewClock): string {
   const idle = nodes.reduce(
     (accumulated, { texts }) => accumulated + Number((texts.get('uptime') ?? '').split(' ')[1] ?? 0),
@@ -83,8 +90,8 @@ export function sumUptime(nodes: readonly NodeSystemFiles[], clock: ViewClock): 
 }
 
 /**
- * meminfo and vmstat: every figure summed, in the words of the first node that has the line. Sizes of pages
- * are no sums.
+ * Builds the cluster's meminfo or vmstat by summing each line's value over the nodes. A line keeps the
+ * formatting of the first node that has the line. Hugepagesize is not summed.
  */
 export function sumLines(nodes: readonly NodeSystemFiles[], file: string): string {
   const sums = new Map<string, { prefix: string; width: number; sum: number; suffix: string }>();

@@ -1,18 +1,22 @@
-// User namespaces in which a user has the cluster's /proc in place of the node's (native/proc-view/mounts.c). All
-// users have their numbers in one, so that ps can show them.
+// Writes the ID maps for krg-proc-view (native/proc-view/mounts.c). An unprivileged user needs a user
+// namespace to mount the cluster-wide /proc over the node's /proc. Every UID must be valid in that namespace
+// so that ps can show other users' processes, and only root (the agent) can write such a map.
 import { closeSync, openSync, readFileSync, writeSync } from 'node:fs';
 import type { Caller } from '../../platform/native/peer-credentials';
 import { attempt, readProcLink } from '../../platform/linux/proc/proc';
 
-// from here on users are nobody's: Linux leaves them alone, since old programs take them for negative
+// IDs from this value upward belong to no user. Linux systems avoid them because old programs treat them as
+// negative.
 const FIRST_UNUSED_ID = 2 ** 31;
-const MAX_MAPPED_IDS = FIRST_UNUSED_ID - 1; // the last number of 32 bits means "none"
+const MAX_MAPPED_IDS = FIRST_UNUSED_ID - 1; // the highest 32-bit ID means "no ID"
 const EPERM = 1;
 const EINVAL = 22;
 
 /**
- * The map in which `id` is itself and every other number somebody who owns nothing. Undefined where that
- * cannot be. Pure.
+ * Builds the text of a uid_map or gid_map in which `id` maps to itself, and every other ID maps to an unused
+ * ID that owns nothing.
+ *
+ * @returns undefined if `id` is too large for such a map
  */
 export function buildIdMap(id: number): string | undefined {
   if (id >= MAX_MAPPED_IDS) return undefined;
@@ -22,14 +26,19 @@ export function buildIdMap(id: number): string | undefined {
   return `${lowerRange}${id} ${id} 1\n${upperRange}`;
 }
 
-/** Gives the namespace that this caller has just made its users and groups. Returns an errno, 0: done. */
+/**
+ * Writes the UID and GID maps of the user namespace that the caller has just created.
+ *
+ * @returns 0 on success, or an errno
+ */
 export function writeIdMaps({ uid, gid, pid }: Caller): number {
   const users = buildIdMap(uid);
   const groups = buildIdMap(gid);
   if (users === undefined || groups === undefined || uid === 0) return EINVAL;
   return (
     attempt(() => {
-      // What is opened stays that of the process of now; only then it is looked whose that is.
+      // Open the files first and check the process afterwards. The descriptors stay bound to the process that
+      // had the PID when they were opened, so PID reuse cannot redirect the writes.
       const files: number[] = [];
       const texts = { uid_map: users, setgroups: 'deny', gid_map: groups };
       try {

@@ -1,5 +1,6 @@
-// Runs the commands that only ask and print for whoever types them (native/command): to start Node.js for one takes thirty
-// times as long. docs/native-protocol.md has what is said.
+// Runs simple commands, which only query the agent and print, inside the agent on behalf of the small C
+// client krg-command (native/command). Starting Node.js for such a command would take thirty times as long.
+// The wire protocol is described in docs/reference/native-protocol.md.
 import type { Socket } from 'node:net';
 import { formatError, NeedsStandaloneProcess, type Terminal, type Tool } from '../../../cli/in-agent/command';
 import { createAgentClient, type LocalAgent } from '../../../cli/in-agent/agent-client';
@@ -10,19 +11,21 @@ import { createInProcessClient } from './in-process-client';
 import { limitExpensiveCalls } from './expensive-calls';
 import { actorOf, type ServiceFactory } from './local-service';
 
-/** Of a message, before its text. */
+/** The type byte that precedes the text of each message to the client. */
 const MESSAGE_TYPE = { alive: 'a', out: 'o', error: 'e', status: 's', useOwnProcess: 'x' } as const;
-const HEARTBEAT_INTERVAL_MS = 1000; // krg-command gives up after five
-// What takes the agent's own time has bounds: more is for a process of its own.
-const MAX_REQUEST_BYTES = 512; // bytes; a list of columns is as wide as this
-const MAX_REPLY_BYTES = 1 << 20; // bytes; some 5,000 processes
-const LIST_METHODS = /^(ListProcesses|Log|Inventories)$/; // what may be long, and can be asked for again
-// To make a table of them takes eight times what it takes to read as many bytes. A user has one or two a second.
+const HEARTBEAT_INTERVAL_MS = 1000; // krg-command gives up after 5 s of silence
+// These limits bound the time that a command takes from the agent. A command that exceeds a limit is told to
+// run in its own Node.js process instead.
+const MAX_REQUEST_BYTES = 512; // enough for a long list of columns
+const MAX_REPLY_BYTES = 1 << 20; // about 5,000 processes
+const LIST_METHODS = /^(ListProcesses|Log|Inventories)$/; // calls with large replies that are safe to repeat
+// Formatting a reply as a table takes eight times as long as reading the same number of bytes. With this
+// factor, a user's budget covers one or two large tables per second.
 const FORMATTING_COST_FACTOR = 8;
 const BACKOFF_MS = 2000;
-const CLIENT_READ_TIMEOUT_MS = 60_000; // to read what was said
+const CLIENT_READ_TIMEOUT_MS = 60_000; // for the client to read the output
 
-/** What krg-command says before the arguments. */
+/** A request from krg-command: terminal size, the caller's parent PID, and the command line. */
 interface CommandRequest {
   readonly columns: number | undefined;
   readonly rows: number | undefined;
@@ -34,7 +37,10 @@ interface CommandRequest {
 export class CommandServer {
   private readonly budget = new RequestBudget();
   private readonly formattingBudget = new RequestBudget();
-  /** Until when (monotonic, ms) a user who asked too much uses processes of his own for everything. */
+  /**
+   * By UID, the monotonic time in ms until which a user who exceeded the budget must run every command in a
+   * separate process.
+   */
   private readonly backoffUntilMs = new Map<number, number>();
 
   constructor(
@@ -42,16 +48,17 @@ export class CommandServer {
     private readonly socketPath: string,
   ) {}
 
-  /** Says why nothing is run for somebody who has too many connections. */
+  /** Rejects a connection from a user who has too many, by sending `reason` and exit status 1. */
   refuse(socket: Socket, reason: string): void {
     socket.write(encodeMessage(MESSAGE_TYPE.alive));
     socket.write(encodeMessage(MESSAGE_TYPE.error, `krg: ${reason}\n`));
     socket.end(encodeMessage(MESSAGE_TYPE.status, '1'));
   }
 
-  /** Runs one command. */
+  /** Reads one command from the connection, runs the command and sends its output. */
   serve(socket: Socket, caller: Caller): void {
-    socket.write(encodeMessage(MESSAGE_TYPE.alive)); // a request is sent to an agent that answers, to no other
+    // The client sends its request only after the agent has shown that it is responsive.
+    socket.write(encodeMessage(MESSAGE_TYPE.alive));
     const heartbeatTimer = setInterval(
       () => socket.write(encodeMessage(MESSAGE_TYPE.alive)),
       HEARTBEAT_INTERVAL_MS,
@@ -68,10 +75,11 @@ export class CommandServer {
           : this.run(request, socket, caller),
       )
       .then((output) => end(Buffer.concat(output)))
-      .catch(() => socket.destroy()); // whoever asked has ended
+      .catch(() => socket.destroy()); // the client has gone
   }
 
-  // Nothing is said before all is done, so that a command that needs a process of its own can begin anew.
+  // Runs the command and returns its buffered output. Nothing is sent earlier, so that a command that turns
+  // out to need its own process can start over there without duplicate output.
   private async run(request: CommandRequest, socket: Socket, caller: Caller): Promise<readonly Buffer[]> {
     const { name, argv } = request;
     const output: Buffer[] = [];
@@ -139,7 +147,7 @@ export class CommandServer {
 
 let loadedCommands: ReadonlyMap<string, Tool> | undefined;
 
-// Loaded when somebody first types one: an agent starts without them.
+// Loads the commands on first use, to keep them out of the agent's startup.
 function loadCommands(): ReadonlyMap<string, Tool> {
   loadedCommands ??= // oxlint-disable-next-line typescript/no-require-imports
     (require('../../../cli/in-agent/agent-commands') as typeof import('../../../cli/in-agent/agent-commands'))
@@ -147,7 +155,7 @@ function loadCommands(): ReadonlyMap<string, Tool> {
   return loadedCommands;
 }
 
-/** A message: its length (u32, little-endian), what it is, and a text. */
+/** Encodes a message: length (u32, little-endian), type byte and text. */
 function encodeMessage(kind: string, text = ''): Buffer {
   const payload = Buffer.from(kind + text);
   const length = Buffer.alloc(4);
@@ -155,7 +163,7 @@ function encodeMessage(kind: string, text = ''): Buffer {
   return Buffer.concat([length, payload]);
 }
 
-/** Resolves with undefined when it is longer than an agent reads. */
+/** Reads and parses the request. Resolves with undefined if the request exceeds MAX_REQUEST_BYTES. */
 async function readRequest(socket: Socket): Promise<CommandRequest | undefined> {
   const requestText = await readMessage(socket);
   if (requestText === undefined) return undefined;

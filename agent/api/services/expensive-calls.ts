@@ -1,11 +1,13 @@
-// Answers that take long to work out and to write, as a list of all processes does: a user has a few of them worked out
-// at a time, whoever of his programs asks. The others wait for these, and nobody else for him.
+// Limits the calls of the Local gRPC service whose replies are expensive to compute and serialize, such as
+// the list of all processes. Each user has only a few such calls running at a time, across all connections.
+// That user's further calls wait in a queue, where identical requests are merged, and other users are not
+// delayed.
 import { status, type MethodDefinition, type UntypedHandleCall } from '@grpc/grpc-js';
 import type { ServiceBinding } from '../../cluster/rpc/handlers';
 import { enqueueFairly } from '../../cluster/rpc/fair-queue';
 
 const EXPENSIVE_METHODS = ['ListProcesses', 'History', 'Log', 'Inventories', 'Why', 'Destinations'];
-const MAX_CONCURRENT_PER_USER = 8; // some may wait for a node that is silent
+const MAX_CONCURRENT_PER_USER = 8; // more than one, because calls may wait for a dead node
 
 interface Call {
   readonly request: object;
@@ -14,7 +16,7 @@ interface Call {
 type Callback = (error: object | null, reply?: object) => void;
 type Handler = (call: Call, callback: Callback) => void;
 
-/** One question, and all who have asked it before it was begun. */
+/** A queued request, and all callers that sent the identical request before it started. */
 interface CoalescedCall {
   readonly handle: Handler;
   readonly waiters: { readonly call: Call; readonly callback: Callback }[];
@@ -28,7 +30,7 @@ interface UserQueue {
 const queues = new Map<string, UserQueue>();
 const serializedReplies = new WeakMap<object, Buffer>();
 
-/** A service as this user is offered it. Root need not wait. */
+/** Wraps a service so that the user's expensive calls are queued and merged. Root's calls are not queued. */
 export function limitExpensiveCalls(
   { service, createPeerHandlers }: ServiceBinding,
   uid: number,
@@ -53,7 +55,8 @@ export function limitExpensiveCalls(
   };
 }
 
-// Many may get the same answer, and a long one takes longer to write than to work out.
+// Serializes each reply object only once. Many callers may share a reply, and serializing a long reply takes
+// longer than computing it.
 function memoizeSerialization(method: MethodDefinition<object, object>): MethodDefinition<object, object> {
   const responseSerialize = (reply: object): Buffer => {
     const bytes = serializedReplies.get(reply) ?? method.responseSerialize(reply);
@@ -90,7 +93,7 @@ function executeCall(caller: string, queue: UserQueue, { handle, waiters }: Coal
   queue.running += 1;
   const complete: Callback = (error, reply) => {
     for (const { callback } of waiters) callback(error, reply);
-    // behind the turns in which these are written
+    // Free the slot through the fair queue, so that the replies queued above are written first.
     enqueueFairly(caller, () => {
       queue.running -= 1;
       dispatchQueue(caller, queue);

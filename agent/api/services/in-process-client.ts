@@ -1,5 +1,6 @@
-// A client of the Local service without a connection, for the commands that the agent runs itself: what they say goes
-// through the same encoding, bounds and checks of rights as what comes over a socket.
+// An in-process client of the Local gRPC service, for the commands that the agent runs itself
+// (command-server.ts). Requests go through the same encoding, validation and permission checks as requests
+// that arrive over a socket.
 import { EventEmitter } from 'node:events';
 import { status, type ServiceError } from '@grpc/grpc-js';
 import type { LocalClient } from '../../../proto';
@@ -10,7 +11,7 @@ import { guardHandlers, type CallError, type ServiceBinding } from '../../cluste
 type Callback = (error: Partial<ServiceError> | null, reply?: unknown) => void;
 type Handler = (call: InProcessCall, callback: Callback) => void;
 
-/** As far as handlers look at a call. */
+/** The subset of a gRPC server call that the handlers use. */
 class InProcessCall extends EventEmitter {
   cancelled = false;
 
@@ -31,8 +32,12 @@ class InProcessCall extends EventEmitter {
 const types = requestTypes('Local');
 
 /**
- * `caller`: whose turns it takes. `gone` resolves when nobody waits for an answer any more. An answer of so many bytes
- * that is not affordable never comes.
+ * Creates a client that calls the service's handlers directly.
+ *
+ * @param caller the key under which the calls are scheduled in the fair queue
+ * @param disconnected resolves when nobody waits for replies any longer; open calls are then cancelled
+ * @param isAffordable decides whether a reply of that size may be delivered; if not, the call's callback is
+ *   never invoked
  */
 export function createInProcessClient(
   { service, createPeerHandlers }: ServiceBinding,
@@ -61,7 +66,7 @@ export function createInProcessClient(
       (guarded[name] as unknown as Handler)(call, (error, reply) => {
         clearTimeout(timer);
         if (error !== null) return finish(error);
-        // what the command makes of it is done in its caller's turn, too
+        // The command's processing of the reply also runs in the caller's slot of the fair queue.
         enqueueFairly(caller, () => {
           const bytes = method.responseSerialize(reply);
           if (isAffordable(name, bytes.length)) finish(null, method.responseDeserialize(bytes));

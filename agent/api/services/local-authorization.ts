@@ -1,11 +1,15 @@
-// The calls of the Local service that only root may make: those about nodes, not about processes.
+// Authorization for the Local gRPC service, which the command-line tools on this node call. Lists the calls
+// that only root may make: in general those that manage nodes rather than processes.
 import { status, type handleUnaryCall } from '@grpc/grpc-js';
 import type { LocalHandlers, RefusedCall } from '../../../proto';
 import { refuseCall, type MethodsOf } from '../../cluster/rpc/handlers';
 
 type LocalMethods = MethodsOf<LocalHandlers>;
 
-/** Why only root may ask, for a whole call or by its request; undefined: anybody may. */
+/**
+ * A string restricts the whole call to root and is the error message. A function decides per request.
+ * Undefined allows every user.
+ */
 type RootOnlyRule<Method> =
   | string
   | undefined
@@ -13,7 +17,10 @@ type RootOnlyRule<Method> =
       ? (request: Request) => string | undefined
       : never);
 
-/** Every call there is. Those about a process are judged by its home (native/may-signal.ts). */
+/**
+ * The rule for every call. Permissions for calls about a process are checked later, on the process's home
+ * node (agent/platform/native/may-signal.ts).
+ */
 const ROOT_ONLY: { readonly [Name in keyof LocalMethods]: RootOnlyRule<LocalMethods[Name]> } = {
   ListProcesses: undefined,
   Nodes: undefined,
@@ -48,17 +55,17 @@ const ROOT_ONLY: { readonly [Name in keyof LocalMethods]: RootOnlyRule<LocalMeth
   Restart: ({ directory }) => (directory === '' ? undefined : 'only root may specify a checkpoint directory'),
 };
 
-// A stream is handled by the same function, without a request and a callback.
+// Streaming calls go through the same wrapper, but have neither a request nor a callback.
 type Handler = handleUnaryCall<never, never>;
 
-/** The calls that a caller with this uid may not make at all, and why. */
+/** Lists the calls that a user may never make, whatever the request, with the reason for each. */
 export function refusedCalls(uid: number): RefusedCall[] {
   return Object.entries(ROOT_ONLY).flatMap(([call, rule]) =>
     uid !== 0 && typeof rule === 'string' ? [{ call, message: rule }] : [],
   );
 }
 
-/** The handlers as a caller with this uid has them: what is for root alone fails with the reason. */
+/** Wraps the handlers for one user, so that root-only calls fail with PERMISSION_DENIED and the reason. */
 export function guardRootOnly(handlers: LocalHandlers, uid: number): LocalHandlers {
   if (uid === 0) return handlers;
   const guarded = Object.entries(ROOT_ONLY).map(([method, rule]): [string, Handler] => [

@@ -1,5 +1,6 @@
-// The Local service for the tools of this machine. Each connection has a server of its own, for all that is
-// asked on it is asked in the name of its caller, whatever the requests say.
+// The Local gRPC service, which the command-line tools on this node call over a Unix socket. Each connection
+// gets its own gRPC server, whose handlers are bound to the caller's credentials. An identity claimed inside
+// a request is ignored.
 import type { Socket } from 'node:net';
 import { loadPackageDefinition, Server, ServerCredentials, status } from '@grpc/grpc-js';
 import {
@@ -37,14 +38,15 @@ import { addServices, refuseService, unary, type ServiceBinding } from '../../cl
 
 const SERVER_OPTIONS = {
   interceptors: [guardMessages('Local'), guardMessages('Tasks')],
-  'grpc.max_receive_message_length': 1 << 20, // room for the PIDs of 60,000 processes to be signalled
+  'grpc.max_receive_message_length': 1 << 20, // enough to signal 60,000 PIDs
   'grpc.max_send_message_length': 64 << 20,
   'grpc.max_concurrent_streams': 100,
   'grpc.enable_channelz': 0,
 };
-const REFUSED_CONNECTION_TIMEOUT_MS = 2_000; // for whoever is told why; a tool asks at once
+// Time for a rejected client to make a call and receive the reason. The tools call immediately.
+const REFUSED_CONNECTION_TIMEOUT_MS = 2_000;
 
-/** Who answers the tools. */
+/** The components that implement the calls. */
 export interface LocalServiceDeps {
   readonly requests: ProcessRequests;
   readonly migrations: MigrationRequests;
@@ -63,7 +65,7 @@ export interface LocalServiceDeps {
   readonly clusterWatch: ClusterWatch;
 }
 
-// `gone`: the caller has hung up.
+// Builds the handlers for one caller. `disconnected` resolves when the caller closes the connection.
 function handlers(
   {
     requests,
@@ -119,12 +121,12 @@ function handlers(
   };
 }
 
-/** What a caller may ask; `gone` resolves when he is. */
+/** Creates the services for one caller. `disconnected` resolves when the caller closes the connection. */
 export type ServiceFactory = (caller: Caller, disconnected: Promise<void>) => readonly ServiceBinding[];
 
 const definition = loadPackageDefinition(packageDefinition) as unknown as LocalPackage;
 
-/** The Local service of an agent that has all parts. */
+/** Returns the factory for the full Local service of a root agent. */
 export function localServiceFactory(deps: LocalServiceDeps): ServiceFactory {
   return (caller, disconnected) => [
     {
@@ -134,16 +136,20 @@ export function localServiceFactory(deps: LocalServiceDeps): ServiceFactory {
   ];
 }
 
-/** In whose name a caller asks: the sender of a signal, as its receiver knows him. */
+/**
+ * Returns the identity on whose behalf a caller's requests are made. The PID is the caller's PID in its own
+ * PID namespace, which the receiver of a signal should see as the sender, or 0 if unknown.
+ */
 export function actorOf({ uid, gid, pid }: Caller): Actor__Output {
   return { uid, gid, pid: (pid > 0 ? readStatus(pid)?.nsPids.at(-1) : undefined) ?? 0 };
 }
 
-/** Who watches. */
+/** Describes the user of a Watch stream: UID, user name, and the calls that the user may not make. */
 export function viewerOf({ uid }: Actor__Output, refused: RefusedCall[] = refusedCalls(uid)): Viewer {
   return { uid, name: userNames().get(uid) ?? '', refused };
 }
 
+/** Runs one gRPC server per accepted connection, with per-user rate limits. */
 export class LocalService {
   private readonly servers = new Set<Server>();
   private readonly budget = new RequestBudget();
@@ -154,7 +160,7 @@ export class LocalService {
     this.factories = factories;
   }
 
-  /** Answers whatever is asked on this connection. */
+  /** Serves a connection with the caller's credentials until the connection closes. */
   serve(socket: Socket, caller: Caller): void {
     const disconnected = new Promise<void>((resolve) => socket.once('close', () => resolve()));
     this.startServer(
@@ -169,7 +175,10 @@ export class LocalService {
     );
   }
 
-  /** Answers whatever is asked that it is not answered. */
+  /**
+   * Fails every call on the connection with RESOURCE_EXHAUSTED and `message`, and closes the connection
+   * shortly afterwards.
+   */
   refuse(socket: Socket, message: string): void {
     const { service } = definition.krg.Local;
     const createPeerHandlers = refuseService(service, { code: status.RESOURCE_EXHAUSTED, details: message });

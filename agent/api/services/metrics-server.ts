@@ -1,4 +1,4 @@
-// The figures of the agent for Prometheus, over HTTP, where [metrics] of the configuration says.
+// Serves the agent's metrics to Prometheus over HTTP, at the address in the [metrics] table of krg.toml.
 import { createServer } from 'node:http';
 import type { NodeStatus } from '../../../proto';
 import type { AgentContext } from '../../context';
@@ -12,16 +12,21 @@ type Dependencies = Pick<
 const MAX_CONNECTIONS = 8;
 const REQUEST_TIMEOUT_MS = 5000;
 
-/** The figures that only the scheduler has. */
+/** The metrics that are not available from the agent's context. */
 export interface MetricSources {
   nodes(): readonly NodeStatus[];
-  /** Units of this node, or guests, that are frozen: on their way, or waiting for somebody's answer. */
+  /**
+   * Counts the frozen process trees on this node, local or guest, that are migrating or waiting for another
+   * node's reply.
+   */
   frozenCount(): number;
 }
 
 /**
- * Serves until what it returns is called. An address that cannot be had is said in the journal and done
- * without: figures are no reason not to look after programs.
+ * Starts the HTTP server, if one is configured. A failure to listen is only written to the journal, because
+ * missing metrics must not stop the agent from managing processes.
+ *
+ * @returns a function that stops the server
  */
 export function serveMetrics(agent: Dependencies, sources: MetricSources): () => void {
   const endpoint = agent.config.metrics;

@@ -1,10 +1,11 @@
-// The lines of source and target in the log about each call of a move, found by its id: the number of the
-// attempt, which all messages about it carry.
+// Logs each migration-related call that this node serves as the source or target of a migration. Every line
+// carries the migration ID, which all messages of one attempt share, so that an attempt can be traced across
+// nodes.
 import type { handleUnaryCall } from '@grpc/grpc-js';
 import type { PeerHandlers, TreeRef__Output } from '../../../proto';
 import { formatMigrationId, type Logger } from '../../platform/daemon/log';
 
-/** What a call has done to a unit when it was not refused. */
+/** The log text for each successful call, appended to the PID of the process tree. */
 const SUCCESS_TEXT = {
   Describe: 'passed preflight',
   Dump: 'frozen and dumped',
@@ -23,7 +24,7 @@ interface Refusable {
   readonly refusal?: { readonly message?: string } | null;
 }
 
-/** The same handlers, with a line in the log for each call about a move. */
+/** Wraps the Peer service's handlers so that each migration-related call writes a log line. */
 export function withTrace(handlers: PeerHandlers, log: Logger): PeerHandlers {
   const { Describe, Dump, Thaw, Discard, Prepare, FinishTransfer, AwaitPaused, StillPaused, Resume, Abort } =
     handlers;
@@ -43,7 +44,8 @@ export function withTrace(handlers: PeerHandlers, log: Logger): PeerHandlers {
   };
 }
 
-// The answer goes first: somebody's program stands still while the line is written.
+// The reply is sent before the line is logged, because the migrating process may be frozen and logging would
+// add to its downtime.
 function traceHandler<Request, Reply extends Refusable>(
   name: TracedMethod,
   log: Logger,
@@ -64,7 +66,9 @@ function traceHandler<Request, Reply extends Refusable>(
   };
 }
 
-/** The line about a call that has ended; `refused` is why it was, if it was. */
+/**
+ * Formats the log line for a completed call. `refusalMessage` is undefined or empty if the call succeeded.
+ */
 export function formatCallResult(
   name: TracedMethod,
   pid: number,

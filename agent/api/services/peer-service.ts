@@ -1,4 +1,6 @@
-// The Peer service, which other agents call: gRPC over mutual TLS.
+// The Peer service of a root agent, which the agents of other nodes call using gRPC over mutual TLS. This
+// module connects each call in proto/peer.proto to the component that implements the call, and opens the
+// listening port.
 import { loadPackageDefinition, type handleUnaryCall, type ServerUnaryCall } from '@grpc/grpc-js';
 import {
   packageDefinition,
@@ -93,7 +95,10 @@ export interface PeerServiceDeps {
   readonly nodeWatch: NodeWatch;
 }
 
-/** A handler that answers that it was done, or why not. */
+/**
+ * Creates a handler whose reply is empty on success. A returned refusal or a thrown error becomes the reply's
+ * refusal.
+ */
 function outcomeHandler<Request>(
   action: (request: Request) => Promise<Refusal | undefined | void> | Refusal | undefined | void,
 ): handleUnaryCall<Request, Outcome> {
@@ -106,7 +111,7 @@ function outcomeHandler<Request>(
   });
 }
 
-/** A handler that answers with what was asked for, or why there is none. */
+/** Creates a handler that replies with `toReply` of the action's value, or with the action's refusal. */
 function resultHandler<Request, Value, Reply>(
   action: (request: Request) => Promise<Result<Value>> | Result<Value>,
   toReply: (value: Value) => Reply,
@@ -128,7 +133,7 @@ function toDumpReply({ description, ...rest }: DumpResult): DumpReply {
   };
 }
 
-// The member in the certificate, 0 for none.
+// Returns the node ID in the caller's TLS certificate, or 0 if the certificate names no member.
 function callerNodeId(call: Pick<ServerUnaryCall<unknown, unknown>, 'getAuthContext'>): number {
   return memberOf(call.getAuthContext().sslPeerCertificate?.subject.CN)?.id ?? 0;
 }
@@ -275,7 +280,10 @@ function createPeerHandlers({
   };
 }
 
-/** Starts serving calls and relays; resolves when the port is bound. */
+/**
+ * Starts serving gRPC calls and relay connections (the stream traffic of migrated processes). Resolves when
+ * the port is bound.
+ */
 export async function servePeers(deps: PeerServiceDeps, tls: TlsFiles | Identity): Promise<PeerListener> {
   const { agent } = deps;
   const migrationEndpoints = {

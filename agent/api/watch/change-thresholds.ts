@@ -1,13 +1,17 @@
-// Whether what has changed of a process or a node is worth telling: its figures never stand still. Pure.
+// Decides whether a change to a process or node is large enough to send to the clients that watch the
+// cluster. Thresholds are needed because the measurements fluctuate constantly. Pure functions.
 import type { NodeStatus, Process } from '../../../proto';
 
-/** How much another a figure must be: so much, and this part of itself. */
+/**
+ * A value must change by more than the absolute amount (first element) plus a fraction (second element) of
+ * its previous value.
+ */
 type Tolerance = readonly [least: number, part: number];
 
 const CPU_TOLERANCE: Tolerance = [0.1, 0.05];
 const MEMORY_TOLERANCE: Tolerance = [1 << 20, 0.1];
 const IGNORED: Tolerance = [Infinity, 0];
-const GOSSIP_AGE_TOLERANCE: Tolerance = [5000, 0]; // of one that is heard it stays below that
+const GOSSIP_AGE_TOLERANCE: Tolerance = [5000, 0]; // the gossip of a reachable node is never this old
 
 const PROCESS_TOLERANCES: Partial<Record<keyof Process, Tolerance>> = {
   load: CPU_TOLERANCE,
@@ -27,12 +31,15 @@ const NODE_TOLERANCES: Partial<Record<keyof NodeStatus, Tolerance>> = {
   ageMs: GOSSIP_AGE_TOLERANCE,
 };
 
-const SETTLE_TIME_MS = 5000; // then smaller differences are told as well
+const SETTLE_TIME_MS = 5000; // after this long, smaller changes are sent too
 const SETTLED_TOLERANCE_SCALE = 0.4;
 
-const STABLE_STATE_LETTERS = /[FTXZm]/g; // whether it runs or sleeps changes all the time
+const STABLE_STATE_LETTERS = /[FTXZm]/g; // R and S are ignored: they alternate constantly
 
-/** `sinceMs`: for how long the one before has stood. */
+/**
+ * Returns true if a process has changed enough to be sent again. `ageMs` is the time since `previous` was
+ * recorded.
+ */
 export function isProcessChangeSignificant(previous: Process, current: Process, ageMs: number): boolean {
   const stableState = ({ state = '' }: Process): Process => ({
     state: (state.match(STABLE_STATE_LETTERS) ?? []).join(''),
@@ -45,7 +52,10 @@ export function isProcessChangeSignificant(previous: Process, current: Process, 
   );
 }
 
-/** The same of a node. */
+/**
+ * Returns true if a node's status has changed enough to be sent again. `ageMs` is the time since `previous`
+ * was recorded.
+ */
 export function isNodeChangeSignificant(previous: NodeStatus, current: NodeStatus, ageMs: number): boolean {
   return exceedsTolerance(previous, current, NODE_TOLERANCES, ageMs);
 }

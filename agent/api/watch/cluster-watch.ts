@@ -1,5 +1,6 @@
-// What whoever watches the cluster is told: the parts of all nodes as one. They are asked while somebody watches,
-// each on a stream of its own, however many do.
+// Serves the Watch stream of the Local service: live updates of the whole cluster's nodes, processes,
+// migrations and journal. While at least one client watches, this agent keeps one stream open to each other
+// node (node-watch.ts) and merges the updates. All clients share those streams.
 import { setTimeout as delay } from 'node:timers/promises';
 import { status, type ServiceError } from '@grpc/grpc-js';
 import type { ClusterChange__Output, Viewer } from '../../../proto';
@@ -15,20 +16,25 @@ import type { ClusterUpdate } from './versioned-store';
 import type { NodeWatch } from './node-watch';
 
 const POLL_INTERVAL_MS = 1000;
-const COALESCE_MS = 100; // what several nodes tell at about the same time is one change
-const INITIAL_SNAPSHOT_TIMEOUT_MS = 500; // the first change waits no longer than this for nodes that do not answer
+const COALESCE_MS = 100; // updates within this time are sent as one
+const INITIAL_SNAPSHOT_TIMEOUT_MS = 500; // the first update waits this long for slow nodes
 const MAX_WATCHERS_PER_USER = 16;
-const LINGER_MS = 10_000; // who looks again soon, as a page that is loaded anew, costs the other nodes nothing
-/** Rows that a node may tell between two looks; each change counts as some hundred. */
+// The streams stay open this long after the last client leaves, so that a quick reconnect such as a page
+// reload costs the other nodes nothing.
+const LINGER_MS = 10_000;
+/**
+ * Rate limit: the rows that one node may send per poll interval. Each update costs an extra
+ * ROW_COST_PER_UPDATE rows.
+ */
 const MAX_ROWS_PER_POLL = 20_000;
 const ROW_COST_PER_UPDATE = 500;
-const MAX_ROOTLESS_TASKS = 1000; // of an agent of a user, who can have many
-const MUTE_DURATION_MS = 60_000; // who says more, or nonsense
+const MAX_ROOTLESS_TASKS = 1000; // per rootless agent, since one user can run many agents
+const MUTE_DURATION_MS = 60_000; // for a node that exceeds the limit or sends invalid data
 
 export class ClusterWatch {
-  /** What is known while somebody watches. */
+  /** The merged state of the cluster. Exists only while clients watch, and for LINGER_MS afterwards. */
   private aggregator: WatchAggregator | undefined;
-  private readonly watcherCounts = new Map<number, number>(); // by user
+  private readonly watcherCounts = new Map<number, number>(); // by UID
   private lastDisconnectMs = 0;
 
   constructor(
@@ -37,7 +43,7 @@ export class ClusterWatch {
     private readonly nodeWatch: NodeWatch,
   ) {}
 
-  /** Looks after the nodes while somebody watches; returns what ends that. */
+  /** Starts the timer that polls the nodes while clients watch. Returns a function that stops the timer. */
   start(): () => void {
     return every(POLL_INTERVAL_MS, this.agent.log, () => {
       const isIdle = this.watcherCounts.size === 0 && performance.now() - this.lastDisconnectMs > LINGER_MS;
@@ -47,7 +53,10 @@ export class ClusterWatch {
     });
   }
 
-  /** Tells one who watches until he hangs up. */
+  /**
+   * Sends updates to one client until the client disconnects. Fails with RESOURCE_EXHAUSTED if the user has
+   * too many streams.
+   */
   serve(stream: WatchStream, viewer: Viewer): void {
     const uid = viewer.uid ?? 0;
     const count = this.watcherCounts.get(uid) ?? 0;
@@ -80,12 +89,15 @@ export class ClusterWatch {
 class WatchAggregator {
   private readonly merger = new UpdateMerger();
   readonly subscribers = new Subscribers(this.merger.store, COALESCE_MS);
-  /** All nodes that are there have told everything, or had the time to. */
+  /** Resolves when every reachable node has sent its initial snapshot, or after a timeout. */
   readonly initialSync: Promise<unknown>;
-  /** By node, what ends the stream on which it tells. */
+  /** By node ID, the function that cancels the node's stream. */
   private readonly streams = new Map<number, () => void>();
   private readonly firstUpdateWaiters = new Map<number, () => void>();
-  /** How many rows each has told since the last look, and who is not heard until when. */
+  /**
+   * By node ID: the rows received since the last poll, and (next field) the time until which the node is
+   * ignored.
+   */
   private readonly rowCounts = new Map<number, number>();
   private readonly mutedUntilMs = new Map<number, number>();
 
@@ -112,7 +124,10 @@ class WatchAggregator {
     ]);
   }
 
-  /** How the nodes are, and whether all that are there tell. */
+  /**
+   * Refreshes the nodes' status, subscribes to reachable nodes that have no stream, and drops the streams of
+   * removed nodes.
+   */
   poll(): void {
     const { peers, gossip } = this.agent;
     const isMember = (id: number): boolean => peers.members.some((node) => node.id === id);
@@ -124,11 +139,11 @@ class WatchAggregator {
     for (const node of peers.otherMembers)
       if (!this.streams.has(node.id) && shouldSubscribe(node.id)) this.subscribeToNode(node);
     this.merger.setNodes(this.balancer.nodes(), nowMs);
-    this.merger.store.version += 1; // who hears nothing new hears that we live
+    this.merger.store.version += 1; // forces an update, which serves as a heartbeat
     this.subscribers.notifyAll();
   }
 
-  // Until it is silent; `look` begins anew.
+  // Receives a node's updates until the stream fails. The next `poll` then subscribes again.
   private subscribeToNode(node: ClusterNode): void {
     const stream = this.agent.peers.client(node.id).watch();
     const cancelStream = (): void => {
@@ -144,12 +159,12 @@ class WatchAggregator {
       if (this.acceptUpdate(node, update)) stream.write({});
       else mute();
     });
-    // an agent of a version that tells nothing
+    // UNIMPLEMENTED comes from an older agent without the Watch call.
     stream.on('error', ({ code }: ServiceError) => (code === status.UNIMPLEMENTED ? mute() : cancelStream()));
     stream.on('end', cancelStream);
   }
 
-  // Whether a node is to be heard any further.
+  // Validates and merges an update. Returns false if the node exceeded the rate limit or sent invalid data.
   private acceptUpdate(node: ClusterNode, update: ClusterChange__Output): boolean {
     const { processes, removedPids: removed, entries, migrations, idle } = update;
     const count = [processes, removed, entries, migrations, idle].reduce(

@@ -1,5 +1,6 @@
-// The parts of all nodes as one: who runs where, when two nodes tell of the same process or, for a moment, none
-// does. Pure.
+// Merges the watch updates of all nodes into one state of the cluster, for cluster-watch.ts. Decides where a
+// process is shown during a migration, when two nodes report the same process or, briefly, no node does. No
+// I/O.
 import {
   homeOf,
   type LoggedMigration,
@@ -9,9 +10,12 @@ import {
 } from '../../../proto';
 import { VersionedStore, type ClusterUpdate } from './versioned-store';
 
-const MAX_PROCESSES_PER_NODE = 10_000; // of one machine
+const MAX_PROCESSES_PER_NODE = 10_000; // the default, for root agents
 const MAX_MIGRATIONS_PER_NODE = 1000;
-/** Until the node that a program has gone to has measured it. */
+/**
+ * How long a migrated process is shown on its target with its old measurements, while the target has not yet
+ * measured the process.
+ */
 const ARRIVAL_GRACE_MS = 4000;
 
 interface NodeState {
@@ -20,11 +24,15 @@ interface NodeState {
 }
 
 export class UpdateMerger {
-  readonly store = new VersionedStore((before, now) => before !== now); // each node has judged its own
+  // each node has already applied the thresholds
+  readonly store = new VersionedStore((before, now) => before !== now);
   private readonly nodeStates = new Map<number, NodeState>();
   private readonly arriving = new Map<number, { readonly process: Process; readonly untilMs: number }>();
 
-  /** Keeps these nodes alone, and how they are. What a silent one said last stands. */
+  /**
+   * Updates the status of the given nodes and forgets all other nodes. An unreachable node keeps its last
+   * reported processes.
+   */
   setNodes(nodes: readonly NodeStatus[], nowMs: number): void {
     const ids = new Set(nodes.map(({ id = 0 }) => id));
     for (const node of nodes) this.store.setNode(node, nowMs);
@@ -38,7 +46,7 @@ export class UpdateMerger {
     this.publishMigrations();
   }
 
-  /** Takes in what a node tells of itself, and keeps so many processes of it at most. */
+  /** Applies one node's update, keeping at most `maxProcesses` processes of that node. */
   applyUpdate(
     node: number,
     update: ClusterUpdate,
@@ -48,7 +56,7 @@ export class UpdateMerger {
     const nodeState = this.nodeStates.get(node) ?? { processes: new Map<number, Process>(), migrations: [] };
     this.nodeStates.set(node, nodeState);
     const changed = applyProcessChanges(nodeState.processes, update, maxProcesses);
-    // one that begins to tell anew says again what it has said
+    // The snapshot after a reconnect repeats journal entries that are already known.
     const entries = update.isSnapshot
       ? update.entries.filter((entry) => !this.store.hasEntry(entry))
       : update.entries;
@@ -68,7 +76,8 @@ export class UpdateMerger {
     this.store.setMigrations([...this.nodeStates.values()].flatMap(({ migrations }) => migrations));
   }
 
-  // Its home says first that a program has moved, with all that it has started. Returns their PIDs.
+  // Shows a process and its descendants on the target as soon as the home node logs the migration, which
+  // happens before the target reports them. Returns their PIDs.
   private applyMigration(home: number, migration: LoggedMigration | undefined, nowMs: number): number[] {
     if (migration?.pid === undefined || homeOf(migration.pid) !== home) return [];
     const onSource = this.store.listedProcesses().filter(([, { node }]) => node === migration.source);
@@ -90,7 +99,8 @@ export class UpdateMerger {
     this.reconcile(pid, nowMs);
   }
 
-  // Of several nodes that tell of a process the one it has moved to last is right.
+  // Chooses the row to show for a PID. If several nodes report the process, the report with the highest
+  // migration count wins.
   private reconcile(pid: number, nowMs: number): void {
     const reports = [...this.nodeStates.values()].flatMap(({ processes }) => processes.get(pid) ?? []);
     const latest = reports.reduce<Process | undefined>(
@@ -108,7 +118,7 @@ export class UpdateMerger {
 
 const migrationCountOf = (process: Process | undefined): number => process?.nmigs ?? 0;
 
-// Returns the PIDs of which something is different.
+// Applies an update to one node's rows, and returns the PIDs that were added, changed or removed.
 function applyProcessChanges(
   rows: Map<number, Process>,
   { isSnapshot, processes, removedPids }: ClusterUpdate,

@@ -1,5 +1,5 @@
-// What this node tells whoever watches the cluster: its processes that compute or are away from home, its moves
-// and its journal. Nobody looks at anything while nobody listens.
+// Produces this node's part of the cluster watch (cluster-watch.ts): its processes that use CPU or come from
+// another home node, its migrations, and its journal. Nothing is scanned while there are no subscribers.
 import type { ActiveMigration, Process } from '../../../proto';
 import { every } from '../../platform/daemon/ticker';
 import type { ClusterContext } from '../../cluster/membership/cluster-context';
@@ -13,19 +13,20 @@ import {
 import { MAX_LOG_ENTRIES, VersionedStore } from './versioned-store';
 import { isProcessChangeSignificant } from './change-thresholds';
 
-const POLL_INTERVAL_MS = 250; // a move is seen to begin within this
-const MIN_PROCESS_SCAN_INTERVAL_MS = 900; // more often nobody's figures are worth a look, however often the scheduler samples
+const POLL_INTERVAL_MS = 250; // the start of a migration is reported within this time
+// More frequent process metrics are not useful to watchers, however often the scheduler samples.
+const MIN_PROCESS_SCAN_INTERVAL_MS = 900;
 
-/** What runs on a node. */
+/** Provides the processes and migrations of a node. */
 export interface ProcessSource {
-  /** How often it was measured. */
+  /** A counter that changes whenever new measurements are available. */
   readonly samples: number;
-  /** Those that are told one by one, and how many others there are. */
+  /** Returns the processes that are listed individually, and the number of other (idle) processes. */
   scan(migrations: readonly ActiveMigration[]): {
     readonly processes: readonly Process[];
     readonly idle: number;
   };
-  /** Of units of this home. */
+  /** Returns the migrations in progress of process trees whose home is this node. */
   activeMigrations(): ActiveMigration[];
 }
 
@@ -41,7 +42,10 @@ export class NodeWatch {
     private readonly source: ProcessSource,
   ) {}
 
-  /** Looks for what is new while somebody listens; returns what ends that. */
+  /**
+   * Starts the timer that polls for changes while there are subscribers. Returns a function that stops the
+   * timer.
+   */
   start(log: ClusterContext['log']): () => void {
     return every(
       POLL_INTERVAL_MS,
@@ -51,12 +55,12 @@ export class NodeWatch {
     );
   }
 
-  /** Serves another agent. */
+  /** Sends updates to another node's agent until that agent disconnects. */
   serve(stream: WatchStream): void {
     void whenDisconnected(stream).then(this.subscribe(streamSender(stream)));
   }
 
-  /** As `Listeners.add`. */
+  /** Sends a full snapshot and then every change. Returns a function that unsubscribes. */
   subscribe(send: SendUpdate): () => void {
     if (!this.subscribers.hasSubscribers) this.refresh();
     return this.subscribers.add(send);

@@ -1,4 +1,6 @@
-// The processes of a machine as whoever watches the cluster is told of them.
+// Provides a root agent's processes to the cluster watch (node-watch.ts). Processes that use CPU, are
+// migrating, come from another home node or represent a task are listed individually. The rest are only
+// counted.
 import { homeNode, type ActiveMigration, type Process } from '../../../proto';
 import type { SmoothedUsage } from '../../scheduling/balancing/smoothed-usage';
 import type { NodeProcess } from '../../platform/linux/process-table';
@@ -10,7 +12,8 @@ import type { Usage } from '../../../scheduler/load/samples';
 import type { ProcessSource } from './node-watch';
 import { toWatchRow } from './task-source';
 
-// what changes seldom of a process is read anew after so many samples, of one that has not run after more
+// The rarely changing fields of a process are read again after this many load samples. A process that has not
+// run uses the longer interval.
 const ACTIVE_CACHE_SAMPLES = 5;
 const IDLE_CACHE_SAMPLES = 60;
 const IDLE_USAGE: Usage = { cpus: 0, runnable: 0 };
@@ -51,7 +54,7 @@ export class RootAgentProcessSource implements ProcessSource {
     );
     const previousCache = this.cache;
     this.cache = new Map();
-    // the agent, and who waits for the namespace of the guests
+    // Hide the agent itself and the parent of the guest PID namespace's init process.
     const infrastructurePids = [
       process.pid,
       table.byOuterPid(this.agent.guestNamespace.initPid)?.parentOuterPid,
@@ -77,7 +80,8 @@ export class RootAgentProcessSource implements ProcessSource {
     return kind === 'guest' && homeNode(pid) !== this.agent.peers.self.id;
   }
 
-  // What computes is not the krgrun that stands for it.
+  // A task's local krgrun process is idle, because another process does the work, but must be listed to
+  // represent the task.
   private isTask({ pid }: NodeProcess): boolean {
     return this.agent.tasks.nodeOf(pid) !== undefined;
   }

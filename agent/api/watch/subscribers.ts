@@ -1,10 +1,11 @@
-// Who listens to news, and what each has heard. A slow one is told the newest when he is ready for it: nothing is
-// kept for him.
+// Tracks the subscribers of a watch stream and the version of the store that each has received. Nothing is
+// queued for a slow subscriber: once ready, the subscriber gets one update with the latest state of
+// everything that changed.
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import type { ClusterChange, Viewer, WatchRequest__Output } from '../../../proto';
 import type { VersionedStore, ClusterUpdate } from './versioned-store';
 
-/** Passes a change on; `ready` is to be called when there is room for another. */
+/** Delivers an update to a subscriber, and calls `ready` when the subscriber can take the next update. */
 export type SendUpdate = (update: ClusterUpdate, ready: () => void) => void;
 export type WatchStream = ServerDuplexStream<WatchRequest__Output, ClusterChange>;
 
@@ -17,7 +18,9 @@ interface Subscriber {
 export class Subscribers {
   private readonly subscribers = new Set<Subscriber>();
 
-  /** `pauseMs`: for how long what is new is gathered before a listener hears of it. */
+  /**
+   * @param coalesceMs the pause after each update, during which further changes are collected into one update
+   */
   constructor(
     private readonly store: VersionedStore,
     private readonly coalesceMs: number,
@@ -27,7 +30,10 @@ export class Subscribers {
     return this.subscribers.size > 0;
   }
 
-  /** Tells him everything there is, and from then on what is new with each `tell`. Returns what ends that. */
+  /**
+   * Adds a subscriber, who gets a full snapshot now and the changes on each `notifyAll`. Returns a function
+   * that unsubscribes.
+   */
   add(send: SendUpdate): () => void {
     const subscriber = { send, sentVersion: -1, isBusy: false };
     this.subscribers.add(subscriber);
@@ -56,16 +62,19 @@ export class Subscribers {
   }
 }
 
-/** Says it to whoever called, who says when he has taken it: buffers on the way would hold a minute of old news. */
+/**
+ * Returns a sender that writes updates to a gRPC stream and waits for the client to acknowledge each update.
+ * Without acknowledgments, the transport's buffers could hold a minute of stale updates.
+ */
 export function streamSender(stream: WatchStream, viewer?: Viewer): SendUpdate {
   return (update, ready) => {
     stream.write(update.isSnapshot && viewer !== undefined ? { ...update, viewer } : update);
-    // no more than one word of his is read for each change
+    // Read only one client message per update, so that a client cannot flood the agent.
     stream.once('data', () => (stream.pause(), ready())).resume();
   };
 }
 
-/** Resolves when whoever called has hung up. */
+/** Resolves when the client has disconnected. */
 export function whenDisconnected(stream: WatchStream): Promise<void> {
   return new Promise((resolve) => {
     stream.once('cancelled', resolve).once('close', resolve);

@@ -1,4 +1,5 @@
-// The tasks of an agent of a user as whoever watches the cluster is told of them.
+// Provides a rootless agent's tasks (JavaScript programs that migrate without CRIU) to the cluster watch
+// (node-watch.ts).
 import type { ActiveMigration, Process } from '../../../proto';
 import type { HomeTasks } from '../../migration/tasks/home-tasks';
 import type { ProcessSource } from './node-watch';
@@ -21,7 +22,10 @@ export class TaskProcessSource implements ProcessSource {
   }
 }
 
-/** A task as its home tells of it: it computes all the time. */
+/**
+ * Converts a task's row from its home node for the watch stream. A task is assumed to compute all the time,
+ * so its CPU demand equals its load.
+ */
 export function toWatchRow(task: Process): Process {
   return { ...task, args: [], demand: task.load ?? 0 };
 }

@@ -1,5 +1,6 @@
-// What is known of the cluster, with the version in which each part of it changed: who listens is told what is
-// newer than what he has heard, however long ago that was. Pure.
+// The state behind a watch stream: nodes, processes, migrations and journal entries, each tagged with the
+// version in which it last changed. A subscriber can therefore be sent exactly the changes since the last
+// version that the subscriber received, however old that version is. No I/O.
 import type {
   ClusterChange,
   IdleCount,
@@ -10,10 +11,10 @@ import type {
 } from '../../../proto';
 import { isNodeChangeSignificant } from './change-thresholds';
 
-const MAX_TOMBSTONES = 4096; // who has heard nothing since more than that have gone is told everything anew
+const MAX_TOMBSTONES = 4096; // A subscriber that has missed more deletions than this gets a full snapshot.
 export const MAX_LOG_ENTRIES = 200;
 
-/** `sinceMs`: for how long the one before has stood. */
+/** Decides whether a change is worth sending. `ageMs` is the time since `previous` was stored. */
 type IsSignificant<Row> = (previous: Row, current: Row, ageMs: number) => boolean;
 
 interface VersionedRow<Row> {
@@ -22,11 +23,11 @@ interface VersionedRow<Row> {
   readonly atMs: number;
 }
 
-/** Rows by their number. */
+/** Versioned rows by numeric key, with tombstones for deleted rows. */
 class VersionedTable<Row> {
   private readonly rows = new Map<number, VersionedRow<Row>>();
   private readonly tombstones = new Map<number, number>();
-  /** Who has heard no more than this cannot be told who has gone since. */
+  /** The version of the newest discarded tombstone. Deletions cannot be listed for an older version. */
   prunedVersion = 0;
 
   constructor(private readonly isSignificant: IsSignificant<Row>) {}
@@ -39,7 +40,7 @@ class VersionedTable<Row> {
     return this.rows.keys();
   }
 
-  /** Whether that is news. */
+  /** Stores the row if it is new or has changed significantly, and returns whether the row was stored. */
   set(key: number, row: Row, version: number, nowMs: number): boolean {
     const previous = this.rows.get(key);
     if (previous !== undefined && !this.isSignificant(previous.row, row, nowMs - previous.atMs)) return false;
@@ -68,7 +69,7 @@ class VersionedTable<Row> {
   }
 }
 
-/** A change with all its parts. */
+/** A `ClusterChange` message with all fields present, except for `viewer`. */
 export type ClusterUpdate = Required<Omit<ClusterChange, 'viewer'>>;
 
 export class VersionedStore {
@@ -80,7 +81,7 @@ export class VersionedStore {
   private readonly entries: { readonly entry: LogEntry; readonly version: number }[] = [];
   private migrations: readonly ActiveMigration[] = [];
   private migrationsVersion = 0;
-  /** Grows with everything that is news. */
+  /** Increases with every significant change. */
   version = 0;
 
   constructor(isProcessChangeSignificant: IsSignificant<Process>) {
@@ -91,12 +92,12 @@ export class VersionedStore {
     if (isSignificant) this.version += 1;
   }
 
-  /** `nowMs`, here and below, is monotonic. */
+  /** In all methods of this class, `nowMs` is a monotonic time. */
   setNode(node: NodeStatus, nowMs: number): void {
     this.bumpVersionIf(this.nodes.set(node.id ?? 0, node, this.version + 1, nowMs));
   }
 
-  /** Keeps these nodes alone. */
+  /** Removes all nodes that are not in `ids`. */
   retainNodes(ids: ReadonlySet<number>): void {
     for (const id of [...this.nodes.keys()])
       if (!ids.has(id)) this.bumpVersionIf(this.nodes.delete(id, this.version + 1));
@@ -107,7 +108,7 @@ export class VersionedStore {
     this.bumpVersionIf(this.idle.set(idleCount.node ?? 0, idleCount, this.version + 1, 0));
   }
 
-  /** Those that are told one by one, by PID. */
+  /** Returns the processes that are listed individually, rather than counted as idle. */
   listedProcesses(): [pid: number, process: Process][] {
     return this.processes.all();
   }
@@ -120,7 +121,10 @@ export class VersionedStore {
     this.bumpVersionIf(this.processes.delete(pid, this.version + 1));
   }
 
-  /** `isPast`: they were written before others that are known. */
+  /**
+   * Appends journal entries. With `isBackfill`, the entries may be older than stored entries, so the journal
+   * is sorted again.
+   */
   addEntries(entries: readonly LogEntry[], isBackfill = false): void {
     if (entries.length === 0) return;
     this.version += 1;
@@ -135,7 +139,7 @@ export class VersionedStore {
     );
   }
 
-  /** All that are under way. */
+  /** Replaces the list of migrations in progress. */
   setMigrations(migrations: readonly ActiveMigration[]): void {
     const isSame =
       migrations.length === this.migrations.length &&
@@ -149,7 +153,10 @@ export class VersionedStore {
     this.migrationsVersion = this.version;
   }
 
-  /** What has changed since a version, or everything, if `whole`. */
+  /**
+   * Returns the changes since `sentVersion`. Returns a full snapshot instead if the subscriber is new, or if
+   * the deletions since that version are no longer known.
+   */
   changesSince(sentVersion: number): ClusterUpdate {
     const isFullSnapshot = sentVersion < Math.max(1, this.nodes.prunedVersion, this.processes.prunedVersion);
     const version = isFullSnapshot ? 0 : sentVersion;

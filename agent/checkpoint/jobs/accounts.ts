@@ -1,21 +1,25 @@
-// Whether the user of a saved program may still run something by himself, as cron asks before it runs his, and in
-// which of his groups.
+// Before a job is restarted automatically from a checkpoint, checks that the job's user may still run
+// unattended programs, as cron does, and finds out which groups the user still has.
 import { ok, refuse, type Result, type UserCredentials__Output } from '../../../proto';
 import { execFile, ProgramFailure } from '../../platform/linux/child-process';
 import { userNames } from '../../platform/linux/user-names';
 
-const LOOKUP_TIMEOUT_MS = 15_000; // a directory service may have to wake up
-const NO_ACCOUNT_NAME = '-'; // toldName
+const LOOKUP_TIMEOUT_MS = 15_000; // a directory service may be slow to respond
+const NO_ACCOUNT_NAME = '-'; // see reportedUserName
 const GETENT_NOT_FOUND = 2;
 
-/** The rights that are left of those a program had; refused where its user is not who he was, or not valid. */
+/**
+ * Returns the checkpoint's credentials without the groups that the user has since left. Refuses if the
+ * account was deleted, renamed or disabled, or if the user has left the primary group. Rejects if the lookup
+ * itself fails.
+ */
 export async function revalidateCredentials(
   user: UserCredentials__Output,
   recordedName: string,
 ): Promise<Result<UserCredentials__Output>> {
   const { uid, gid } = user;
   const name = await lookUpUserName(uid);
-  if (name === undefined && recordedName === NO_ACCOUNT_NAME) return ok(user); // it never had an account
+  if (name === undefined && recordedName === NO_ACCOUNT_NAME) return ok(user); // the UID never had an account
   if (name === undefined) return refuse('job-account-removed', { name: recordedName });
   if (recordedName !== NO_ACCOUNT_NAME && name !== recordedName)
     return refuse('job-account-changed', { uid, recordedName, name });
@@ -41,7 +45,8 @@ async function lookUpUserName(uid: number): Promise<string | undefined> {
   );
 }
 
-// su asks PAM about the account, though root need not say who he is.
+// Runs su, which performs PAM's account check even though root needs no password. Returns the reason if the
+// account is invalid.
 async function checkAccountWithPam(name: string): Promise<string | undefined> {
   try {
     await execFile('su', ['--shell', '/bin/sh', '--command', ':', '--', name], {

@@ -1,31 +1,38 @@
-// Files that a job appends to: what it has written since its save it writes again, so they are cut back to the length
-// they had. What others write to as well is left.
+// Tracks the files that a job (a periodically checkpointed process tree) has open for appending. A restarted
+// job repeats the writes made since its checkpoint, so these files are first truncated to their checkpointed
+// length. Files that other processes also write to are left unchanged.
 import { appendedFiles, isAppendMode } from '../../platform/criu/images';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { readAppendedLengths, findOpenForWriting } from '../../migration/home/appended-files';
 import type { AgentContext } from '../../context';
 
 const REGULAR_PATH_PATTERN = /^\/(?!(dev|proc|sys)\/)/;
-const MAX_FILES = 256; // as krg-restart has it
+const MAX_FILES = 256; // the same limit as in krg-restart
 
 export interface AppendedFile {
   readonly path: string;
   readonly inode: number;
-  /** Just before it was saved. */
+  /** The size just before the checkpoint. */
   readonly sizeBytes: number;
-  /** Somebody else had it open for writing. */
+  /** True if another process had the file open for writing. */
   readonly isShared: boolean;
-  /** The job ran elsewhere with files that its home did not serve, and may have gone on after that had died. */
+  /**
+   * True if the job ran on another node without its home node serving the files. The job may then have kept
+   * writing after the home node failed.
+   */
   readonly wasRemote: boolean;
 }
 
-/** What these processes have open to append to. Rejects when a file system does not answer. */
+/**
+ * Lists the files that a local process tree has open for appending. Rejects if a file system does not
+ * respond.
+ */
 export async function findAppendedFiles(
   { files, table }: Pick<AgentContext, 'files' | 'table'>,
   tree: readonly NodeProcess[],
 ): Promise<AppendedFile[]> {
   const descriptors = await files.descriptors(tree.map(({ outerPid }) => outerPid));
-  if (!('open' in descriptors)) return []; // its save says why
+  if (!('open' in descriptors)) return []; // the checkpoint itself will report the error
   const opened = new Map(
     descriptors.open
       .flat()
@@ -33,7 +40,7 @@ export async function findAppendedFiles(
         ({ flags, link, linkCount }) =>
           isAppendMode(flags) && linkCount > 0 && REGULAR_PATH_PATTERN.test(link),
       )
-      .slice(0, MAX_FILES + 1) // krg-restart says that there are more
+      .slice(0, MAX_FILES + 1) // one extra, so that krg-restart reports the overflow
       .map((file) => [file.link, file]),
   );
   if (opened.size === 0) return [];
@@ -45,7 +52,10 @@ export async function findAppendedFiles(
   }));
 }
 
-/** The same of one that was saved where it was away, by what its host found when it stood still. */
+/**
+ * Lists the appended files of a job that was checkpointed on a remote node, from the data that the remote
+ * node recorded during the freeze.
+ */
 export async function findAppendedFilesRemote(
   agent: Pick<AgentContext, 'remoteTrees' | 'files' | 'fileServers' | 'table'>,
   pid: number,
@@ -63,9 +73,11 @@ export async function findAppendedFilesRemote(
 }
 
 /**
- * How krg-restart cuts them back: lines of its arguments. What was appended after `files` were looked at and before
- * the program stood still is told by its offsets in the images. `bootedMs`: when this node was started (ms since 1970):
- * what others have appended since is theirs.
+ * Builds the krg-restart arguments that truncate the files. The offsets in the CRIU images account for data
+ * appended between the scan that produced `files` and the freeze.
+ *
+ * @param bootedMs the Unix time in ms at which this node booted. Data appended after that time came from
+ *   other programs and must be kept.
  */
 export function truncationArguments(
   images: string,

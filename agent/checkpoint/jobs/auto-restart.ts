@@ -1,5 +1,6 @@
-// Begins jobs again whose node has been started anew: without anybody who asks, as a child of the agent, and with
-// streams that krg-job-streams keeps until somebody attaches others.
+// Restarts a job (a periodically checkpointed process tree) from a checkpoint after its home node has
+// rebooted. No user is involved, so the agent starts the restore itself, and the helper krg-job-streams holds
+// the job's standard streams until somebody runs `krgadm attach`.
 import { mkdirSync } from 'node:fs';
 import { text } from 'node:stream/consumers';
 import type { Readable } from 'node:stream';
@@ -20,30 +21,33 @@ import { revalidateCredentials } from './accounts';
 import { truncationArguments, type AppendedFile } from './appended-files';
 import { prepareFileRollback } from './file-rollback';
 
-const REPORT_FD = 3; // descriptor in which krg-restart says how it went
+const REPORT_FD = 3; // the descriptor on which krg-restart reports the outcome
 const STREAM_HOLDER_PROGRAM = 'krg-job-streams';
-const RESTART_TIMEOUT_MS = 600_000; // a file system may be there late
+const RESTART_TIMEOUT_MS = 600_000; // a file system may be mounted late during boot
 const STANDARD_STREAMS = [0, 1, 2] as const;
 const SUCCESS_PATTERN = /(?:^|\n)ok\n$/;
 
-/** What is known of a job's files beside its save. */
+/** Information about a job's files that is not stored in the checkpoint. */
 export interface JobFiles {
-  /** Those that it appended to when it was saved. */
+  /** The files that the job had open for appending at the checkpoint. */
   readonly appended: readonly AppendedFile[];
-  /** Resolves with those that other jobs read and write. */
+  /** Lists the files that other jobs have open for reading and writing. */
   readonly listOtherJobsFiles: () => Promise<readonly string[]>;
-  /** Unix time by which it had died: what was changed since, others have changed. */
+  /** A Unix time by which the job had certainly died. Later changes to files were made by other programs. */
   readonly diedByMs: number;
 }
 
-/** Where the streams of the job with this PID are kept, for krg-job-streams to attach others. */
+/** Returns the path of the socket through which new streams are attached to the job's krg-job-streams. */
 export function streamSocketPath(runDirectory: string, pid: number): string {
   return join(runDirectory, 'jobs', String(pid));
 }
 
 /**
- * Begins a saved job again. Resolves, when it runs, with what the user should know; refused where somebody has to
- * decide, or look.
+ * Restarts a job from a checkpoint, after restoring its temporary files and planning the rollback of its
+ * other files.
+ *
+ * @returns notes for the user once the job runs, or a refusal if the restart failed or needs a person's
+ *   decision
  */
 export async function restartJob(
   agent: Pick<AgentContext, 'config' | 'files' | 'nativeDirectory' | 'table'>,
@@ -77,7 +81,8 @@ export async function restartJob(
     ]);
   });
   if (report === undefined) return refuse('job-restart-stalled');
-  if (!SUCCESS_PATTERN.test(report)) await removeCopy(images); // krg-restart may never have been there
+  // krg-restart, which removes the copy, may not have run
+  if (!SUCCESS_PATTERN.test(report)) await removeCopy(images);
   const reportText = report
     .replace(SUCCESS_PATTERN, '')
     .trim()
@@ -108,7 +113,8 @@ export async function restartJob(
   );
 }
 
-// Of a save that is damaged its checksums tell, and the one before is taken then.
+// Ignores errors: the checksums will reveal a damaged checkpoint later, and the previous checkpoint is then
+// used.
 function writtenPaths(checkpointDirectory: string): string[] {
   try {
     return writtenFiles(checkpointDirectory).map(({ path }) => path);
@@ -117,7 +123,10 @@ function writtenPaths(checkpointDirectory: string): string[] {
   }
 }
 
-/** Whether that is still going on, begun by an agent that has ended, or has waited long enough. */
+/**
+ * Returns true if a restart of the job is still running. That happens if an earlier agent started the
+ * restart, or if this agent stopped waiting for the restart.
+ */
 export function isRestartInProgress(
   { config, table }: Pick<AgentContext, 'config' | 'table'>,
   pid: number,
@@ -131,7 +140,8 @@ export function isRestartInProgress(
     );
 }
 
-// Resolves with what krg-restart has said when the program runs, or has not come into being; undefined: nothing yet.
+// Resolves with krg-restart's report once the job runs or the restore has failed, or with undefined on a
+// timeout.
 async function spawnRestart(
   { config, nativeDirectory }: Pick<AgentContext, 'config' | 'nativeDirectory'>,
   { pid, uid, channels }: Manifest,
@@ -161,8 +171,9 @@ async function spawnRestart(
 type StreamKind = 'tty' | 'pipe' | 'sock' | 'none';
 
 /**
- * What krg-job-streams is to keep for the three standard streams. krg-restart gives a program's other pipes and terminals the
- * same, so there is one to give. Pure.
+ * Chooses the kinds of standard streams that krg-job-streams must create. krg-restart also connects the job's
+ * other external pipes and terminals to these three streams, so a stream of the matching kind is added where
+ * needed. Pure.
  */
 export function streamKinds(channels: Manifest['channels']): StreamKind[] {
   const extraChannels = channels.filter(({ fd }) => fd > 2);

@@ -1,20 +1,25 @@
-// A job that was begun again and reads what nobody writes any more waits: for whom, its user has to know.
+// Detects that an automatically restarted job is blocked reading its standard input, whose original writer
+// disappeared with the reboot. `krgadm jobs` shows this, so that the user knows to attach new input.
 import { readFileSync } from 'node:fs';
 import { attempt, readProcLink, readStat } from '../../platform/linux/proc/proc';
 import type { AgentContext } from '../../context';
 import { streamSocketPath } from './auto-restart';
 import { existsSync } from 'node:fs';
 
-const READ_SYSCALL_PATTERN = /^0 0x([\da-f]+) /; // /proc/PID/syscall: read(2), and from which descriptor
+const READ_SYSCALL_PATTERN = /^0 0x([\da-f]+) /; // /proc/PID/syscall: read(2) and its descriptor
 
-/** What it waits for; undefined: for no input, or it has the streams that it was started with. */
+/**
+ * Returns a message if the job is blocked on its input. Returns undefined if the job is not blocked, or still
+ * has its original streams.
+ */
 export function describeBlockedInput(
   { config, table }: Pick<AgentContext, 'config' | 'table'>,
   pid: number,
 ): string | undefined {
   const root = table.byPid(pid);
   if (root === undefined || !existsSync(streamSocketPath(config.paths.run, pid))) return undefined;
-  const input = readProcLink(readStat(root.outerPid)?.ppid ?? 0, 'fd/0'); // krg-restart has the same
+  // the parent, krg-restart, has the same input
+  const input = readProcLink(readStat(root.outerPid)?.ppid ?? 0, 'fd/0');
   const isBlocked = table.treeOf(root).some(({ outerPid }) => {
     const fd = READ_SYSCALL_PATTERN.exec(
       attempt(() => readFileSync(`/proc/${outerPid}/syscall`, 'latin1')) ?? '',

@@ -1,4 +1,6 @@
-// One save of a job: what its user's part of the disk takes, which files it appends to, and then `checkpoint`.
+// Takes one periodic checkpoint of a job (a process tree with the capability SURVIVE) on the job's home node:
+// enforces the user's disk quota, records the files that the job appends to, and then takes an ordinary
+// checkpoint. Called by jobs.ts.
 import { ok, refuse, type Refusal, type Result } from '../../../proto';
 import type { Checkpoints } from '../checkpoints';
 import { backUpOpenFiles } from '../../migration/home/open-file-backups';
@@ -19,17 +21,20 @@ type Dependencies = Pick<
   'config' | 'fileServers' | 'files' | 'peers' | 'remoteTrees' | 'table'
 >;
 
-const TIMESTAMP_TOLERANCE_MS = 2000; // times of files are, and that of a start
-const RETAINED_VERSIONS = 2; // beside the one that is being made
+const TIMESTAMP_TOLERANCE_MS = 2000; // file times and process start times are imprecise
+const RETAINED_VERSIONS = 2; // in addition to the new version
 
 export interface JobCheckpointResult {
   readonly record: JobRecord;
   readonly downtimeMs: number;
-  /** What its user should know; empty: nothing. */
+  /** Warnings for the user, or empty. */
   readonly note: string;
 }
 
-/** Resolves when it would survive a loss of power. Whatever goes wrong, the program and its earlier saves stay. */
+/**
+ * Checkpoints a job, and resolves when the checkpoint is durable. A failure harms neither the running job nor
+ * its earlier checkpoints.
+ */
 export async function checkpointJob(
   agent: Dependencies,
   checkpoints: Pick<Checkpoints, 'checkpointAtHome'>,
@@ -100,7 +105,8 @@ async function runCheckpoint(
     : refuse('open-file-backup-failed', { error: missingFileReason });
 }
 
-// One that is away had that done before the save counted.
+// Backs up the files that a local job has open for writing, and deletes the checkpoint if that fails. For a
+// remote job, the backup was already made before the checkpoint was committed.
 async function preserveOpenFiles(
   agent: Dependencies,
   pid: number,
@@ -115,7 +121,8 @@ async function preserveOpenFiles(
   return missingFileReason;
 }
 
-// By the time it is saved it is not krgrun any more.
+// Also returns the current command name, because a job discovered as krgrun has executed the real program by
+// the time of its checkpoint.
 function locateJob(
   { remoteTrees, peers, table }: Dependencies,
   { pid, comm }: JobRecord,

@@ -1,5 +1,6 @@
-// Gives a job whose home has died the files that it read and wrote as they were when it was saved. What others write to
-// as well is left, with the journals that belong to it.
+// Plans the rollback of a job's read-write files to the copies in its checkpoint, for a restart after the
+// home node has failed. Files that other programs also write to are left unchanged, together with their
+// SQLite journals. The copies are made by ../read-write-files.ts.
 import { join } from 'node:path';
 import { databaseOf, readFileSnapshot, type ReadWriteSnapshot } from '../read-write-files';
 import { READ_WRITE_DIRECTORY, type StoredCheckpoint } from '../store';
@@ -9,19 +10,24 @@ import { formatUserArg } from '../../migration/home/open-file-backups';
 import type { AgentContext } from '../../context';
 import type { JobRecord, JobStore } from './job-store';
 
-/** How a job's files are put back. */
 export interface FileRollbackPlan {
-  /** Arguments of krg-restart, which does it when the job is there: one that does not come back leaves them as they are. */
+  /**
+   * Arguments for krg-restart, which rolls the files back only once the job has been restored. A failed
+   * restart therefore leaves the files unchanged.
+   */
   readonly args: readonly string[];
-  /** Files that others write to. */
+  /** The files that are skipped because other programs write to them. */
   readonly shared: readonly string[];
-  /** Why all are left; empty: they are not. */
+  /** Why no file can be rolled back, or empty. */
   readonly skipReason: string;
 }
 
 /**
- * Makes those again that are gone, without which it is not begun, and plans the rest. `ofOtherJobs`: resolves with the
- * files that those read and write. `diedByMs`: Unix time by which it had died: what was changed since, others have changed.
+ * Recreates the job's open files that have been deleted, because the restore would fail without them, and
+ * plans the rollback of the other files.
+ *
+ * @param listOtherJobsFiles lists the files that other jobs read and write
+ * @param diedByMs a Unix time by which the job had died; later changes were made by other programs
  */
 export async function prepareFileRollback(
   agent: Pick<AgentContext, 'files' | 'table'>,
@@ -36,7 +42,8 @@ export async function prepareFileRollback(
   const copies = join(directory, READ_WRITE_DIRECTORY);
   const openFiles = copied.filter(({ isOpen }) => isOpen);
   const recreateArgs = openFiles.map(({ path, mode, sizeBytes }) => `${mode}:${sizeBytes}:${path}`);
-  await agent.files.run(['recreate', formatUserArg(user), copies, ...recreateArgs]).catch(() => undefined); // CRIU says what is missing
+  // CRIU will report any file that is still missing
+  await agent.files.run(['recreate', formatUserArg(user), copies, ...recreateArgs]).catch(() => undefined);
   const currentlyShared = await findWrittenByOthers(
     agent,
     manifest.members,
@@ -49,7 +56,10 @@ export async function prepareFileRollback(
   return { args: [`copies=${copies}`, `changed-since=${Math.floor(diedByMs)}`, ...args], shared, skipReason };
 }
 
-/** Which files krg-restart is told of, and which are left, where others write to `theirs`. Pure. */
+/**
+ * Splits a snapshot into the krg-restart arguments for the files to roll back, and the files to skip because
+ * other programs write to them. Pure.
+ */
 export function excludeSharedFiles(
   { copied, absent, shared }: ReadWriteSnapshot,
   writtenByOthers: readonly string[],
@@ -67,7 +77,10 @@ export function excludeSharedFiles(
   };
 }
 
-/** What these jobs read and wrote at their last saves: of those that were away no process told that. */
+/**
+ * Lists the files that the given jobs had open for reading and writing at their last checkpoints. A scan of
+ * local processes would miss the files of jobs that ran on other nodes.
+ */
 export async function listReadWriteFilesOfJobs(
   store: JobStore,
   jobs: readonly JobRecord[],
@@ -75,7 +88,8 @@ export async function listReadWriteFilesOfJobs(
   const paths: string[] = [];
   for (const job of jobs)
     for (const { directory } of (await store.listCheckpoints(job)).slice(-1)) {
-      const snapshot = await readFileSnapshot(directory).catch(() => undefined); // its damage is not this job's
+      // another job's damaged checkpoint must not block this job
+      const snapshot = await readFileSnapshot(directory).catch(() => undefined);
       paths.push(...(snapshot?.copied ?? []).map(({ path }) => path));
     }
   return paths;

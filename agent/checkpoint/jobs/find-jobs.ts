@@ -1,5 +1,6 @@
-// Which programs of this home are jobs: those that were given SURVIVE, and, with `survive.after`, those that have
-// computed for so long.
+// Finds the jobs of this home node. A job is a process tree that krg checkpoints periodically because the
+// tree has the capability SURVIVE. If `survive.after` is configured, processes that have used that much CPU
+// time are given SURVIVE automatically.
 import { basename } from 'node:path';
 import { decodeSets, effectiveSetsFor } from '../../../proto/capability-cgroup';
 import { hasCapability } from '../../../proto/capabilities';
@@ -19,9 +20,12 @@ type Dependencies = Pick<AgentContext, 'files' | 'journal' | 'log' | 'peers' | '
 const RPC_TIMEOUT_MS = 2000;
 const GRANT_SURVIVE = ['effective', 'inheritable_effective'].map((set) => ({ set, spec: '+SURVIVE' }));
 const SCAN_INTERVAL_MS = 60_000;
-const RECHECK_INTERVAL_MS = 10 * SCAN_INTERVAL_MS; // at one that could not be saved
+const RECHECK_INTERVAL_MS = 10 * SCAN_INTERVAL_MS; // for a process that did not qualify
 
-/** The first process of each program that has SURVIVE in force; it stands for all that it has started. */
+/**
+ * Returns the topmost processes that have SURVIVE in their effective set. Each one is the root of a job that
+ * includes all its descendants.
+ */
 export function findJobs({
   remoteTrees,
   cgroups,
@@ -36,8 +40,10 @@ export function findJobs({
   const surviving = new Map<number, NodeProcess>();
   for (const { outerPid, record } of candidates) {
     const process = table.byOuterPid(outerPid);
-    const isRemote = process?.kind === 'deputy' && remoteTrees.findByProcess(outerPid) !== undefined; // born there, maybe
-    const hasHomePid = (process?.kind === 'local' || isRemote) && process?.pid === outerPid; // with a PID of this home
+    // migrated, or launched on another node
+    const isRemote = process?.kind === 'deputy' && remoteTrees.findByProcess(outerPid) !== undefined;
+    // the PID belongs to this home node
+    const hasHomePid = (process?.kind === 'local' || isRemote) && process?.pid === outerPid;
     const sets = hasHomePid ? effectiveSetsFor(record, outerPid) : undefined;
     if (sets !== undefined && hasCapability(sets.effective, 'SURVIVE'))
       surviving.set(outerPid, process as NodeProcess);
@@ -45,7 +51,10 @@ export function findJobs({
   return [...surviving.values()].filter((process) => !hasAncestorIn(table, process, surviving));
 }
 
-/** Whether some member of this cgroup may have it in force. */
+/**
+ * Returns true if the cgroup's name encodes capability sets that can give SURVIVE to the cgroup's owner or
+ * the owner's descendants.
+ */
 function mayGrantSurvive(cgroup: string): boolean {
   const record = decodeSets(cgroup);
   if (record === undefined) return false;
@@ -67,9 +76,12 @@ function hasAncestorIn(
   return false;
 }
 
-/** Gives SURVIVE to what has computed for long, may be moved by itself, and can be saved. */
+/**
+ * Grants SURVIVE to processes that have used much CPU time, may migrate automatically, and can be
+ * checkpointed.
+ */
 export class LongRunningJobDetector {
-  /** When to look again at those that were not given it (monotonic, ms). */
+  /** By PID, the monotonic time in ms at which a rejected process is checked again. */
   private readonly recheckAtMs = new Map<number, number>();
   private nextScanMs = 0;
 
@@ -80,7 +92,10 @@ export class LongRunningJobDetector {
     private readonly requests: CapabilityChanger,
   ) {}
 
-  /** `jobs`: those that there are, by PID. */
+  /**
+   * Promotes processes with at least `afterMs` of CPU time, if a scan is due. `jobs` holds the PIDs of
+   * existing jobs.
+   */
   async scan(nowMs: number, afterMs: number, jobs: { has(pid: number): boolean }): Promise<void> {
     if (nowMs < this.nextScanMs) return;
     this.nextScanMs = nowMs + Math.min(SCAN_INTERVAL_MS, afterMs);
@@ -88,7 +103,7 @@ export class LongRunningJobDetector {
     table.refreshChanged();
     for (const pid of this.recheckAtMs.keys())
       if (table.byPid(pid) === undefined) this.recheckAtMs.delete(pid);
-    // No save waits for a node that is silent.
+    // Not awaited, so that an unreachable node does not delay checkpoints.
     this.scanRemote(afterMs, jobs).catch((error: unknown) =>
       this.agent.log.error({ error: String(error) }, 'cannot scan remote processes for jobs'),
     );
@@ -110,7 +125,8 @@ export class LongRunningJobDetector {
       this.journalPromotion(pid, stat.comm, stat.cpuTicks * TICK_MS);
   }
 
-  // What computes for long has mostly been moved by then. It is saved as one with all that has moved with it.
+  // Scans the migrated trees, because most long-running processes have migrated by the time they qualify. The
+  // whole tree becomes one job.
   private async scanRemote(afterMs: number, jobs: { has(pid: number): boolean }): Promise<void> {
     const { remoteTrees, peers, table } = this.agent;
     const trees = remoteTrees.all().flatMap(({ record }) => {

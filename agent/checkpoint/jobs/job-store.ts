@@ -1,5 +1,6 @@
-// What is kept of jobs on disk, so that they can be begun again after a start of the machine: a directory each,
-// named by boot and start time, because PIDs are given out again. Its saves are below it, as `checkpoint` has them.
+// Stores jobs (periodically checkpointed process trees) on disk, so that they can be restarted after a
+// reboot. Each job has a directory named after the boot ID and the job's start time, because PIDs are reused.
+// The directory holds job.json and the job's checkpoints, in the layout of ../store.ts.
 import { readdirSync, readFileSync } from 'node:fs';
 import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -11,38 +12,43 @@ import { attempt } from '../../platform/linux/proc/proc';
 import type { AppendedFile } from './appended-files';
 
 const RECORD_FILE = 'job.json';
-const RETAINED_CHECKPOINTS = 2; // the last may turn out not to start
+const RETAINED_CHECKPOINTS = 2; // the newest may fail to restore
 const THREAD_IMAGE_PATTERN = /^core-(\d+)\.img$/;
 
-/** A job, as the next agent has to know it. */
+/** The state of a job that must survive a restart of the agent or the node. */
 export interface JobRecord {
-  /** Boot id and start time of its first process when it was found. */
+  /**
+   * The directory name, made of the boot ID, start time and PID of the root process when the job was
+   * discovered.
+   */
   readonly id: string;
   readonly pid: number;
   readonly comm: string;
   readonly uid: number;
-  /** Unix time of that start. */
+  /** The Unix time at which the root process first started. */
   readonly startedMs?: number;
-  /** Boot id and start time of the process that it is now. */
+  /**
+   * Together with `startTicks`, identifies the current root process. Both change when the job is restarted.
+   */
   readonly bootId: string;
   readonly startTicks: number;
-  /** Of one that is to be begun again: Unix time of the first start of its home after its death. */
+  /** Set while the job awaits a restart: the Unix time of the home node's first boot after the job died. */
   readonly diedByMs?: number | undefined;
-  /** For how long a save holds it up. */
+  /** A moving average of the downtime that one checkpoint causes. */
   readonly costMs: number;
-  /** Files that it appended to, by the version of the save. */
+  /** The files that were open for appending, by checkpoint version. */
   readonly appended: Readonly<Record<number, readonly AppendedFile[]>>;
 }
 
 export class JobStore {
   constructor(private readonly baseDirectory: string) {}
 
-  /** Where `checkpoint` puts the saves of a job. */
+  /** Returns the base directory for a job's checkpoints. */
   directoryOf({ id }: Pick<JobRecord, 'id'>): string {
     return join(this.baseDirectory, id);
   }
 
-  /** All jobs that were ever saved and have not ended. What cannot be read is none. */
+  /** Returns all jobs that have been checkpointed and have not ended. Unreadable records are skipped. */
   readAll(): JobRecord[] {
     return (attempt(() => readdirSync(this.baseDirectory)) ?? []).flatMap((id) => {
       const record = attempt(
@@ -52,7 +58,7 @@ export class JobStore {
     });
   }
 
-  /** The PIDs, those of threads too, that jobs of earlier boots need to be begun again. */
+  /** Returns the PIDs and thread IDs that must stay free so that jobs from earlier boots can be restarted. */
   neededPids(bootId: string): number[] {
     const deadJobs = this.readAll().filter((record) => record.bootId !== bootId);
     return deadJobs.flatMap(({ id, pid }) => {
@@ -64,7 +70,7 @@ export class JobStore {
     });
   }
 
-  /** Resolves when it would survive a loss of power. Rejects when the disk refuses. */
+  /** Writes a job's record durably. Rejects on a disk error. */
   async write(record: JobRecord): Promise<void> {
     const directory = await makeRootOwnedDirectory(this.directoryOf(record));
     if (!directory.ok) throw new Error(directory.error.message);
@@ -75,12 +81,17 @@ export class JobStore {
     }
   }
 
-  /** The whole saves of a job, the last one last. */
+  /** Returns a job's complete checkpoints, oldest first. */
   listCheckpoints(record: Pick<JobRecord, 'id'>): Promise<StoredCheckpoint[]> {
     return listAllCheckpoints(this.directoryOf(record));
   }
 
-  /** Removes those that are not needed any more. Resolves with what the others take on disk. */
+  /**
+   * Deletes old checkpoints. Keeps the newest `retainCount`, and the newest checkpoint that shares no memory
+   * with the last one.
+   *
+   * @returns the disk space that the remaining checkpoints use, in bytes
+   */
   async pruneCheckpoints(record: Pick<JobRecord, 'id'>, retainCount = RETAINED_CHECKPOINTS): Promise<number> {
     const checkpoints = await this.listCheckpoints(record);
     const needed = new Set([...checkpoints.slice(-retainCount), await findLastIndependent(checkpoints)]);
@@ -89,16 +100,19 @@ export class JobStore {
     return bytesOnDisk(checkpoints.filter((checkpoint) => needed.has(checkpoint)));
   }
 
-  /** What all jobs of a user take, those with more rights than his too. */
+  /**
+   * Returns the disk space that a user's jobs use, including jobs that run with more privileges than the user
+   * has.
+   */
   async bytesUsedBy(uid: number): Promise<number> {
     const records = this.readAll().filter((job) => job.uid === uid);
     return bytesOnDisk((await Promise.all(records.map((record) => this.listCheckpoints(record)))).flat());
   }
 
-  /** It has ended, and is never begun again. */
+  /** Deletes a job that has ended, together with its checkpoints. */
   async remove(record: Pick<JobRecord, 'id'>): Promise<void> {
     const directory = this.directoryOf(record);
-    await rm(join(directory, RECORD_FILE), { force: true }); // first: without it there is no job
+    await rm(join(directory, RECORD_FILE), { force: true }); // first, so that a partial removal leaves no job
     await rm(directory, { recursive: true, force: true });
   }
 }

@@ -1,5 +1,6 @@
-// The jobs of this home: programs that have SURVIVE. Has each saved when that is worth it, begins them again after a
-// start of the machine, and forgets those that have ended.
+// Manages the jobs of this home node. A job is a process tree with the capability SURVIVE. The agent
+// checkpoints each job periodically, restarts the jobs after the node reboots, and deletes the checkpoints of
+// jobs that have ended. See docs/design/fault-tolerance.md.
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { formatAge, parseDuration } from '../../../cli/format/time';
@@ -54,25 +55,28 @@ const RPC_TIMEOUT_MS = 2000;
 const POLL_INTERVAL_MS = 1000;
 const EXCLUSIVE_SLOT_MS = 10_000;
 const SHUTDOWN_POLL_INTERVAL_MS = 100;
-const INITIAL_COST_ESTIMATE_MS = 200; // until one was measured
-const SHUTDOWN_CHECKPOINT_TIMEOUT_MS = 60_000; // who shuts a node down does not wait for long
-const FIRST_CHECKPOINT_DELAY_MS = 10_000; // what has ended by then is no job
+const INITIAL_COST_ESTIMATE_MS = 200; // until a checkpoint has been measured
+const SHUTDOWN_CHECKPOINT_TIMEOUT_MS = 60_000; // a shutdown must not be delayed for long
+const FIRST_CHECKPOINT_DELAY_MS = 10_000; // shorter-lived processes are never checkpointed
 
 interface Job {
   record: JobRecord;
   plan: CheckpointSchedule;
-  /** Unix time of its last save; 0: there is none. */
+  /** The Unix time of the last checkpoint, or 0 if there is none. */
   lastCheckpointMs: number;
-  /** Name of the node for which that was made, or is to be made soon. */
+  /**
+   * The name of the node on which the last checkpoint was taken, or on which a checkpoint has just been
+   * scheduled.
+   */
   checkpointNode: string;
   sizeBytes: number;
   command: string;
   members: readonly number[];
-  /** It was not there when it was looked for last. */
+  /** True if the root process was missing at the previous poll. */
   wasMissing: boolean;
-  /** `held`: it is to be begun again. */
+  /** Whether the job is running, is being checkpointed, or is waiting to be restarted. */
   state: 'running' | 'checkpointing' | 'pending';
-  /** For that, or why it was not saved; empty: all is well. */
+  /** Why the job has not been restarted or checkpointed, or empty if there is no problem. */
   reason: string;
 }
 
@@ -84,7 +88,7 @@ interface JobsDeps {
   readonly requests: CapabilityChanger;
 }
 
-/** Where they are kept. */
+/** Opens the job store below the agent's persistent state directory. */
 export function openJobStore({ lib }: { readonly lib: string }): JobStore {
   return new JobStore(join(lib, 'jobs'));
 }
@@ -96,9 +100,12 @@ export class Jobs {
   private readonly bootId = readBootId();
   private readonly startedMs = awakeMs();
   private readonly longRunningDetector: LongRunningJobDetector;
-  /** When a job of each user was saved or begun last, Infinity while one is: there is one of his at a time. */
+  /**
+   * By UID, when the user's last checkpoint or restart finished, or Infinity while one is in progress. Each
+   * user has only one in progress at a time.
+   */
   private readonly lastServedMs = new Map<number, number>();
-  /** Others wait until then for the one that is being saved or begun. */
+  /** Until this time, other jobs wait for the checkpoint or restart that is in progress. */
   private exclusiveUntilMs = 0;
 
   constructor(
@@ -116,11 +123,15 @@ export class Jobs {
     agent.remoteTrees.requestCheckpoint = (pid) => this.checkpointSoon(pid);
   }
 
-  /** Takes up the jobs of earlier agents, and looks after all from then on. Returns what ends that. */
+  /**
+   * Loads the jobs that earlier agents recorded, and starts the polling timer. Returns a function that stops
+   * the timer.
+   */
   start(): () => void {
     const { log, table } = this.agent;
     for (const record of this.store.readAll()) this.adoptRecord(record);
-    for (const process of table.all()) this.deps.capabilities.sets(process); // so that their cgroups are known
+    // makes the existing capability cgroups known to findJobs
+    for (const process of table.all()) this.deps.capabilities.sets(process);
     return every(POLL_INTERVAL_MS, log, () => this.poll(performance.now()));
   }
 
@@ -140,7 +151,9 @@ export class Jobs {
     );
   }
 
-  // It may wait for another start of its home, by which what its user has changed meanwhile would look like its own.
+  // Records the time of the first boot after the job's death. The restart may be delayed past another reboot,
+  // and with the later boot time, the user's changes to files in between would be mistaken for the job's
+  // changes.
   private recordDeathTime(job: Job): void {
     if (job.record.diedByMs !== undefined) return;
     job.record = { ...job.record, diedByMs: bootTimeMs() };
@@ -187,7 +200,7 @@ export class Jobs {
     Object.assign(job, { sizeBytes, lastCheckpointMs, checkpointNode, command, members });
   }
 
-  /** The node is about to end: each is saved once more, unless that takes too long. */
+  /** Checkpoints every running job once more before the node shuts down, within a time limit. */
   async checkpointAll(): Promise<void> {
     const deadlineMs = performance.now() + SHUTDOWN_CHECKPOINT_TIMEOUT_MS;
     const runningJobs = [...this.jobs.values()].filter(({ state }) => state !== 'pending');
@@ -196,7 +209,8 @@ export class Jobs {
       await pause(SHUTDOWN_POLL_INTERVAL_MS);
   }
 
-  // What is no job any more is not kept waiting for a save.
+  // Makes the job's checkpoint due immediately. If the tree is no longer a job, releases the tree, which
+  // would otherwise keep waiting for a checkpoint.
   private checkpointSoon(pid: number): void {
     const members = this.agent.remoteTrees.get(pid)?.record.pids ?? [];
     const [job] = [pid, ...members].flatMap((treePid) => this.jobs.get(treePid) ?? []);
@@ -204,8 +218,9 @@ export class Jobs {
     else job.plan = { ...job.plan, dueMs: 0 };
   }
 
-  // From a save that was made at home it cannot be begun again elsewhere, and where it has come since then nobody knows
-  // how long its files were.
+  // Schedules an immediate checkpoint after a migration to a remote node. A checkpoint taken at home cannot
+  // be restarted on another node, and the file lengths recorded before the migration are not known for the
+  // new node.
   private rescheduleAfterMigration(job: Job): void {
     const { remoteTrees, peers } = this.agent;
     const checkpointNode = this.currentNodeName(job.record);
@@ -238,7 +253,8 @@ export class Jobs {
     if (job !== undefined) void this.runDueAction(job, nowMs + EXCLUSIVE_SLOT_MS);
   }
 
-  // A user can have his own wait as long as he likes, by a file system or a stopped process.
+  // Runs a checkpoint or restart. Other users wait only until `exclusiveUntilMs`, because a user can stall
+  // the operation indefinitely, with a hung file system or a stopped process.
   private async runDueAction(job: Job, exclusiveUntilMs: number): Promise<void> {
     const { uid } = job.record;
     const needsRestart = job.state === 'pending';
@@ -256,7 +272,8 @@ export class Jobs {
     }
     this.lastServedMs.set(uid, performance.now());
     if (this.exclusiveUntilMs === exclusiveUntilMs) this.exclusiveUntilMs = 0;
-    if (needsRestart) this.runNextDue(performance.now()); // there may be hundreds, and saves have time
+    // Do not wait for the next poll: hundreds of jobs may need a restart, whereas checkpoints are not urgent.
+    if (needsRestart) this.runNextDue(performance.now());
   }
 
   private isProcessAlive({ record: { pid, startTicks } }: Job): boolean {
@@ -264,8 +281,8 @@ export class Jobs {
     return stat?.startTicks === startTicks && stat.state !== 'Z';
   }
 
-  // Whoever is missing for the second time has ended: when a machine dies its programs may do so a moment before the
-  // agent, and have not.
+  // Removes a job once its process has been missing in two consecutive polls. When a machine goes down, its
+  // processes may die just before the agent does, and that must not count as a normal exit.
   private async detectExit(job: Job): Promise<void> {
     const { record } = job;
     const isAlive = this.isProcessAlive(job);
@@ -278,7 +295,8 @@ export class Jobs {
       this.agent.journal.add('note', `${record.pid} (${record.comm}) exited: checkpoints removed`);
   }
 
-  // Somebody may have begun it again by `restart`: its PIDs are given to nobody else.
+  // Detects that somebody has restarted a pending job with the `restart` command. A process with the job's
+  // PID must be the job, because the PID is reserved.
   private async detectManualRestart(job: Job): Promise<void> {
     const isUserBusy = this.lastServedMs.get(job.record.uid) === Infinity;
     const process = isUserBusy ? undefined : this.agent.table.byPid(job.record.pid);
@@ -332,7 +350,8 @@ export class Jobs {
     job.reason = reason;
   }
 
-  // From the last save that starts: with its machine the last one may have been damaged.
+  // Restarts a job from the newest checkpoint that works. The crash of the node may have damaged the last
+  // checkpoint.
   private async restart(job: Job): Promise<void> {
     const { record } = job;
     if (isRestartInProgress(this.agent, record.pid))
@@ -380,7 +399,7 @@ export class Jobs {
     await this.store.write(job.record);
   }
 
-  /** What `krgadm jobs` shows: the jobs of all homes. */
+  /** Lists the jobs of all home nodes, for `krgadm jobs`. */
   async listCluster(): Promise<JobList> {
     const { gossip, peers } = this.agent;
     const lists = await Promise.all(
@@ -397,7 +416,7 @@ export class Jobs {
     };
   }
 
-  /** Those of this home. */
+  /** Lists the jobs whose home is this node. */
   listLocal(): JobList {
     const now = { ms: performance.now(), unixMs: Date.now() };
     return { jobs: [...this.jobs.values()].map((job) => this.toJobMessage(job, now)) };

@@ -1,5 +1,6 @@
-// The part of the disk that the saves of a user's jobs may take, with what he has saved himself: the oldest go first,
-// but the last of each job stays.
+// Enforces a user's disk quota before a job's periodic checkpoint. The quota covers both the user's job
+// checkpoints and manual checkpoints. To make room, the oldest job checkpoints are deleted, but never the
+// newest checkpoint of a job.
 import { ok, refuse, type Result } from '../../../proto';
 import { formatBytes } from '../../../scheduler/state/format';
 import { defaultCheckpointDirectory } from '../checkpoints';
@@ -11,13 +12,13 @@ import type { JobRecord, JobStore } from './job-store';
 const QUOTA_WARNING_FRACTION = 0.8;
 
 export interface JobCapacity {
-  /** Undefined: all that the disk has. */
+  /** Undefined if no quota applies and all free disk space may be used. */
   readonly capacity?: DiskCapacity;
-  /** What its user should know: that his part is nearly full. */
+  /** A warning that the quota is nearly used up, or empty. */
   readonly note: string;
 }
 
-/** Sees to it that a job can be saved once more, which takes about `wantedBytes`. Refused when its user's part is full. */
+/** Frees enough quota for a checkpoint of about `neededBytes`. Refuses if the quota cannot be met. */
 export async function ensureQuota(
   { config }: Pick<AgentContext, 'config'>,
   store: JobStore,
@@ -47,7 +48,7 @@ export async function ensureQuota(
   }
 }
 
-// Of those that have a later one.
+// Returns the directory of the user's oldest job checkpoint that is not the newest of its job.
 async function findOldestSuperseded(store: JobStore, uid: number): Promise<string | undefined> {
   const superseded = [];
   for (const record of store.readAll().filter((job) => job.uid === uid))

@@ -1,13 +1,18 @@
-// A job may have been away when its home died, and go on there until its host notices: nothing is begun again before
-// all have said that they have none of it, or must have frozen it.
+// Prevents two copies of a job from running after its home node reboots. The job may have been running on
+// another node, and keeps running there until that node notices the home node's failure. The job is therefore
+// restarted only once every node has reported that it has no copy, or has been silent for so long that its
+// copy must be frozen.
 import { LEASE } from '../../migration/protocol/lease';
 import type { AgentContext } from '../../context';
 
 const RPC_TIMEOUT_MS = 2000;
 
 /**
- * Who has these processes, or may have; undefined: nobody. `upMs`: for how long this agent has been there. A node that
- * has not heard of a home for that long lets its programs stand still until that answers (agent/migration/protocol/lease.ts).
+ * Asks all other nodes whether they still run any of `pids`. An unreachable node stops counting once this
+ * agent has been up for longer than the lease, because a node without contact to the home node freezes its
+ * guests by then (agent/migration/protocol/lease.ts).
+ *
+ * @returns a message naming a node that has or may have a copy, or undefined if the restart is safe
  */
 export async function findPossibleLiveCopy(
   { config, peers }: Pick<AgentContext, 'config' | 'peers'>,

@@ -1,4 +1,5 @@
-// For how long this node was up in all, and how often it went without notice: how soon it may do so again.
+// Records this node's total uptime and number of unclean shutdowns across reboots. These give the node's mean
+// time between failures, from which the checkpoint interval of jobs is computed.
 import { join } from 'node:path';
 import { existsSync, mkdirSync } from 'node:fs';
 import type { NodeHistory } from '../policy/checkpoint-interval';
@@ -12,9 +13,9 @@ const SYSTEMCTL_TIMEOUT_MS = 5_000;
 
 interface UptimeRecord extends NodeHistory {
   readonly bootId: string;
-  /** Of this boot, when it was written. */
+  /** The uptime of the boot `bootId` when the record was written. */
   readonly uptimeMs: number;
-  /** The node was being shut down. */
+  /** True if the node was shutting down in an orderly way. */
   readonly wasCleanShutdown: boolean;
 }
 
@@ -22,7 +23,7 @@ export class UptimeHistory {
   private readonly file: string;
   private record: UptimeRecord;
 
-  /** `directory`: one that survives a start of the machine. */
+  /** `directory` must persist across reboots. */
   constructor(directory: string) {
     mkdirSync(directory, { recursive: true, mode: 0o700 });
     this.file = join(directory, 'node.json');
@@ -43,12 +44,17 @@ export class UptimeHistory {
     return { upMs: this.record.upMs + readUptimeMs(), failures: this.record.failures };
   }
 
-  /** Writes it down now and then: what was not is up time that nobody misses. */
+  /**
+   * Writes the record at most every 10 minutes. A crash loses only that much uptime, which does not matter.
+   */
   persistIfDue(): void {
     if (readUptimeMs() - this.record.uptimeMs > WRITE_INTERVAL_MS) this.write(false);
   }
 
-  /** Whether all that ends now does so because the machine is shut down, which is no death. */
+  /**
+   * Returns true if systemd is shutting the machine down, and records the clean shutdown so that it is not
+   * counted as a failure.
+   */
   async isShuttingDown(): Promise<boolean> {
     if (!existsSync('/run/systemd/system')) return false;
     const query = execFile('systemctl', ['show', '--property=SystemState', '--value'], {

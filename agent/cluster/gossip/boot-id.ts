@@ -1,11 +1,12 @@
-// Boot ids as the kernel writes them, and as 16 bytes on the wire. Pure.
+// Converts a kernel boot ID between its UUID text form and the 16 bytes that gossip messages carry. Nodes
+// compare boot IDs to distinguish a peer's reboot from a restart of the peer's agent.
 
-/** Bytes of a boot id; none for the empty one and for what is no boot id. */
+/** Returns the 16 bytes of a boot ID, or an empty buffer if the text is empty or not hexadecimal. */
 export function encodeBootId(text: string): Buffer {
   return Buffer.from(text.replace(/-/g, ''), 'hex');
 }
 
-/** The text of 16 bytes; empty for anything else. */
+/** Formats 16 bytes as a UUID. Returns the empty string for any other length. */
 export function decodeBootId(bytes: Uint8Array): string {
   if (bytes.length !== 16) return '';
   return Buffer.from(bytes)

@@ -1,25 +1,28 @@
-// Which of two streams between the same two nodes stays, when both dialled at once or one end has not noticed
-// that the other is gone. Pure, and without a clock: a slow machine comes to the same answer as a fast one.
+// Tie-breaker for duplicate gossip streams, used by streams.ts. Two nodes should share one stream, but a
+// second stream appears when both nodes dial simultaneously, or when one end has not noticed that the old
+// stream is dead. The decision is pure and reads no clock, so slow and fast machines reach the same result.
 
-/** The stream a node has to a peer when another one comes in from it. */
+/** The stream that this node already has to a peer when the peer opens another stream. */
 export interface ExistingStream {
-  /** The peer has said hello on it; always so when the peer opened it. */
+  /** True once the peer's hello has arrived. Always true for a stream that the peer opened. */
   readonly open: boolean;
-  /** Of the peer's agent as it said hello; 0 before. */
+  /** The epoch (run number) of the peer's agent, from the hello; 0 before the hello. */
   readonly epoch: number;
-  /** How many streams the peer had opened to anybody as it said hello; 0 before. */
+  /** The total number of streams that the peer had dialed when sending the hello; 0 before the hello. */
   readonly dial: number;
 }
 
-/** What the opener of a stream says of itself. */
+/** The fields of an incoming stream's hello, with the same meanings as in `ExistingStream`. */
 export interface StreamHello {
   readonly epoch: number;
   readonly dial: number;
 }
 
 /**
- * Whether the present stream stays and the one that comes in is sent away. Of two that cross, that of the
- * node with the smaller id stays. Who opens another after it has said hello has lost the present one.
+ * Returns true to keep the existing stream and close the incoming stream.
+ *
+ * If both nodes dialed simultaneously, the stream dialed by the node with the smaller ID wins. Otherwise the
+ * stream with the later hello wins, because a peer dials again only after losing its previous stream.
  */
 export function shouldKeepExisting(
   existing: ExistingStream,

@@ -1,5 +1,8 @@
-// Who is alive: drives the pure failure detector and says in the journal what it finds. Nothing that must be
-// right depends on it: a suspected node is merely not sent anything.
+// Runs the pure SWIM failure detector (agent/cluster/swim/) inside the agent: feeds events to the state
+// machine, emits the resulting messages, and logs status changes to the journal, krg's event log. gossip.ts
+// supplies the timer and the transport.
+//
+// Correctness never depends on the detector. A wrongly suspected node merely receives no work.
 import { EventEmitter } from 'node:events';
 import type { MembershipEvent, MembershipEffect, MembershipMessage, MemberStatus } from '../swim/messages';
 import { DEFAULT_MEMBERSHIP } from '../swim/config';
@@ -8,10 +11,12 @@ import { createMembership, isDegraded, type MembershipState } from '../swim/stat
 import type { Journal } from '../../platform/daemon/log';
 import type { Peers } from '../rpc/peers';
 
-// of a machine that was just given a certificate; on a busy one Node.js takes seconds
+// Time allowed for a peer's agent to start, such as on a machine that has just received its certificate.
+// Node.js takes seconds to start on a busy machine.
 const STARTUP_GRACE_MS = 10_000;
-const CONNECT_GRACE_MS = 3_000; // in which one that has just come may be late
-// A bad cable, or its user, can have a member come and go all the time: so much is said of it in so long.
+const CONNECT_GRACE_MS = 3_000; // Suspicions are not logged for this long after a node first connects.
+// Rate limit for the journal: at most this many status changes per node within `LOG_WINDOW_MS`. A bad cable,
+// or the user who runs a member's agent, can make the member flap indefinitely.
 const MAX_LOGGED_CHANGES = 30;
 const LOG_WINDOW_MS = 600_000;
 
@@ -20,24 +25,26 @@ type StatusChange = Extract<MembershipEffect, { kind: 'changed' }>;
 interface FailureDetectorEvents {
   send: [to: number, message: MembershipMessage];
   changed: [nodeId: number, status: MemberStatus];
-  /** Whether this node has reason to mistrust its own timing: it was late lately. */
+  /**
+   * Emitted when this node starts or stops distrusting its own timing because the agent recently ran late.
+   */
   degraded: [isSo: boolean];
 }
 
 export class FailureDetector extends EventEmitter<FailureDetectorEvents> {
   nextDueMs: number;
   private state: MembershipState;
-  /** Since when there has been a stream to a node. */
+  /** When the first stream to each node opened, by node ID. */
   private readonly firstConnectedMs = new Map<number, number>();
-  /** Of whom the journal says that they are not there. */
+  /** IDs of the nodes that the journal last reported as not alive. */
   private readonly loggedAsMissing = new Set<number>();
   private readonly statuses = new Map<number, MemberStatus>();
   /**
-   * Nodes that have joined while we run, and until when their agents may take to start, on the clock of
-   * `performance`.
+   * For each node that joined during this agent's run, the end of the startup grace period, as a
+   * `performance.now()` value.
    */
   private readonly startupDeadlines = new Map<number, number>();
-  /** By node: when the journal was told of its latest changes, on the same clock. */
+  /** The `performance.now()` times of each node's recently logged status changes, for rate limiting. */
   private readonly loggedAtMs = new Map<number, readonly number[]>();
   private readonly startedMs = performance.now();
 
@@ -56,7 +63,9 @@ export class FailureDetector extends EventEmitter<FailureDetectorEvents> {
     );
   }
 
-  /** The nodes of the configuration count as alive until it turns out otherwise. */
+  /**
+   * Starts tracking the cluster's members. Each member counts as alive until the detector finds otherwise.
+   */
   start(): void {
     this.syncRoster();
     this.peers.on('changed', () => {
@@ -85,13 +94,13 @@ export class FailureDetector extends EventEmitter<FailureDetectorEvents> {
     return this.statuses.get(id);
   }
 
-  /** Whether a stream to it has been open, and nothing has been heard since that it has gone. */
+  /** Returns whether a stream to the node has ever opened and the node is neither dead nor departed. */
   isReachable(id: number): boolean {
     const status = this.statuses.get(id);
     return this.firstConnectedMs.has(id) && (status === 'alive' || status === 'suspect');
   }
 
-  /** A stream to it is open. */
+  /** Records that a stream to the node has opened, and logs the first such connection. */
   onConnected(id: number): void {
     if (this.firstConnectedMs.has(id)) return;
     this.firstConnectedMs.set(id, performance.now());
@@ -108,13 +117,16 @@ export class FailureDetector extends EventEmitter<FailureDetectorEvents> {
 
   private applyEffect(effect: MembershipEffect): void {
     if (effect.kind === 'send') return void this.emit('send', effect.to, effect.message);
-    if (!this.peers.otherMembers.some(({ id }) => id === effect.nodeId)) return; // not of this cluster
+    // not a member of this cluster
+    if (!this.peers.otherMembers.some(({ id }) => id === effect.nodeId)) return;
     this.statuses.set(effect.nodeId, effect.status);
     if (effect.previous !== undefined && !this.isStartupNoise(effect)) this.logChange(effect);
     this.emit('changed', effect.nodeId, effect.status);
   }
 
-  // Agents of a cluster do not start at one moment, nor at once. Who was not missed is not back either.
+  // Returns whether a status change should stay out of the journal. Agents start at different times and take
+  // a while to start, so early suspicions and deaths are expected. A node's return is also omitted if the
+  // node was never logged as missing.
   private isStartupNoise({ nodeId, status, previous, rebooted }: StatusChange): boolean {
     const nowMs = performance.now();
     if (nowMs < (this.startupDeadlines.get(nodeId) ?? 0)) return true;
@@ -140,7 +152,9 @@ export class FailureDetector extends EventEmitter<FailureDetectorEvents> {
   }
 }
 
-/** What the journal says of a change; its reason speaks of "node 3", the journal of names. */
+/**
+ * Formats a status change for the journal, replacing each "node 3" in the SWIM reason with the node's name.
+ */
 export function describeChange(
   { nodeId, status, previous, rebooted, reason }: StatusChange,
   nameOf: (id: number) => string,

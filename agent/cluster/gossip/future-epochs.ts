@@ -1,11 +1,17 @@
-// Leaves out of gossip what is said of runs of agents that cannot have begun yet. Whoever could name the last
-// number there is would have the last word about any node, also after his own was removed. Pure.
+// Drops gossip entries whose epoch lies implausibly far in the future. An epoch numbers the runs of an agent,
+// and the entry with the higher epoch always wins. Without this filter, a malicious member could send the
+// maximum epoch and permanently override the state of any node, even after that member's removal.
 import type { GossipMessage__Output } from '../../../proto';
 
-// clocks that show local time for UTC differ by less
+// One day, which exceeds the error of a clock that is set to local time instead of UTC.
 const MAX_CLOCK_SKEW_S = 86_400;
 
-/** `nowS`: Unix time, by which agents number their runs (daemon/epoch.ts). */
+/**
+ * Returns the message without the node facts, SWIM rumors and load reports that have a future epoch.
+ *
+ * @param nowS the current Unix time in seconds, from which agents derive epochs
+ *   (agent/platform/daemon/epoch.ts)
+ */
 export function dropFutureEpochs(message: GossipMessage__Output, nowS: number): GossipMessage__Output {
   const isPlausible = ({ epoch }: { readonly epoch: number }): boolean => epoch <= nowS + MAX_CLOCK_SKEW_S;
   const { facts, swim, window } = message;

@@ -1,5 +1,8 @@
-// Gossip among agents: who is alive and how loaded everybody is, over one stream for each peer. One timer for
-// all its duties, for waking up costs more than most of them.
+// The gossip loop that runs in every agent. Failure detection (SWIM) and load reports share one gRPC stream
+// per peer. The *view* is the bounded set of peers to which this node keeps streams open.
+//
+// A single timer drives probes, load exchange and stream maintenance, because a wakeup costs more CPU time
+// than most of these tasks.
 import { EventEmitter } from 'node:events';
 import type { GossipMessage__Output } from '../../../proto';
 import type { MembershipMessage, MemberStatus } from '../swim/messages';
@@ -13,22 +16,29 @@ import { FailureDetector } from './failure-detector';
 import type { Peers } from '../rpc/peers';
 import { filterMembershipMessage } from '../rpc/untrusted-filter';
 
-const GOSSIP_INTERVAL_MS = 200; // news older than about half a second costs more than the messages do
-const IDLE_INTERVAL_MS = 1000; // while nobody could decide anything by it
-const GOSSIP_JITTER = 0.1; // nodes do not fire together
-const PIGGYBACK_AFTER_FRACTION = 0.75; // of the interval: then a probe takes the news along
-const MAINTENANCE_INTERVAL_MS = 1250; // so that a node that looks at itself once a second does it then, and no timer has to
+// Load reports older than about half a second cost more in bad decisions than frequent messages cost.
+const GOSSIP_INTERVAL_MS = 200;
+// Used while the cluster is idle, when no scheduling decision depends on load reports.
+const IDLE_INTERVAL_MS = 1000;
+const GOSSIP_JITTER = 0.1; // keeps nodes from firing in sync
+// After this fraction of the interval, load reports piggyback on an outgoing probe.
+const PIGGYBACK_AFTER_FRACTION = 0.75;
+// Slightly above the idle load sampling interval of 1 s. Each sample calls `reschedule`, which performs the
+// maintenance early, so maintenance needs no wakeup of its own.
+const MAINTENANCE_INTERVAL_MS = 1250;
 const MAINTENANCE_SLACK_MS = 300;
-const STARTUP_MAINTENANCE_INTERVAL_MS = 100; // until all are there
-const TIMER_SLACK_MS = 20; // what is due so soon is done while we are awake
+const STARTUP_MAINTENANCE_INTERVAL_MS = 100; // until all streams in the view are open
+const TIMER_SLACK_MS = 20; // Work that is due within this time runs in the current wakeup.
 const INACTIVE_STATUSES: ReadonlySet<MemberStatus | undefined> = new Set(['dead', 'left'] as const);
-const LEAVE_FLUSH_MS = 50; // for the last messages to get out; nobody waits for who goes
+const LEAVE_FLUSH_MS = 50; // Time for the final messages to leave. Peers do not acknowledge a departure.
 
 interface GossipEvents {
-  /** Time to gossip, to `peer` if there is one that is written to anyway. */
+  /**
+   * A load exchange is due. `peer`, if defined, is being pinged now, so the reports can share that message.
+   */
   due: [peer: number | undefined];
   loads: [from: number, message: GossipMessage__Output];
-  /** The nodes with an open stream. */
+  /** The set of peers with an open stream has changed. */
   peers: [nodeIds: readonly number[]];
 }
 
@@ -55,7 +65,11 @@ export class Gossip extends EventEmitter<GossipEvents> {
     this.failureDetector = new FailureDetector(deps.peers, agentRun, deps.journal);
   }
 
-  /** `isQuiet`: whether news are in no hurry at this moment. */
+  /**
+   * Starts the failure detector, the streams and the timer.
+   *
+   * @param isClusterIdle returns true while load reports are not urgent, which lengthens the gossip interval
+   */
   start(isClusterIdle: () => boolean): void {
     this.isClusterIdle = isClusterIdle;
     this.failureDetector.on('send', (to, message) => this.sendSwim(to, message));
@@ -64,7 +78,7 @@ export class Gossip extends EventEmitter<GossipEvents> {
     this.streams.on('opened', (peer) => {
       this.deps.peers.resetBackoff(peer);
       this.failureDetector.onConnected(peer);
-      // where there is no room it is one for a probe, and ends when it is not used
+      // If the view is full, the stream serves only for probes and closes after an idle timeout.
       this.view = admitPeer(this.view, peer).view;
       this.runGuarded(() => this.publishPeers());
     });
@@ -88,8 +102,8 @@ export class Gossip extends EventEmitter<GossipEvents> {
   }
 
   /**
-   * Tells everybody that this node goes, so that nobody takes it for dead. Resolves when that is most likely
-   * out.
+   * Announces this node's departure, so that peers do not declare the node dead. Resolves after a short
+   * delay, by which the announcement has most likely been sent.
    */
   async stop(): Promise<void> {
     clearTimeout(this.timer);
@@ -99,7 +113,11 @@ export class Gossip extends EventEmitter<GossipEvents> {
     await new Promise((resolve) => setTimeout(resolve, LEAVE_FLUSH_MS));
   }
 
-  /** Sends loads to a peer; `compose` is given what its stream has carried already. */
+  /**
+   * Sends load reports to a peer, or does nothing if no stream to the peer exists.
+   *
+   * @param compose builds the reports, given the versions of node facts that the stream has already carried
+   */
   sendLoads(
     peer: number,
     wantsReply: boolean,
@@ -112,7 +130,7 @@ export class Gossip extends EventEmitter<GossipEvents> {
   }
 
   private sendSwim(to: number, message: MembershipMessage): void {
-    // others know of it already, and we shall
+    // SWIM can learn of a new member from rumors before this node's roster has the member's address.
     if (!this.deps.peers.otherMembers.some(({ id }) => id === to)) return;
     if (message.kind === 'ping') this.pingedPeer = to;
     this.streams.send(to, { swim: [encodeSwimMessage(message)] });
@@ -136,7 +154,8 @@ export class Gossip extends EventEmitter<GossipEvents> {
     }
     if (message.swim.length > 0) this.armTimer();
     if (message.window === null) return;
-    // nobody believes others what they tell of us
+    // An exchange that an untrusted peer starts does not count, because other nodes discard the reports that
+    // such a peer relays about this node.
     if (message.window.wantsReply && isTrusted) this.deferIdleGossip(performance.now());
     this.emit('loads', from, message);
   }
@@ -151,7 +170,7 @@ export class Gossip extends EventEmitter<GossipEvents> {
   private onTimer(): void {
     const nowMs = performance.now();
     this.armedMs = Infinity;
-    if (nowMs + TIMER_SLACK_MS < this.dueMs) return this.armTimer(); // what it was for has been put off
+    if (nowMs + TIMER_SLACK_MS < this.dueMs) return this.armTimer(); // the deadline was postponed
     this.runGuarded(() => {
       if (nowMs + TIMER_SLACK_MS >= this.maintenanceDueMs) this.maintainStreams(nowMs);
       this.pingedPeer = undefined;
@@ -162,7 +181,8 @@ export class Gossip extends EventEmitter<GossipEvents> {
     this.armTimer();
   }
 
-  // A probe that is on its way takes the news along, when they are due before long.
+  // Starts a load exchange when the interval has elapsed. The exchange starts slightly early if the reports
+  // can piggyback on a probe that is being sent.
   private gossipIfDue(nowMs: number): void {
     const intervalMs = this.isClusterIdle() ? IDLE_INTERVAL_MS : GOSSIP_INTERVAL_MS;
     this.gossipDueMs = Math.min(this.gossipDueMs, this.lastGossipMs + intervalMs * (1 + GOSSIP_JITTER));
@@ -176,8 +196,9 @@ export class Gossip extends EventEmitter<GossipEvents> {
     this.emit('due', this.pingedPeer);
   }
 
-  // Who was asked has told his news, too: while nothing is in a hurry one exchange a second is enough,
-  // whoever began it.
+  // Postpones the next load exchange after a peer has started an exchange, because the reply carries this
+  // node's reports. While the cluster is idle, one exchange per second is enough, whichever node starts the
+  // exchange.
   private deferIdleGossip(nowMs: number): void {
     if (!this.isClusterIdle()) return;
     this.lastGossipMs = nowMs;
@@ -185,10 +206,13 @@ export class Gossip extends EventEmitter<GossipEvents> {
     this.armTimer();
   }
 
-  /** To be called when news may be in a hurry again. */
+  /**
+   * Brings the next load exchange forward if the cluster is no longer idle. Call this method whenever the
+   * load may have changed.
+   */
   reschedule(): void {
     const nowMs = performance.now();
-    // we are awake now
+    // Run maintenance that is nearly due now, to save a separate wakeup.
     if (nowMs + MAINTENANCE_SLACK_MS >= this.maintenanceDueMs)
       this.runGuarded(() => this.maintainStreams(nowMs));
     if (
@@ -200,7 +224,8 @@ export class Gossip extends EventEmitter<GossipEvents> {
     this.armTimer();
   }
 
-  // A timer that would fire too early is left as it is: Node.js wakes up for it even when it is cleared.
+  // Arms the timer for the next deadline. A timer that would fire too early stays armed, because Node.js
+  // wakes up for a timer even after `clearTimeout`.
   private armTimer(): void {
     const { dueMs } = this;
     if (this.isStopped || this.armedMs <= dueMs) return;
@@ -234,7 +259,7 @@ export class Gossip extends EventEmitter<GossipEvents> {
         : STARTUP_MAINTENANCE_INTERVAL_MS);
   }
 
-  // What is wrong with one message or tick must not end the next.
+  // Logs and swallows exceptions, so that a failure in one message or tick does not stop later processing.
   private runGuarded(action: () => void): void {
     try {
       action();

@@ -1,5 +1,8 @@
-// Load reports of nodes, to and from their form on the wire: small reports, and the facts behind them, which
-// are told once on each stream.
+// Stores the latest load report of each node, and converts reports between the scheduler's form and the
+// gossip wire format.
+//
+// To keep reports small, a node's rarely changing *facts* (CPU count, speed, total memory) travel separately.
+// Each version of the facts is sent only once per stream.
 import type {
   LoadReport,
   LoadReport__Output,
@@ -11,36 +14,37 @@ import type { Admission, LoadUpdates, WireEntry } from '../../../scheduler/load-
 import { decodeBootId } from './boot-id';
 
 const MIB = 1 << 20;
-const VERSIONS_PER_EPOCH = 1 << 10; // of facts within one run; as part of one number with the epoch
+// A version key combines the agent's epoch (run number) with the version of the facts within that run.
+const VERSIONS_PER_EPOCH = 1 << 10;
 const FLAG = { blocked: 1, draining: 2, balance: 4, degraded: 8, interactive: 16, quiet: 32 } as const;
 const DECISECOND_MS = 100;
 
-/** What a report says besides what the scheduler reads: for people. */
+/** The parts of a load report that monitoring tools display. */
 export interface NodeMetrics {
   readonly runnable: number;
   readonly guests: number;
   readonly remoteCount: number;
   readonly balance: boolean;
   /**
-   * Percent of its CPUs that computed, of `runnable` that bodies of other nodes make up, and of its memory
-   * that not even a cache uses.
+   * `usedPercent` is the CPU utilization. `guestPercent` is the share of `runnable` caused by guests, the
+   * processes from other nodes. `unusedPercent` is the share of memory that not even the page cache uses.
    */
   readonly usedPercent: number;
   readonly guestPercent: number;
   readonly unusedPercent: number;
 }
 
-/** All that is known of a node. */
+/** The latest facts and load report of one node. */
 export interface NodeLoadRecord {
   readonly facts: NodeFacts__Output;
   readonly report: { readonly epoch: number; readonly seq: number };
   readonly metrics: NodeMetrics;
   readonly freeMemoryBytes: number;
-  /** When this was so, on the clock of `now`. */
+  /** When the node took the sample, converted to the local monotonic clock. */
   readonly sampledAtMs: number;
 }
 
-/** What one exchange carries. */
+/** The facts and reports that one gossip message carries. */
 export interface OutgoingReports {
   readonly facts: NodeFacts[];
   readonly reports: LoadReport[];
@@ -62,6 +66,7 @@ const EMPTY_REPORT = {
   sampledAtMs: -Infinity,
 };
 
+/** The latest facts and load report of every node, including this node. */
 export class LoadReportStore {
   private readonly records = new Map<number, NodeLoadRecord>();
 
@@ -75,7 +80,10 @@ export class LoadReportStore {
     return records === undefined || records.report.seq < 0 ? undefined : records;
   }
 
-  /** This node itself. */
+  /**
+   * Stores this node's own sample. Increments the version of the facts if the CPU count, speed or total
+   * memory changed.
+   */
   updateSelf(
     id: number,
     records: Omit<NodeLoadRecord, 'facts'>,
@@ -93,7 +101,12 @@ export class LoadReportStore {
     });
   }
 
-  /** `told`: which facts the peer has heard on its stream; what is returned counts as told. */
+  /**
+   * Encodes scheduler entries for one peer, adding any facts that the peer lacks.
+   *
+   * @param sentVersions the version key of the facts already sent on the peer's stream, by node ID; updated
+   *   to include the returned facts
+   */
   encodeUpdates(entries: LoadUpdates, sentVersions: Map<number, number>): OutgoingReports {
     const outgoing: OutgoingReports = { facts: [], reports: [] };
     for (const entry of entries) {
@@ -108,8 +121,8 @@ export class LoadReportStore {
   }
 
   /**
-   * What a peer told, as the scheduler reads it. Reports of strangers, and those without facts, are passed
-   * over.
+   * Stores the facts and reports that a peer sent, and returns the reports in the scheduler's form. Ignores
+   * reports about this node, about non-members, and about nodes whose facts have not arrived.
    */
   decodeUpdates(
     facts: readonly NodeFacts__Output[],
@@ -140,12 +153,12 @@ export class LoadReportStore {
   }
 }
 
-/** The boot id in a node's facts, as the kernel writes it. */
+/** Returns the node's boot ID in the kernel's text format. */
 export function bootIdOf({ facts }: NodeLoadRecord): string {
   return decodeBootId(facts.bootId);
 }
 
-/** The epoch of facts that were told, by their mark. */
+/** Extracts the agent epoch from a version key, as stored in a stream's `sentVersions`. */
 export function epochOfVersionKey(versionKey: number | undefined): number | undefined {
   return versionKey === undefined ? undefined : Math.floor(versionKey / VERSIONS_PER_EPOCH);
 }
@@ -171,15 +184,15 @@ function toReport(
     reservedCenti: toHundredths(entry.reserved),
     exportAgeDs: Math.ceil(entry.exportAgeMs / DECISECOND_MS),
     memFreeMib: Math.floor(entry.freeMemoryBytes / MIB),
-    // Last: V8 makes new hidden classes for each object that has more fields behind a leading spread, and only a
-    // collection of the whole heap frees them.
+    // Keep this spread last. V8 creates new hidden classes for every object that has further fields after a
+    // leading spread, and only a full garbage collection frees those classes.
     ...(entry.admission === 'quiet' ? {} : { usedPercent, guestPercent, unusedPercent }),
   };
 }
 
 function flagsOf({ admission, degraded, interactive }: WireEntry, balance: boolean): number {
-  // One that is quiet is blocked as well for an agent that does not know the word: nothing goes there by
-  // itself.
+  // A quiet node (which hides its load and accepts only manual migrations) also sets the `blocked` flag.
+  // Older agents that do not know the `quiet` flag then still send the node nothing automatically.
   const set = {
     quiet: admission === 'quiet',
     blocked: admission === 'blocked' || admission === 'quiet',

@@ -1,5 +1,8 @@
-// Load reports as rows of figures, half the bytes of named figures, for peers that read them. A row has no
-// epoch: it is that of the facts told on the same stream.
+// Compact wire encoding for gossiped load reports: rows of positional integers, half the size of protobuf
+// messages with named fields. Rows go only to peers whose hello sets `acceptsRows`.
+//
+// A row omits the epoch (the run number of the reporting agent). The receiver takes the epoch from the node
+// facts that arrived earlier on the same stream.
 import type {
   GossipMessage__Output,
   LoadReport,
@@ -10,8 +13,8 @@ import type {
 import { MAX_NODE_ID } from '../swim/config';
 
 /**
- * What a row holds. Others read it by position: add at the end only, and nothing that must not be 0 where it
- * is missing.
+ * The columns of a row. Peers read columns by position and treat a missing column as 0. Add new columns only
+ * at the end, and only if 0 is a safe default.
  */
 const COLUMNS = [
   'node',
@@ -32,8 +35,11 @@ const COLUMNS = [
 const MAX_ROWS = 1024; // more than any peer sends
 
 /**
- * A window with its reports as rows. `epochOf`: that of the facts about a node which the peer was told, if
- * any; a report of another life of a node stays as it is.
+ * Returns the window (a batch of load reports) with its reports packed as rows. A report whose epoch differs
+ * from `epochOf` stays unpacked.
+ *
+ * @param epochOf returns the epoch of a node's facts as last sent to the peer, or undefined if no facts were
+ *   sent
  */
 export function packRows(
   { wantsReply, reports = [] }: LoadWindow,
@@ -53,8 +59,10 @@ export function packRows(
 }
 
 /**
- * A message with all its reports one by one. `epochs`: of the facts heard on its stream so far, by node, to
- * which those in the message are added.
+ * Returns the message with its rows expanded to ordinary load reports.
+ *
+ * @param epochs the epochs of the facts received so far on this stream, by node ID; updated with the facts in
+ *   this message
  */
 export function unpackRows(
   message: GossipMessage__Output,
@@ -86,7 +94,7 @@ function parseRows(
   return reports;
 }
 
-// That nothing of a report is missing among the columns is what the type of the result says.
+// The return type makes the compiler check that `COLUMNS` covers every field of a report.
 function parseRow(row: readonly number[]): Omit<LoadReport__Output, 'epoch'> {
   const fields = {} as Record<(typeof COLUMNS)[number], number>;
   COLUMNS.forEach((column, index) => {

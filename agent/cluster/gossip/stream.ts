@@ -1,5 +1,6 @@
-// One stream of gossip, whoever opened it: says hello, counts what it was told, and ends on purpose or by
-// trouble.
+// One bidirectional gRPC gossip stream to a peer, dialed by either side. Handles the hello handshake, batches
+// outgoing messages, tracks which node facts each side has sent, and distinguishes a graceful close from a
+// failure. streams.ts owns all streams.
 import { connectivityState, type ClientDuplexStream, type ServerDuplexStream } from '@grpc/grpc-js';
 import type { GossipHello__Output, GossipMessage, GossipMessage__Output, PeerClient } from '../../../proto';
 import { classifyProbe } from './swim-messages';
@@ -7,9 +8,13 @@ import type { ExistingStream } from './duplicate-streams';
 import { epochOfVersionKey } from './load-reports';
 import { unpackRows, packRows } from './load-rows';
 
-const MAX_UNSENT = 32; // messages; who does not read for seconds need not read old news later
-const CLOSE_GRACE_MS = 10_000; // for a slow peer to read the farewell: what is cancelled before it did looks like a death
-const REFUSED = /ECONNREFUSED|ECONNRESET/; // the machine is there and the agent is not
+// Maximum number of queued messages. A peer that reads nothing for seconds has no use for the stale updates
+// later.
+const MAX_UNSENT = 32;
+// Time for a slow peer to read the `bye` message. If the call is canceled earlier, the peer mistakes the
+// close for a crash.
+const CLOSE_GRACE_MS = 10_000;
+const REFUSED = /ECONNREFUSED|ECONNRESET/; // the machine is up, but its agent is not
 
 type Call =
   | ClientDuplexStream<GossipMessage, GossipMessage__Output>
@@ -21,39 +26,44 @@ type Outbox = { -readonly [Part in 'facts' | 'swim']-?: NonNullable<GossipMessag
 >;
 
 /**
- * How a stream ended: on purpose; broken off, or the dial refused, as when an agent dies; or without a sign
- * of anything.
+ * How a stream ended.
+ * - `graceful`: the peer closed the stream on purpose.
+ * - `broken`: the stream failed or the connection was refused, as when an agent dies.
+ * - `no-response`: the peer never responded.
  */
 export type StreamEndReason = 'graceful' | 'broken' | 'no-response';
 
 export interface StreamOwner {
   onHello(stream: GossipStream, onHello: GossipHello__Output): void;
   message(stream: GossipStream, message: GossipMessage__Output): void;
-  /** It is of no more use. */
+  /** Called when the stream has ended and can no longer be used. */
   onEnded(stream: GossipStream, endReason: StreamEndReason): void;
 }
 
 export class GossipStream implements ExistingStream {
-  /** 0 until it is known who speaks. */
+  /** The peer's node ID. For an incoming stream, 0 until the hello arrives. */
   peer = 0;
-  /** Whose certificate its opener has shown; undefined when we opened it, and have looked at the peer's. */
+  /**
+   * The node ID in the client certificate of an incoming stream. Undefined for an outgoing stream, where the
+   * TLS client has already verified the peer's ID.
+   */
   certifiedNodeId: number | undefined;
-  /** Of the peer's agent; 0 until it has said hello. */
+  /** The epoch (run number) of the peer's agent; 0 until the hello arrives. */
   epoch = 0;
-  /** How many streams the peer had opened as it said hello. */
+  /** The number of streams that the peer had dialed when sending its hello. */
   dial = 0;
-  /** What the peer was told of each node's facts, by node id. */
+  /** The version key of the facts last sent to the peer, by node ID (see load-reports.ts). */
   readonly sentVersions = new Map<number, number>();
-  /** Of the facts that the peer told, by node id. */
+  /** The epoch of the facts last received from the peer, by node ID. */
   private readonly receivedEpochs = new Map<number, number>();
   private readsRows = false;
   lastUsedMs: number;
   private lastReceivedMs: number;
-  private oldestUnansweredPingMs: number | undefined; // the first probe since the last answer
+  private oldestUnansweredPingMs: number | undefined; // the first ping since the last ack
   private outbox: Outbox | undefined;
   private isClosed = false;
 
-  /** `client`: the connection it has for itself when we opened it. */
+  /** @param client the dedicated connection of an outgoing stream; undefined for an incoming stream */
   constructor(
     private readonly call: Call,
     private readonly client: PeerClient | undefined,
@@ -77,12 +87,12 @@ export class GossipStream implements ExistingStream {
     return this.epoch !== 0;
   }
 
-  /** Since the peer was heard on it, or since it was opened. */
+  /** Returns the time since the last message from the peer, or since the stream's creation. */
   silentMs(nowMs: number): number {
     return nowMs - this.lastReceivedMs;
   }
 
-  /** Whether the peer's agent has taken the connection: it is there, and hears what is said. */
+  /** Whether the peer's agent has accepted the connection, which may be before the hello arrives. */
   get isConnected(): boolean {
     const { client } = this;
     return (
@@ -91,12 +101,14 @@ export class GossipStream implements ExistingStream {
   }
 
   /**
-   * What is said in one turn goes out as one message: waking the peer costs more than reading. False when too
-   * much lies unsent already.
+   * Queues a message. All messages queued in one turn of the event loop are merged, because waking the peer
+   * costs more than parsing a longer message.
+   *
+   * @returns false if the message was dropped because the stream is closed or its send queue is full
    */
   send({ facts = [], window, swim = [] }: GossipMessage): boolean {
     if (this.isClosed || this.call.writableLength > MAX_UNSENT) {
-      this.sentVersions.clear(); // of what is lost now the peer must hear again
+      this.sentVersions.clear(); // the dropped message may hold facts, so resend all facts
       return false;
     }
     if (this.outbox === undefined) {
@@ -110,7 +122,11 @@ export class GossipStream implements ExistingStream {
     return true;
   }
 
-  /** Says who speaks; before anything else. `dial`: how many streams we have opened. */
+  /**
+   * Sends the hello, which must be the first message on the stream.
+   *
+   * @param dialCount the number of streams that this agent has dialed so far
+   */
   sendHello(from: number, epoch: number, dialCount: number): void {
     if (!this.isClosed) this.call.write({ hello: { from, epoch, dialCount, acceptsRows: true } });
   }
@@ -122,7 +138,8 @@ export class GossipStream implements ExistingStream {
       this.call.write({ ...message, window: this.encodeWindow(message.window) });
   }
 
-  // What others say of the peer it does not read.
+  // Omits reports about the peer itself, which the peer would ignore, and packs the rest as rows if the peer
+  // accepts rows.
   private encodeWindow(window: GossipMessage['window']): GossipMessage['window'] {
     if (!window) return window;
     const filtered = { ...window, reports: window.reports?.filter(({ node }) => node !== this.peer) };
@@ -131,7 +148,7 @@ export class GossipStream implements ExistingStream {
       : filtered;
   }
 
-  /** Ends it on purpose, without a sign of trouble at the other end. */
+  /** Closes the stream gracefully, so that the peer does not suspect a failure. */
   close(): void {
     if (this.isClosed) return;
     this.flush();
@@ -139,18 +156,19 @@ export class GossipStream implements ExistingStream {
     this.closeCall();
   }
 
-  /** How long probes on it have not been answered, in ms. */
+  /** Returns the age of the oldest unanswered ping in milliseconds, or 0 if no ping is outstanding. */
   unansweredMs(nowMs: number): number {
     return this.oldestUnansweredPingMs === undefined ? 0 : nowMs - this.oldestUnansweredPingMs;
   }
 
-  /** Ends an open stream that does not carry anything to the peer, or from it, any more. */
+  /** Ends an open stream as broken, after traffic has stopped in at least one direction. */
   fail(): void {
     this.terminate('broken');
   }
 
   /**
-   * Gives up a stream that nobody answers on; if somebody does after all, it is no sign of trouble for them.
+   * Gives up on an unresponsive stream. Sends `bye` first, so that a peer that is merely slow does not
+   * suspect a failure.
    */
   abandon(): void {
     if (!this.isClosed) this.call.write({ bye: true });
@@ -160,7 +178,7 @@ export class GossipStream implements ExistingStream {
   private receive(message: GossipMessage__Output): void {
     if (this.isClosed) return;
     this.lastReceivedMs = performance.now();
-    // what was asked before it was open waited for that
+    // The hello also resets the ping timeout, because earlier pings were only waiting for the connection.
     if (message.hello !== null || classifyProbe(message) === 'ack') this.oldestUnansweredPingMs = undefined;
     if (message.hello !== null) {
       this.readsRows = message.hello.acceptsRows;
@@ -188,6 +206,6 @@ export class GossipStream implements ExistingStream {
       client.close();
     };
     const timer = setTimeout(release, this.isConnected ? CLOSE_GRACE_MS : 0).unref();
-    call.once('status', release); // the peer has read all and ended it, too
+    call.once('status', release); // the peer has read everything and closed its side
   }
 }

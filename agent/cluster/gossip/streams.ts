@@ -1,5 +1,9 @@
-// The streams of gossip to other nodes: at most one for each, opened when needed or kept because it is in
-// view, over connections of their own, so that no image or listing stands before a probe.
+// Manages an agent's gossip streams, at most one per peer. Streams to the peers in the *view*, a bounded
+// subset of the cluster chosen in gossip.ts, stay open. Other streams are dialed on demand and closed when
+// idle.
+//
+// Each stream has a dedicated connection, so that a probe never queues behind a CRIU image or a process
+// listing.
 import { EventEmitter } from 'node:events';
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import type { GossipHello__Output, GossipMessage, GossipMessage__Output } from '../../../proto';
@@ -7,27 +11,31 @@ import { shouldKeepExisting, type StreamHello } from './duplicate-streams';
 import { GossipStream, type StreamEndReason, type StreamOwner } from './stream';
 import type { Peers } from '../rpc/peers';
 
-// a SYN lost in a cut is sent again by the kernel after up to a minute: begin anew instead
+// The kernel can take up to a minute to retransmit a SYN that was lost in a network partition, so redialing
+// is faster.
 const DIAL_TIMEOUT_MS = 2000;
-const HELLO_TIMEOUT_MS = 5000; // once connected: a slow machine takes its time
+const HELLO_TIMEOUT_MS = 5000; // applies once connected; generous for slow machines
 const INITIAL_BACKOFF_MS = 100;
 const MAX_BACKOFF_MS = 1000;
-const IDLE_TIMEOUT_MS = 10_000; // a stream that is not in view and was opened for a probe
-const DIAL_DELAY_MS = 500; // the node with the larger id dials; this long the other one waits for it
-const RECENT_TRAFFIC_MS = 1500; // about three rounds of probes
-// Its connection is cut, or hears nothing: a new one is there sooner than TCP tries again, whose pauses
-// double. Whoever stalls two seconds is not cut.
+const IDLE_TIMEOUT_MS = 10_000; // for streams outside the view, opened for a probe
+// The node with the larger ID dials first. The node with the smaller ID waits this long after startup before
+// dialing too.
+const DIAL_DELAY_MS = 500;
+const RECENT_TRAFFIC_MS = 1500; // about three probe rounds
+// A stream whose pings go unanswered for this long is closed and redialed. A new connection recovers sooner
+// than TCP retransmission, whose backoff doubles. The timeout is long enough for a peer that stalls for up to
+// two seconds.
 const PING_TIMEOUT_MS = 2000;
 const DUPLICATE_BACKOFF_MS = 1000;
 
 interface StreamsEvents {
   message: [peer: number, message: GossipMessage__Output];
   opened: [peer: number];
-  /** An open stream is no more. */
+  /** A stream that had completed its handshake has closed. */
   closed: [peer: number, isTrouble: boolean];
   /**
-   * An open stream ended although nobody said that it would, or was refused: the agent there, or its machine,
-   * has most likely ended.
+   * A stream ended without a `bye` message, or the connection was refused. The peer's agent or machine has
+   * most likely died.
    */
   reset: [peer: number];
 }
@@ -39,7 +47,7 @@ interface DialBackoff {
 
 export class GossipStreams extends EventEmitter<StreamsEvents> implements StreamOwner {
   private readonly streams = new Map<number, GossipStream>();
-  private readonly awaitingHello = new Set<GossipStream>(); // came in and have not said hello
+  private readonly awaitingHello = new Set<GossipStream>(); // incoming streams without a hello yet
   private readonly dialBackoffs = new Map<number, DialBackoff>();
   private startedMs: number | undefined;
   private dialCount = 0;
@@ -54,8 +62,8 @@ export class GossipStreams extends EventEmitter<StreamsEvents> implements Stream
   }
 
   /**
-   * Somebody hears what this tells now: streams that came in before, while the agent was starting, are read
-   * from here on.
+   * Starts reading the streams that arrived while the agent was starting. Call this method after attaching
+   * the event listeners.
    */
   start(): void {
     const { earlyAccepts = [] } = this;
@@ -63,7 +71,11 @@ export class GossipStreams extends EventEmitter<StreamsEvents> implements Stream
     for (const accept of earlyAccepts) accept();
   }
 
-  /** A peer opened a stream to us; `certified`: the node in its certificate, 0 for none. */
+  /**
+   * Accepts a stream that a peer has opened.
+   *
+   * @param certifiedNodeId the node ID in the peer's certificate, or 0 if the certificate names no member
+   */
   accept(call: ServerDuplexStream<GossipMessage__Output, GossipMessage>, certifiedNodeId: number): void {
     if (this.earlyAccepts !== undefined)
       return void this.earlyAccepts.push(() => this.accept(call, certifiedNodeId));
@@ -72,19 +84,23 @@ export class GossipStreams extends EventEmitter<StreamsEvents> implements Stream
     this.awaitingHello.add(stream);
   }
 
-  /** Those with an open stream. */
+  /** The IDs of the peers that have an open stream. */
   get open(): readonly number[] {
     return [...this.streams.values()].filter((stream) => stream.open).map((stream) => stream.peer);
   }
 
-  /** Which facts a peer has heard on the present stream; what is written into it counts as told. */
+  /**
+   * Returns the live map of the fact versions sent on the peer's current stream. Entries that the caller adds
+   * count as sent.
+   */
   sentVersionsFor(peer: number): Map<number, number> | undefined {
     return this.streams.get(peer)?.sentVersions;
   }
 
   /**
-   * Sends, over a new stream when there is none. False: it is lost, for the peer does not read or cannot be
-   * dialled now.
+   * Sends a message, dialing the peer first if necessary.
+   *
+   * @returns false if the message was dropped because the peer is not reading or cannot be dialed now
    */
   send(peer: number, message: GossipMessage): boolean {
     const stream = this.streams.get(peer) ?? this.dial(peer, performance.now());
@@ -93,20 +109,24 @@ export class GossipStreams extends EventEmitter<StreamsEvents> implements Stream
     return stream.send(message);
   }
 
-  /** Whether there is an open stream. */
+  /** Returns whether the stream to the peer has completed its handshake. */
   has(peer: number): boolean {
     return this.streams.get(peer)?.open === true;
   }
 
-  /** Whether something came over an open stream lately: whatever others say of that node, it lives. */
+  /**
+   * Returns whether a message recently arrived from the peer. Such traffic proves that the peer is alive,
+   * whatever other nodes report.
+   */
   hasRecentTraffic(peer: number): boolean {
     const stream = this.streams.get(peer);
     return stream !== undefined && stream.open && stream.silentMs(performance.now()) < RECENT_TRAFFIC_MS;
   }
 
   /**
-   * Gives up the stream to a node that is taken for dead, unless it is heard: then it objects over that very
-   * stream. If it lives after all, a new connection is there sooner than the old one heals.
+   * Abandons the stream to a peer that was declared dead. If the peer is alive after all, a new connection
+   * recovers sooner than the old connection. A stream with recent traffic stays open, because the peer will
+   * send its refutation on that stream.
    */
   drop(peer: number): void {
     if (this.hasRecentTraffic(peer)) return;
@@ -116,7 +136,7 @@ export class GossipStreams extends EventEmitter<StreamsEvents> implements Stream
     if (stream?.open === true) this.emit('closed', peer, true);
   }
 
-  /** Ends one that is not needed any more. */
+  /** Gracefully closes a stream that is no longer needed. */
   release(peer: number): void {
     const stream = this.streams.get(peer);
     this.streams.delete(peer);
@@ -124,7 +144,7 @@ export class GossipStreams extends EventEmitter<StreamsEvents> implements Stream
     if (stream?.open === true) this.emit('closed', peer, false);
   }
 
-  /** Opens streams to the nodes in view, ends those that nobody uses or answers on. Periodic. */
+  /** Dials the peers in the view, and closes idle or unresponsive streams. Called periodically. */
   maintain(view: ReadonlySet<number>, nowMs: number): void {
     this.startedMs ??= nowMs;
     for (const stream of [...this.streams.values(), ...this.awaitingHello]) {
@@ -137,7 +157,7 @@ export class GossipStreams extends EventEmitter<StreamsEvents> implements Stream
     }
   }
 
-  // What was in vain may have been too short for a slow machine: a little longer each time.
+  // The dial timeout grows with each failed attempt, in case the timeout was too short for a slow machine.
   private handshakeTimeoutMs({ isConnected, peer }: GossipStream): number {
     return isConnected
       ? HELLO_TIMEOUT_MS
@@ -149,7 +169,7 @@ export class GossipStreams extends EventEmitter<StreamsEvents> implements Stream
     else if (!isInView && nowMs - stream.lastUsedMs > IDLE_TIMEOUT_MS) this.release(stream.peer);
   }
 
-  /** Takes leave of all; `accept` and `send` do nothing any more. */
+  /** Gracefully closes all streams. Later calls to `accept` and `send` have no effect. */
   close(): void {
     this.isClosed = true;
     for (const stream of [...this.streams.values(), ...this.awaitingHello]) stream.close();
@@ -192,7 +212,8 @@ export class GossipStreams extends EventEmitter<StreamsEvents> implements Stream
     if (endReason === 'broken') this.emit('reset', stream.peer);
   }
 
-  // An incoming stream whose peer is known now: it stays, or the one that is there already does.
+  // Registers an incoming stream after its hello. Returns false, and closes the incoming stream, if an
+  // existing stream to the same peer takes precedence.
   private adoptIncoming(stream: GossipStream, from: number, peerHello: StreamHello): boolean {
     const existing = this.streams.get(from);
     this.awaitingHello.delete(stream);

@@ -1,4 +1,5 @@
-// The failure detector's messages as they go over the wire, and back. Pure.
+// Converts the messages of the SWIM failure detector (agent/cluster/swim/) to and from their protobuf form in
+// proto/gossip.proto.
 import type {
   GossipMessage,
   MemberRumor,
@@ -9,14 +10,14 @@ import type {
 import type { MembershipMessage, MemberStatus, MemberUpdate } from '../swim/messages';
 import { encodeBootId, decodeBootId } from './boot-id';
 
-// 1 is the first
+// The wire code of a kind is its index plus 1.
 const KINDS: readonly MembershipMessage['kind'][] = ['ping', 'ack', 'ping-req', 'nack', 'sync', 'rumors'];
 const PING = 1;
 const ACK = 2;
 const STATUSES: readonly MemberStatus[] = ['alive', 'suspect', 'dead', 'left'];
-const MAX_RUMORS_READ = 1024; // more than any cluster's nodes
+const MAX_RUMORS_READ = 1024; // more than the nodes of any cluster
 
-/** Whether a message asks for an answer, or is one. */
+/** Returns whether a gossip message contains a SWIM ack or a ping. An ack takes precedence. */
 export function classifyProbe({ swim = [] }: GossipMessage): 'ping' | 'ack' | undefined {
   if (swim.some(({ kind }) => kind === ACK)) return 'ack';
   return swim.some(({ kind }) => kind === PING) ? 'ping' : undefined;
@@ -36,6 +37,9 @@ export function encodeSwimMessage(message: MembershipMessage): SwimPacket {
   };
 }
 
+/**
+ * Decodes a SWIM packet, or returns undefined for an unknown kind. Rumors with an unknown status are skipped.
+ */
 export function decodeSwimMessage({
   kind: code,
   seq,

@@ -1,5 +1,6 @@
-// What an administrator may change of who belongs to the cluster: tokens for machines that join, and the
-// removal of nodes. Only the node with the cluster's authority does it; the others say which that is.
+// Handles requests that change the cluster's membership: join tokens, approval of join requests, node removal
+// and certificate renewal. Only the first node, which holds the key of the cluster's certificate authority
+// (CA), executes these requests. Other nodes refuse and name the first node.
 import {
   type PendingJoinsReply,
   type PendingJoinsRequest__Output,
@@ -22,7 +23,7 @@ import type { RosterExchange } from './roster-exchange';
 
 type Dependencies = Pick<ClusterContext, 'identity' | 'journal' | 'peers' | 'roster'>;
 
-/** What the node with the authority has besides. */
+/** The services that exist only on the node that holds the CA key. */
 export interface AuthorityServices {
   readonly authority: Authority;
   readonly joinRequests: JoinRequests;
@@ -58,7 +59,10 @@ export class AdminRequests {
     });
   }
 
-  /** Machines that ask to join without a token: whether they may and where, and what they are answered. */
+  /**
+   * Enables, disables, lists, approves or denies requests to join without a token. The reply includes the
+   * join address and the CA fingerprint, which such machines need.
+   */
   async manageJoinRequests(request: PendingJoinsRequest__Output): Promise<PendingJoinsReply> {
     return this.withAuthority(async ({ joinRequests: manageJoinRequests, joinServer }) => {
       const result = await manageJoinRequests.handle(request);
@@ -83,8 +87,8 @@ export class AdminRequests {
   }
 
   /**
-   * For good: the node is refused from now on, by all that could be told at once and by the others when they
-   * meet one of those.
+   * Removes a node permanently. Reachable members reject the node immediately. The other members, which the
+   * reply lists, learn of the removal at their next roster exchange.
    */
   async remove(node: number): Promise<BalanceReply> {
     const { peers, roster, journal } = this.agent;
@@ -100,14 +104,15 @@ export class AdminRequests {
           refusal: toRefusalMessage(refusal('node-statically-configured', { node: found.value.name })),
         };
       const removal = authority.createRemoval(node);
-      await this.exchange.notifyRemoved(removal); // afterwards nobody speaks to it any more
+      // Notify the node first, because no member can connect to the node after the removal.
+      await this.exchange.notifyRemoved(removal);
       roster.remove(removal);
       journal.add('node', `${found.value.name} (node ${node}) was removed from the cluster`);
       return { unreachable: await this.exchange.syncWithAll() };
     });
   }
 
-  /** A node wants another certificate. */
+  /** Issues a new certificate to a member, given a PEM certificate signing request. */
   async renew(node: number, requestPem: string): Promise<RenewReply> {
     if (this.authorityServices === undefined)
       return { refusal: toRefusalMessage(this.notAuthorityRefusal()) };
@@ -122,7 +127,7 @@ export class AdminRequests {
     return { refusal: toRefusalMessage(this.notAuthorityRefusal()) };
   }
 
-  // The first node has the authority, and there is no moving it yet.
+  // The CA is always on node 1. Moving the CA to another node is not supported yet.
   private notAuthorityRefusal(): Refusal {
     const { peers, roster } = this.agent;
     if (roster === undefined) return refusal('static-membership');
@@ -130,7 +135,7 @@ export class AdminRequests {
   }
 }
 
-// Undefined: it is open, or nobody may join.
+// Opens or closes the join port as needed. Returns a refusal if the port cannot be bound.
 async function syncJoinPort(joinServer: JoinServer): Promise<Refusal | undefined> {
   try {
     await joinServer.syncPort();

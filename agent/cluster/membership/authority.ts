@@ -1,5 +1,6 @@
-// The authority of the cluster, on the one node that has its key: gives out ids and certificates, and removes
-// nodes. While that node is down nobody joins and nobody is removed; everything else goes on.
+// The cluster's certificate authority (CA), which runs in the agent of the one node that holds the CA key.
+// The CA assigns node IDs, issues and renews certificates, and signs node removals. While that node is down,
+// no node can join or be removed, but the rest of the cluster keeps working.
 import { createHash, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,18 +18,20 @@ import type { JoinClaim } from './token-format';
 
 type Dependencies = Pick<ClusterContext, 'config' | 'gossip' | 'journal' | 'peers'>;
 
-/** What a machine or an agent says of itself when it joins. */
+/** The data that a joining machine or rootless agent supplies about itself. */
 export interface AdmissionClaim extends JoinClaim {
-  /** It is the agent of a user, to host his tasks in a cluster of machines. */
+  /**
+   * True for a rootless agent, which joins a cluster of root agents to run only one user's JavaScript tasks.
+   */
   readonly tasks: boolean;
-  /** It is the machine of this node, which has come back with nothing, and becomes that again. */
+  /** The node ID to reuse for a diskless machine that has rebooted and lost its key. */
   readonly previousId?: number;
 }
 
-/** What a machine is told whose token is not good; the same whatever is wrong with it. */
+/** The refusal for any invalid token. The text is deliberately the same whatever is wrong with the token. */
 export const TOKEN_REFUSED: Refusal = refusal('token-rejected');
 
-// Loaded late: its libraries take memory that most agents never need.
+// Loaded lazily, because the X.509 libraries use memory and most agents never need them.
 function loadCertificateModule(): typeof import('../rpc/certificates') {
   // oxlint-disable-next-line typescript/no-require-imports
   return require('../rpc/certificates') as typeof import('../rpc/certificates');
@@ -53,8 +56,8 @@ export class Authority {
   }
 
   /**
-   * Takes a machine into the cluster that has proved that it knows the token. One after the other: an id is
-   * given out once.
+   * Admits a machine that has already proved knowledge of the token. Admissions are serialized, so that no
+   * node ID is assigned twice.
    */
   admit(tokenId: string, claim: AdmissionClaim, now: Date): Promise<Result<JoinReply>> {
     const admitted = this.admissionQueue.then(() => this.admitNow(tokenId, claim, now));
@@ -62,14 +65,17 @@ export class Authority {
     return admitted;
   }
 
-  /** The authority's word that a node does not belong to the cluster any more; nobody has heard it yet. */
+  /**
+   * Signs a statement that the node is no longer a member. The caller must apply and distribute the
+   * statement.
+   */
   createRemoval(node: number): SignedRemoval {
     return signRemoval(node, new X509Certificate(this.certPem), readFileSync(this.keyFile, 'utf8'));
   }
 
   /**
-   * Another certificate for a node that belongs to the cluster, as what it is known; for another key, which
-   * makes one that leaked from a backup worthless.
+   * Issues a new certificate to a member, with the name, address and kind that the roster records. The
+   * certificate is for a new key, so that a key leaked from a backup becomes useless.
    */
   async renew(node: number, requestPem: string, now: Date): Promise<Result<string>> {
     const member = this.roster.nodes.find(({ id }) => id === node);
@@ -104,7 +110,7 @@ export class Authority {
     const existing = this.roster.nodes.find(({ certPem }) =>
       new X509Certificate(certPem).publicKey.export({ type: 'spki', format: 'der' }).equals(request.spki),
     );
-    // the answer was lost, and it asks again
+    // The key is already in the roster, so the machine is retrying after a lost reply.
     if (existing !== undefined && claim.previousId === undefined)
       return ok(this.joinReply(existing.id, existing.certPem));
     const kind = this.tokens.kindOf(tokenId, now.getTime());
@@ -114,7 +120,8 @@ export class Authority {
     if (id > maxNodes()) return refuse('node-ids-exhausted', { max: maxNodes() });
     if (!this.tokens.use(tokenId, createHash('sha256').update(request.spki).digest('hex'), now.getTime()))
       return { ok: false, error: TOKEN_REFUSED };
-    if (claim.previousId === undefined) this.ids.write(1, id); // before anybody hears of it
+    // Persist the ID before any other node learns of it.
+    if (claim.previousId === undefined) this.ids.write(1, id);
     const certPem = await certifyNode(
       this.signer(),
       { nodeId: id, nodeName: claim.name, address: claim.address, port: claim.port, kind },
@@ -143,7 +150,8 @@ export class Authority {
       : refuse('node-address-in-use', { address, port, node: addressOwner.name });
   }
 
-  // Its address may have been given to another machine meanwhile, and it gets a certificate for its next one.
+  // An offline untrusted node does not keep its address: DHCP may have given the address to another machine.
+  // The node receives a certificate for its new address when rejoining.
   private isOfflineUntrusted({ id, isUntrusted }: ClusterNode): boolean {
     return (
       isUntrusted === true && ['dead', 'left'].includes(this.agent.gossip.failureDetector.statusOf(id) ?? '')
@@ -155,7 +163,7 @@ export class Authority {
   }
 }
 
-/** Why a machine cannot be called so, or be there; undefined: it can. */
+/** Returns a refusal if the claimed name, address or port is malformed, otherwise undefined. */
 export function validateClaim({ name, address, port }: Omit<JoinClaim, 'requestPem'>): Refused | undefined {
   if (!isMemberName(name)) return refuse('invalid-node-name', { name: JSON.stringify(name.slice(0, 64)) });
   if (!isMemberAddress(address) || !(port >= 1 && port <= 65_535))
@@ -168,8 +176,9 @@ function describeMember(id: number, { owner, isUntrusted }: MemberKind): string 
   return isUntrusted === true ? `untrusted node ${id}` : `node ${id}`;
 }
 
-// A token says what it takes in, and the certificate what its holder is believed; the wrong one would make a
-// machine that hosts nothing.
+// Refuses a machine token that a rootless agent presents, and vice versa. The token determines the kind of
+// certificate, and thus how far peers trust the holder. A mismatch would create a member that cannot run
+// anything.
 function checkTokenKind({ tasks }: AdmissionClaim, owner: Owner | undefined): Result<never> | undefined {
   if (tasks === (owner !== undefined)) return undefined;
   if (tasks) return refuse('token-not-for-rootless');

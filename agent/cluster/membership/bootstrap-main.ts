@@ -1,5 +1,6 @@
-// What krgadm init and krgadm join run: a program that reads what to do as JSON from the first line of its stdin, so that
-// no token is on a command line, and writes what became of it as JSON to its stdout. It ends when its stdin does.
+// Entry point of the helper process behind `krgadm init` and `krgadm join`. Reads one JSON request from the
+// first line of stdin, which keeps the token off the command line, and writes the result to stdout as JSON.
+// Exits when stdin closes.
 import { createInterface } from 'node:readline';
 import type { Result } from '../../../proto/errors';
 import type { ClusterSize } from '../../../proto/pid';
@@ -13,14 +14,14 @@ interface BootstrapRequest {
   readonly name: string;
   readonly port: number;
   readonly address?: string;
-  /** Of a machine that joins. */
+  /** The join port of the cluster's first node. Absent when creating a new cluster. */
   readonly seed?: { readonly host: string; readonly port: number };
   readonly token?: string;
-  /** Without a token. */
+  /** Set to join by an administrator's approval instead of a token (see request-join.ts). */
   readonly asking?: { readonly authority: string; readonly setClock: boolean; readonly registers?: string };
-  /** Of a new cluster: how many nodes it can ever have. */
+  /** For a new cluster: the maximum number of nodes, which cannot change later. */
   readonly size?: ClusterSize;
-  /** Not the machine's node but one of the user who runs this. */
+  /** Sets up a rootless agent for the calling user instead of the machine's root agent. */
   readonly user?: boolean;
 }
 
@@ -46,7 +47,7 @@ async function bootstrap(request: BootstrapRequest): Promise<Result<Config['node
   return joinCluster(places, seed, token ?? '', { name, port, address });
 }
 
-// Nobody else would end it while it waits for an answer.
+// Exit when the parent closes stdin. Nothing else would end this process during the wait for approval.
 const input = createInterface({ input: process.stdin }).once('close', () => process.exit());
 input.once('line', (line) => {
   void bootstrap(JSON.parse(line) as BootstrapRequest).then(writeJson);

@@ -1,4 +1,5 @@
-// What every agent has that is one of a cluster, with root or without. Types only.
+// The type of the context that root agents and rootless agents share as members of a cluster.
+// `createClusterContext` in membership.ts builds the context.
 import type { Gossip } from '../gossip/gossip';
 import type { Config } from '../../platform/config/config';
 import type { Failpoints } from '../../platform/daemon/failpoints';
@@ -12,12 +13,15 @@ export interface ClusterContext {
   readonly log: Logger;
   readonly journal: Journal;
   readonly peers: Peers;
-  /** Its certificate and key: whoever keeps a copy of them hears when there are others. */
+  /** This node's certificate and key. Code that caches the pair must listen for the `changed` event. */
   readonly identity: Identity;
-  /** Who belongs to the cluster; undefined in one whose nodes are all in the configuration (a lab). */
+  /**
+   * The signed list of members. Undefined if the configuration lists all nodes statically, as in a krglab
+   * cluster.
+   */
   readonly roster: Roster | undefined;
   readonly gossip: Gossip;
-  /** Number of this run of the agent: grows at each start. */
+  /** The number of this run of the agent, which increases at each start. */
   readonly epoch: number;
   readonly failpoints: Failpoints;
 }

@@ -1,4 +1,5 @@
-// Makes this machine the first node of a new cluster, as far as files go.
+// Implements `krgadm init`: writes the files that make this machine the first node of a new cluster. Does not
+// start the agent.
 import { randomBytes } from 'node:crypto';
 import { ok, refusal, type Result } from '../../../proto/errors';
 import type { ClusterSize } from '../../../proto/pid';
@@ -7,19 +8,23 @@ import type { Config } from '../../platform/config/config';
 import { isMemberAddress, isMemberName } from '../rpc/member-certificate';
 import { checkCanBecomeNode, ROOTLESS_AUTHORITY_PREFIX, writeNode, type NodePaths } from './node-files';
 
-/** What an administrator says of the machine. */
+/** The name and endpoint that the administrator chooses for the node. */
 export interface NodeOptions {
   readonly name: string;
   readonly address: string;
   readonly port: number;
 }
 
-/** What is said of the cluster. */
+/** The first node's options, and the maximum size of the new cluster. */
 export interface ClusterOptions extends NodeOptions {
   readonly size: ClusterSize;
 }
 
-/** Writes the authority, the certificate and the configuration of node 1; the node as it was written. */
+/**
+ * Creates the cluster's certificate authority, and writes the certificate and configuration of node 1.
+ *
+ * @returns the `[node]` section of the new configuration
+ */
 export async function initCluster(
   places: NodePaths,
   { size, ...options }: ClusterOptions,
@@ -46,7 +51,7 @@ export async function initCluster(
   return ok(node);
 }
 
-/** What is wrong with what was said of the machine. */
+/** Returns a refusal if the name, address or port is invalid, otherwise undefined. */
 export function validateNodeOptions({
   name,
   address,
@@ -54,7 +59,7 @@ export function validateNodeOptions({
 }: NodeOptions): ReturnType<typeof checkCanBecomeNode> {
   if (!isMemberName(name)) return refusal('invalid-node-name', { name: JSON.stringify(name) });
   if (!isMemberAddress(address)) return refusal('invalid-node-address', { address: JSON.stringify(address) });
-  // The next port is where machines join.
+  // 65535 is excluded because the join server listens on the next higher port.
   return Number.isInteger(port) && port >= 1 && port < 65_535
     ? undefined
     : refusal('invalid-agent-port', { port: String(port) });

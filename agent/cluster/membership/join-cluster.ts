@@ -1,5 +1,6 @@
-// Makes this machine a node of a cluster that is there, as far as files go: asks the node with the authority,
-// which proves by the fingerprint in the token that it is the right one before anything is said to it.
+// Client side of `krgadm join` with a token: obtains a certificate from the cluster's first node, and writes
+// the files that make this machine a node. The token contains the fingerprint of the cluster's certificate
+// authority (CA), so the client authenticates the server before sending any data.
 import { credentials, loadPackageDefinition } from '@grpc/grpc-js';
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
@@ -27,24 +28,24 @@ import { deriveTokenKey, computeProof, parseToken, type Token } from './token-fo
 const CONNECT_TIMEOUT_MS = 5000;
 const JOIN_TIMEOUT_MS = 15_000;
 
-/** The seed: who is asked. */
+/** The join port of the cluster's first node, which runs the CA. */
 export interface Seed {
   readonly host: string;
   readonly port: number;
 }
 
-/** The server as it was recognised. */
+/** A server whose certificate chain contains the expected CA certificate. */
 interface IdentifiedServer {
   readonly caPem: string;
-  /** Its own certificate, which nobody has checked yet. */
+  /** The server's own certificate, which has not been verified yet. */
   readonly certificate: X509Certificate;
-  /** The address by which this machine reaches it. */
+  /** This machine's address on the connection to the server. */
   readonly localAddress: string;
 }
 
 /**
- * Asks to be taken in, and writes what the answer makes this machine. An address that is not given is the one
- * by which it reaches the seed.
+ * Joins a cluster with a token, and writes this node's certificate and configuration. The node's address
+ * defaults to the local address of the connection to the seed.
  */
 export async function joinCluster(
   places: NodePaths,
@@ -73,8 +74,11 @@ export async function joinCluster(
 }
 
 /**
- * Looks at the server's certificates without believing them: is this authority among them? `named`: by what it
- * was asked for, in a sentence.
+ * Fetches the server's certificate chain without verifying the chain, and looks for the expected CA
+ * certificate.
+ *
+ * @param authority the SHA-256 fingerprint of the CA certificate
+ * @param authoritySource a phrase for the error message that says where the fingerprint came from
  */
 export async function identifyServer(
   { host, port }: Seed,
@@ -121,7 +125,10 @@ function chainOf(leaf: DetailedPeerCertificate): Buffer[] {
   return chain;
 }
 
-/** From here on OpenSSL believes nobody whose certificate that authority has not issued. */
+/**
+ * Creates a client for the Join service. OpenSSL accepts only a server certificate that the given CA has
+ * issued.
+ */
 export function createJoinClient(
   { host, port }: Seed,
   caPem: string,
@@ -157,7 +164,7 @@ async function sendJoinRequest(
   const client = createJoinClient(seed, caPem, checkServerIdentity);
   const endpoint = `${seed.host}:${seed.port}`;
   try {
-    // The proof is for the very certificate that was seen, so the connection comes first.
+    // Connect first, because the proof covers the fingerprint of the certificate that the server presents.
     await new Promise<void>((resolve, reject) =>
       client.waitForReady(Date.now() + CONNECT_TIMEOUT_MS, (error) =>
         error === undefined ? resolve() : reject(error),
@@ -185,7 +192,10 @@ async function sendJoinRequest(
   }
 }
 
-/** The answer is looked at as well: what is written makes this machine obey. */
+/**
+ * Validates the reply to a join request, and writes the node's configuration, keys and initial roster.
+ * Validation matters because these files give the cluster control of this machine.
+ */
 export function installJoinReply(
   places: NodePaths,
   { id, certificate, roster }: JoinReply__Output,

@@ -1,5 +1,9 @@
-// Machines that ask to join without a token, on the node with the cluster's authority: whether they may, who waits,
-// and what root answers. What they say of themselves decides nothing but which node they were before.
+// Server side of joining without a token, as netbooted machines do. Runs on the first node, which holds the
+// cluster's certificate authority. A machine sends a request, displays a four-digit approval code, and waits
+// until root approves or denies that code. Approved machines join as untrusted nodes.
+//
+// A machine's unverified claims about its hardware determine only which previous node ID the machine gets
+// back. A *remembered* machine needs no manual approval if its TPM proves its identity (see sealed-key.ts).
 import { randomBytes, randomInt } from 'node:crypto';
 import { join } from 'node:path';
 import type { ServerWritableStream } from '@grpc/grpc-js';
@@ -35,30 +39,38 @@ type Call = ServerWritableStream<ApprovalRequest__Output, ApprovalReply>;
 
 interface Waiting {
   readonly call: Call;
-  /** As this node sees them. */
+  /** The machine's IP and MAC addresses as this node observes them, not as claimed. */
   readonly address: string;
   readonly mac: string;
   readonly sinceMs: number;
-  /** By which it can show that it is a machine that is remembered. */
+  /** The challenge that a remembered machine signs to prove its identity. */
   readonly nonce: string;
-  /** Empty: it has not. */
+  /** The machine's signature of the nonce; empty until a valid signature arrives. */
   proof: Buffer;
 }
 
-/** How a machine is let in. */
+/**
+ * The details of one approval. `recordMachine` remembers the machine's TPM key for later automatic approval.
+ */
 interface Approval {
-  /** For the journal. */
+  /** How the machine was approved, for the journal. */
   readonly description: string;
   readonly recordMachine: boolean;
 }
 
-/** Which node a machine became, by what it is known when it comes back with nothing. */
+/**
+ * Maps a machine's hardware identity (see `identityOf`) to its node ID, so that a diskless machine gets the
+ * same ID after a reboot.
+ */
 interface MachineRecord {
   readonly id: number;
   readonly machine: string;
 }
 
-/** Until then, and so many more, who asks is taken in. */
+/**
+ * The state of `krgadm netboot approve --all`: the next `left` requests before `untilMs` are approved
+ * automatically.
+ */
 interface ApprovalWindow {
   readonly machines: number;
   left: number;
@@ -66,7 +78,7 @@ interface ApprovalWindow {
   readonly recordMachine: boolean;
 }
 
-const MAX_FIELD_LENGTH = 64; // of a word that a machine says of itself
+const MAX_FIELD_LENGTH = 64; // for each string that a machine reports
 const MAX_WINDOW_SECONDS = 86_400;
 const CLOSED_WINDOW: ApprovalWindow = { machines: 0, left: 0, untilMs: 0, recordMachine: false };
 
@@ -80,7 +92,7 @@ export class JoinRequests {
   private approvalWindow = CLOSED_WINDOW;
   private readonly mutex = new KeyedMutex();
 
-  /** `admitted` is called when another machine was taken in. */
+  /** @param onAdmitted called after each machine is admitted */
   constructor(
     private readonly agent: Dependencies,
     private readonly authority: Authority,
@@ -94,12 +106,12 @@ export class JoinRequests {
     this.allowed = this.setting.readAll()[0]?.isAllowed === true;
   }
 
-  /** Whether machines may ask; nobody is taken in by that alone. */
+  /** Whether join requests are accepted. Each request still needs approval. */
   get isAllowed(): boolean {
     return this.allowed;
   }
 
-  /** What root wants of them, and who waits then. */
+  /** Executes an administrator's action, and returns the current status, including the waiting machines. */
   async handle(request: PendingJoinsRequest__Output): Promise<Result<PendingJoinsReply>> {
     const { action: handle, approvalCode, machineCount, seconds, remember: recordMachine } = request;
     if (handle === 'allow' || handle === 'forbid') this.allow(handle === 'allow');
@@ -111,7 +123,10 @@ export class JoinRequests {
     return ok(this.status());
   }
 
-  /** A machine asks, and waits. */
+  /**
+   * Handles `RequestApproval`: queues the machine and sends its approval code. The call stays open until the
+   * request is decided.
+   */
   serve(call: Call): void {
     const { request } = call;
     const problem = this.allowed ? validateClaim(request) : REQUESTS_DISABLED;
@@ -139,7 +154,10 @@ export class JoinRequests {
     void this.autoApprove(slot.number);
   }
 
-  /** A machine that waits says that its TPM vouches for it. Who cannot show it goes on waiting. */
+  /**
+   * Handles `Attest`: approves a remembered machine whose TPM-backed signature is valid. A machine with an
+   * invalid signature keeps waiting.
+   */
   async prove({ approvalCode, signature }: AttestRequest__Output): Promise<AttestReply> {
     const machine = this.waiting.find(approvalCode);
     const proof = Buffer.from(signature);
@@ -150,8 +168,8 @@ export class JoinRequests {
   }
 
   /**
-   * Takes in who waits, while all are. Periodic: the node that a machine was may have been taken for alive when
-   * it asked.
+   * Retries automatic approval for all waiting machines. Called periodically, because a rebooted machine's
+   * previous node may still have counted as alive at the time of the request.
    */
   async approvePending(): Promise<void> {
     for (const [number] of this.waiting.all) await this.autoApprove(number);
@@ -168,7 +186,8 @@ export class JoinRequests {
     const denied = this.waiting.all.filter(([other]) => number === '' || other === number);
     if (number !== '' && denied.length === 0) return unknownCodeRefusal(number);
     for (const [, machine] of denied) {
-      // it would be back in seconds; who only says that he is it takes nothing from it
+      // Forget a remembered machine, or the machine would rejoin automatically within seconds. The proof is
+      // required, so that denying an impostor does not affect the real machine.
       if (number !== '' && this.isProved(machine, machine.proof))
         this.remembered.forget(this.nodeOf(machine) ?? 0);
       this.waiting.remove(machine);
@@ -214,7 +233,8 @@ export class JoinRequests {
     return ok({ ...this.status(), machines: [{ ...describe(number, machine), id }] });
   }
 
-  // Whoever comes without a token gets one for itself, which never leaves this agent.
+  // Admits a machine as an untrusted node, by way of a temporary single-use token that never leaves this
+  // agent.
   private async admit({ call }: Waiting, previousId: number | undefined): Promise<Result<JoinReply>> {
     const { tokens } = this.authority;
     const now = new Date();
@@ -254,13 +274,16 @@ export class JoinRequests {
     return this.remembered.isProved(this.nodeOf(machine), proof, machine.nonce, machine.call.request.csr);
   }
 
-  // Who cannot be taken in goes on waiting: root hears why when he approves it. One after the other, so that who has
-  // gone before its turn gets no id; one that has gone since has used its place, for its id is given out.
+  // Approves a machine that has a valid TPM proof or falls within the approval window. On failure the machine
+  // keeps waiting, and root sees the reason on a manual approval.
+  //
+  // Approvals are serialized, so that a machine that disconnects before its turn gets no node ID. A machine
+  // that disconnects during its turn still counts against the window, because its ID has been assigned.
   private autoApprove(number: string): Promise<void> {
     return this.mutex.runExclusive(0, async () => {
       const { approvalWindow } = this;
       const machine = this.waiting.find(number);
-      // looked at anew: it may have been forgotten since, or removed
+      // Verify the proof again: the machine may have been forgotten, or its node removed, in the meantime.
       if (machine !== undefined && this.isProved(machine, machine.proof))
         return void (await this.tryApprove(number, {
           description: 'by TPM attestation',
@@ -329,7 +352,8 @@ function finishCall(call: Call, joined: JoinReply): void {
   call.end();
 }
 
-// Cheap computers of a series have the same UUID, so the card belongs to it.
+// Identifies a machine by its DMI product UUID and MAC address. The UUID alone is not enough, because cheap
+// computers of one model often share a UUID.
 function identityOf({ mac, call: { request } }: Waiting): string | undefined {
   const macAddress = mac || request.mac.slice(0, MAX_FIELD_LENGTH);
   return macAddress === '' ? undefined : `${request.productUuid.slice(0, MAX_FIELD_LENGTH)} ${macAddress}`;

@@ -1,5 +1,7 @@
-// The TLS port where machines join the cluster, next to that of the nodes. It asks for no certificate and is open only
-// while a token is good or machines may ask without one; who has not proved that he knows one is told nothing.
+// The TLS server through which machines join the cluster. Runs on the first node, on the port above the
+// agent's peer port, and requires no client certificate. The port is open only while a valid token exists or
+// requests without a token are allowed. A client learns nothing about the cluster until the client proves
+// knowledge of a token or is approved.
 import type { Socket } from 'node:net';
 import { createServer, type Server as TlsServer } from 'node:tls';
 import { loadPackageDefinition, Server, ServerCredentials } from '@grpc/grpc-js';
@@ -24,13 +26,14 @@ import { addServices, unary, type MethodsOf } from '../rpc/handlers';
 
 type Dependencies = Pick<ClusterContext, 'config' | 'log' | 'peers'>;
 
-/** The port for joining is this much above that of the nodes. */
+/** The join port is the agent's peer port plus this offset. */
 export const JOIN_PORT_OFFSET = 1;
 
-const MAX_MESSAGE_BYTES = 64 << 10; // a request has about one kilobyte
+const MAX_MESSAGE_BYTES = 64 << 10; // a request is about 1 KiB
 const MAX_STREAMS = 16;
-const MAX_CONNECTIONS = 512; // all machines of a cluster, those that wait and those that come back to ask again
-/** Who asks may wait for hours, and be switched off meanwhile. */
+// Enough for all machines of a cluster, counting both waiting connections and retries.
+const MAX_CONNECTIONS = 512;
+/** Detects dead clients. A machine may wait hours for approval, and may be powered off in that time. */
 const KEEPALIVE_OPTIONS = { 'grpc.keepalive_time_ms': 4000, 'grpc.keepalive_timeout_ms': 3000 };
 const PROOF_BYTES = 32;
 const REJECTION_LOG_INTERVAL_MS = 10_000;
@@ -41,11 +44,12 @@ export class JoinServer {
   private lastRejectionLogMs = -Infinity;
   private readonly announcement: Announcement;
   /**
-   * By which it is known on the port that is open, which a renewal does not change until that is opened anew.
+   * The fingerprint of the certificate that the open listener presents. After a renewal, the value changes
+   * only when the port is reopened.
    */
   private certificateFingerprint: Buffer = Buffer.alloc(0);
 
-  /** `admitted` is called when another machine was taken in. */
+  /** @param onAdmitted called after each machine is admitted */
   constructor(
     private readonly agent: Dependencies,
     private readonly authority: Authority,
@@ -67,18 +71,21 @@ export class JoinServer {
     return this.agent.peers.self.port + JOIN_PORT_OFFSET;
   }
 
-  /** What machines are told to dial. */
+  /** The HOST:PORT that joining machines must dial. */
   get address(): string {
     return `${this.agent.peers.self.address}:${this.port}`;
   }
 
   /**
-   * Opens or closes the port, as there are tokens and machines may ask. Periodic, and to be called when that changes.
-   * Rejects when the port is somebody else's.
+   * Opens the port if a valid token exists or join requests are allowed, and closes the port otherwise.
+   * Called periodically, and after either condition changes.
+   *
+   * @throws if the port cannot be bound
    */
   async syncPort(): Promise<void> {
     const shouldListen = this.joinRequests.isAllowed || this.authority.tokens.hasValidToken(Date.now());
-    if (!this.certificateFingerprint.equals(fingerprintOf(this.tls.cert.toString()))) this.close(); // it was renewed
+    // the certificate was renewed
+    if (!this.certificateFingerprint.equals(fingerprintOf(this.tls.cert.toString()))) this.close();
     if (shouldListen && this.server === undefined) await this.open();
     else if (!shouldListen) this.close();
     this.announcement.setEnabled(shouldListen && this.agent.config.join.announce);
@@ -108,9 +115,11 @@ export class JoinServer {
     };
     addServices(server, [{ service: definition.krg.Join.service, createPeerHandlers }]);
     const injector = server.createConnectionInjector(ServerCredentials.createInsecure());
-    const connectionLimiter = new HandshakeLimiter(MAX_CONNECTIONS); // as long as they are here: a machine asks once
+    // Clients never authenticate by certificate here, so a connection counts until it closes. A machine sends
+    // only one request.
+    const connectionLimiter = new HandshakeLimiter(MAX_CONNECTIONS);
     const listener = createServer({
-      // so that a machine that knows only the fingerprint of the authority sees it
+      // Include the CA certificate in the chain, because a joining machine knows only the CA's fingerprint.
       cert: Buffer.concat([this.tls.cert, this.tls.ca]),
       key: this.tls.key,
       minVersion: 'TLSv1.3',
@@ -154,7 +163,7 @@ export class JoinServer {
     return admission.ok ? admission.value : { refusal: toRefusalMessage(admission.error) };
   }
 
-  // Anybody in the network can ask, and the log may lie in memory.
+  // Rate-limited, because any machine on the network can send requests and the log may be stored in RAM.
   private logRejectedToken(token: string, name: string): void {
     const nowMs = performance.now();
     if (nowMs - this.lastRejectionLogMs < REJECTION_LOG_INTERVAL_MS) return;

@@ -1,12 +1,12 @@
-// The tokens that are good, on the node with the cluster's authority. They survive a loss of power: what was
-// handed out is good until it expires or is revoked.
+// The store of valid join tokens on the first node, which holds the cluster's certificate authority. Records
+// survive a power loss, so a token stays valid until it expires or is revoked.
 import { kindOf, type MemberKind, type Owner } from '../rpc/member-names';
 import { RecordStore } from '../../platform/daemon/record-store';
 import { deriveTokenKey, newToken, formatToken } from './token-format';
 import type { TokenStatus } from '../../../proto';
 import { ok, refuse, type Result } from '../../../proto/errors';
 
-/** What is kept of a token: not the token. */
+/** The stored form of a token. `key` is a hash of the token's secret; the secret itself is not stored. */
 export interface TokenRecord extends MemberKind {
   readonly number: number;
   readonly id: string;
@@ -17,15 +17,18 @@ export interface TokenRecord extends MemberKind {
   /** Always stored, even if false: a record without it is invalid. */
   readonly isUntrusted: boolean;
   /**
-   * Of one that is for one machine: by which key, SHA-256 in hex. That machine may ask again, should the
-   * answer have been lost.
+   * For a single-use token: the SHA-256 (hex) of the public key that used the token. The machine with that
+   * key may retry if the reply was lost.
    */
   readonly keyFingerprint?: string;
 }
 
-/** Each takes one of the cluster's few ids for good, so root decides when a user has more agents than this. */
+/**
+ * The maximum number of rootless agents that can join with one token. Each agent permanently consumes one of
+ * the cluster's few node IDs, so a user needs a new token from root for more agents.
+ */
 export const MAX_AGENTS_PER_TOKEN = 4;
-const MAX_TOKENS = 256; // that nobody revokes or lets expire are no use to anybody
+const MAX_TOKENS = 256; // more unexpired tokens than this serve no purpose
 const HOUR_MS = 3_600_000;
 const MAX_HOURS = 24 * 365;
 
@@ -44,8 +47,12 @@ export class JoinTokens {
   }
 
   /**
-   * A new token, as the text that is typed on the machine that joins: for machines, for agents without root
-   * of one user (`owner`), or for machines that are to be hosts.
+   * Creates a token, and returns the text to enter on the joining machine. By default the token admits
+   * trusted nodes.
+   *
+   * @param once whether only one machine may use the token
+   * @param owner if set, the token admits only rootless agents of this user
+   * @param isUntrusted whether machines join as untrusted nodes
    */
   create(hours: number, once: boolean, nowMs: number, owner?: Owner, isUntrusted = false): Result<string> {
     if (!(hours > 0 && hours <= MAX_HOURS))
@@ -67,7 +74,7 @@ export class JoinTokens {
     return ok(formatToken(token));
   }
 
-  /** Those that are good. */
+  /** Lists the valid tokens. */
   list(nowMs: number): TokenStatus[] {
     this.expire(nowMs);
     return this.tokens.map(({ id, expiresMs, once, used: useCount, owner, isUntrusted }) => ({
@@ -80,20 +87,22 @@ export class JoinTokens {
     }));
   }
 
-  /** What checks the proofs of a token that is good. */
+  /** Returns the HMAC key that verifies proofs of the token, or undefined if the token is not valid. */
   keyOf(id: string, nowMs: number): Buffer | undefined {
     const found = this.find(id, nowMs);
     return found === undefined ? undefined : Buffer.from(found.key, 'hex');
   }
 
-  /** What those become whom it takes in. */
+  /** Returns the kind of member that the token admits. */
   kindOf(id: string, nowMs: number): MemberKind {
     return kindOf(this.find(id, nowMs) ?? {});
   }
 
   /**
-   * A machine joins with it, for the first time. False when the token is for one, and another one has, or has
-   * taken in as many agents of its user as it may. Returns when that would survive a loss of power.
+   * Durably records that a new member has joined with the token.
+   *
+   * @returns false if the token is invalid, is a single-use token that another key has used, or has reached
+   *   `MAX_AGENTS_PER_TOKEN`
    */
   use(id: string, keyFingerprint: string, nowMs: number): boolean {
     const token = this.find(id, nowMs);
@@ -108,7 +117,7 @@ export class JoinTokens {
     return true;
   }
 
-  /** Whether somebody may still join with one. */
+  /** Returns whether any unexpired token exists. */
   hasValidToken(nowMs: number): boolean {
     this.expire(nowMs);
     return this.tokens.length > 0;

@@ -1,4 +1,5 @@
-// Announces a cluster that takes machines in by multicast DNS, for `krgadm discover`.
+// The multicast DNS responder that lets `krgadm discover` find a cluster. Runs on the first node while the
+// join port is open.
 import { X509Certificate } from 'node:crypto';
 import { createSocket, type RemoteInfo } from 'node:dgram';
 import { isIPv4 } from 'node:net';
@@ -6,32 +7,35 @@ import type { MulticastDNS } from 'multicast-dns';
 import { buildRecords, SERVICE, type DiscoveredCluster } from '../../../proto/discovery';
 import { fingerprintOf } from '../rpc/member-certificate';
 
-const MIN_RESPONSE_INTERVAL_MS = 1000; // RFC 6762, 6: whoever asks twice within it has heard the first answer
+// RFC 6762, section 6: a querier that asks again within a second has already seen the first response.
+const MIN_RESPONSE_INTERVAL_MS = 1000;
 
-const MAX_QUERY_BYTES = 512; // of a question as `krgadm discover` asks it, and of DNS over UDP at first
+// Enough for a `krgadm discover` query, and the original size limit of DNS over UDP.
+const MAX_QUERY_BYTES = 512;
 const MAX_QUERY_ENTRIES = 4;
-const COUNT_OFFSETS = [4, 6, 8, 10]; // where a message says how many questions and records it has
+const COUNT_OFFSETS = [4, 6, 8, 10]; // offsets of the question and record counts in the DNS header
 
 /**
- * Whether a message is worth reading. Each of its names may lead through another one: a message of 64 KiB, of
- * anybody in the network, takes a fifth of a second.
+ * Returns whether a DNS message is small enough to parse safely. Name compression lets each name refer to
+ * another name, so a crafted 64 KiB message from any machine on the network takes 200 ms to parse.
  */
 export function isSmallQuery(message: Buffer): boolean {
   if (message.length < 12 || message.length > MAX_QUERY_BYTES) return false;
   return COUNT_OFFSETS.reduce((sum, at) => sum + message.readUInt16BE(at), 0) <= MAX_QUERY_ENTRIES;
 }
 
-/** What it needs to know of the node. */
+/** The details of the first node that the announcement contains. */
 export interface AnnouncedNode {
-  /** What nodes dial. */
+  /** The address that other nodes dial. */
   readonly address: string;
   readonly joinPort: number;
   readonly authorityPem: string;
 }
 
 /**
- * Says nothing that the join port would not say to whoever connects, and answers by multicast alone: no
- * question makes it send to an address of the asker's choice.
+ * Answers mDNS queries for the krg service. The response reveals nothing that the join port does not reveal
+ * to any client. Responses are always multicast, so a query cannot direct traffic to an address of the
+ * sender's choice.
  */
 export class Announcement {
   private responder: MulticastDNS | undefined;
@@ -51,7 +55,7 @@ export class Announcement {
     };
   }
 
-  /** Answers from now on, or does not. */
+  /** Starts or stops answering queries. */
   setEnabled(isOn: boolean): void {
     if (isOn) this.responder ??= this.open();
     else this.close();
@@ -63,12 +67,12 @@ export class Announcement {
   }
 
   private open(): MulticastDNS {
-    // Loaded late: only the first node needs it, and only while machines may join.
+    // Loaded lazily: only the first node needs the library, and only while machines may join.
     // oxlint-disable-next-line typescript/no-require-imports
     const listen = require('multicast-dns') as typeof import('multicast-dns');
     const { address } = this.node;
     const socket = createSocket({ type: 'udp4', reuseAddr: true });
-    // Bound to one address it would not hear what is sent to the group.
+    // Bind to the wildcard address, because a socket bound to a unicast address receives no multicast.
     const responder = listen({
       socket,
       bind: '0.0.0.0',
@@ -85,9 +89,9 @@ export class Announcement {
     });
     responder.on('error', (error) => {
       this.onError(error);
-      responder.destroy(); // and is not opened again: the port is somebody's who does not share it
+      responder.destroy(); // Not reopened, because another program holds the mDNS port exclusively.
     });
-    responder.on('warning', () => undefined); // others' messages that are none
+    responder.on('warning', () => undefined); // ignore malformed messages from other machines
     return responder;
   }
 

@@ -1,5 +1,6 @@
-// This node's part in the cluster: builds the roster, what tells it to others and, on the node with the
-// authority, what takes machines in.
+// Wires up cluster membership when an agent starts: the roster (the signed list of members), roster exchange
+// and certificate renewal. On the first node, which holds the certificate authority (CA), this module also
+// starts the services that admit new machines.
 import { X509Certificate } from 'node:crypto';
 import { setClusterSize } from '../../../proto/pid';
 import { JoinRequests } from './join-requests';
@@ -26,19 +27,21 @@ type Dependencies = Pick<
   'config' | 'gossip' | 'identity' | 'journal' | 'log' | 'peers' | 'roster'
 >;
 
-const EXCHANGE_INTERVAL_MS = 30_000; // for who missed what everybody else was told; mostly 32 bytes
-const TOKEN_INTERVAL_MS = 10_000; // how long the port stays open after the last token has expired
+// Periodic roster exchange repairs missed broadcasts. An exchange usually carries only a 32-byte digest.
+const EXCHANGE_INTERVAL_MS = 30_000;
+const TOKEN_INTERVAL_MS = 10_000; // Bounds how long the join port stays open after the last token expires.
 
-const RENEWAL_INTERVAL_MS = 600_000; // the first node may be away for months
+// Renewal is retried at this interval; the first node may be down for months.
+const RENEWAL_INTERVAL_MS = 600_000;
 const REMOVED_INTERVAL_MS = 1000;
 const SELF_REMOVED_MESSAGE =
   'this node was removed from the cluster; its agent will exit after the processes that returned home have exited';
 
-/** What an agent with root and one without have in common; nobody hears of it yet. */
+/** Builds the context that root agents and rootless agents share. Does not contact any peer. */
 export function createClusterContext(config: Config): ClusterContext {
   const log = createLogger(config.node.name);
   const journal = new Journal(config.node.id, log);
-  // with itself a removed node speaks to the end
+  // A removed node still accepts connections from itself, until its agent exits.
   const isRemoved = (id: number): boolean => id !== config.node.id && roster?.isRemoved(id) === true;
   const identity = new Identity(config, isRemoved);
   setClusterSize(clusterSizeIn(new X509Certificate(identity.ca).subject));
@@ -50,7 +53,7 @@ export function createClusterContext(config: Config): ClusterContext {
   return { config, log, journal, identity, roster, peers, gossip, epoch, failpoints };
 }
 
-/** What `beMember` has built. */
+/** The services that `startMembership` has started. Each function in `loops` stops one periodic task. */
 export interface Membership {
   readonly exchange: RosterExchange;
   readonly requests: AdminRequests;
@@ -59,8 +62,8 @@ export interface Membership {
 }
 
 /**
- * The roster of a node whose certificate is an entry of one; undefined where all nodes are in the
- * configuration.
+ * Opens the roster. Returns undefined if this node's certificate is not a roster entry, which means that the
+ * configuration lists all nodes statically.
  */
 function openRoster({ paths }: Pick<Config, 'paths'>, identity: Identity): Roster | undefined {
   const certPem = identity.cert.toString();
@@ -71,8 +74,10 @@ function openRoster({ paths }: Pick<Config, 'paths'>, identity: Identity): Roste
 }
 
 /**
- * Begins to tell others who belongs to the cluster and, with the authority, to take machines in. `removed` is
- * called when this node was removed and nothing is left that needs an agent.
+ * Starts roster exchange, certificate renewal and, on the node with the CA key, the join server.
+ *
+ * @param isIdle returns true when no process needs this agent any longer
+ * @param onRemoved called when this node has been removed from the cluster and is idle
  */
 export async function startMembership(
   agent: Dependencies,
@@ -96,7 +101,7 @@ export async function startMembership(
   const renewal = new CertificateRenewal(agent, authorityServices?.authority);
   renewal
     .renewIfDue(Date.now())
-    // it may have been off for months
+    // Check at startup, because the machine may have been off for months.
     .catch((error: unknown) => log.error({ error: String(error) }, 'certificate renewal check failed'));
   const loops = [every(RENEWAL_INTERVAL_MS, log, () => renewal.renewIfDue(Date.now()))];
   if (roster !== undefined)

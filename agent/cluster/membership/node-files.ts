@@ -1,5 +1,6 @@
-// The files that make a machine a node: krg.toml, its keys, and what it knows of the cluster at first.
-// krg.toml is written last, so that a machine that has it has all.
+// Locates and writes the files that make a machine a node: krg.toml, the keys and the certificates. Used by
+// `krgadm init` and `krgadm join`. krg.toml is written last, so its presence means that the setup is
+// complete.
 import { existsSync, mkdirSync, rmSync, readFileSync } from 'node:fs';
 import { X509Certificate } from 'node:crypto';
 import { dirname, join } from 'node:path';
@@ -10,17 +11,20 @@ import { replaceFile } from '../../platform/daemon/replace-file';
 import { defaults } from '../../platform/config/defaults';
 import { renderInitialConfig } from '../../platform/config/template';
 
-/** Where a node has what makes it one. */
+/** The paths of a node's configuration, keys and persistent state. */
 export interface NodePaths {
   readonly config: string;
   readonly ca: string;
   readonly cert: string;
   readonly key: string;
-  /** Until the answer is there: asked for again with the same key, the authority gives the same answer. */
+  /**
+   * Holds the private key while a join is in progress. A retry with the same key gets the same certificate
+   * from the certificate authority.
+   */
   readonly joiningKey: string;
   readonly authorityKey: string;
   readonly lib: string;
-  /** Without it the node is a user's, who needs no root to have it (krgd --user). */
+  /** True for the machine's root agent; false for a user's rootless agent (`krgd --user`). */
   readonly isSystemWide: boolean;
 }
 
@@ -35,26 +39,26 @@ const pathsIn = (directory: string, lib: string, isSystemWide: boolean): NodePat
   isSystemWide,
 });
 
-/** Where a machine becomes a node. */
+/** The paths for the machine's root agent. */
 export const systemPaths = pathsIn('/etc/krg', defaults.paths.lib, true);
 
-/** Where a user makes it one of his own. */
+/** Returns the paths for a user's rootless agent. */
 export function rootlessPaths(environment: UserEnvironment): NodePaths {
   return pathsIn(userDirectory(environment), userDirectory(environment), false);
 }
 
 /**
- * How the names of authorities begin whose nodes are all agents without root. No machine joins them: machines
- * believe each other about who is root.
+ * The name prefix of a certificate authority whose cluster consists only of rootless agents. A root agent
+ * must never join such a cluster, because root agents trust their peers' claims about who is root.
  */
 export const ROOTLESS_AUTHORITY_PREFIX = 'krg-user';
 
-/** Whether a cluster has no machines: all its nodes are agents without root, of one user. */
+/** Returns whether the CA belongs to a cluster that consists only of one user's rootless agents. */
 export function isRootlessAuthority(caPem: string): boolean {
   return new X509Certificate(caPem).subject.startsWith(`CN=${ROOTLESS_AUTHORITY_PREFIX} `);
 }
 
-/** What is written besides the configuration. */
+/** The certificates and keys of a new node. Only the first node has `authorityKeyPem`. */
 export interface NodeSecrets {
   readonly caPem: string;
   readonly certPem: string;
@@ -62,14 +66,17 @@ export interface NodeSecrets {
   readonly authorityKeyPem?: string;
 }
 
-/** Why this machine cannot become a node; undefined when it can. */
+/**
+ * Returns a refusal if the caller lacks root privileges or the machine is already a node, otherwise
+ * undefined.
+ */
 export function checkCanBecomeNode({ config, isSystemWide }: NodePaths): Refusal | undefined {
   if (isSystemWide && process.getuid?.() !== 0) return refusal('node-setup-needs-root');
   if (!existsSync(config)) return undefined;
   return refusal('already-a-node', { config });
 }
 
-/** Makes this machine the node, as far as files go. What an earlier cluster has left is taken away. */
+/** Writes a new node's keys and configuration, after deleting any state from a previous cluster. */
 export function writeNode(
   paths: NodePaths,
   node: Config['node'],
@@ -89,12 +96,12 @@ export function writeNode(
   rmSync(paths.joiningKey, { force: true });
 }
 
-/** The text of a file; undefined when there is none. */
+/** Returns the file's text, or undefined if the file does not exist. */
 export function readIfExists(file: string): string | undefined {
   return existsSync(file) ? readFileSync(file, 'utf8') : undefined;
 }
 
-/** For its owner alone, whole or not at all, and there after a loss of power. */
+/** Writes a file atomically and durably, readable only by its owner. */
 export function writePrivateFile(file: string, text: string): void {
   mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
   replaceFile(file, text, { sync: true });

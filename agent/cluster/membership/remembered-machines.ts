@@ -1,5 +1,6 @@
-// Nodes without a disk that root has approved once for all, on the first node: after a new start each has to show that it is
-// that machine, and runs what it ran then.
+// The first node's store of diskless machines that root has approved permanently (`krgadm netboot approve
+// --remember`). After each reboot, such a machine uses its TPM-sealed key to prove that the hardware and the
+// booted software are unchanged (see sealed-key.ts).
 import { RecordStore } from '../../platform/daemon/record-store';
 import { verifyChallengeSignature, isSealedKey, type SealedKey } from './sealed-key';
 
@@ -20,7 +21,10 @@ export class RememberedMachines {
     return [...this.machines.keys()];
   }
 
-  /** False: it has sent no key, or nothing that could be one. One that was remembered by another key stays so. */
+  /**
+   * Stores the machine's sealed key. Returns false, and keeps any earlier key, if the new key is missing or
+   * malformed.
+   */
   remember(id: number, { sealedKey, publicKey }: SealedKey): boolean {
     if (!isSealedKey({ sealedKey, publicKey })) return false;
     const machine = { id, sealedKey, publicKey };
@@ -33,7 +37,10 @@ export class RememberedMachines {
     if (this.machines.delete(id)) this.store.remove(id);
   }
 
-  /** What the machine of a node was remembered by; whoever says that he is it may have it. Empty: it is not. */
+  /**
+   * Returns the node's sealed key, or the empty string if the node is not remembered. The sealed key is no
+   * secret, so any machine that claims this node's identity may receive the key.
+   */
   sealedOf(id: number | undefined): string {
     return this.machines.get(id ?? 0)?.sealedKey ?? '';
   }

@@ -1,5 +1,6 @@
-// Renewal of the certificate of this node by the authority, with a new key, over the connection between the
-// two. It begins with a third of the lifetime left, early enough for an authority that is away for months.
+// Renews this node's certificate, with a new key, by calling the certificate authority on node 1 over the
+// ordinary peer connection. Renewal starts when a third of the lifetime remains, which tolerates a first node
+// that is down for months.
 import { refuse, type Result } from '../../../proto/errors';
 import type { ClusterContext } from './cluster-context';
 import type { Authority } from './authority';
@@ -8,10 +9,12 @@ import { refusalIn } from '../rpc/peer-client';
 type Dependencies = Pick<ClusterContext, 'identity' | 'journal' | 'log' | 'peers' | 'roster'>;
 
 const RENEW_TIMEOUT_MS = 15_000;
-const RENEW_AT_FRACTION = 2 / 3; // four months of a year are left: nobody is away for so long unnoticed
-const WARN_BEFORE_EXPIRY_MS = 14 * 86_400_000; // from then on it is said in the journal, at each try
+// Leaves four months of a one-year certificate. No outage of that length goes unnoticed.
+const RENEW_AT_FRACTION = 2 / 3;
+// Within this time of expiry, every failed attempt is logged to the journal.
+const WARN_BEFORE_EXPIRY_MS = 14 * 86_400_000;
 
-/** Whether it is time for another certificate. Times are Unix times in ms. */
+/** Returns whether a certificate is old enough to renew. All arguments are Unix times in milliseconds. */
 export function isRenewalDue(validFromMs: number, expiresMs: number, nowMs: number): boolean {
   return nowMs >= validFromMs + RENEW_AT_FRACTION * (expiresMs - validFromMs);
 }
@@ -22,7 +25,7 @@ export class CertificateRenewal {
     private readonly authority: Authority | undefined,
   ) {}
 
-  /** Looks whether it is time, and does it. Periodic. */
+  /** Reloads the certificate from disk, and renews the certificate if renewal is due. Called periodically. */
   async renewIfDue(nowMs: number): Promise<void> {
     const { identity, journal, log, peers, roster } = this.agent;
     identity.reload();
@@ -45,7 +48,7 @@ export class CertificateRenewal {
   }
 
   private async renew(nowMs: number): Promise<Result<string>> {
-    // Loaded late: its libraries take memory that an agent needs once a year.
+    // Loaded lazily, because the X.509 libraries use memory and an agent needs them only once a year.
     // oxlint-disable-next-line typescript/no-require-imports
     const certificates = require('../rpc/certificates') as typeof import('../rpc/certificates');
     const { identity, roster } = this.agent;
@@ -59,7 +62,8 @@ export class CertificateRenewal {
 
   private async requestRenewal(requestPem: string, nowMs: number): Promise<Result<string>> {
     const { peers } = this.agent;
-    if (this.authority !== undefined) return this.authority.renew(peers.self.id, requestPem, new Date(nowMs)); // the first node has the authority
+    // this is the first node
+    if (this.authority !== undefined) return this.authority.renew(peers.self.id, requestPem, new Date(nowMs));
     const reply = await peers.call(1, 'Renew', { csr: requestPem }, RENEW_TIMEOUT_MS);
     if (!reply.ok) return reply;
     const refusal = refusalIn(reply.value);

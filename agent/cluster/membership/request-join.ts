@@ -1,5 +1,6 @@
-// Makes this machine a node of a cluster without a token: it asks the first node, shows the number that it is given,
-// and waits until root there has decided.
+// Client side of joining without a token, as netbooted machines do. The machine sends a request to the
+// cluster's first node, displays the approval code from the reply, and waits for root on the first node to
+// approve or deny the request. join-requests.ts is the server side.
 import { spawnSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -19,19 +20,27 @@ import { checkCanBecomeNode, readIfExists, writePrivateFile, type NodePaths } fr
 const DMI_DIRECTORY = '/sys/class/dmi/id';
 const MAX_CLOCK_SKEW_MS = 60_000;
 const PROVE_TIMEOUT_MS = 10_000;
-const CERTIFICATE_BACKDATE_MS = 3_600_000; // its certificate holds from an hour before it was made
+const CERTIFICATE_BACKDATE_MS = 3_600_000; // a certificate is valid from an hour before its issue
 
-/** What is done here while the machine waits. */
+/** Hooks and options for the time during which the machine waits for approval. */
 export interface JoinCallbacks {
-  /** Is told the number by which root lets this machine in. */
+  /** Displays the approval code that root must enter on the first node. */
   readonly showCode: (number: string) => void;
-  /** Sets the clock where it is far off; undefined: it stays as it is. */
+  /** Sets the system clock if the clock is far off. Undefined leaves the clock unchanged. */
   readonly setTime: ((timeMs: number) => void) | undefined;
-  /** Registers of its TPM that say what was started: by them it can be remembered. Undefined: nothing says it. */
+  /**
+   * The TPM PCRs that measure the booted software, such as `4+8+9`. A key sealed to these PCRs lets the first
+   * node remember the machine. Undefined if no PCRs measure the boot.
+   */
   readonly registers?: string | undefined;
 }
 
-/** `authority`: the SHA-256 of its certificate in base64url, by which this machine knows the cluster. */
+/**
+ * Requests to join, waits for the decision, and writes the node's files if the request is approved.
+ *
+ * @param authority the base64url SHA-256 fingerprint of the cluster's CA certificate, which authenticates the
+ *   server
+ */
 export async function requestJoin(
   places: NodePaths,
   seed: Seed,
@@ -92,7 +101,8 @@ async function awaitApproval(
   return refusal === undefined ? ok(joined) : { ok: false, error: refusal };
 }
 
-// Where the machine is remembered the first node lets it in by that, before anybody is shown a number.
+// Answers the TPM challenge if the first node remembers this machine. A valid answer admits the machine
+// before any approval code is displayed.
 async function proveTpmIdentity(
   client: JoinClient,
   reply: ApprovalReply__Output,
@@ -109,8 +119,10 @@ async function proveTpmIdentity(
 }
 
 /**
- * When it is at least, where the clock (`nowMs`) is outside the time in which the first node's certificate holds;
- * undefined: it may be right, or that is no certificate to go by.
+ * Detects a wrong local clock by comparing `nowMs` with the validity period of the first node's certificate.
+ *
+ * @returns the certificate's issue time, a lower bound for the real time, if `nowMs` is outside the period;
+ *   undefined if the clock is plausible or the CA did not issue the certificate
  */
 export function clockCorrectionMs(
   certificate: X509Certificate,
@@ -125,7 +137,7 @@ export function clockCorrectionMs(
     : validFromMs + CERTIFICATE_BACKDATE_MS;
 }
 
-/** Sets the clock of this machine. */
+/** Sets the system clock to a Unix time. Failures are ignored. */
 export function setSystemTime(timeMs: number): void {
   spawnSync('date', ['-s', `@${Math.floor(timeMs / 1000)}`], { stdio: 'ignore' });
 }

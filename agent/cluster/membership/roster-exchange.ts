@@ -1,5 +1,6 @@
-// Nodes tell each other who belongs to the cluster: whoever meets another one, and everybody now and then, so
-// that who was away hears of it. The roster judges what is told.
+// Anti-entropy for the roster, the cluster's list of member certificates and removals. Every agent exchanges
+// rosters with a peer whenever a gossip stream opens, and periodically with a random peer, so that nodes
+// catch up after an outage. `Roster.merge` verifies the signatures of received entries.
 import type { Roster as RosterMessage, Roster__Output } from '../../../proto';
 import type { ClusterContext } from './cluster-context';
 import type { SignedRemoval } from '../rpc/signed-removal';
@@ -14,7 +15,10 @@ export class RosterExchange {
     agent.gossip.streams.on('opened', (peer) => void this.syncWithNode(peer));
   }
 
-  /** A peer tells what it knows; the answer is what is known here, if that is something else. */
+  /**
+   * Handles the `Roster` RPC: merges the peer's entries. Replies with the full local roster if the digests
+   * differ, and otherwise with only the digest.
+   */
   handleRoster(received: Roster__Output): RosterMessage {
     const { roster } = this.agent;
     if (roster === undefined) return EMPTY_ROSTER;
@@ -23,14 +27,14 @@ export class RosterExchange {
     return digest.equals(received.digest) ? { ...EMPTY_ROSTER, digest } : roster.toMessage();
   }
 
-  /** Tells one other node, by chance. Periodic. */
+  /** Exchanges rosters with one random member. Called periodically. */
   async syncWithRandomPeer(): Promise<void> {
     const { peers, roster } = this.agent;
     const peer = peers.otherMembers[Math.floor(Math.random() * peers.otherMembers.length)];
     if (roster !== undefined && peer !== undefined) await this.syncWithNode(peer.id);
   }
 
-  /** Tells all; resolves with the names of those that could not be reached. */
+  /** Exchanges rosters with all members, and returns the names of the unreachable members. */
   async syncWithAll(): Promise<string[]> {
     const { peers } = this.agent;
     const unreachable = await Promise.all(
@@ -40,14 +44,15 @@ export class RosterExchange {
   }
 
   /**
-   * Tells a node that it is removed, while it is still spoken to; if it does not hear it, it finds out when
-   * nobody takes it in.
+   * Sends a node its own removal. Must run before the removal is applied locally, which blocks connections to
+   * the node. A node that misses the message finds only that all peers reject its connections.
    */
   async notifyRemoved(removal: SignedRemoval): Promise<void> {
     await this.send(removal.node, { ...EMPTY_ROSTER, removals: [removal] });
   }
 
-  // Mostly both know the same, and 32 bytes say so.
+  // Sends only the 32-byte digest at first, because the two rosters are usually equal. Returns false if the
+  // node is unreachable.
   private async syncWithNode(id: number): Promise<boolean> {
     const { roster } = this.agent;
     if (roster === undefined) return true;

@@ -1,16 +1,17 @@
-// Tokens for joining a cluster, as people carry them from one machine to another: which one, its secret, and
-// by what the cluster's authority is recognised. Pure but for chance.
+// The text format of join tokens, and the HMAC proof with which a joining machine shows knowledge of a token.
+// A token holds an ID, a secret, and the fingerprint of the cluster's certificate authority (CA). The
+// functions are pure, except for random token generation.
 import { createHash, createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 
 export interface Token {
-  /** By which it is listed and revoked; no secret. */
+  /** The public identifier, used to list and revoke the token. */
   readonly id: string;
   readonly secret: Buffer;
-  /** SHA-256 of the authority's certificate. */
+  /** The SHA-256 fingerprint of the CA certificate. */
   readonly authority: Buffer;
 }
 
-/** What a machine says of itself when it joins. */
+/** The certificate signing request, name and endpoint that a joining machine submits. */
 export interface JoinClaim {
   readonly requestPem: string;
   readonly name: string;
@@ -19,11 +20,11 @@ export interface JoinClaim {
 }
 
 const TOKEN = /^krg1\.([A-Za-z0-9]{8})\.([A-Za-z0-9_-]{22})\.([A-Za-z0-9_-]{43})$/;
-const ID_LETTERS = 'ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnpqrstuvwxyz23456789'; // none that look alike
+const ID_LETTERS = 'ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnpqrstuvwxyz23456789'; // no look-alike characters
 const ID_LENGTH = 8;
 const SECRET_BYTES = 16;
 
-/** A new token for the cluster with this authority. */
+/** Generates a random token for the cluster with the given CA fingerprint. */
 export function newToken(authority: Buffer): Token {
   const id = [...randomBytes(ID_LENGTH)].map((byte) => ID_LETTERS[byte % ID_LETTERS.length]).join('');
   return { id, secret: randomBytes(SECRET_BYTES), authority };
@@ -33,22 +34,25 @@ export function formatToken({ id, secret, authority }: Token): string {
   return `krg1.${id}.${secret.toString('base64url')}.${authority.toString('base64url')}`;
 }
 
-/** Undefined when the text is no token: it was cut, or is something else. */
+/** Returns undefined if the text is truncated or is not a token. */
 export function parseToken(text: string): Token | undefined {
   const [, id, secret, authority] = TOKEN.exec(text.trim()) ?? [];
   if (id === undefined || secret === undefined || authority === undefined) return undefined;
   return { id, secret: Buffer.from(secret, 'base64url'), authority: Buffer.from(authority, 'base64url') };
 }
 
-/** What the authority keeps of the secret: enough to check a proof, and not to write the token down again. */
+/**
+ * Derives the HMAC key that the CA stores in place of the secret. The key can verify proofs, but cannot
+ * reconstruct the token.
+ */
 export function deriveTokenKey(secret: Buffer): Buffer {
   return createHash('sha256').update('krg token\0').update(secret).digest();
 }
 
 /**
- * Shows that its author knows the token, to the one server with this certificate (its fingerprint): a node of
- * the cluster that passes itself off as the authority's can neither read the token from it nor use it for a
- * key of its own.
+ * Computes the HMAC that proves knowledge of a token. The HMAC covers the server's certificate fingerprint
+ * and the whole claim. A cluster member that impersonates the first node therefore can neither recover the
+ * token nor reuse the proof for its own key.
  */
 export function computeProof(
   key: Buffer,
@@ -60,6 +64,7 @@ export function computeProof(
     .digest();
 }
 
+/** Verifies a proof from `computeProof` in constant time. */
 export function verifyProof(
   proof: Buffer,
   key: Buffer,

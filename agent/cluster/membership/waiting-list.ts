@@ -1,25 +1,29 @@
-// Machines that wait to be let in, by the numbers on their screens: so many at a time and few of an address, so
-// that nobody keeps the others out. Pure but for chance, which is passed in.
+// The bounded list of machines that await approval to join the cluster (see join-requests.ts), indexed by the
+// four-digit code that each machine displays. A per-address limit keeps one client from crowding out the
+// others. The random source is injected.
 
-/** Of 10,000 numbers: who mistypes one hits a stranger's in 6 of 1000 cases. Fewer than the port has connections. */
+/**
+ * With 10,000 possible codes, a mistyped code matches another machine in at most 6 of 1000 cases. Must stay
+ * below the join server's connection limit.
+ */
 const MAX_WAITING = 60;
 const MAX_PER_ADDRESS = 4;
 const CODE_COUNT = 10_000;
 
-/** The place of a machine in the list. */
+/** The result of adding a machine. `number` is the machine's approval code. */
 export interface WaitingSlot<Entry> {
   readonly number: string;
-  /** Who had to go for it. */
+  /** The machine that was evicted to make space, if any. */
   readonly evicted: Entry | undefined;
 }
 
 export class WaitingList<Entry extends { readonly address: string }> {
-  private readonly machines = new Map<string, Entry>(); // the oldest first
+  private readonly machines = new Map<string, Entry>(); // by approval code, oldest first
 
-  /** `random`: a whole number below the one that it is given. */
+  /** @param random returns a random integer from 0 up to, but excluding, `below` */
   constructor(private readonly random: (below: number) => number) {}
 
-  /** Those that wait, the oldest first, each with its number. */
+  /** The waiting machines with their approval codes, oldest first. */
   get all(): readonly (readonly [number: string, machine: Entry])[] {
     return [...this.machines];
   }
@@ -28,7 +32,12 @@ export class WaitingList<Entry extends { readonly address: string }> {
     return this.machines.get(number);
   }
 
-  /** Undefined: as many wait as may, each from an address of its own. */
+  /**
+   * Adds a machine under a new random code. If the machine's address is at its limit, evicts the oldest entry
+   * of that address. If the list is full, evicts the oldest entry of the address with the most entries.
+   *
+   * @returns undefined if the list is full and every entry has a different address
+   */
   add(machine: Entry): WaitingSlot<Entry> | undefined {
     const sameAddress = this.entriesFrom(machine.address);
     const evictable =
@@ -55,7 +64,6 @@ export class WaitingList<Entry extends { readonly address: string }> {
     return this.all.filter(([, machine]) => machine.address === address);
   }
 
-  // The machines of the address that has most.
   private entriesOfBusiestAddress(): (readonly [string, Entry])[] {
     return this.all
       .map(([, { address }]) => this.entriesFrom(address))

@@ -1,28 +1,36 @@
-// What machines that boot from the network are given before kernel and initrd: a loader for their kind of firmware,
-// and a script for it. The loaders are Debian's own, signed where Secure Boot wants that, and came with the image.
+// Generates the TFTP directory and the dnsmasq arguments with which the first node boots PXE clients. Before
+// the kernel and initrd, a client fetches a boot loader for its firmware type and a script for that loader.
+// The loaders are Debian's builds, signed where Secure Boot requires a signature, and come from the image
+// that `krgadm image` builds.
 import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
 /**
- * Where the file server listens, by TCP; by UDP it is TFTP's. No user can have it in the meantime when the agent is
- * down, and with it the machines that boot.
+ * The TCP port of the HTTP file server; UDP port 69 is TFTP. The port is privileged, so no user can bind the
+ * port while the agent is down and take control of booting machines.
  */
 export const FILE_PORT = 69;
 
-/** Where machines are served: one of this machine's interfaces, with its address. */
+/** The local network interface on which PXE clients are served. */
 export interface BootInterface {
   readonly interface: string;
   readonly address: string;
   readonly mac: string;
 }
 
-/** What the kernel of such a machine is told: where the cluster takes machines in, and how to know it. All of it is public. */
+/**
+ * The cluster's join address and CA fingerprint, passed on the kernel command line of netbooted machines.
+ * Both values are public.
+ */
 export interface JoinPoint {
   readonly address: string;
   readonly authority: string;
 }
 
-/** By the names that firmware asks for, and in the image; shim looks for its second stage by the name grubx64.efi. */
+/**
+ * Maps the file names that clients request to paths in the image. The UEFI shim loader looks for its second
+ * stage under the name grubx64.efi.
+ */
 const LOADERS = {
   'undionly.kpxe': 'boot/undionly.kpxe',
   'shimx64.efi': 'boot/bootx64.efi',
@@ -30,10 +38,15 @@ const LOADERS = {
 } as const;
 const IPXE_SCRIPT = 'boot.ipxe';
 
-/** What the image has to have, as `krgadm image` makes it. */
+/** The files that the image from `krgadm image` must contain. */
 export const IMAGE_FILES: readonly string[] = ['vmlinuz', 'initrd.img', ...Object.values(LOADERS)];
 
-/** Puts them into a directory of their own, in place of what was there. `files`: HOST:PORT of the file server. */
+/**
+ * Replaces the contents of `directory` with the boot loaders and their scripts.
+ *
+ * @param image the directory of the boot image
+ * @param fileServer the HOST:PORT of the HTTP file server
+ */
 export function writeBootFiles(
   directory: string,
   image: string,
@@ -64,8 +77,11 @@ export function writeBootFiles(
 }
 
 /**
- * The words after `dnsmasq` with which it gives no address away and only says what to boot, beside the DHCP server that
- * is there. An iPXE gets the script if it can HTTP and Linux, as its option 175 says; else a newer one, as other BIOSes.
+ * Returns the arguments that run dnsmasq as a proxy DHCP and TFTP server. dnsmasq supplies only boot
+ * information, and the network's existing DHCP server assigns the addresses.
+ *
+ * An iPXE client receives the boot script directly if DHCP option 175 shows support for HTTP and Linux
+ * kernels. Any other iPXE client first receives a newer loader, as plain firmware does.
  */
 export function dnsmasqArguments(directory: string, bootInterface: BootInterface): string[] {
   const options: readonly (string | readonly [name: string, value: string])[] = [
@@ -93,7 +109,7 @@ export function dnsmasqArguments(directory: string, bootInterface: BootInterface
     ['tag-if', 'set:ipxe,tag:http,tag:efi'],
     ['pxe-service', `tag:ipxe,X86PC,krg,${IPXE_SCRIPT}`],
     ['pxe-service', 'tag:!ipxe,X86PC,krg,undionly.kpxe'],
-    // 7 and 9: firmware was made by two versions of the standard (RFC 4578, errata)
+    // Client architectures 7 and 9 both occur for x86-64 UEFI, because RFC 4578 and its errata disagree.
     ...['X86-64_EFI', 'BC_EFI'].flatMap((firmware) => [
       ['pxe-service', `tag:ipxe,${firmware},krg,${IPXE_SCRIPT}`] as const,
       ['pxe-service', `tag:!ipxe,${firmware},krg,shimx64.efi`] as const,

@@ -1,16 +1,18 @@
-// The two programs that serve machines which boot from the network: the file server, and dnsmasq, which says what to
-// boot. Both end with the agent, however that ends, and are started again when one of them has ended.
+// Supervises the two programs that serve PXE clients from the first node: the HTTP file server
+// (file-server-main.ts), and dnsmasq for proxy DHCP and TFTP. Both programs die with the agent, even after a
+// crash. If either program exits, both are restarted.
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { startProgram } from '../../platform/linux/child-process';
 import { dropPrivilegesPrefix } from '../../platform/linux/unprivileged';
 import { dnsmasqArguments, FILE_PORT, type BootInterface } from './boot-files';
 
-/** Of Debian's package dnsmasq-base, with which its user comes along. */
+/** Installed by Debian's dnsmasq-base package, which also creates the `dnsmasq` user. */
 export const DNSMASQ = '/usr/sbin/dnsmasq';
 const USER = 'dnsmasq';
 const BIND_CAPABILITIES = ['net_bind_service'];
-const DNSMASQ_CAPABILITIES = [...BIND_CAPABILITIES, 'net_admin', 'net_raw']; // without which dnsmasq does not start
+// dnsmasq does not start without these
+const DNSMASQ_CAPABILITIES = [...BIND_CAPABILITIES, 'net_admin', 'net_raw'];
 const DIE_WITH_PARENT = ['--pdeathsig', 'KILL'];
 const START_TIMEOUT_MS = 10_000;
 const RESTART_DELAY_MS = 10_000;
@@ -18,29 +20,34 @@ const STDERR_TAIL_LENGTH = 500;
 
 export interface BootSetup {
   readonly bootInterface: BootInterface;
-  /** Who has no rights may read what is in it, but does not find the way there. */
+  /**
+   * The directory's files are world-readable, but unprivileged users cannot traverse the path to the
+   * directory.
+   */
   readonly imageDirectory: string;
   readonly bootDirectory: string;
 }
 
 interface BootServer {
   readonly kill: () => void;
-  /** Resolves with why, when it has ended. */
+  /** Resolves with the reason when the program has exited. */
   readonly exited: Promise<string>;
 }
 
 export class BootServers {
-  /** Why machines are not served now; empty: they are. */
+  /** The reason why the servers are not running, or the empty string while they run. */
   trouble = '';
-  /** Resolves when they serve, or do not at the first attempt. */
+  /** Resolves when the first attempt to start the servers has succeeded or failed. */
   readonly firstAttempt: Promise<void>;
   private running: BootServer[] = [];
   private readonly stopping = new AbortController();
   private readonly done: Promise<void>;
 
   /**
-   * `prepare` is called at each attempt, for an interface may come late and have another address; `complain` with each
-   * new trouble.
+   * Starts the servers, and keeps restarting them until `stop` is called.
+   *
+   * @param prepare called before each attempt, because the interface may appear late or change its address
+   * @param onError called for each failure that differs from the previous failure
    */
   constructor(
     private readonly prepare: () => Promise<BootSetup>,
@@ -76,7 +83,7 @@ export class BootServers {
     this.onError(reason);
   }
 
-  // First the files: nobody is to be told of what is not served.
+  // Starts the file server first, so that dnsmasq never advertises files that are not yet available.
   private async start({ bootInterface, imageDirectory, bootDirectory }: BootSetup): Promise<void> {
     const fileServer = [process.execPath, join(__dirname, 'file-server-main.js'), bootInterface.address];
     await this.startOne('the file server', [
@@ -94,7 +101,10 @@ export class BootServers {
     ]);
   }
 
-  /** Resolves when it serves; rejects when it does not. */
+  /**
+   * Starts a program, and resolves when the program prints "started" to stderr. Rejects if the program exits
+   * first or times out.
+   */
   private async startOne(name: string, [program = '', ...args]: readonly string[]): Promise<void> {
     const { stderr, ended, kill } = await startProgram(program, args, { streams: ['stderr'] });
     let stderrTail = '';
@@ -102,7 +112,7 @@ export class BootServers {
     const exited = Promise.all([ended, stderrClosed]).then(
       () => `${name} exited: ${stderrTail.trim().split('\n').at(-1) || 'no error message'}`,
     );
-    const server = { kill: () => kill('SIGKILL'), exited }; // neither has anything to put in order
+    const server = { kill: () => kill('SIGKILL'), exited }; // neither program needs cleanup
     this.running.push(server);
     const ready = new Promise<undefined>((resolve) => {
       stderr.setEncoding('utf8').on('data', (text: string) => {
@@ -117,7 +127,7 @@ export class BootServers {
     if (failure !== undefined) throw new Error(failure);
   }
 
-  /** Resolves when nothing of them is left. */
+  /** Kills both programs, and resolves when they have exited. */
   async stop(): Promise<void> {
     this.stopping.abort();
     for (const { kill } of this.running) kill();

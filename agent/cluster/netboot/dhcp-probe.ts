@@ -1,4 +1,6 @@
-// Asks the network as a machine does that boots from it, to hear who would answer: RFC 2131, and RFC 4578 for PXE.
+// Broadcasts a DHCPDISCOVER as a PXE client would, to find the DHCP and PXE servers on a network.
+// prerequisites.ts runs this probe before netboot starts. See RFC 2131 for DHCP and RFC 4578 for the PXE
+// options.
 import { randomInt } from 'node:crypto';
 import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
@@ -21,22 +23,27 @@ const OPTION = {
   machine: 97,
 };
 const [DISCOVER, OFFER] = [1, 2];
-const FIRMWARES = [0, 7]; // BIOS, UEFI: some servers answer only one
-// A server may first try for three seconds whether the address that it would give is free.
+const FIRMWARES = [0, 7]; // BIOS and UEFI; some servers answer only one type
+// The attempts must span more than three seconds, which a server may spend checking that the offered address
+// is free.
 const [MAX_ATTEMPTS, RETRY_INTERVAL_MS, POLL_INTERVAL_MS, LINGER_MS] = [3, 1500, 100, 1000];
 
-/** What somebody answers a machine that would boot. */
+/** A summary of one server's DHCPOFFER. */
 export interface DhcpOffer {
   readonly server: string;
   readonly givesAddress: boolean;
   readonly offersBootFile: boolean;
 }
 
-/** Resolves with the answers, one of each server; later ones when none gives an address. */
+/**
+ * Returns the offers of all responding servers, without duplicates. Takes longer, because of retries, if no
+ * server offers an address.
+ */
 export async function probeDhcp({ address, mac }: BootInterface): Promise<DhcpOffer[]> {
   const transactionId = randomInt(2 ** 32 - FIRMWARES.length);
   const offers = new Map<string, DhcpOffer>();
-  // What is sent to everybody does not reach a socket with an address, and leaves by the interface of that of the sender.
+  // Two sockets are needed. A socket bound to a unicast address receives no broadcasts, but the sender must
+  // be bound to that address to select the outgoing interface.
   const [receiver, sender] = [newSocket(), newSocket()];
   try {
     receiver.on('message', (message, { address: from }) => {
@@ -51,7 +58,7 @@ export async function probeDhcp({ address, mac }: BootInterface): Promise<DhcpOf
       for (let waited = 0; waited < RETRY_INTERVAL_MS && !hasAddress(offers); waited += POLL_INTERVAL_MS)
         await pause(POLL_INTERVAL_MS);
     }
-    if (offers.size > 0) await pause(LINGER_MS); // for others
+    if (offers.size > 0) await pause(LINGER_MS); // wait for slower servers
     return [...offers.values()];
   } finally {
     for (const socket of [receiver, sender]) socket.close();
@@ -71,12 +78,15 @@ async function bind(socket: Socket, address?: string): Promise<void> {
   await once(socket, 'listening');
 }
 
-/** What a machine with this firmware asks first. The number is what answers are known by. */
+/**
+ * Builds the DHCPDISCOVER of a PXE client. `firmware` is the client architecture code from RFC 4578. Replies
+ * carry the same `transactionId`.
+ */
 export function discoverMessage(transactionId: number, mac: string, firmware: number): Buffer {
   const head = Buffer.alloc(OPTIONS_OFFSET);
-  head.set([1, 1, 6]); // a request, over Ethernet
+  head.set([1, 1, 6]); // BOOTREQUEST, Ethernet, 6-byte address
   head.writeUInt32BE(transactionId, 4);
-  head.writeUInt16BE(0x8000, 10); // answers are to be sent to everybody
+  head.writeUInt16BE(0x8000, 10); // request broadcast replies
   head.write(mac.replaceAll(':', ''), 28, 'hex');
   head.writeUInt32BE(MAGIC, OPTIONS_OFFSET - 4);
   const vendor = `PXEClient:Arch:${String(firmware).padStart(5, '0')}:UNDI:002001`;
@@ -92,7 +102,10 @@ export function discoverMessage(transactionId: number, mac: string, firmware: nu
   return Buffer.concat([head, ...encodedOptions, Buffer.of(255)]);
 }
 
-/** Undefined: the message is no offer, or answers another question. */
+/**
+ * Parses a DHCP message. Returns undefined unless the message is a DHCPOFFER for one of the probe's
+ * transactions.
+ */
 export function readOffer(
   message: Buffer,
   from: string,

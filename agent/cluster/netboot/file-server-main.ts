@@ -1,5 +1,6 @@
-// Serves kernel and initrd over HTTP to machines that boot from the network: a process of its own without any rights,
-// started in the directory that has them. Its arguments are address and port.
+// The HTTP server that delivers the kernel and initrd to netbooting machines. boot-servers.ts starts this
+// script as a separate unprivileged process, with the image directory as its working directory. Arguments:
+// ADDRESS PORT.
 import { open, type FileHandle } from 'node:fs/promises';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -7,7 +8,7 @@ import { pipeline } from 'node:stream/promises';
 
 const FILES = new Set(['vmlinuz', 'initrd.img', 'version']);
 const MAX_CONNECTIONS = 1000;
-const MAX_CONNECTIONS_PER_CLIENT = 8; // connections of one machine
+const MAX_CONNECTIONS_PER_CLIENT = 8; // per IP address
 const IDLE_TIMEOUT_MS = 60_000;
 
 const connections = new Map<string, number>();
@@ -30,11 +31,11 @@ async function handleRequest(request: IncomingMessage, response: ServerResponse)
 
 async function send(file: FileHandle, request: IncomingMessage, response: ServerResponse): Promise<void> {
   const { size } = await file.stat();
-  const range = /^bytes=(\d+)-(\d*)$/.exec(request.headers.range ?? ''); // iPXE asks for pieces
+  const range = /^bytes=(\d+)-(\d*)$/.exec(request.headers.range ?? ''); // iPXE sends range requests
   const start = Number(range?.[1] ?? 0);
   const end = Math.min(Number(range?.[2] || Infinity), size - 1);
   if (start > end) return void response.writeHead(416).end();
-  // GRUB knows these names only as they are written here
+  // GRUB matches header names case-sensitively, so keep this capitalization.
   response.writeHead(range === null ? 200 : 206, {
     'Content-Length': end - start + 1,
     ...(range === null ? {} : { 'Content-Range': `bytes ${start}-${end}/${size}` }),
@@ -46,11 +47,12 @@ async function send(file: FileHandle, request: IncomingMessage, response: Server
 const [address, port] = process.argv.slice(2);
 const server = createServer((request, response) => {
   const { socket } = request;
-  // Firmware asks one thing after the other; of thousands at once each would have its file open, and a piece of it read.
+  // Reject pipelined requests. Firmware sends one request at a time, and each of thousands of pipelined
+  // requests would hold an open file and a read buffer.
   if (busy.has(socket)) return void socket.destroy();
   busy.add(socket);
   response.once('close', () => busy.delete(socket));
-  handleRequest(request, response).catch(() => response.destroy()); // who hung up needs no answer
+  handleRequest(request, response).catch(() => response.destroy()); // the client disconnected
 });
 server.maxConnections = MAX_CONNECTIONS;
 server.setTimeout(IDLE_TIMEOUT_MS);

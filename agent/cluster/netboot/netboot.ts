@@ -1,5 +1,5 @@
-// krgadm netboot start and stop, on the first node: whether machines that boot from the network are given the system with
-// which they ask to join. Stays as it was set when the agent is started anew.
+// Implements `krgadm netboot start` and `stop` on the first node. While netboot is on, PXE clients receive a
+// diskless system image that requests to join the cluster. The setting persists across agent restarts.
 import { chmodSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import {
@@ -21,7 +21,10 @@ import { checkPrerequisites, findBootInterface, missingFilesReason } from './pre
 
 type Dependencies = Pick<ClusterContext, 'config' | 'journal' | 'peers'>;
 
-/** Whether machines may ask to join, and where (AdminRequests.asking); only the first node can say. */
+/**
+ * Allows or forbids join requests without a token; the empty action only queries the state and the join
+ * address. Calls `AdminRequests.manageJoinRequests`, which refuses on any node but the first.
+ */
 type JoinRequestControl = (act: 'allow' | 'forbid' | '') => Promise<PendingJoinsReply>;
 
 export class Netboot {
@@ -29,7 +32,8 @@ export class Netboot {
   private readonly mutex = new KeyedMutex();
   private readonly imageDirectory: string;
   private readonly bootDirectory: string;
-  private readonly interfaceFile: string; // a file with the interface, which is there while it is on
+  // Holds the interface name. The file exists only while netboot is on.
+  private readonly interfaceFile: string;
 
   constructor(
     private readonly agent: Dependencies,
@@ -42,7 +46,8 @@ export class Netboot {
   }
 
   async handleRequest({ action, interface: wanted }: NetbootRequest__Output): Promise<NetbootReply> {
-    // who serves them is the first node, and can say what its trouble is, and stop
+    // Skip the first-node check if the servers were started, so that the status and stop actions work even
+    // when the join service fails.
     const notAuthority =
       this.servers === undefined ? refusalIn(await this.controlJoinRequests('')) : undefined;
     if (notAuthority !== undefined) return { refusal: toRefusalMessage(notAuthority) };
@@ -105,12 +110,14 @@ export class Netboot {
     removePrivateDirectory(this.bootDirectory);
   }
 
-  /** Goes on as an earlier agent was told to. */
+  /** Starts the servers if netboot was on when the previous agent exited. */
   resume(): void {
     if (this.servedInterface !== undefined) this.startServers(this.servedInterface);
   }
 
-  /** The agent goes, and with it what it has started; the next one goes on. */
+  /**
+   * Stops the servers at agent shutdown. The setting stays on, so the next agent starts the servers again.
+   */
   async close(): Promise<void> {
     await this.servers?.stop();
     this.servers = undefined;
@@ -127,7 +134,8 @@ export class Netboot {
     const { imageDirectory, bootDirectory } = this;
     const reply = await this.controlJoinRequests('');
     const refusal = refusalIn(reply);
-    if (refusal !== undefined) throw new RefusalError(refusal); // machines could not ask, nor know whom
+    // Without the join service and its address, booted machines could not join.
+    if (refusal !== undefined) throw new RefusalError(refusal);
     const { address = '', authority = '' } = reply;
     const missing = missingFilesReason(imageDirectory);
     if (missing !== undefined) throw new RefusalError(missing);

@@ -1,4 +1,6 @@
-// What keeps this machine from serving those that boot from the network, in a sentence. Nothing is started before it is known.
+// Checks that run before `krgadm netboot start` starts any server: the boot image and dnsmasq must exist, the
+// ports must be free, and the network must have a DHCP server but no other PXE server. Each check returns a
+// message for the administrator, or undefined on success.
 import { existsSync, statSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
@@ -9,9 +11,12 @@ import { DNSMASQ } from './boot-servers';
 import { probeDhcp, type DhcpOffer } from './dhcp-probe';
 
 const SS_TIMEOUT_MS = 2000;
-const REQUIRED_PORTS = [67, FILE_PORT, 4011]; // DHCP, TFTP and the files, PXE
+const REQUIRED_PORTS = [67, FILE_PORT, 4011]; // DHCP, TFTP and HTTP, proxy DHCP
 
-/** An interface by its name, or the one with the address that other nodes dial. */
+/**
+ * Finds the IPv4 interface named `wanted`. If `wanted` is empty, finds the interface with `ownAddress`, the
+ * address that other nodes dial.
+ */
 export function findBootInterface(wanted: string, ownAddress: string): Result<BootInterface> {
   const interfaces = Object.entries(networkInterfaces()).flatMap(([name, addresses = []]) =>
     addresses
@@ -30,7 +35,10 @@ export function findBootInterface(wanted: string, ownAddress: string): Result<Bo
     : refuse('interface-not-found', { name: wanted, available });
 }
 
-/** Undefined: nothing. Takes a few seconds, for others in the network have to answer. */
+/**
+ * Returns the first unmet prerequisite, or undefined. Takes a few seconds, because the DHCP probe waits for
+ * replies.
+ */
 export async function checkPrerequisites(
   bootInterface: BootInterface,
   imageDirectory: string,
@@ -42,7 +50,10 @@ export async function checkPrerequisites(
   );
 }
 
-/** What is missing on this machine, in a sentence. After a loss of power a file may be there and empty. */
+/**
+ * Returns a message if the boot image or dnsmasq is missing. An empty image file, which a power loss can
+ * leave behind, counts as missing.
+ */
 export function missingFilesReason(imageDirectory: string): Refusal | undefined {
   const isPresent = (name: string): boolean =>
     (statSync(join(imageDirectory, name), { throwIfNoEntry: false })?.size ?? 0) > 0;
@@ -50,7 +61,7 @@ export function missingFilesReason(imageDirectory: string): Refusal | undefined 
   return existsSync(DNSMASQ) ? undefined : refusal('dnsmasq-missing');
 }
 
-// Without ss nobody knows, and dnsmasq will say that it has no port.
+// Returns the empty string if ss(8) fails. A port conflict then surfaces later, as a dnsmasq error.
 async function listListeningSockets(): Promise<string> {
   const result = execFile('ss', ['-H', '-t', '-u', '-l', '-n', '-p'], { timeout: SS_TIMEOUT_MS });
   return result.then(
@@ -59,7 +70,12 @@ async function listListeningSockets(): Promise<string> {
   );
 }
 
-/** `sockets` as ss(8) lists them. One that is bound to another interface is in nobody's way. */
+/**
+ * Returns a message if another program has bound one of the ports. Sockets bound to a different interface or
+ * address do not conflict.
+ *
+ * @param sockets the output of ss(8)
+ */
 export function portConflictReason(
   sockets: string,
   bootInterface: BootInterface,
@@ -78,7 +94,7 @@ export function portConflictReason(
   return undefined;
 }
 
-/** Who gives addresses has to be there, and nobody else may say what to boot. */
+/** Returns a message if no DHCP server offers addresses, or if another server already offers a boot file. */
 export function dhcpProblemReason(
   offers: readonly DhcpOffer[],
   bootInterface: BootInterface,

@@ -1,6 +1,8 @@
-// Makes the cluster's certificates (member-names.ts reads a node's id back out of one): P-256, one authority,
-// one certificate a node for both directions of mutual TLS.
-import 'reflect-metadata'; // the X.509 library finds its parts through it, so it has to come first
+// Creates the cluster's X.509 certificates. All keys are ECDSA P-256. The cluster has one certificate
+// authority (CA), and each node has one certificate that serves for both the client and the server side of
+// mutual TLS. member-names.ts parses the node ID out of a certificate.
+// Must be imported before the X.509 library, whose dependency injection needs this polyfill.
+import 'reflect-metadata';
 import { createPublicKey, webcrypto } from 'node:crypto';
 import { isIP } from 'node:net';
 import * as x509 from '@peculiar/x509';
@@ -13,31 +15,37 @@ export interface KeyedCertificate {
   readonly keyPem: string;
 }
 
-/** For whom a certificate is issued. `address` is what peers dial: an IP address or a host name. */
+/** The subject of a node certificate. `address` is the IP address or host name that peers dial. */
 export interface NodeIdentity {
   readonly nodeId: number;
   readonly nodeName: string;
   readonly address: string;
   /**
-   * With it the certificate tells all that peers must know to dial the node, and is its entry in the
-   * cluster's roster (member-certificate.ts).
+   * If the port is set, the certificate contains the node's complete endpoint and serves as the node's entry
+   * in the cluster's roster (see member-certificate.ts).
    */
   readonly port?: number;
   readonly kind?: MemberKind;
 }
 
 const DAY_MS = 86_400_000;
-/** Clocks of a cluster differ; a certificate must work at once on a node that is behind. */
+/**
+ * Certificates are backdated by this much, so that a new certificate is valid on a node whose clock is
+ * behind.
+ */
 const CLOCK_SKEW_MS = 3_600_000;
-/** Long, since renewing the authority means touching every node at once. */
+/** Ten years, because replacing the CA certificate requires updating all nodes simultaneously. */
 const AUTHORITY_VALIDITY_DAYS = 3653;
-/** A key that leaked is of use for a year at most. */
+/** Limits the usefulness of a leaked key to one year. */
 const NODE_VALIDITY_DAYS = 365;
 
 const KEY_ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256' } as const;
 const SIGNATURE = { name: 'ECDSA', hash: 'SHA-256' } as const;
 
-/** Makes the authority of a new cluster for so many nodes, valid for ten years from `now`. */
+/**
+ * Creates the self-signed CA of a new cluster, valid for ten years from `now`. The certificate records
+ * `size`, the maximum number of nodes.
+ */
 export async function createAuthority(
   name: string,
   now: Date,
@@ -61,10 +69,7 @@ export async function createAuthority(
   return toPem(certificate, keys.privateKey);
 }
 
-/**
- * Issues the certificate with which a node answers and dials its peers, valid for a year from `now`, and its
- * key.
- */
+/** Generates a key and issues a node certificate for the key, valid for a year from `now`. */
 export async function issueNodeCertificate(
   authority: KeyedCertificate,
   identity: NodeIdentity,
@@ -75,8 +80,10 @@ export async function issueNodeCertificate(
 }
 
 /**
- * A node's wish for a certificate, and the key that nobody else ever sees; both PEM. With `keyPem` for that
- * key, which was made earlier.
+ * Creates a certificate signing request, and returns the request and its private key as PEM. The key never
+ * leaves the requesting node.
+ *
+ * @param keyPem an existing private key to use instead of generating a key
  */
 export async function createSigningRequest(
   keyPem?: string,
@@ -94,7 +101,7 @@ export async function createSigningRequest(
   };
 }
 
-/** The certificate, PEM, for a key that somebody has asked it for, valid for a year from `now`. */
+/** Issues a PEM node certificate for the public key of a signing request, valid for a year from `now`. */
 export async function certifyNode(
   authority: KeyedCertificate,
   identity: NodeIdentity,
@@ -105,8 +112,9 @@ export async function certifyNode(
 }
 
 /**
- * For which key a certificate is asked, and the same as bytes (SPKI); undefined when it is no request, or its
- * sender does not have that key.
+ * Extracts the public key of a certificate signing request, both as a `CryptoKey` and as SPKI bytes.
+ *
+ * @returns undefined if the request is malformed or is not signed by the matching private key
  */
 export async function parseSigningRequest(
   requestPem: string,
@@ -117,7 +125,7 @@ export async function parseSigningRequest(
     const spki = Buffer.from(request.publicKey.rawData);
     return { key: await webcrypto.subtle.importKey('spki', spki, KEY_ALGORITHM, true, ['verify']), spki };
   } catch {
-    return undefined; // what strangers send may be anything
+    return undefined; // unauthenticated peers can send arbitrary input
   }
 }
 

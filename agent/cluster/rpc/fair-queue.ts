@@ -1,9 +1,10 @@
-// Calls begin one by one, each in a turn of the event loop of its own, and each caller's next one behind those
-// of all others: who asks for much at once keeps nobody waiting, nor what has to happen in between.
+// A round-robin queue for the agent's RPC handlers. Each work item runs in its own turn of the event loop,
+// and callers take turns. A caller that sends many requests therefore cannot starve other callers, timers or
+// I/O.
 
 const queues = new Map<string, (() => void)[]>();
 
-/** Runs `begin`, which must not throw, when it is its caller's turn. */
+/** Runs `work` on the caller's next turn. `work` must not throw. */
 export function enqueueFairly(caller: string, work: () => void): void {
   const queue = queues.get(caller);
   if (queue !== undefined) return void queue.push(work);

@@ -1,4 +1,5 @@
-// Handlers of gRPC calls, for every service the agent offers.
+// Helpers for the handlers of all the agent's gRPC services: fair queuing, error isolation, and handlers that
+// reject calls.
 import type { EventEmitter } from 'node:events';
 import {
   status,
@@ -12,20 +13,20 @@ import {
 } from '@grpc/grpc-js';
 import { enqueueFairly } from './fair-queue';
 
-/** The handlers of a service without the index signature that grpc-js adds, which admits any name. */
+/** The handlers of a service, without the grpc-js index signature that would allow any method name. */
 export type MethodsOf<Handlers> = {
   [
     Name in keyof Handlers as string extends Name ? never : number extends Name ? never : Name
   ]: Handlers[Name];
 };
 
-/** A service as one caller is offered it. */
+/** A gRPC service definition with its handlers, which may be specific to one caller. */
 export interface ServiceBinding {
   readonly service: ServiceDefinition;
   readonly createPeerHandlers: UntypedServiceImplementation;
 }
 
-/** Why a call fails: what every kind of reply has room for. */
+/** A gRPC error status, which can fail both unary and streaming calls. */
 export interface CallError {
   readonly code: status;
   readonly details: string;
@@ -35,15 +36,16 @@ type Call = EventEmitter & { readonly cancelled: boolean; getPeer(): string };
 type Handler = (call: Call, respond?: (error: CallError) => void) => void;
 
 /**
- * Adds services to a server in such a way that no call harms another: those without a stream of requests begin
- * in turn (`caller`: whose they are, if not his whose address it is), and whatever a handler throws, at once
- * or at a later event of its call, fails that call alone.
+ * Adds services to a server, and isolates calls from each other. Calls without a request stream start through
+ * the fair queue. An exception in a handler, or in a later event listener of the call, fails only that call.
+ *
+ * @param caller the fair queue key for all calls; defaults to each client's IP address
  */
 export function addServices(server: Server, bindings: readonly ServiceBinding[], caller?: string): void {
   for (const binding of bindings) server.addService(binding.service, guardHandlers(binding, caller));
 }
 
-/** The handlers of a service as `addServices` has them. */
+/** Wraps a service's handlers with the fair queuing and error isolation that `addServices` describes. */
 export function guardHandlers(
   { service, createPeerHandlers }: ServiceBinding,
   caller?: string,
@@ -59,7 +61,8 @@ export function guardHandlers(
 function withFairQueue(handle: Handler, caller: string | undefined): Handler {
   return (call, respond) => {
     const callerKey = caller ?? call.getPeer().replace(/:\d+$/, '');
-    // Answers take their turn as well: many may be ready at the same moment, and each is put into bytes here.
+    // Responses go through the queue too, because many responses can become ready together and `respond`
+    // serializes each synchronously.
     const queuedRespond =
       respond &&
       ((...reply: Parameters<typeof respond>): void => enqueueFairly(callerKey, () => respond(...reply)));
@@ -80,7 +83,7 @@ function catchEventErrors(handle: Handler): Handler {
       try {
         return emit(event, ...rest);
       } catch (error) {
-        // one that nobody listens to has been cancelled
+        // Fail the call, unless the call has no error listener, which means that the call was canceled.
         return (
           event !== 'error' && call.listenerCount('error') > 0 && call.emit('error', toInternalError(error))
         );
@@ -94,7 +97,7 @@ function toInternalError(error: unknown): CallError {
   return { code: status.INTERNAL, details: error instanceof Error ? error.message : String(error) };
 }
 
-/** A unary handler from a function; what it throws is reported as a failed call, never lost. */
+/** Adapts a function to a unary handler. An exception or rejection fails the call with `INTERNAL`. */
 export function unary<Request, Reply>(
   handle: (request: Request) => Reply | Promise<Reply>,
 ): handleUnaryCall<Request, Reply> {
@@ -107,7 +110,7 @@ export function unary<Request, Reply>(
   };
 }
 
-/** A handler, of a unary call or a stream, that fails whatever is asked. */
+/** Returns a handler that fails every unary or streaming call with `error`. */
 export function refuseCall(error: CallError): UntypedHandleCall {
   return (
     call: { emit: (event: 'error', error: CallError) => void },
@@ -115,7 +118,7 @@ export function refuseCall(error: CallError): UntypedHandleCall {
   ): void => (respond === undefined ? call.emit('error', error) : respond(error));
 }
 
-/** Fails a stream that has begun. */
+/** Fails a streaming call that has already started. */
 export function refuseStream(
   stream: { emit: (event: 'error', error: CallError) => void },
   error: CallError,
@@ -123,7 +126,7 @@ export function refuseStream(
   stream.emit('error', error);
 }
 
-/** Handlers for all calls of a service that fail in the same way. */
+/** Returns handlers that fail every method of the service with `error`. */
 export function refuseService(service: ServiceDefinition, error: CallError): UntypedServiceImplementation {
   return Object.fromEntries(Object.keys(service).map((method) => [method, refuseCall(error)]));
 }

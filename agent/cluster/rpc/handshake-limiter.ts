@@ -1,9 +1,13 @@
-// Connections that have not shown yet who they are: so many at a time on a port, and no more.
+// Limits the number of unauthenticated connections on a listening port, as a defense against connection
+// floods. Used by the agent's peer port and by the join port.
 import type { Socket } from 'node:net';
 
 const MAX_PENDING = 64;
 
-/** Of too many the oldest goes of the address that has most: one machine keeps none of the others out. */
+/**
+ * Tracks unauthenticated sockets. Above the limit, destroys the oldest socket of the address with the most
+ * sockets, so that one machine cannot lock out other machines.
+ */
 export class HandshakeLimiter {
   private readonly sockets = new Map<string, Socket>();
 
@@ -16,7 +20,10 @@ export class HandshakeLimiter {
     if (this.sockets.size > this.maxPending) this.evictOldestOfBusiestAddress();
   }
 
-  /** It is known now; also by the TLS socket that has taken its place. */
+  /**
+   * Stops counting a connection that has authenticated. Accepts either the TCP socket or the TLS socket that
+   * wraps it.
+   */
   remove(socket: Socket): void {
     this.sockets.delete(socketKey(socket));
   }

@@ -1,5 +1,5 @@
-// The certificate and key with which this node shows itself to others: the pair that the configuration names,
-// until the authority has given it a newer one.
+// This node's TLS certificate and private key. The agent uses the pair named in the configuration until the
+// cluster's certificate authority (CA) issues a newer pair (see agent/cluster/membership/renewal.ts).
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { EventEmitter } from 'node:events';
 import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
@@ -11,13 +11,13 @@ import type { TlsFiles } from './peer-client';
 
 interface IdentityEvents {
   /**
-   * There is another certificate: who connects from now on shows and sees that one. The old one is good until
-   * it expires.
+   * The certificate was replaced. New connections use the new certificate, and the old certificate stays
+   * valid until its expiry.
    */
   changed: [];
 }
 
-/** Where a program finds a pair; both may be one file. */
+/** The paths of a certificate and its key, which may be the same file. */
 export interface CertificateFiles {
   readonly cert: string;
   readonly key: string;
@@ -29,19 +29,22 @@ interface CertificatePair extends CertificateFiles {
   readonly certificate: X509Certificate;
 }
 
-// the one in use, and the one before it, which a krg-pages that has just been started may be reading
+// Keep the current pair and the previous pair, which a just-started krg-pages helper may still be reading.
 const RETAINED_PAIRS = 2;
 
 /**
- * Newer pairs lie in /var/lib/krg/identity, each in a file of its own: nobody reads half of one and half of
- * the next.
+ * Holds the newest valid certificate and key. Each renewed pair is a single file in /var/lib/krg/identity, so
+ * a reader never combines one pair's certificate with another pair's key.
  */
 export class Identity extends EventEmitter<IdentityEvents> implements TlsFiles {
   readonly ca: Buffer;
   private readonly directory: string;
   private pair: CertificatePair;
 
-  /** Throws when the files that the configuration names cannot be read. `isRemoved`: as in TlsFiles. */
+  /**
+   * @param isRemoved returns whether a node has been removed from the cluster
+   * @throws if the files named in the configuration cannot be read
+   */
   constructor(
     private readonly config: Pick<Config, 'node' | 'paths' | 'tls'>,
     readonly isRemoved: (nodeId: number) => boolean = () => false,
@@ -62,21 +65,23 @@ export class Identity extends EventEmitter<IdentityEvents> implements TlsFiles {
   get files(): CertificateFiles {
     return this.pair;
   }
-  /** What the others believe of this agent. */
+  /** The kind of member (trusted, untrusted or rootless) that this node's certificate states. */
   get kind(): MemberKind {
     return kindOf(memberOf(commonNameIn(this.certificate.subject)) ?? {});
   }
   get certificate(): X509Certificate {
     return this.pair.certificate;
   }
-  /** When the authority's own expires, Unix time in ms. */
+  /** The expiry of the CA certificate, as Unix time in milliseconds. */
   get authorityExpiresMs(): number {
     return Date.parse(new X509Certificate(this.ca).validTo);
   }
 
   /**
-   * Takes up the latest pair there is, also one that somebody has put in the place of the configured one.
-   * Returns whether it is another one.
+   * Switches to the newest pair on disk, including a pair that an administrator has put at the configured
+   * paths.
+   *
+   * @returns whether the certificate changed
    */
   reload(): boolean {
     const stored = this.storedPairFiles().map((file) => tryReadPair({ cert: file, key: file }));
@@ -94,8 +99,10 @@ export class Identity extends EventEmitter<IdentityEvents> implements TlsFiles {
   }
 
   /**
-   * Keeps a pair where it survives a loss of power, and takes it up. False: it is not for this node and key,
-   * or not later than what there is.
+   * Stores a pair durably and switches to the pair.
+   *
+   * @returns false if the certificate does not match this node and key, or is not newer than the current
+   *   certificate
    */
   install(certPem: string, keyPem: string): boolean {
     const certificate = new X509Certificate(certPem);
@@ -109,7 +116,7 @@ export class Identity extends EventEmitter<IdentityEvents> implements TlsFiles {
     return isInstalled;
   }
 
-  // The earliest first.
+  // Returns the paths of the renewed pairs, oldest first.
   private storedPairFiles(): string[] {
     try {
       const names = readdirSync(this.directory).filter((name) => /^\d+\.pem$/.test(name));
@@ -117,11 +124,11 @@ export class Identity extends EventEmitter<IdentityEvents> implements TlsFiles {
         .sort((left, right) => Number.parseInt(left) - Number.parseInt(right))
         .map((name) => join(this.directory, name));
     } catch {
-      return []; // it was never renewed
+      return []; // the certificate was never renewed
     }
   }
 
-  // What an earlier cluster has left on this machine is not.
+  // Also rejects pairs left over from a cluster to which this machine belonged earlier.
   private belongsToThisNode({
     certificate,
     keyPem,
@@ -145,7 +152,8 @@ function readPair({ cert, key }: CertificateFiles): CertificatePair {
   return { cert, key, certPem, keyPem: readFileSync(key), certificate: new X509Certificate(certPem) };
 }
 
-// Half a pair, while somebody exchanges the configured one, is none; the one in use stays.
+// A pair may be incomplete while an administrator replaces the configured files. The current pair then stays
+// in use.
 function tryReadPair(files: CertificateFiles): CertificatePair | undefined {
   try {
     return readPair(files);

@@ -1,40 +1,43 @@
-// A node's certificate read as its entry in the cluster's roster: who it is and where it is dialled, vouched
-// for by the authority.
+// Parses a node certificate as an entry of the roster, the cluster's list of members. The certificate states
+// the node's ID, name, address and port, under the signature of the cluster's certificate authority (CA).
 import { createHash, X509Certificate } from 'node:crypto';
 import { commonNameIn, memberOf } from './member-names';
 import type { ClusterNode } from './member-names';
 
-/** A node that the authority has vouched for. */
+/** A node whose certificate the CA has signed. */
 export interface Member extends ClusterNode {
   readonly certPem: string;
-  /** Unix time from which it holds, in ms: of two certificates of a node the later one counts. */
+  /**
+   * The start of validity, as Unix time in milliseconds. Of two certificates for one node, the later
+   * certificate wins.
+   */
   readonly validFromMs: number;
-  /** Unix time at which it expires, in ms. */
+  /** The expiry, as Unix time in milliseconds. */
   readonly expiresMs: number;
 }
 
 /**
- * Names that a node may have that joins: what host names are made of, and not only digits, which would be an
- * id.
+ * Valid node names consist of host name characters and contain a letter, so that a name cannot be mistaken
+ * for a node ID.
  */
 const NAME_PATTERN = /^(?=.*[A-Za-z])[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$/;
-const ADDRESS_PATTERN = /^[A-Za-z0-9][A-Za-z0-9.-]{0,252}$/; // a host name or IPv4
+const ADDRESS_PATTERN = /^[A-Za-z0-9][A-Za-z0-9.-]{0,252}$/; // a host name or IPv4 address
 const ROSTER_URI_PATTERN = /(?:^|, )URI:krg:\/\/([A-Za-z0-9_.-]+)@([A-Za-z0-9.-]+):(\d{1,5})(?:,|$)/;
-const MAX_PEM_LENGTH = 8192; // ours have about 1000 characters
+const MAX_PEM_LENGTH = 8192; // krg's certificates have about 1000 characters
 
-/** Whether a node that joins may be called so. */
+/** Returns whether the name is valid for a joining node. */
 export function isMemberName(name: string): boolean {
   return NAME_PATTERN.test(name);
 }
 
-/** Whether peers can dial this: a host name or an IPv4 address. */
+/** Returns whether the address has the form of a host name or an IPv4 address. */
 export function isMemberAddress(address: string): boolean {
   return ADDRESS_PATTERN.test(address);
 }
 
 /**
- * What a certificate says of its node; undefined when the authority has not issued it, or it is not a
- * roster's.
+ * Verifies and parses a node certificate. Returns undefined if the CA did not issue the certificate, or if
+ * the certificate lacks a member name or the `krg://NAME@ADDRESS:PORT` URI of a roster entry.
  */
 export function parseMemberCertificate(certPem: string, authority: X509Certificate): Member | undefined {
   const certificate = tryParseCertificate(certPem);
@@ -64,7 +67,7 @@ function parseRosterUri(names: string): Pick<ClusterNode, 'name' | 'address' | '
     : undefined;
 }
 
-/** SHA-256 of a certificate, by which it is known where it cannot be shown whole. */
+/** Returns the SHA-256 fingerprint of the certificate's DER encoding. */
 export function fingerprintOf(certificate: X509Certificate | string): Buffer {
   const parsed = typeof certificate === 'string' ? new X509Certificate(certificate) : certificate;
   return createHash('sha256').update(parsed.raw).digest();
@@ -74,6 +77,6 @@ function tryParseCertificate(pem: string): X509Certificate | undefined {
   try {
     return pem.length > MAX_PEM_LENGTH ? undefined : new X509Certificate(pem);
   } catch {
-    return undefined; // what peers tell may be anything
+    return undefined; // peers can send arbitrary input
   }
 }

@@ -1,30 +1,29 @@
-// Which member of the cluster a certificate was issued to, by the name in it. Apart from the making of
-// certificates, whose libraries an agent that runs has no use for.
+// Encodes and parses the common name (CN) of a member's certificate. The CN states the node ID and one of
+// three kinds of member:
+// - `krg-node-ID`: a trusted node, whose claims about any user are accepted.
+// - `krg-host-ID`: an untrusted node, which runs other nodes' processes but cannot control other nodes.
+// - `krg-tasks-ID-UID-GID`: a rootless agent, which runs only one user's JavaScript tasks.
+//
+// This module is separate from certificates.ts, so that a running agent need not load the X.509 libraries.
 import { CLUSTER_SIZES, isNodeId, type ClusterSize } from '../../../proto/pid';
-/**
- * Whose tasks an agent hosts that hosts nothing else: a user, by his numbers on the machines of the cluster;
- * never root.
- */
+/** The user who runs a rootless agent, by UID and GID on the cluster's machines. Never root. */
 export interface Owner {
   readonly uid: number;
   readonly gid: number;
 }
 
-/**
- * What others believe of a member; without either it is a machine of the cluster, which is believed about all
- * its users.
- */
+/** The trust level of a member. A member with neither field is a trusted node. */
 export interface MemberKind {
-  /**
-   * Whose tasks it hosts, when it hosts nothing else: it is no machine of the cluster but the agent of a
-   * user.
-   */
+  /** Set for a rootless agent, which runs only this user's tasks. */
   readonly owner?: Owner;
-  /** It is a machine that computes for others and has no say: anybody may be root there. */
+  /**
+   * True for an untrusted node, where an attacker may be root. Such a node runs guests but has no control
+   * over other nodes.
+   */
   readonly isUntrusted?: boolean;
 }
 
-/** A member of the cluster as its certificate names it. */
+/** The node ID and kind that a certificate's common name states. */
 export interface NamedMember extends MemberKind {
   readonly id: number;
 }
@@ -32,32 +31,36 @@ export interface NamedMember extends MemberKind {
 type CommonName = string | string[] | undefined;
 
 const TRUSTED_NAME_PATTERN = /^krg-node-([1-9]\d*)$/;
-// Other names altogether, so that whoever looks for a machine that is believed finds none.
+// The other kinds have different prefixes, so that code that checks for a trusted node never matches them by
+// accident.
 const UNTRUSTED_NAME_PATTERN = /^krg-host-([1-9]\d*)$/;
 const ROOTLESS_NAME_PATTERN = /^krg-tasks-([1-9]\d*)-([1-9]\d*)-([1-9]\d*)$/;
-const INVALID_ID = 2 ** 32 - 1; // what setuid(2) takes for "leave it as it is"
+const INVALID_ID = 2 ** 32 - 1; // (uid_t) -1, which the setuid family treats as "leave unchanged"
 
-/** That of a member, for another certificate. */
+/** Copies only the `MemberKind` fields of a member, for example to issue a new certificate. */
 export function kindOf({ owner, isUntrusted }: MemberKind): MemberKind {
   return { ...(owner === undefined ? {} : { owner }), ...(isUntrusted === true ? { isUntrusted } : {}) };
 }
 
-/** The common name of a member's certificate. */
+/** Returns the common name for a member's certificate. */
 export function commonNameOf({ id, owner, isUntrusted }: NamedMember): string {
   if (owner !== undefined) return `krg-tasks-${id}-${owner.uid}-${owner.gid}`;
   return isUntrusted === true ? `krg-host-${id}` : `krg-node-${id}`;
 }
 
 /**
- * The machine a certificate's common name stands for (`krg-node-3` is 3), or undefined when it is none's, or
- * has several.
+ * Returns the ID of the trusted node that a common name denotes, such as 3 for `krg-node-3`. Returns
+ * undefined for any other name, and for a certificate with several common names.
  */
 export function trustedNodeIdOf(commonName: CommonName): number | undefined {
   const id = Number(typeof commonName === 'string' ? TRUSTED_NAME_PATTERN.exec(commonName)?.[1] : undefined);
   return isNodeId(id) ? id : undefined;
 }
 
-/** The same for all members: machines, hosts and agents of users. */
+/**
+ * Parses the common name of a trusted node, an untrusted node or a rootless agent. Returns undefined for any
+ * other name.
+ */
 export function memberOf(commonName: CommonName): NamedMember | undefined {
   const trustedId = trustedNodeIdOf(commonName);
   if (trustedId !== undefined) return { id: trustedId };
@@ -72,22 +75,27 @@ function parseRootlessName(commonName: string): NamedMember | undefined {
   return isNodeId(id) && isValidOwner(owner) ? { id, owner } : undefined;
 }
 
-/** Whether somebody can have such an agent: root cannot, nor who has root's group. */
+/** Returns whether the user may own a rootless agent. UID 0 and GID 0 are not allowed. */
 export function isValidOwner({ uid, gid }: Owner): boolean {
   return [uid, gid].every((number) => Number.isInteger(number) && number > 0 && number < INVALID_ID);
 }
 
-/** How an authority's certificate says how many nodes its cluster was made for: every node has that. */
+/**
+ * Returns the organizational unit (OU) that records the maximum cluster size in the CA certificate, of which
+ * every node has a copy.
+ */
 export function clusterSizeLabel(size: ClusterSize): string {
   return `up to ${size} nodes`;
 }
 
-/** The same read back out of the subject as node:crypto has it. */
+/**
+ * Reads the maximum cluster size from the CA certificate's subject, in node:crypto format. Defaults to 63.
+ */
 export function clusterSizeIn(subject: string): ClusterSize {
   return CLUSTER_SIZES.find((size) => subject.split('\n').includes(`OU=${clusterSizeLabel(size)}`)) ?? 63;
 }
 
-/** The common name in the subject of a certificate as node:crypto has it. */
+/** Extracts the common name from a certificate subject in node:crypto format. */
 export function commonNameIn(subject: string): string | undefined {
   return /^CN=(.*)$/m.exec(subject)?.[1];
 }

@@ -1,5 +1,5 @@
-// Looks at every message that a server of the agent is sent before anybody reads it: nonsense, and what its
-// sender may not say, is refused here, so that a call added later is guarded as well.
+// The gRPC interceptor that validates and authorizes every request before the request reaches a handler. All
+// of the agent's servers use the interceptor, so a newly added method is protected automatically.
 import {
   ResponderBuilder,
   ServerInterceptingCall,
@@ -14,8 +14,9 @@ import { memberOf, type MemberKind, type NamedMember, type Owner } from './membe
 import { withOwnerIdentity } from './peer-authorization';
 
 /**
- * Why the node in the certificate (0: none), which is of this kind, may not say this; undefined: it may. What the
- * agent of a user says is in his name.
+ * Returns the reason for denying a request, or undefined to allow the request. `caller` and `kind` come from
+ * the client certificate; `caller` is 0 without a certificate. In a request from a rootless agent, the user
+ * identity has already been replaced with the agent's owner.
  */
 export type Authorizer = (
   method: string,
@@ -24,7 +25,11 @@ export type Authorizer = (
   kind: MemberKind,
 ) => string | undefined;
 
-/** For the option `interceptors` of a server of this service. `self`: a host believes its own agent. */
+/**
+ * Creates the interceptor for one service, for use in a server's `interceptors` option.
+ *
+ * @param self this node's ID; calls from this node to itself are fully trusted, even on an untrusted node
+ */
 export function guardMessages(
   service: 'Peer' | 'TaskHost' | 'Local' | 'Tasks' | 'Join',
   authorize: Authorizer = () => undefined,
@@ -33,7 +38,7 @@ export function guardMessages(
   const types = requestTypes(service);
   const openCalls = new Map(Object.keys(types).map((method) => [method, new ConnectionCounter()]));
   return ({ path }, call) => {
-    // of another service on the same port, which has its own
+    // Other services on the same port have their own interceptors.
     if (!path.startsWith(`/krg.${service}/`)) return new ServerInterceptingCall(call);
     const method = path.slice(path.lastIndexOf('/') + 1);
     const { id = 0, ...named }: Partial<NamedMember> =
@@ -58,7 +63,8 @@ export function guardMessages(
       else call.sendStatus(refusal);
     });
     const responder = new ResponderBuilder().withStart((next) => {
-      // before anything begins, as a stream does without a message
+      // Check restricted callers when the call starts, because a streaming handler runs before any message
+      // arrives.
       const earlyRefusal = owner === undefined && !isForbiddenMethod ? undefined : checkAuthorization({});
       const refusal = earlyRefusal ?? (owner && admitRootlessCall(openCalls.get(method), owner, listener));
       if (refusal === undefined) next(listener.build());
@@ -73,8 +79,8 @@ interface CallRejection {
   readonly details: string;
 }
 
-// By way of his agents a user has as many calls of a kind open at a time as he may have connections on a
-// machine: some wait for weeks.
+// Limits a user's open calls per method, over all of the user's rootless agents, to the number of local
+// connections that a user may have. Some calls stay open for weeks.
 function admitRootlessCall(
   openCalls: ConnectionCounter | undefined,
   owner: Owner,
@@ -82,7 +88,7 @@ function admitRootlessCall(
 ): CallRejection | undefined {
   const isOverLimit = openCalls?.acquire(owner) !== 'accept';
   if (isOverLimit) openCalls?.release(owner);
-  else listener.withOnCancel(() => openCalls.release(owner)); // called at the end of each call, however it comes
+  else listener.withOnCancel(() => openCalls.release(owner)); // grpc-js calls this however the call ends
   return isOverLimit
     ? {
         code: status.RESOURCE_EXHAUSTED,

@@ -1,5 +1,5 @@
-// How many calls a user may have open at a time, over all his connections: a question that is still on its way
-// and an answer that nobody reads take memory.
+// The gRPC interceptor that limits the open calls of each user or untrusted node, over all connections.
+// Partly received requests and unread responses consume the agent's memory.
 import {
   ResponderBuilder,
   ServerInterceptingCall,
@@ -8,18 +8,21 @@ import {
   type ServerInterceptor,
 } from '@grpc/grpc-js';
 
-/** A tool that waits for a hundred processes asks a hundred questions at once. */
+/** High enough for a tool that waits for a hundred processes with one call each. */
 export const MAX_OPEN_CALLS = 128;
 
-const LONG_POLL_METHOD = /\/AwaitExit$/; // for weeks, and is answered in a word: it counts until it was heard
+// These calls can wait for weeks and have tiny responses, so they count only until the request has arrived.
+const LONG_POLL_METHOD = /\/AwaitExit$/;
 
 type Call = Parameters<ServerInterceptor>[1];
 
 const counts = new Map<number, number>();
 
 /**
- * For the option `interceptors` of a server. `userOf`: whose call it is, -ID for a host; undefined, or root: nobody's who is
- * counted.
+ * Creates the interceptor, for use in a server's `interceptors` option.
+ *
+ * @param userOf returns the caller's UID, or the negated node ID for an untrusted node; 0 (root) and
+ *   undefined are exempt from the limit
  */
 export function limitOpenCalls(userOf: (call: Call) => number | undefined): ServerInterceptor {
   return ({ path }, call) => {
@@ -36,7 +39,7 @@ export function limitOpenCalls(userOf: (call: Call) => number | undefined): Serv
         if (LONG_POLL_METHOD.test(path)) release();
         pass(message);
       })
-      .withOnCancel(release) // called at the end of each call, however it comes
+      .withOnCancel(release) // grpc-js calls this however the call ends
       .build();
     const responder = new ResponderBuilder().withStart((next) => {
       const count = counts.get(uid) ?? 0;

@@ -1,5 +1,6 @@
-// Which node may make which call to another one: the home alone says that a move is decided, the other end of
-// a move alone sends or asks for memory. Anybody else could make two running copies of a program.
+// Authorization rules for calls between agents. Only a process tree's home node (the node where the tree
+// started) may drive or commit the tree's migration, and only the other end of a migration may send or fetch
+// memory. Without these rules, a third node could create two running copies of a program.
 import type { Actor__Output, PeerHandlers } from '../../../proto';
 import { homeNode, parseAlias } from '../../../proto/pid';
 import type { MethodsOf } from './handlers';
@@ -9,12 +10,15 @@ import type { MemberKind, Owner } from './member-names';
 type Method = keyof MethodsOf<PeerHandlers>;
 
 /**
- * `home`: that of the unit; `source`, `target`: of the move that is under way; `itself`: who is named in
- * `from`.
+ * The role that a caller must have.
+ * - `every`: any member.
+ * - `home`: the home node of the process tree that the request names.
+ * - `source`, `target`: that end of the tree's current migration.
+ * - `itself`: the node that the request's `from` field names.
  */
 type CallerRole = 'any' | 'home' | 'source' | 'target' | 'sender';
 
-/** Every call there is, and who may make it. */
+/** The required caller role for every method of the Peer service. */
 export const ALLOWED_CALLERS: Readonly<Record<Method, CallerRole>> = {
   ListProcesses: 'any',
   ProcView: 'any',
@@ -28,11 +32,11 @@ export const ALLOWED_CALLERS: Readonly<Record<Method, CallerRole>> = {
   ResolveThreads: 'any',
   Locate: 'any',
   FileLocks: 'any',
-  TransferLocks: 'any', // it names locks that the home knows, and can let go of none
-  TransferSockets: 'any', // where they go the home has decided before
-  CreateSavepoint: 'any', // of a transfer whose token nobody else knows
+  TransferLocks: 'any', // names only locks known to the home node, and cannot release any
+  TransferSockets: 'any', // the home node has already chosen the destination
+  CreateSavepoint: 'any', // requires the secret token of a transfer
   SandboxUsage: 'any',
-  ExportFiles: 'any', // to where the program might be moved as well
+  ExportFiles: 'any', // only for a node to which the caller could also migrate the program
   Migrate: 'any',
   Destinations: 'any',
   Checkpoint: 'any',
@@ -42,10 +46,10 @@ export const ALLOWED_CALLERS: Readonly<Record<Method, CallerRole>> = {
   AwaitExit: 'any',
   SetBalance: 'any',
   Drain: 'any',
-  Power: 'any', // for a person, whom the node has judged
-  Roster: 'any', // signed by the authority, whoever tells it
-  Renew: 'any', // for the node in the certificate it shows, whatever it asks
-  Gossip: 'any', // its hello names the node in the certificate, or nothing is heard (gossip/streams.ts)
+  Power: 'any', // the calling node has already authorized the user
+  Roster: 'any', // entries are signed by the CA, so the sender is irrelevant
+  Renew: 'any', // always renews the caller's own certificate
+  Gossip: 'any', // The hello must match the certificate (agent/cluster/gossip/streams.ts).
   Describe: 'home',
   ExpectDump: 'home',
   Dump: 'home',
@@ -70,8 +74,8 @@ export const ALLOWED_CALLERS: Readonly<Record<Method, CallerRole>> = {
 };
 
 /**
- * What an agent that hosts the tasks of one user may ask: to look, and what it does in his name. He could
- * have it say anything.
+ * The methods that a rootless agent may call: membership, read-only queries, and actions in its owner's name.
+ * The owner is an ordinary user who can make the agent send any message.
  */
 export const ROOTLESS_METHODS: ReadonlySet<string> = new Set<Method>([
   'Gossip',
@@ -91,13 +95,16 @@ export const ROOTLESS_METHODS: ReadonlySet<string> = new Set<Method>([
 
 const ALLOWED_CALLER_BY_METHOD: ReadonlyMap<string, CallerRole> = new Map(Object.entries(ALLOWED_CALLERS));
 
-/** The moves that this node has part in. Undefined: it has none of that unit, and the call will say so. */
+/**
+ * Looks up the nodes involved in this node's migrations. For an unknown tree, `sourceOf` and `targetOf`
+ * return undefined; the call is then allowed, and the handler reports the error.
+ */
 export interface MigrationEndpoints {
-  /** Which node sends the memory of a unit that is expected here. */
+  /** Returns the node that sends the memory of a tree that is migrating to this node. */
   sourceOf(pid: number): number | undefined;
-  /** Which node fetches the memory that is kept here of a unit that has left. */
+  /** Returns the node that fetches the memory that this node still holds for a departed tree. */
   targetOf(pid: number): number | undefined;
-  /** On which node a program of this home runs that is away. */
+  /** Returns the node that currently runs a remote tree whose home is this node. */
   remoteNodeOf(pid: number): number | undefined;
 }
 
@@ -106,7 +113,10 @@ interface PeerRequestFields extends UntrustedRequest {
   readonly description?: { readonly tree?: { readonly pid: number } | null } | null;
 }
 
-/** A message as it is heard from the agent of a user: in his name, whatever it says. */
+/**
+ * Overwrites the user identity in a rootless agent's request with the agent's owner, whatever the request
+ * claims.
+ */
 export function withOwnerIdentity<Message extends object>({ uid, gid }: Owner, message: Message): Message {
   const { start, actor } = message as { readonly start?: object | null; readonly actor?: object | null };
   const overrides = {
@@ -117,8 +127,11 @@ export function withOwnerIdentity<Message extends object>({ uid, gid }: Owner, m
 }
 
 /**
- * The part of `whyNotSaid` that is about members that are not believed about all users; among agents of one user
- * there is nothing else to guard. `hostOf`: as MoveEnds has it.
+ * The part of `callDenialReason` that restricts untrusted nodes and rootless agents. A cluster of one user's
+ * rootless agents needs no other check.
+ *
+ * @param remoteNodeOf returns the node that runs a remote tree whose home is this node
+ * @returns the reason for denial, or undefined if the call is allowed
  */
 export function memberKindDenialReason(
   method: string,
@@ -134,7 +147,10 @@ export function memberKindDenialReason(
 }
 
 /**
- * Why a node may not say this; undefined: it may. `caller` is the node in the certificate, 0 for none.
+ * Authorizes a call to the Peer service.
+ *
+ * @param caller the node ID in the client certificate, or 0 if the certificate names no member
+ * @returns the reason for denial, or undefined if the call is allowed
  */
 export function callDenialReason(
   method: string,
@@ -167,8 +183,11 @@ export function callDenialReason(
 }
 
 /**
- * The same of what TaskHost is asked: a task begins on the word of its home, which says whose rights it has.
- * `own`: whose tasks are hosted here, if not everybody's.
+ * Authorizes a call to the TaskHost service, which runs migratable JavaScript tasks. Only a task's home node
+ * may start the task, because the home node states the task's credentials.
+ *
+ * @param owner the owner of this agent, if this agent is rootless
+ * @returns the reason for denial, or undefined if the call is allowed
  */
 export function taskDenialReason(
   { start }: { readonly start?: { readonly pid: number; readonly uid?: number } | null },
@@ -185,8 +204,8 @@ export function taskDenialReason(
 }
 
 /**
- * Why a task of this user is not hosted where one user alone has his; undefined: it is. It would have his
- * rights there, and he could read and change it.
+ * Returns a reason for denial if a task of user `uid` would run on another user's rootless agent. The task
+ * would have the owner's privileges there, and the owner could read and modify the task.
  */
 export function foreignUserReason(uid: number | undefined, owner: Owner | undefined): string | undefined {
   return owner === undefined || uid === owner.uid
@@ -195,8 +214,8 @@ export function foreignUserReason(uid: number | undefined, owner: Owner | undefi
 }
 
 /**
- * Whether something is done to the tasks of this agent's user in the name of `actor`; he and root of a
- * machine may. Without `own` all are his.
+ * Returns whether `actor` may control the tasks of this rootless agent, as only the owner and root on a
+ * trusted node may. Always true without `owner`, as in a cluster that belongs to a single user.
  */
 export function isOwnerOrRoot(actor: Actor__Output | null, owner: Owner | undefined): boolean {
   return owner === undefined || (actor !== null && (actor.uid === 0 || actor.uid === owner.uid));

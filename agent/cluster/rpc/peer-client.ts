@@ -1,5 +1,6 @@
-// Calling other agents: promises with deadlines, failures as refusals with one sentence. Knows no request in
-// particular.
+// Generic client-side helpers for gRPC calls to other agents: mutual TLS setup, promises with deadlines, and
+// conversion of failures to refusals (expected errors with a message for the user). Contains nothing specific
+// to any one method.
 import {
   credentials,
   loadPackageDefinition,
@@ -32,24 +33,25 @@ export interface TlsFiles {
   readonly ca: Buffer;
   readonly cert: Buffer;
   readonly key: Buffer;
-  /** Whether a node does not belong to the cluster any more, whatever its certificate says. */
+  /** Returns whether a node has been removed from the cluster, which overrides a valid certificate. */
   readonly isRemoved?: (nodeId: number) => boolean;
 }
 
-/** How grpc-js calls back. */
+/** The callback of a grpc-js unary call. */
 export type UnaryCallback<Reply> = (error: ServiceError | null, reply?: Reply) => void;
 
 const CLIENT_OPTIONS = {
-  // While calls are open: a cut cable is noticed within the sum of these, not after TCP's minutes; one that
-  // is put back within seconds, not at all. Whoever is called notices it by their silence (call-server.ts).
+  // Keepalive pings run while calls are open. A dead link is detected within the sum of these two values,
+  // instead of TCP's minutes, and an outage of a few seconds goes unnoticed. The server detects a dead link
+  // by the absence of these pings (rpc-server.ts).
   'grpc.keepalive_time_ms': 4000,
   'grpc.keepalive_timeout_ms': 3000,
-  'grpc.enable_channelz': 0, // statistics of every message, which nobody reads
-  // a node that was restarted should be found again in well under a second
+  'grpc.enable_channelz': 0, // per-message statistics that krg never reads
+  // Reconnect to a restarted node in well under a second.
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.max_reconnect_backoff_ms': 1000,
-  'grpc.use_local_subchannel_pool': 1, // a client made anew connects anew
-  'grpc.enable_http_proxy': 0, // nodes are reached directly, whatever the environment says
+  'grpc.use_local_subchannel_pool': 1, // a new client opens a new connection
+  'grpc.enable_http_proxy': 0, // ignore proxy settings in the environment
   'grpc.service_config_disable_resolution': 1,
   'grpc.max_receive_message_length': 16 << 20,
   'grpc.max_send_message_length': 16 << 20,
@@ -59,8 +61,8 @@ const contexts = new WeakMap<Buffer, SecureContext>();
 let peerPackage: PeerPackage | undefined;
 
 /**
- * One for all connections that show this certificate: OpenSSL reads a key for milliseconds, and a node dials all others
- * when it starts.
+ * Returns a TLS context that all connections with this certificate share. OpenSSL takes milliseconds to parse
+ * a key, and a starting node dials all of its peers.
  */
 export function clientContext({ ca, cert, key }: TlsFiles): SecureContext {
   const context = contexts.get(cert) ?? createSecureContext({ ca, cert, key });
@@ -69,8 +71,8 @@ export function clientContext({ ca, cert, key }: TlsFiles): SecureContext {
 }
 
 /**
- * A client of one node's Peer service, with a connection of its own. The certificate must be that of this
- * very node id.
+ * Creates a client for one node's Peer service, with a dedicated connection. The server's certificate must
+ * name `nodeId`.
  */
 export function createPeerClient(
   address: string,
@@ -79,8 +81,8 @@ export function createPeerClient(
   options: Readonly<Record<string, number>> = {},
 ): PeerClient {
   peerPackage ??= loadPackageDefinition(packageDefinition) as unknown as PeerPackage;
-  // The name sent in the handshake must not be an IP address (RFC 6066); it decides nothing, the id in the
-  // certificate does.
+  // The TLS server name (SNI) must not be an IP address (RFC 6066). The name is otherwise unused: the node ID
+  // in the certificate authenticates the server.
   return new peerPackage.krg.Peer(address, peerCredentials(nodeId, tls), {
     ...CLIENT_OPTIONS,
     ...options,
@@ -94,7 +96,10 @@ function peerCredentials(nodeId: number, tls: TlsFiles): ChannelCredentials {
   });
 }
 
-/** For TLS clients: an error unless the certificate is that of this node, and the node one of the cluster. */
+/**
+ * Returns a `checkServerIdentity` callback that accepts only the certificate of `nodeId`, and only while that
+ * node has not been removed.
+ */
 export function certificateCheck(
   nodeId: number,
   tls: TlsFiles,
@@ -109,8 +114,8 @@ export function certificateCheck(
 }
 
 /**
- * Makes one call with a deadline in milliseconds; network trouble becomes the refusal "unreachable" naming
- * the node.
+ * Makes one unary call with a timeout. Never rejects for a gRPC error: the error becomes an `unreachable`
+ * refusal that names the node.
  */
 export function callWithDeadline<Reply>(
   start: (options: { deadline: number }, done: UnaryCallback<Reply>) => unknown,
@@ -125,7 +130,7 @@ export function callWithDeadline<Reply>(
   });
 }
 
-/** A failed call in words for a person. */
+/** Formats a gRPC error as a message for the user. */
 export function describeCallError(error: ServiceError | null, nodeName: string, timeoutMs: number): string {
   if (error?.code === status.DEADLINE_EXCEEDED)
     return `${nodeName} did not answer within ${Math.round(timeoutMs / 100) / 10} s`;
@@ -142,11 +147,11 @@ export function callRefusal(error: ServiceError | null, node: string, timeoutMs:
 }
 
 type PeerMethods = MethodsOf<PeerHandlers>;
-/** The calls of the Peer service that have one answer, by the names they have in proto/peer.proto. */
+/** The names of the unary methods of the Peer service in proto/peer.proto. */
 export type PeerCallName = {
   [Name in keyof PeerMethods]: PeerMethods[Name] extends handleUnaryCall<infer _Q, infer _A> ? Name : never;
 }[keyof PeerMethods];
-/** What is sent with a call, and what its answer is. */
+/** The request type of a unary Peer method. `PeerReply` is the matching response type. */
 export type PeerRequest<Name extends PeerCallName> =
   PeerDefinition[Name] extends MethodDefinition<infer Request, infer _R, infer _Q, infer _A>
     ? Request
@@ -154,7 +159,7 @@ export type PeerRequest<Name extends PeerCallName> =
 export type PeerReply<Name extends PeerCallName> =
   PeerDefinition[Name] extends MethodDefinition<infer _R, infer _P, infer _Q, infer Reply> ? Reply : never;
 
-/** The refusal a reply carries, if it carries one. */
+/** Decodes the refusal in a reply. Returns undefined if the reply reports success. */
 export function refusalIn(reply: { readonly refusal?: RefusalMessage | null }): Refusal | undefined {
   const message = reply.refusal?.message ?? '';
   if (message === '') return undefined;
@@ -165,7 +170,7 @@ export function refusalIn(reply: { readonly refusal?: RefusalMessage | null }): 
   };
 }
 
-/** A refusal as a message; undefined stays "done". */
+/** Encodes a refusal for a reply. Undefined becomes null, which means success. */
 export function toRefusalMessage(refusal: Refusal | undefined): RefusalMessage | null {
   return refusal === undefined
     ? null
@@ -178,12 +183,16 @@ export function toRefusalMessage(refusal: Refusal | undefined): RefusalMessage |
       };
 }
 
-/** The refusal in a reply, or the one that the call itself ended with. */
+/** Returns the refusal for a failed call or the refusal inside the reply, or undefined on success. */
 export function refusalOfResult(result: Result<Pick<Outcome__Output, 'refusal'>>): Refusal | undefined {
   return result.ok ? refusalIn(result.value) : result.error;
 }
 
-/** The reply of a peer that did what it was asked; throws the refusal (RefusalError) of one that did not. */
+/**
+ * Returns the reply of a successful call.
+ *
+ * @throws {RefusalError} if the call failed or the peer refused
+ */
 export function unwrapReply<Reply extends Pick<Outcome__Output, 'refusal'>>(result: Result<Reply>): Reply {
   const refusal = refusalOfResult(result);
   if (refusal !== undefined) throw new RefusalError(refusal);

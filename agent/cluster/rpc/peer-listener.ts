@@ -1,5 +1,6 @@
-// The port of an agent: one TLS server for other agents' calls and their relays, told apart by what the
-// client asks for (ALPN).
+// The agent's TLS listener for other agents. One port carries both gRPC calls and relay connections, which
+// forward a migrated process's streams and signals (relay-socket.ts). The client selects the protocol through
+// ALPN.
 import { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { createServer, type SecureContextOptions, type TLSSocket } from 'node:tls';
@@ -12,10 +13,10 @@ import { HandshakeLimiter } from './handshake-limiter';
 import type { TlsFiles } from './peer-client';
 
 const RPC_PROTOCOL = 'h2';
-// then the kernel asks, which wakes nobody, whether there is still somebody at the other end of an idle
-// connection
+// After this idle time, TCP keepalive checks that the peer still exists. The kernel handles these probes
+// without waking either agent.
 const KEEPALIVE_IDLE_MS = 60_000;
-/** A node has shown its certificate within milliseconds. */
+/** Generous, because a real node completes the TLS handshake within milliseconds. */
 export const HANDSHAKE_TIMEOUT_MS = 5000;
 
 export interface PeerListener {
@@ -32,9 +33,9 @@ function contextOf({ ca, cert, key }: TlsFiles): SecureContextOptions {
 }
 
 /**
- * Listens for nodes of the cluster; whoever has no certificate of its authority, or was removed, is not let
- * in. A node that the roster does not know yet is entered into it: its certificate says all there is to say.
- * Resolves when the port is bound.
+ * Listens for cluster members, and resolves when the port is bound. Rejects removed nodes and clients without
+ * a certificate from the cluster's CA. A member that the roster does not list yet is added, because its
+ * certificate is a complete roster entry.
  */
 export async function listenForPeers(
   address: string,
@@ -47,20 +48,22 @@ export async function listenForPeers(
   const handshakeLimiter = new HandshakeLimiter();
   const [rootlessCounter, untrustedCounter] = [new ConnectionCounter(), new ConnectionCounter()];
   const nodeBySocket = new Map<TLSSocket, number>();
-  /** Of members that others can have say anything: they say little at a time. */
+  /** Connections from untrusted nodes and rootless agents, which get a smaller message size limit. */
   const restrictedSockets = new WeakSet<TLSSocket>();
   const self = memberOf(commonNameIn(new X509Certificate(tls.cert).subject))?.id;
   const admitByKind = (socket: TLSSocket, node: number, { owner, isUntrusted }: MemberKind): boolean => {
     const [counter, caller] =
       isUntrusted === true ? [untrustedCounter, { uid: node }] : [rootlessCounter, owner];
     if (caller === undefined) return true;
-    if (socket.alpnProtocol === RELAY_PROTOCOL) return false; // no program of theirs is away
+    // These members are never the home node of a migrated process, so they need no relay.
+    if (socket.alpnProtocol === RELAY_PROTOCOL) return false;
     restrictedSockets.add(socket);
     socket.once('close', () => counter.release(caller));
     return counter.acquire(caller) === 'accept';
   };
   const admitPeer = (socket: TLSSocket): boolean => {
-    // who goes on with an earlier session shows nothing, and nobody looks whether he still could
+    // Reject resumed TLS sessions: the client presents no certificate, so nothing checks that the certificate
+    // is still valid.
     if (socket.isSessionReused()) return false;
     const certificate = socket.getPeerX509Certificate();
     const { id: node, ...kind }: Partial<NamedMember> =
@@ -81,7 +84,7 @@ export async function listenForPeers(
     keepAliveInitialDelay: KEEPALIVE_IDLE_MS,
     handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
   });
-  // open connections go on as they are
+  // A renewed certificate applies only to new connections.
   if ('on' in tls) tls.on('changed', () => server.setSecureContext(contextOf(tls)));
   server.on('connection', (socket: Socket) => {
     openSockets.add(socket);

@@ -1,5 +1,6 @@
-// All nodes of the cluster as this agent knows them from its configuration and the roster, with a client for
-// each (itself included, so that a move to or from this node takes the same path as any other).
+// The agent's directory of cluster members, merged from the static configuration and the roster (the signed
+// member list), with a cached gRPC client for each member. This node has a client too, so that a migration to
+// or from this node uses the same code path as any other migration.
 import { EventEmitter } from 'node:events';
 import { connectivityState } from '@grpc/grpc-js';
 import { parseNode, refuse, type PeerClient, type Result } from '../../../proto';
@@ -20,24 +21,28 @@ import {
   type TlsFiles,
 } from './peer-client';
 
-// Gossip probes notice a dead stream (gossip/streams.ts), each second where nodes are few. Where they are
-// more a stream may carry none for a while, and a ping costs both agents as much as a probe.
+// gRPC keepalive for gossip streams, by cluster size. In a small cluster, SWIM probes cross each stream every
+// second and detect a dead stream (agent/cluster/gossip/streams.ts). Keepalive pings are rare there, because
+// a ping costs both agents as much as a probe. In a medium cluster, a stream may carry no probe for a while,
+// so pings are frequent.
 const GOSSIP_KEEPALIVE = { 'grpc.keepalive_time_ms': 2000, 'grpc.keepalive_timeout_ms': 1000 } as const;
 const SMALL_CLUSTER_KEEPALIVE = {
   'grpc.keepalive_time_ms': 20_000,
   'grpc.keepalive_timeout_ms': 1000,
 } as const;
-// Of many somebody probes each every second; pings over all streams would be much of what is said, and on a busy
-// machine late answers break streams that work.
+// In a large cluster, some peer probes each node every second. Frequent pings on all streams would be a large
+// part of the traffic, and late replies from a busy machine would break healthy streams.
 const LARGE_CLUSTER_KEEPALIVE = {
   'grpc.keepalive_time_ms': 20_000,
   'grpc.keepalive_timeout_ms': 5000,
 } as const;
 const LARGE_CLUSTER_PEERS = 12;
-// What the agent of a user answers is laid before everybody who asks; a chunk of a task is the longest.
+// Limits responses from rootless agents, because this agent passes the responses on to every client that
+// queries the cluster. The largest legitimate message is a chunk of task state.
 const ROOTLESS_CLIENT_OPTIONS = { 'grpc.max_receive_message_length': 2 << 20 } as const;
 const REPLACED_CLIENT_GRACE_MS = 10_000;
-// a SYN that was lost in a cut is sent again by the kernel after up to a minute; we are back sooner
+// The kernel can take up to a minute to retransmit a SYN that was lost in a network partition, so
+// reconnecting is faster.
 const CONNECT_TIMEOUT_MS = 3000;
 
 type UnaryCall<Name extends PeerCallName> = (
@@ -47,7 +52,7 @@ type UnaryCall<Name extends PeerCallName> = (
 ) => unknown;
 
 interface PeersEvents {
-  /** Nodes have come or gone. */
+  /** The roster has changed, for example because a node joined or was removed. */
   changed: [];
 }
 
@@ -68,7 +73,7 @@ export class Peers extends EventEmitter<PeersEvents> {
     if ('on' in tls) tls.on('changed', () => this.reconnectAll());
     this.self = 'kind' in tls ? { ...config.node, ...tls.kind } : config.node;
     const merge = (): readonly ClusterNode[] => {
-      if (roster?.isRemoved(config.node.id) === true) return [this.self]; // it is alone from now on
+      if (roster?.isRemoved(config.node.id) === true) return [this.self]; // a removed node has no peers
       return uniqueSortedById(
         [this.self, ...config.peers, ...(roster?.nodes ?? [])],
         (id) => roster?.isRemoved(id) !== true,
@@ -79,7 +84,7 @@ export class Peers extends EventEmitter<PeersEvents> {
     roster?.on('changed', () => {
       const before = this.currentMembers;
       this.currentMembers = merge();
-      // it was removed, or has come back with another address
+      // Close the client of any node that was removed or has rejoined with a different address.
       for (const { id, address, port } of before)
         if (
           !this.currentMembers.some(
@@ -92,7 +97,7 @@ export class Peers extends EventEmitter<PeersEvents> {
     });
   }
 
-  /** The machines of the cluster: who hosts processes. */
+  /** The members with a root agent, which can run migrated processes. Excludes rootless agents. */
   get nodes(): readonly ClusterNode[] {
     return this.currentMembers.filter(({ owner }) => owner === undefined);
   }
@@ -101,12 +106,15 @@ export class Peers extends EventEmitter<PeersEvents> {
     return this.nodes.filter((node) => node.id !== this.self.id);
   }
 
-  /** Whether what this member says of others counts here: it is a machine of the cluster, and no host. */
+  /**
+   * Returns whether this node accepts the member's reports about other nodes. False for untrusted nodes and
+   * rootless agents, except for this node itself.
+   */
   isTrusted(id: number): boolean {
     return id === this.self.id || this.nodes.some((node) => node.id === id && node.isUntrusted !== true);
   }
 
-  /** All that belong to the cluster: machines, and agents of users, which host tasks and nothing else. */
+  /** All members, including rootless agents, which run only JavaScript tasks. */
   get members(): readonly ClusterNode[] {
     return this.currentMembers;
   }
@@ -115,14 +123,17 @@ export class Peers extends EventEmitter<PeersEvents> {
     return this.currentMembers.filter((node) => node.id !== this.self.id);
   }
 
-  /** Name of a node for sentences; an id nobody has reads "node 7". */
+  /** Returns a node's name for use in messages, or "node 7" for the unknown ID 7. */
   name(id: number): string {
     return (
       [...this.currentMembers, ...this.removedMembers].find((node) => node.id === id)?.name ?? `node ${id}`
     );
   }
 
-  /** The machine a user names by name or id. */
+  /**
+   * Finds a node by the name or ID that a user typed. Refuses rootless agents, which cannot run migrated
+   * processes.
+   */
   find(text: string): Result<ClusterNode> {
     const found = this.findMember(text);
     return found.ok && found.value.owner !== undefined
@@ -130,14 +141,17 @@ export class Peers extends EventEmitter<PeersEvents> {
       : found;
   }
 
-  /** The same of all members, for tasks. */
+  /** Finds any member, including a rootless agent, by the name or ID that a user typed. */
   findMember(text: string): Result<ClusterNode> {
     return parseNode(text, this.currentMembers);
   }
 
   /**
-   * Makes one call of proto/peer.proto to a node, itself included: `ask(3, 'Where', { pid }, 2000)`. Network
-   * trouble becomes the refusal "unreachable"; rejects for an id that is not in the cluster.
+   * Calls a unary method of proto/peer.proto on a node, which may be this node. Example: `call(3, 'Locate', {
+   * pid }, 2000)`.
+   *
+   * @returns the reply, or an `unreachable` refusal if the call fails
+   * @throws if the ID has never belonged to the cluster
    */
   async call<Name extends PeerCallName>(
     id: number,
@@ -153,7 +167,7 @@ export class Peers extends EventEmitter<PeersEvents> {
     );
   }
 
-  /** The client for a node; throws for an id that is not in the cluster. */
+  /** Returns the cached client for a node. Throws if the ID has never belonged to the cluster. */
   client(id: number): PeerClient {
     const cached = this.clients.get(id);
     if (cached !== undefined) return cached;
@@ -165,8 +179,8 @@ export class Peers extends EventEmitter<PeersEvents> {
   }
 
   /**
-   * A client with a connection of its own, for one stream of gossip; whoever has it closes it. Throws for an
-   * id that is not in the cluster.
+   * Creates a client with a dedicated connection for one gossip stream. The caller must close the client.
+   * Throws if the ID has never belonged to the cluster.
    */
   gossipClient(id: number): PeerClient {
     const node = this.requireMember(id);
@@ -178,26 +192,36 @@ export class Peers extends EventEmitter<PeersEvents> {
     );
   }
 
-  // What still names a node that was removed finds it unreachable, as one that is down.
+  // Also finds removed nodes, so that code with a stale node ID sees an unreachable node instead of an
+  // exception.
   private requireMember(id: number): ClusterNode {
     const node = [...this.currentMembers, ...this.removedMembers].find((candidate) => candidate.id === id);
     if (node === undefined) throw new Error(`there is no node ${id} in this cluster`);
     return node;
   }
 
-  /** A new relay to a body on a node; throws for an id that is not in the cluster. */
+  /**
+   * Opens a relay connection to a guest (a migrated process tree) on a node. Throws if the ID has never
+   * belonged to the cluster.
+   */
   relay(id: number, tree: JoinTarget): RelaySocket {
     return RelaySocket.join(this.requireMember(id), this.tls, tree);
   }
 
-  /** A node was heard: what calls it need not wait until it is tried again. */
+  /**
+   * Discards a failed client after the node has shown signs of life, so that the next call does not wait for
+   * gRPC's reconnect backoff.
+   */
   resetBackoff(id: number): void {
     const client = this.clients.get(id);
     if (client?.getChannel().getConnectivityState(false) === connectivityState.TRANSIENT_FAILURE)
       this.closeClient(id);
   }
 
-  /** Begins anew with nodes that could not be connected to for seconds. Periodic. */
+  /**
+   * Discards clients that have been connecting for longer than `CONNECT_TIMEOUT_MS`, so that the next call
+   * dials again. Called periodically.
+   */
   dropStuckClients(nowMs: number): void {
     for (const [id, client] of this.clients) {
       const isConnecting = client.getChannel().getConnectivityState(false) === connectivityState.CONNECTING;
@@ -210,8 +234,8 @@ export class Peers extends EventEmitter<PeersEvents> {
     }
   }
 
-  // There is another certificate. What waits for a connection yet is heard out; calls under way go on to
-  // their end in any case.
+  // Replaces all clients after a certificate renewal. The old clients close after a grace period, for the
+  // sake of calls that are still waiting for a connection. Calls in progress run to completion in any case.
   private reconnectAll(): void {
     for (const client of this.clients.values()) this.replacedClients.add(client);
     this.clients.clear();
@@ -234,7 +258,7 @@ export class Peers extends EventEmitter<PeersEvents> {
   }
 }
 
-// Of two entries of one node the first counts.
+// If a node appears twice, the first entry wins.
 function uniqueSortedById(nodes: readonly ClusterNode[], isMember: (id: number) => boolean): ClusterNode[] {
   const byId = new Map<number, ClusterNode>();
   for (const { id, name, address, port, ...kind } of nodes)

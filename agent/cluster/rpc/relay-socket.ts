@@ -1,17 +1,19 @@
-// The connection between a home and a host that carries relayed channels: frames over mutual TLS, with pings
-// when it is silent.
+// The relay connection between a migrated process's home node and the remote node where the process runs. The
+// connection carries the process's channels (pipes, sockets and terminal) as frames over mutual TLS, and
+// sends pings while idle.
 import { connect, type TLSSocket } from 'node:tls';
 import { encodeJoin, FRAME, type JoinTarget } from '../../platform/native/frames';
 import { FramedSocket } from '../../platform/native/framed-socket';
 import { certificateCheck, clientContext, type TlsFiles } from './peer-client';
 
-/** What a TLS client offers that wants to relay instead of calling (ALPN). */
+/** The ALPN protocol name that selects a relay connection instead of gRPC on the agent's port. */
 export const RELAY_PROTOCOL = 'krg-relay';
 
-// a SYN that was lost in a cut is sent again by the kernel after up to a minute; we are back sooner
+// The kernel can take up to a minute to retransmit a SYN that was lost in a network partition, so
+// reconnecting is faster.
 const CONNECT_TIMEOUT_MS = 3000;
-// As with calls: a cut cable is noticed within the sum of these, not after TCP's minutes; one that is put
-// back within seconds, not at all.
+// A dead link is detected within about the sum of these two values, instead of TCP's minutes. An outage of a
+// few seconds goes unnoticed. gRPC calls use a similar keepalive (peer-client.ts).
 const PING_AFTER_IDLE_MS = 5000;
 const PONG_TIMEOUT_MS = 3000;
 
@@ -21,12 +23,18 @@ export interface RelayPeer {
   readonly port: number;
 }
 
-/** Never paused, or a ping would not be heard; the windows of its channels bound what is under way. */
+/**
+ * A framed TLS socket with liveness checks. Never pause the socket, or pings would go unread. The
+ * flow-control window of each channel bounds the data in flight.
+ */
 export class RelaySocket extends FramedSocket {
   private hasReceived = false;
   private isPingPending = false;
   private timer: NodeJS.Timeout | undefined;
-  /** The other machine has taken the connection, or refused it: it is there, whatever its agent does. */
+  /**
+   * True once the peer's kernel has accepted or refused the TCP connection. The machine is then up, whatever
+   * the state of its agent.
+   */
   isMachineReachable = false;
 
   constructor(socket: TLSSocket, isConnected = true) {
@@ -39,9 +47,11 @@ export class RelaySocket extends FramedSocket {
   }
 
   /**
-   * Connects to a node and asks to be joined to a body there: a JOINED or REFUSED frame follows, or 'close'.
-   * The certificate must be that very node's. An agent that is stopped or busy is waited for as long as its
-   * machine holds the connection.
+   * Connects to a node and requests attachment to the guest `tree` there. The socket then emits a JOINED
+   * frame, a REFUSED frame, or `close`. The server's certificate must name `peer.id`.
+   *
+   * The TLS handshake has no timeout: a stopped or busy agent may take as long as its machine keeps the TCP
+   * connection alive.
    */
   static join(peer: RelayPeer, tls: TlsFiles, tree: JoinTarget): RelaySocket {
     const socket = connect({
@@ -89,7 +99,10 @@ export class RelaySocket extends FramedSocket {
     this.scheduleCheck(this.isPingPending ? PONG_TIMEOUT_MS : PING_AFTER_IDLE_MS);
   }
 
-  /** Sends what is queued; the other side closes when it has it. */
+  /**
+   * Flushes the queued data and half-closes the socket. The peer closes the connection after reading the
+   * data.
+   */
   override finish(): void {
     this.socket.end();
   }

@@ -1,12 +1,12 @@
-// How much each user may ask at once: a question is several times as large in the agent's memory as it was on the
-// way, and may be there for seconds.
+// A per-user rate limit on the bytes of RPC requests, implemented as a leaky bucket. A decoded request takes
+// several times its wire size in the agent's memory, and may stay there for seconds.
 import { status, type UntypedHandleCall } from '@grpc/grpc-js';
 import { refuseCall, type CallError, type ServiceBinding } from './handlers';
 
-const BURST_BYTES = 4 << 20; // four of the largest questions
+const BURST_BYTES = 4 << 20; // four requests of the maximum size
 const REFILL_BYTES_PER_S = 1 << 20;
 
-/** In the place of a question that is not read. */
+/** Replaces a request that was not deserialized because the user is over budget. */
 class OverBudget {
   readonly error: CallError;
 
@@ -23,7 +23,10 @@ type Handler = (call: { readonly request?: unknown }, callback?: (error: CallErr
 export class RequestBudget {
   private readonly spent = new Map<number, { readonly bytes: number; readonly atMs: number }>();
 
-  /** Whether this user may ask so much now; then it counts. Root may. `nowMs`: monotonic. */
+  /**
+   * Charges `bytes` to the user's budget, or returns false if the budget is insufficient. Root is exempt.
+   * `nowMs` is a monotonic time.
+   */
   trySpend(uid: number, bytes: number, nowMs: number): boolean {
     const before = this.spent.get(uid) ?? { bytes: 0, atMs: nowMs };
     const outstanding = Math.max(0, before.bytes - ((nowMs - before.atMs) / 1000) * REFILL_BYTES_PER_S);
@@ -32,7 +35,10 @@ export class RequestBudget {
     return true;
   }
 
-  /** A service as this user is offered it. What comes as a stream has bounds of its own. */
+  /**
+   * Wraps a service so that requests are charged to the user's budget. Request streams are exempt, because
+   * they have their own limits.
+   */
   withRateLimit({ service, createPeerHandlers }: ServiceBinding, uid: number): ServiceBinding {
     const methods = Object.entries(service).map(([name, method]) => {
       const requestDeserialize = (bytes: Buffer): unknown =>

@@ -1,5 +1,6 @@
-// The certificates and removals of the cluster that this node knows, each signed by the authority and kept
-// where they survive a loss of power.
+// The roster: this node's copy of the cluster's member certificates and node removals. The cluster's
+// certificate authority (CA) signs every entry, so any peer may relay entries. The entries are stored
+// durably.
 import { createHash, X509Certificate } from 'node:crypto';
 import { EventEmitter } from 'node:events';
 import { join } from 'node:path';
@@ -11,7 +12,7 @@ import { verifyRemoval, type SignedRemoval } from './signed-removal';
 
 interface RosterEvents {
   changed: [];
-  /** The authority says that this node, or another one, does not belong to the cluster any more. */
+  /** A signed removal of a node, possibly of this node, has been applied. */
   removed: [node: number];
 }
 
@@ -20,9 +21,7 @@ interface RemovalRecord {
   readonly signature: string;
 }
 
-/**
- * Only ever grows: nodes that know different things agree once they have told each other, in whatever order.
- */
+/** A grow-only set of certificates and removals. Rosters therefore converge after merging, in any order. */
 export class Roster extends EventEmitter<RosterEvents> {
   private readonly members = new Map<number, Member>();
   private readonly removals = new Map<number, SignedRemoval>();
@@ -32,7 +31,10 @@ export class Roster extends EventEmitter<RosterEvents> {
   };
   private readonly authority: X509Certificate;
 
-  /** `lib`: the directory of what survives; `authorityPem`: by whom everything is signed. */
+  /**
+   * @param libDirectory the agent's directory for persistent state
+   * @param authorityPem the CA certificate, which verifies all entries
+   */
   constructor(libDirectory: string, authorityPem: string | Buffer) {
     super();
     this.authority = new X509Certificate(authorityPem);
@@ -45,19 +47,22 @@ export class Roster extends EventEmitter<RosterEvents> {
     for (const { certPem } of this.storedPairFiles.members.readAll()) this.applyCertificate(certPem, false);
   }
 
-  /** Whether a certificate is one that a roster is made of. */
+  /**
+   * Returns whether the certificate is a valid roster entry: issued by the CA, and stating the node's
+   * endpoint.
+   */
   static isEntry(certPem: string, authorityPem: string | Buffer): boolean {
     return parseMemberCertificate(certPem, new X509Certificate(authorityPem)) !== undefined;
   }
 
-  /** Those that belong to it, in order of their ids. */
+  /** The current members, sorted by ID. */
   get nodes(): readonly Member[] {
     return [...this.members.values()]
       .filter(({ id }) => !this.removals.has(id))
       .sort((left, right) => left.id - right.id);
   }
 
-  /** Those that did once. */
+  /** The former members that have been removed. */
   get removedNodes(): readonly Member[] {
     return [...this.members.values()].filter(({ id }) => this.removals.has(id));
   }
@@ -66,12 +71,12 @@ export class Roster extends EventEmitter<RosterEvents> {
     return this.removals.has(node);
   }
 
-  /** The largest id that is known to have been given out, 0 for none. */
+  /** The highest node ID known to have been assigned, or 0 for an empty roster. */
   get lastId(): number {
     return Math.max(0, ...this.members.keys(), ...this.removals.keys());
   }
 
-  /** A node has shown its certificate. Returns whether anything was new. */
+  /** Verifies and stores a node's certificate. Returns whether the roster changed. */
   addCertificate(certPem: string): boolean {
     const isNew = this.applyCertificate(certPem, true);
     if (isNew) this.emit('changed');
@@ -84,7 +89,7 @@ export class Roster extends EventEmitter<RosterEvents> {
     return isNew;
   }
 
-  /** What another node knows. Returns whether anything was new. */
+  /** Verifies and stores the entries of a peer's roster. Returns whether the roster changed. */
   merge({ certificates, removals }: Pick<Roster__Output, 'certificates' | 'removals'>): boolean {
     const removed = removals
       .slice(0, MAX_NODE)
@@ -95,13 +100,13 @@ export class Roster extends EventEmitter<RosterEvents> {
     return removed.length > 0 || added.length > 0;
   }
 
-  /** All that is known, for another node. */
+  /** Serializes the whole roster for a peer. */
   toMessage(): RosterMessage {
     const certificates = [...this.members.values()].map(({ certPem }) => certPem);
     return { digest: this.digest(), certificates, removals: [...this.removals.values()] };
   }
 
-  /** The same for two nodes that know the same. */
+  /** Returns a SHA-256 hash that is equal for rosters with the same entries. */
   digest(): Buffer {
     const removed = [...this.removals.keys()].sort((left, right) => left - right).join();
     const members = [...this.members.values()]

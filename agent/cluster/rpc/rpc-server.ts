@@ -1,5 +1,8 @@
-// The gRPC server for other agents, on connections that have shown a certificate (peer-listener.ts). It sends
-// no pings: callers ping while they wait (peer-client.ts), and pings of idle connections wake both agents.
+// The gRPC server for calls from other agents, on connections that peer-listener.ts has authenticated.
+//
+// The server sends no keepalive pings, because pings on idle connections would wake both agents. Clients ping
+// while they have open calls (peer-client.ts), so the server closes a connection that has open calls and
+// stays silent.
 import type { TLSSocket } from 'node:tls';
 import {
   ResponderBuilder,
@@ -18,16 +21,19 @@ import { every } from '../../platform/daemon/ticker';
 
 const POLL_INTERVAL_MS = 1000;
 /**
- * More than callers let pass between two pings. With a look before and one after it, what is cut is noticed
- * within 8 s.
+ * Longer than a client's keepalive interval. With one poll before the timeout and one after, a dead
+ * connection is detected within 8 s.
  */
 const SILENCE_TIMEOUT_MS = 5500;
-// its connections carry nothing else, and it knows sooner whether they are dead (gossip/streams.ts)
+// Gossip has dedicated connections and a faster liveness check of its own (agent/cluster/gossip/streams.ts).
 const SELF_MONITORED_METHOD = '/krg.Peer/Gossip';
 const MAX_MESSAGE_BYTES = 16 << 20;
-const MAX_RESTRICTED_MESSAGE_BYTES = 2 << 20; // a chunk of a task, or of memory, is the longest that they say
+// For untrusted nodes and rootless agents, whose largest message is a chunk of task state or memory.
+const MAX_RESTRICTED_MESSAGE_BYTES = 2 << 20;
 
-// A number of its own for each host, at which others may have as much asked as they like; machines are not counted.
+// Returns the key for the limit on open calls. Each untrusted node has a separate key, its negated ID,
+// because an attacker there can send any number of calls. A rootless agent counts against its owner's UID.
+// Trusted nodes are not limited.
 function callQuotaKey(call: Pick<ServerInterceptingCall, 'getAuthContext'>): number | undefined {
   const {
     id = 0,
@@ -39,13 +45,12 @@ function callQuotaKey(call: Pick<ServerInterceptingCall, 'getAuthContext'>): num
 
 interface Connection {
   readonly socket: TLSSocket;
-  /** That are open. */
   openCalls: number;
-  /** At the last look. */
+  /** The socket's byte count at the last poll. */
   bytesRead: number;
-  /** When something had come; as awake-clock.ts counts. */
+  /** The last poll that saw new data or no open calls, on the `awakeMs` clock. */
   lastReceivedMs: number;
-  /** At the last look it had been silent for too long. */
+  /** Whether the silence timeout had expired at the last poll. */
   isSuspect: boolean;
 }
 
@@ -75,9 +80,14 @@ export class RpcServer {
     this.stopPolling = every(POLL_INTERVAL_MS, log, () => this.closeSilentConnections(awakeMs()));
   }
 
-  /** Answers whatever is called on this connection; `isBounded`: of a host, or the agent of a user. */
+  /**
+   * Serves gRPC on an authenticated connection.
+   *
+   * @param isRestricted true for an untrusted node or a rootless agent, which gets a smaller message size
+   *   limit
+   */
   accept(socket: TLSSocket, isRestricted = false): void {
-    const name = `${socket.remoteAddress}:${socket.remotePort}`; // as gRPC tells it of a call
+    const name = `${socket.remoteAddress}:${socket.remotePort}`; // the format of `call.getPeer()`
     const connection = { socket, openCalls: 0, bytesRead: 0, lastReceivedMs: 0, isSuspect: false };
     this.connections.set(name, connection);
     socket.once('close', () => this.connections.get(name) === connection && this.connections.delete(name));
@@ -89,14 +99,14 @@ export class RpcServer {
   ): ServerInterceptingCall {
     const connection = this.connections.get(call.getPeer());
     if (connection === undefined) return new ServerInterceptingCall(call);
-    // A call that was taken back before it began tells neither.
+    // A call that is canceled before it starts triggers neither callback, so the count stays balanced.
     const listener = new ServerListenerBuilder()
       .withOnReceiveMetadata((metadata, next) => {
         connection.openCalls++;
         next(metadata);
       })
       .withOnCancel(() => void connection.openCalls--)
-      .build(); // at the end of each call, however it comes
+      .build(); // grpc-js calls `onCancel` however the call ends
     return new ServerInterceptingCall(
       call,
       new ResponderBuilder().withStart((next) => next(listener)).build(),
@@ -104,7 +114,9 @@ export class RpcServer {
   }
 
   /**
-   * Ends connections with calls on which nothing comes any more. Periodic; `nowMs` as awake-clock.ts counts.
+   * Destroys connections that have open calls but have stopped receiving data. Called periodically.
+   *
+   * @param nowMs the time on the `awakeMs` clock (agent/platform/daemon/awake-clock.ts)
    */
   closeSilentConnections(nowMs: number): void {
     for (const connection of this.connections.values()) {
@@ -112,7 +124,7 @@ export class RpcServer {
       if (connection.openCalls === 0 || bytesRead !== connection.bytesRead)
         Object.assign(connection, { bytesRead, lastReceivedMs: nowMs, isSuspect: false });
       else if (connection.isSuspect) connection.socket.destroy();
-      // what came while this agent stood still is read before the next look
+      // Wait for one more poll, so that data that arrived during a stall of this agent is read first.
       else connection.isSuspect = nowMs - connection.lastReceivedMs >= SILENCE_TIMEOUT_MS;
     }
   }

@@ -1,9 +1,10 @@
-// What a host may ask of others (member-names.ts): to look, and what is about programs that it was sent. Whoever
-// sits at it may be root there and have its agent say anything.
+// The allowlist of RPC methods for untrusted nodes, which run other nodes' processes as guests but must not
+// control the cluster. Anyone with physical access to such a node may be root there and send arbitrary
+// requests. The rules allow read-only queries, and calls about the node's own guests.
 import { homeNode } from '../../../proto/pid';
 import { PRIVATE_FILES, VIEW_FILES } from '../../platform/linux/proc/view-files';
 
-/** What a message of a host names. */
+/** The request fields that the rules inspect. */
 export interface UntrustedRequest {
   readonly pid?: number;
   readonly tree?: { readonly pid: number } | null;
@@ -14,25 +15,29 @@ export interface UntrustedRequest {
   readonly settings?: readonly object[];
 }
 
-/** `isThere`: whether a program of this home runs on that host, by the record of this home. */
+/**
+ * Returns whether a request is allowed. `runsOnCaller` is true if this node is the home of the named process
+ * tree, and this node's own records show that the tree runs on the caller.
+ */
 type Rule = (request: UntrustedRequest, runsOnCaller: boolean) => boolean;
 
 const always: Rule = () => true;
 const onlyForItsGuests: Rule = (_, runsOnCaller) => runsOnCaller;
-// What else there is of a process its user alone may read, and it is the host that says who does.
+// Only a process's owner may read the other /proc files, and an untrusted node could lie about which user is
+// reading.
 const PUBLIC_PROC_FILES: ReadonlySet<string> = new Set([
   'threads',
   'machine',
   ...VIEW_FILES.filter((name) => !PRIVATE_FILES.includes(name)),
 ]);
 
-/** Every call that is not here is refused. */
+/** The rule for each allowed method. A method without a rule is denied. */
 export const UNTRUSTED_NODE_RULES: Readonly<Record<string, Rule>> = {
-  // that it lives, how loaded it is, and who belongs to the cluster
+  // Liveness, load reports and membership.
   Gossip: always,
   Roster: always,
   Renew: always,
-  // to look
+  // Read-only queries.
   ListProcesses: always,
   Log: always,
   Watch: always,
@@ -44,14 +49,15 @@ export const UNTRUSTED_NODE_RULES: Readonly<Record<string, Rule>> = {
   ProcView: ({ kinds = [] }) => kinds.every((kind) => PUBLIC_PROC_FILES.has(kind)),
   ProcFile: ({ name = '' }) => PUBLIC_PROC_FILES.has(name),
   Scheduler: ({ settings = [] }) => settings.length === 0,
-  // that it has room for programs; which ones is not its to say
+  // The node may report spare capacity, but cannot choose the processes to receive.
   Steal: always,
-  // what it was sent: its memory both ways, its locks and connections, and that it goes home
+  // Calls for the node's guests: memory transfer in both directions, file locks, sockets, and migration back
+  // home.
   Transfer: always,
   FinishTransfer: always,
   CheckSourcePages: always,
-  FileLocks: always, // of a room whose name nobody else knows
-  CreateSavepoint: always, // of a transfer whose token nobody else knows
+  FileLocks: always, // requires the secret name of a sandbox
+  CreateSavepoint: always, // requires the secret token of a transfer
   TransferLocks: onlyForItsGuests,
   TransferSockets: onlyForItsGuests,
   Reserve: ({ purpose }, runsOnCaller) => runsOnCaller && purpose === 'move',
@@ -60,8 +66,10 @@ export const UNTRUSTED_NODE_RULES: Readonly<Record<string, Rule>> = {
 };
 
 /**
- * Why a host may not say this; undefined: it may, if another machine may. `runsOn`: on which node a program of
- * this home runs.
+ * Returns the reason for denying an untrusted node's call, or undefined if the allowlist permits the call.
+ * The role checks in peer-authorization.ts still apply afterward.
+ *
+ * @param remoteNodeOf returns the node that runs a remote tree whose home is this node
  */
 export function untrustedDenialReason(
   method: string,

@@ -1,5 +1,6 @@
-// What is believed of members that others can have say anything: of the agent of a user what it says of itself and of
-// his tasks, of a host what runs there, and nothing of anybody else. Pure.
+// Pure filters for data received from members that an attacker may control. A rootless agent may report only
+// on itself and its owner's tasks. An untrusted node may report only on itself and the processes that run
+// there. The filters drop or overwrite claims about other nodes.
 import type {
   ClusterChange__Output,
   GossipMessage__Output,
@@ -13,15 +14,23 @@ import { homeOf } from '../../../proto/pid';
 import type { MembershipMessage, MemberUpdate } from '../swim/messages';
 import type { ClusterNode } from './member-names';
 
-/** Characters of a process or an entry that who watches is told: some are kept of each, by the thousand. */
+/**
+ * The maximum JSON length of a process row or log entry sent to watching clients. Thousands of rows are kept
+ * in memory.
+ */
 const MAX_ROW_LENGTH = 4000;
 
-// whoever is said to be at a higher one would have to go there to object, and the wire has 32 bits
+// Limits rumors about this node. To refute a rumor, this node must exceed the rumor's SWIM incarnation
+// number, which has only 32 bits on the wire.
 const MAX_INCARNATION = 1 << 20;
 
 /**
- * Of the processes that a member has listed: all of a machine, else the tasks of its user whose home it is.
- * `asked`: the PIDs that it was asked about, none for all; who looks for one process must not be told another.
+ * Filters a member's process listing. Keeps everything from a trusted node, and only the processes that run
+ * there from an untrusted node. From a rootless agent, keeps only the tasks whose home is that agent, and
+ * attributes those tasks to the agent's owner.
+ *
+ * @param requestedPids the PIDs in the query, or empty for all; keeps a rootless agent from answering with a
+ *   different process
  */
 export function filterProcesses(
   { id, owner, isUntrusted }: ClusterNode,
@@ -35,7 +44,10 @@ export function filterProcesses(
     .map((task) => ({ ...task, home: id, uid: owner.uid }));
 }
 
-/** The journal of a member: it writes no other one's. */
+/**
+ * Attributes all log entries from an untrusted node or rootless agent to that member, which therefore cannot
+ * forge another node's entries.
+ */
 export function filterLog(
   { id, owner, isUntrusted }: ClusterNode,
   entries: readonly LogEntry__Output[],
@@ -45,7 +57,10 @@ export function filterLog(
     : entries.map((entry) => ({ ...entry, node: id }));
 }
 
-/** The last hour of a member, as it tells of itself. */
+/**
+ * Filters a member's load history of the last hour down to the member's own data. Returns an empty list for
+ * an invalid reply.
+ */
 export function filterHistory(
   { id, owner }: ClusterNode,
   history: HistoryReply__Output,
@@ -60,7 +75,10 @@ export function filterHistory(
   }));
 }
 
-/** Of what a member tells who watches: what runs there or has its home there, and its own journal. Undefined: nonsense. */
+/**
+ * Filters an update from a member's `Watch` stream. Keeps the processes that run on the member or have their
+ * home there, and the member's own log entries. Returns undefined for an invalid message.
+ */
 export function filterChange(
   node: ClusterNode,
   change: ClusterChange__Output,
@@ -82,8 +100,11 @@ function isShort(row: object): boolean {
 }
 
 /**
- * Of the failure detector's message: what it says of its sender, and of who hears it (`self`), who may have
- * to object. Machines that are suspected doubt themselves, and take in nothing: not on his word.
+ * Filters a SWIM message from an untrusted node or rootless agent. Keeps only the rumors about the sender,
+ * and the rumors about this node (`self`), which this node may need to refute.
+ *
+ * A suspected node considers itself degraded and stops receiving work. The sender must not be able to cause
+ * that state, so an accusation against this node is rewritten to the status `left`.
  */
 export function filterMembershipMessage(
   from: number,
@@ -95,7 +116,7 @@ export function filterMembershipMessage(
   const filterUpdates = (updates: readonly MemberUpdate[]): MemberUpdate[] =>
     updates
       .filter(isAccepted)
-      // to which it objects as well
+      // This node also refutes `left`, but without considering itself degraded.
       .map((update) =>
         update.nodeId === from || update.status === 'alive' ? update : { ...update, status: 'left' },
       );
@@ -104,7 +125,10 @@ export function filterMembershipMessage(
     : { ...message, updates: filterUpdates(message.updates) };
 }
 
-/** Of loads: its own, for people to see. */
+/**
+ * Keeps only the sender's own facts and load report, so that monitoring tools can still display the sender's
+ * load.
+ */
 export function filterLoadReports(
   from: number,
   { facts, window }: Pick<GossipMessage__Output, 'facts' | 'window'>,

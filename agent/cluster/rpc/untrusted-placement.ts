@@ -1,5 +1,5 @@
-// Which programs go to hosts, machines at which anybody may be root (member-names.ts): those of users, never root's;
-// and what runs on a host goes nowhere but home.
+// Placement rules for untrusted nodes, where an attacker may be root. Root's processes never run on an
+// untrusted node, and a process on an untrusted node may migrate only to its home node.
 import { refusal, type Refusal } from '../../../proto/errors';
 import type { NodeSets } from '../../../proto/node-sets';
 import { homeOf } from '../../../proto/pid';
@@ -8,7 +8,10 @@ import type { Peers } from './peers';
 
 type Cluster = Pick<Peers, 'nodes' | 'self'>;
 
-/** Where a program may run that may run on these nodes as far as its user goes. */
+/**
+ * Narrows a process's node sets (the allow and deny lists that its user chose) by the rules for untrusted
+ * nodes.
+ */
 export function applyUntrustedRestrictions(
   sets: NodeSets,
   { nodes, self }: Cluster,
@@ -21,7 +24,10 @@ export function applyUntrustedRestrictions(
   return untrustedIds.length === 0 ? sets : { ...sets, deny: [...(sets.deny ?? []), ...untrustedIds] };
 }
 
-/** Why a program of this home does not go to a node, whoever wants it; undefined: it may. */
+/**
+ * Returns a refusal if the rules for untrusted nodes forbid sending a process whose home is this node to
+ * `target`. The rules apply to all requesters, including root.
+ */
 export function untrustedTargetRefusal(
   { self }: Pick<Peers, 'self'>,
   target: ClusterNode,

@@ -1,5 +1,6 @@
-// How a unit of this node goes to another: the figures that agent/migration/policy/transfer-mode.ts asks for, from
-// /proc, from earlier transfers and from CRIU.
+// Chooses how the memory of a process tree is transferred in a migration: copy, pre-copy or post-copy. Runs
+// on the source node. This module gathers the inputs from /proc, from earlier transfers and from CRIU's
+// features; the decision itself is in agent/migration/policy/transfer-mode.ts.
 import type { Result, RequestedMode } from '../../../proto';
 import { chooseMode, type ModeChoice, type ModeInput, type ModePolicy } from '../policy/transfer-mode';
 import type { AgentContext } from '../../context';
@@ -13,19 +14,27 @@ type Dependencies = Pick<
   'bandwidth' | 'cgroups' | 'config' | 'criuFeatures' | 'dirtyRates' | 'guests'
 >;
 
-/** A unit that is to move, as far as the choice of its way goes. */
+/** The facts about a pending migration that determine its transfer mode. */
 export interface MigrationCandidate {
   readonly root: NodeProcess;
   readonly processes: readonly NodeProcess[];
   readonly target: number;
   readonly wanted: RequestedMode;
-  /** Why memory cannot come after its images, as the target has said; empty: it can. */
+  /** Why the target cannot do post-copy, as reported by the target. Empty if post-copy is possible. */
   readonly noPostcopyReason: string;
-  /** Some of its files are for its user alone, and so CRIU has his rights. */
+  /**
+   * Whether the tree has open files that its user can access but root cannot. CRIU must then dump with the
+   * user's credentials, which rules out pre-copy.
+   */
   readonly hasRestrictedFiles: boolean;
 }
 
-/** The way it takes. May be asked while the unit runs: `memory` is an estimate then. */
+/**
+ * Chooses the transfer mode for a migration. May be called while the tree still runs, in which case `memory`
+ * is an estimate.
+ *
+ * @returns the mode and the reason for the choice, or a refusal if an explicitly requested mode is impossible
+ */
 export function chooseModeFor(
   agent: Dependencies,
   candidate: MigrationCandidate,
@@ -34,7 +43,9 @@ export function chooseModeFor(
   return chooseMode(buildModeInput(agent, candidate, memory));
 }
 
-/** The way it takes after pre-copy was tried in vain, and why it was. */
+/**
+ * Chooses another transfer mode after pre-copy was abandoned. The returned reason includes `precopyFailure`.
+ */
 export function chooseFallbackMode(
   agent: Dependencies,
   candidate: MigrationCandidate,
@@ -46,7 +57,8 @@ export function chooseFallbackMode(
     mode: input.policy.mode === 'precopy' ? 'auto' : input.policy.mode,
   };
   const fallback = chooseMode({ ...input, wanted: 'auto', policy, dirtyTracking: false });
-  if (!fallback.ok) throw new Error(fallback.error.message); // only what is asked for by name is refused
+  // Unreachable: only an explicitly requested mode can be refused.
+  if (!fallback.ok) throw new Error(fallback.error.message);
   return { ...fallback.value, reason: `precopy was aborted: ${precopyFailure}; ${fallback.value.reason}` };
 }
 
@@ -68,7 +80,7 @@ function buildModeInput(
   };
 }
 
-/** What the administrator has written into [migration]. */
+/** Converts the `[migration]` table of krg.toml to a transfer mode policy. */
 export function modePolicyFromConfig({ migration }: Pick<Config, 'migration'>): ModePolicy {
   return {
     mode: migration.mode,
@@ -84,7 +96,9 @@ export interface TreeMemory {
 }
 
 /**
- * By what the kernel counts: memory no file backs could follow, shared memory goes while the unit is held.
+ * Estimates the memory to transfer from the kernel's counters in /proc/PID/status. Anonymous memory counts as
+ * lazy, because post-copy can send such pages after the tree has resumed. Shared memory counts as eager,
+ * because it must be sent during the downtime.
  */
 export function estimateMemory(processes: readonly NodeProcess[]): TreeMemory {
   const statuses = processes.map((process) => readStatus(process.outerPid));

@@ -1,5 +1,6 @@
-// The source's end of a move's data connection: krg-pages started and connected, memory opened for it. Pages
-// do the work.
+// The source node's end of a migration's data connection, which carries the CRIU images and the memory pages.
+// The helper program krg-pages does the transfer. This module starts krg-pages, connects it to the target,
+// and has it open the memory of the migrating processes.
 import type { AgentContext } from '../../context';
 import { resolveAddress } from '../../cluster/rpc/numeric-address';
 import { commonNameOf } from '../../cluster/rpc/member-names';
@@ -8,28 +9,35 @@ import { PagesLink } from '../../platform/native/pages-link';
 
 type Dependencies = Pick<AgentContext, 'config' | 'identity' | 'nativeDirectory' | 'nativeSockets' | 'peers'>;
 
-const CONNECT_TIMEOUT_MS = 10_000; // nothing is frozen yet
+const CONNECT_TIMEOUT_MS = 10_000; // the tree is not frozen yet
 const OPEN_MEMORY_TIMEOUT_MS = 5000;
 
 /**
- * Where the target waits for the data of one move. Kept in records, so that a connection can be made again.
+ * The endpoint at which the target listens for the data of one migration. Stored in the recovery records, so
+ * that the source can reconnect.
  */
 export interface DataLink {
-  /** Name of both krg-pages. */
+  /** The ID of the krg-pages processes on both nodes. */
   readonly id: string;
   readonly target: number;
   readonly port: number;
   readonly token: string;
 }
 
-/** The certificates that krg-pages proves itself with, and the node it wants at the other end. */
+/**
+ * Returns the TLS arguments of krg-pages: the CA, this node's certificate and key, and the common name that
+ * the certificate of node `peer` must have.
+ */
 export function tlsArgumentsFor(agent: Dependencies, peer: number): string[] {
   const { cert, key } = agent.identity.files;
   const peerNode = agent.peers.nodes.find(({ id }) => id === peer) ?? { id: peer };
   return [`ca=${agent.config.tls.ca}`, `cert=${cert}`, `key=${key}`, `peer=${commonNameOf(peerNode)}`];
 }
 
-/** Starts the sending side; it goes on trying to reach the target. */
+/**
+ * Starts the sending krg-pages without waiting for the connection. The helper keeps retrying until it reaches
+ * the target.
+ */
 export async function openSender(agent: Dependencies, link: DataLink): Promise<PagesLink> {
   const address = await resolveAddress(
     agent.peers.nodes.find((node) => node.id === link.target)?.address ?? '',
@@ -44,7 +52,11 @@ export async function openSender(agent: Dependencies, link: DataLink): Promise<P
   return pages;
 }
 
-/** The same for a move that begins: resolves when both sides are connected. */
+/**
+ * Starts the sending krg-pages for a new migration, and resolves once the helper is connected to the target.
+ *
+ * @throws if the connection is not established within `CONNECT_TIMEOUT_MS`
+ */
 export async function connectSender(agent: Dependencies, link: DataLink): Promise<PagesLink> {
   const pages = await openSender(agent, link);
   try {
@@ -60,7 +72,11 @@ export async function connectSender(agent: Dependencies, link: DataLink): Promis
   }
 }
 
-/** Whose memory will be asked for: by its PID in the images, read from the process `host` here. */
+/**
+ * Has krg-pages open the memory of the processes whose pages the target will request. The target names a
+ * process by `pid`, the PID in the images. krg-pages reads the pages from the local process `outerPid`, a PID
+ * in the agent's own namespace.
+ */
 export async function openMemory(
   pages: PagesLink,
   processes: readonly { readonly pid: number; readonly outerPid: number }[],

@@ -1,11 +1,14 @@
-// The question that settles every doubt about a unit: its home is asked where it is.
+// Asks the home node of a process tree (the node where the tree started) where the tree runs. Only the home
+// node commits migrations, so its reply resolves every in-doubt state on a source or target node.
 import { homeNode } from '../../../proto';
 import type { HomeAnswer, TreeRef } from '../protocol/types';
 import type { AgentContext } from '../../context';
 
 /**
- * What the home of a unit says of it (agent/migration/protocol/in-doubt.ts judges that); undefined when it does not
- * answer within `limitMs`.
+ * Queries the tree's home node, which may be this node. agent/migration/protocol/in-doubt.ts interprets the
+ * reply.
+ *
+ * @returns undefined if the call fails or the home node does not reply within `timeoutMs`
  */
 export async function queryLocation(
   { peers, remoteTrees }: Pick<AgentContext, 'peers' | 'remoteTrees'>,

@@ -1,5 +1,6 @@
-// Memory that is sent ahead of a unit (pre-copy), a round of images at a time: as chunks of named files over
-// one stream, written to the target's memory file system. Trusts no file name from outside.
+// Transfers pre-copy rounds from the source node to the target node. A round is a directory of image files
+// with the memory of a process tree that is still running. The files travel as named chunks over one gRPC
+// stream, and the target writes them to its tmpfs. The receiver validates every file name.
 import type { ServerReadableStream, ServiceError } from '@grpc/grpc-js';
 import { closeSync, fstatSync, openSync, readdirSync, readSync, statSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,13 +19,15 @@ import { hasFreeSpaceMargin } from '../../platform/daemon/private-directory';
 import type { Peers } from '../../cluster/rpc/peers';
 import { refusalIn, describeCallError } from '../../cluster/rpc/peer-client';
 
-const CHUNK_BYTES = 1 << 20; // measured best for grpc-js: fewer messages, still far below the 16 MiB limit
+// The best size measured for grpc-js: few messages, and still far below the 16 MiB message limit.
+const CHUNK_BYTES = 1 << 20;
 const TRANSFER_TIMEOUT_MS = 300_000;
 const SAFE_NAME_PATTERN = /^[A-Za-z0-9_.-]+$/;
 
 /**
- * Sends all files of `directory`: memory of a unit that runs, sent ahead for the `round`th time. Resolves
- * when the target has everything.
+ * Sends the image files in `directory` to the target as pre-copy round number `round`.
+ *
+ * @returns undefined once the target has received all files, or the reason for the failure
  */
 export async function sendRound(
   peers: Peers,
@@ -49,7 +52,9 @@ export async function sendRound(
         else reply(refusalIn(outcome ?? {}));
       },
     );
-  let isAnswered = false; // a target whose disk is full answers in the middle, and takes nothing more
+  // A target whose disk is full replies in mid-stream and stops reading, so writes must not wait for 'drain'
+  // after the reply.
+  let isAnswered = false;
   void answered.then(() => (isAnswered = true));
   const write = async (chunk: ImageChunk): Promise<void> => {
     if (!isAnswered && !stream.write(chunk))
@@ -63,7 +68,7 @@ export async function sendRound(
   return answered;
 }
 
-/** How much `sendRound` sends of a directory. */
+/** Returns the number of bytes that `sendRound` sends for a directory. */
 export function imageBytes(directory: string): number {
   return imageFiles(directory).reduce((sum, file) => sum + statSync(join(directory, file)).size, 0);
 }
@@ -74,8 +79,9 @@ function imageFiles(directory: string): string[] {
     .map((entry) => entry.name);
 }
 
-// One at least, so that an empty file arrives. Read synchronously: a chunk from a memory file system takes a
-// tenth of a millisecond, a thread of the pool on a busy machine much longer.
+// Yields at least one chunk, so that the receiver also creates empty files. Reads synchronously, because
+// reading a chunk from tmpfs takes 0.1 ms, whereas waiting for the libuv thread pool takes much longer on a
+// busy machine.
 function* chunksOf(path: string): Generator<Buffer> {
   const descriptor = openSync(path, 'r');
   try {
@@ -89,7 +95,12 @@ function* chunksOf(path: string): Generator<Buffer> {
   }
 }
 
-/** Receives one round into the directory that `accept` names for the unit (or refuses). */
+/**
+ * Receives one pre-copy round on the target node.
+ *
+ * @param accept returns the tree's image directory, or a refusal if the tree is not expected
+ * @returns undefined if the round is complete, or the reason for the failure
+ */
 export async function receiveRound(
   stream: ServerReadableStream<ImageChunk__Output, Outcome>,
   accept: (tree: TreeRef__Output) => string | Refusal,
@@ -121,7 +132,7 @@ async function receiveInto(
   return refusal('images-truncated');
 }
 
-/** Keeps the one file that is being written open. */
+/** Writes received chunks to image files, and keeps the current file open between chunks. */
 class ImageWriter {
   private name = '';
   private descriptor = -1;

@@ -1,11 +1,16 @@
-// What a host says of a program that it was sent (cluster/member-names.ts), made such that root can act by it: whoever
-// sits at that machine may have written it.
+// Sanitizes a process tree's description that comes from an untrusted node (see
+// agent/cluster/rpc/member-names.ts). The agent acts on the description as root, and anybody with access to
+// the untrusted machine could have forged the contents.
 import type { TreeDescription__Output } from '../../../proto';
 import { decodeSets } from '../../../proto/capability-cgroup';
 
-const PTY_MASTER_PATTERN = /^\/dev\/(pts\/)?ptmx$/; // where terminals are made
+const PTY_MASTER_PATTERN = /^\/dev\/(pts\/)?ptmx$/; // the devices that create pseudoterminals
 
-/** `known`: what the program's home knows itself. */
+/**
+ * Returns a copy of `reported` in which the user and the cgroup limits are replaced by the home node's own
+ * values, given in the second argument. Also drops invalid capability names, pty masters with an unexpected
+ * path, and any claim to a sandbox.
+ */
 export function sanitizeDescription(
   reported: TreeDescription__Output,
   { user, limits }: Pick<TreeDescription__Output, 'user' | 'limits'>,

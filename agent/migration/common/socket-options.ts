@@ -1,11 +1,12 @@
-// Options that a program has set of its sockets and that CRIU forgets.
+// Preserves the socket options that CRIU does not restore. The source node reads the options from the frozen
+// process tree, and the target node sets them again after the restore.
 import type { TreeDescription__Output } from '../../../proto';
 import type { TreeFacts } from '../preflight/tree-facts';
 import type { AgentContext } from '../../context';
 
 type SocketOptions = TreeDescription__Output['socketOptions'];
 
-/** Of a frozen unit: those that are not as usual. */
+/** Reads the options of a frozen tree's Internet sockets. Omits sockets that have only default values. */
 export async function readSocketOptions(
   { files }: Pick<AgentContext, 'files'>,
   { processes, internetSockets }: Pick<TreeFacts, 'processes' | 'internetSockets'>,
@@ -22,7 +23,11 @@ export async function readSocketOptions(
     .filter(({ options }) => options !== '');
 }
 
-/** Sets them where it has come. `hostPids`: of the members, by cluster PID. */
+/**
+ * Sets the options on the sockets of a restored tree.
+ *
+ * @param outerPids maps each process's cluster-wide PID to its PID in the agent's namespace
+ */
 export async function setSocketOptions(
   { files }: Pick<AgentContext, 'files'>,
   socketOptions: SocketOptions,

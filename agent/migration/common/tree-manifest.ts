@@ -1,5 +1,6 @@
-// The files that go with CRIU's images and say what they are of: the unit, which memory is not in them, how
-// its streams stand.
+// Reads and writes the manifest: the files that krg adds to the CRIU images of a process tree. The manifest
+// holds the tree's description, the memory ranges that the images omit, and the state of the tree's relayed
+// streams. The source node writes the files, and the target node reads them.
 import type { ServiceDefinition } from '@grpc/grpc-js';
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,23 +20,28 @@ import { FRAME, FrameReader } from '../../platform/native/frames';
 const DESCRIPTION_FILE = 'krg-unit';
 const MEMORY_FILE = 'krg-memory';
 const STREAMS_FILE = 'krg-streams';
-const MAX_BYTES = 96 << 20; // all streams there can be, full both ways
+const MAX_BYTES = 96 << 20; // enough for the maximum number of streams, with full buffers in both directions
 const CHUNK_BYTES = 1 << 20;
 
-/** How its memory travels. */
+/** How the tree's memory is transferred. */
 export interface TreeMemoryPlan {
   readonly mode: MigrationMode;
-  /** Memory that is not in the images. */
+  /** The memory ranges that the images omit and that krg-pages transfers separately. */
   readonly lazy: readonly LazyProcess[];
-  /** On how many rounds of memory that was sent ahead the images build. */
+  /** The number of pre-copy rounds that the images depend on. */
   readonly precopyRounds: number;
 }
 
-// The description is a message, written as it would be sent.
+// The description is stored in the protobuf encoding of the Describe RPC's reply.
 const { responseSerialize, responseDeserialize } =
   (packageDefinition['krg.Peer'] as ServiceDefinition)['Describe'] ?? {};
 
-/** At the source. `description`: the unit as it was found when it was frozen. */
+/**
+ * Writes the manifest into the image directory, on the source node.
+ *
+ * @param description the tree as inspected after the freeze
+ * @param streams STATE frames from the tree's shim, or undefined if the tree has no shim
+ */
 export function writeManifest(
   directory: string,
   description: TreeDescription,
@@ -48,19 +54,26 @@ export function writeManifest(
   if (streams !== undefined) writeFileSync(join(directory, STREAMS_FILE), streams);
 }
 
-/** Whether these images have such files: of a program at home CRIU's are enough. */
+/**
+ * Returns whether the images have a manifest. A checkpoint taken on the home node needs only CRIU's own
+ * files.
+ */
 export function hasManifest(directory: string): boolean {
   return existsSync(join(directory, MEMORY_FILE));
 }
 
-/** Changes on how many rounds the images build. */
+/** Updates the number of pre-copy rounds in an existing manifest. */
 export function writePrecopyRounds(directory: string, precopyRounds: number): void {
   const file = join(directory, MEMORY_FILE);
   const plan = JSON.parse(readImage(file, MAX_BYTES).toString()) as TreeMemoryPlan;
   writeFileSync(file, JSON.stringify({ ...plan, precopyRounds }));
 }
 
-/** At the target. Throws when a file is missing or is none of these. */
+/**
+ * Reads the tree's description and memory plan, on the target node.
+ *
+ * @throws if a manifest file is missing or invalid
+ */
 export function readManifest(
   directory: string,
 ): TreeMemoryPlan & { readonly description: TreeDescription__Output } {
@@ -80,7 +93,8 @@ export function readManifest(
   };
 }
 
-// krg-pages is told them as text.
+// The values come from another node and are later passed to krg-pages as text, so they must not contain
+// anything but numbers.
 function coerceToNumbers({ pid, ranges }: LazyProcess): LazyProcess {
   return {
     pid: Number(pid),
@@ -89,12 +103,15 @@ function coerceToNumbers({ pid, ranges }: LazyProcess): LazyProcess {
 }
 
 /**
- * The stream state that came along; undefined when the unit came from its home. Throws for any other frames: a shim,
- * which is root's, does what they say.
+ * Reads the stream state that the source's shim saved. The shim is the tree's parent on a remote node, and
+ * relays the tree's streams.
+ *
+ * @returns the STATE frames, or undefined if the tree came from its home node and had no shim
+ * @throws if the file has any other frame type. The new shim runs as root and would obey such frames.
  */
 export function readStreams(directory: string): Buffer | undefined {
   const file = join(directory, STREAMS_FILE);
-  if (!existsSync(file)) return undefined; // it has streams only once it was away
+  if (!existsSync(file)) return undefined;
   const streams = readImage(file, MAX_BYTES);
   const reader = new FrameReader();
   const states: Buffer[] = [];

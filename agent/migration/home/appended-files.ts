@@ -1,5 +1,6 @@
-// Files that a program appended to after it was saved: begun again it appends that once more, so they are cut back to
-// the length that they had. What others write to as well is left.
+// Truncates files that a job has appended to since its checkpoint. A job that restarts from the checkpoint
+// appends the same data again, so the home node first truncates each file to its length at the checkpoint.
+// Files that other processes also write are left unchanged.
 import type { FileIdentity__Output } from '../../../proto';
 import { appendedFiles } from '../../platform/criu/images';
 import { TimeSlice } from '../../platform/daemon/time-slice';
@@ -11,19 +12,22 @@ import type { AgentContext } from '../../context';
 import { readManifest } from '../common/tree-manifest';
 import { createWriteCheck, formatUserArg } from './open-file-backups';
 
-const MAX_FILES = 256; // its host could name any number of them
+const MAX_FILES = 256; // The images come from a remote node, which could list any number of files.
 
-/** A file as this node has it. */
+/** An appended file, identified by its path and inode on this node. */
 export interface AppendedLength {
   readonly path: string;
   readonly inode: number;
-  /** When the program was saved. */
+  /** The file's length at the time of the checkpoint. */
   readonly sizeBytes: number;
 }
 
 /**
- * By the images in `directory`, with the rights of this user, for a program that had the files of the node where it ran:
- * of its home's the server knows more. Resolves with those that were left, and why.
+ * Truncates the appended files listed in the checkpoint images in `directory`, with the credentials of the
+ * job's user. Use this function for a job that accessed its node's own file systems directly. If the job used
+ * homefs, the file server has a more complete undo log.
+ *
+ * @returns a warning for each file that was not truncated, with the reason
  */
 export async function truncateAppendedFiles(
   agent: Pick<AgentContext, 'files' | 'fileServers' | 'table'>,
@@ -55,9 +59,14 @@ function readImageUser(directory: string): FileUser | null {
 }
 
 /**
- * How long the files were that it appended to when it was saved: as its host found them, or, where its home served them,
- * up to its last write. Of one to which it had not written yet nothing is known. The host could name any file of its
- * user's: only those count that it could write to itself.
+ * Returns the length that each appended file had at the checkpoint. The length comes from the tree's
+ * description, as measured by the node that ran the job. For a file served by homefs, the length is the end
+ * offset of the job's last write, so such a file is omitted if the job had not yet written to it.
+ *
+ * A remote node could name any of the user's files. The result therefore includes only files that the remote
+ * node could have written anyway.
+ *
+ * @param fileServer the number of the homefs server that the job used, or undefined if there was none
  */
 export async function readAppendedLengths(
   agent: Pick<AgentContext, 'files' | 'fileServers'>,
@@ -90,7 +99,7 @@ export async function readAppendedLengths(
   return lengths;
 }
 
-/** Which of these files some of the processes have open to write to. */
+/** Returns the paths in `wanted` that at least one of `processes` has open for writing. */
 export async function findOpenForWriting(
   processes: readonly NodeProcess[],
   wanted: { has(path: string): boolean },
@@ -105,7 +114,10 @@ export async function findOpenForWriting(
   return found;
 }
 
-/** The same of all programs on this node but the one with these PIDs, and what that has started. */
+/**
+ * Returns the paths in `wanted` that other processes on this node have open for writing. Ignores the
+ * processes in `treePids`, their descendants, and krg's own helpers and deputies.
+ */
 export async function findWrittenByOthers(
   { table }: Pick<AgentContext, 'table'>,
   treePids: readonly number[],

@@ -1,5 +1,6 @@
-// A unit that is taken from its last save, for the node on which it ran has died: this node, its home, has that on
-// disk and sends it as a source sends what it has dumped.
+// A migration source that reads a process tree from its latest checkpoint, used after the node that ran the
+// tree has failed. Runs on the tree's home node, which stores the checkpoint and sends the images in the same
+// way as a source node sends a fresh dump.
 import type { DumpReply__Output, PrepareReply__Output, TreeDescription__Output } from '../../../proto';
 import { refusal, RefusalError } from '../../../proto/errors';
 import type { MigrationPlan } from '../protocol/home-record';
@@ -39,6 +40,9 @@ const IMAGES_TIMEOUT_MS = 300_000;
 
 type DataEndpoint = NonNullable<PrepareReply__Output['data']>;
 
+/**
+ * Supplies a checkpoint to `TreeMigration`, after rolling back the file changes made since the checkpoint.
+ */
 export class CheckpointSource implements MigrationSource {
   readonly node: number;
   readonly streams: readonly StreamPosition[];
@@ -62,8 +66,11 @@ export class CheckpointSource implements MigrationSource {
     const tree = remoteTrees.get(this.plan.before.pid);
     if (tree?.isJoined === true)
       throw new RefusalError(refusal('remote-node-returned', { node: peers.name(tree.record.node) }));
-    tree?.suspend(); // it may be back from now on, and the program must not run there
-    await this.fenceAndRollBackFiles(); // first: a host that is back would get the server of its files that it had
+    // Stop reconnecting. The failed node may come back from now on, and the old copy must not continue there.
+    tree?.suspend();
+    // This must precede Prepare. Otherwise the failed node, if it came back as the target, would be given its
+    // old file server.
+    await this.fenceAndRollBackFiles();
     const processes = description.processes.map((process) => ({
       ...process,
       userName: reportedUserName(process.uid),
@@ -81,7 +88,7 @@ export class CheckpointSource implements MigrationSource {
   }
 
   expectDump(): void {
-    // it lies there
+    // Nothing to prepare: the images are already on disk.
   }
 
   async dump(target: number, { data }: PrepareReply__Output): Promise<DumpReply__Output> {
@@ -104,7 +111,7 @@ export class CheckpointSource implements MigrationSource {
     return { refusal: null, processes, channels, ppid, limits, steps: [], mode: 'copy', modeReason };
   }
 
-  // First what they build on.
+  // Sends the pre-copy rounds first, because the final images depend on them.
   private async sendImages(images: string, target: number, data: DataEndpoint): Promise<void> {
     const { after } = this.plan;
     for (const round of roundsIn(images)) {
@@ -122,8 +129,9 @@ export class CheckpointSource implements MigrationSource {
     }
   }
 
-  // What is left on the host that was given up changes no file here any more. Where others of this home are still heard
-  // from there, it was that host that said that the unit is gone.
+  // Fences the tree's homefs server, so that processes left on the failed node can no longer change files
+  // here, and rolls the files back to the checkpoint. The server is not fenced while any of its trees is
+  // still connected. In that case the remote node is alive, and has itself reported the loss of this tree.
   private async fenceAndRollBackFiles(): Promise<void> {
     const { remoteTrees, fileServers, journal } = this.agent;
     const { before } = this.plan;
@@ -149,7 +157,9 @@ export class CheckpointSource implements MigrationSource {
       );
   }
 
-  // What it has done by way of other servers since it was saved, the last one first. Resolves with how much is left.
+  // Rolls back the changes that the tree has made since the checkpoint through file servers other than
+  // `fencedServer`, most recent server first. Resolves with the number of changes that could not be rolled
+  // back.
   private async rollBackOnOtherServers(fencedServer: number | undefined): Promise<number> {
     const { savepoints } = this.checkpoint;
     const servers = savepoints.map(({ server }) => server);
@@ -158,23 +168,27 @@ export class CheckpointSource implements MigrationSource {
       const savepoint = findSavepoint(this.plan.before.pid, this.checkpoint, server);
       if (server === fencedServer || savepoint === undefined) continue;
       const next = savepoints[servers.lastIndexOf(server) + 1];
-      notRolledBack += await this.agent.fileServers.rollBack(server, savepoint, next?.savepoint); // marks are times
+      // Savepoints are timestamps, so the next server's savepoint marks the end of the range for this server.
+      notRolledBack += await this.agent.fileServers.rollBack(server, savepoint, next?.savepoint);
     }
     return notRolledBack;
   }
 
-  // The next attempt finds it as it is, and is only made for a unit whose host is looked after.
+  // There is no frozen tree to thaw, and the checkpoint is unchanged. Resume monitoring the remote node,
+  // because the next restart attempt is made only for a monitored tree.
   thaw(): Promise<void> {
     this.agent.remoteTrees.get(this.plan.before.pid)?.resume();
     return Promise.resolve();
   }
 
   discard(): Promise<void> {
-    return Promise.resolve(); // a host that comes back asks this home, and ends what it has of it
+    // If the failed node comes back, it queries this home node and kills its stale copy.
+    return Promise.resolve();
   }
 }
 
-// Since when a program has had its files from this server, as far as that was after its save.
+// Returns the savepoint from which a file server has logged the tree's changes since the checkpoint, or
+// undefined if the tree has not used that server since.
 function findSavepoint(
   pid: number,
   checkpoint: CheckpointRecord | undefined,

@@ -1,4 +1,5 @@
-// The home's record of a unit as a move leaves it: writing it is the commit.
+// Builds the home record that results from a migration. The home record states where a process tree runs, and
+// the home node commits the migration by writing the record.
 import type { DumpReply__Output } from '../../../proto';
 import type { MigrationPlan } from '../protocol/home-record';
 import type {
@@ -13,16 +14,22 @@ import { outerPidsOf } from '../trees/nested-trees';
 
 type Dependencies = Pick<AgentContext, 'peers' | 'remoteTrees' | 'table'>;
 
-/** Where it has its home's files from now on; undefined: they are the node's own. */
+/**
+ * The homefs server that the tree uses on the target. `fileServer` is undefined if the tree uses the target's
+ * own file systems.
+ */
 interface TargetFileServer {
   readonly fileServer: number | undefined;
-  /** What `FileServers.mark` said of that. */
+  /** The result of `FileServers.setSavepoint` for the server. */
   readonly savepoints: readonly FileServerSavepoint[];
 }
 
 /**
- * `unit`: as it was found when it was frozen. `old`: the record before, if the unit was away. `streams`: where they go
- * back to, if it was begun again.
+ * Returns the record that commits a migration.
+ *
+ * @param tree the process tree as inspected after the freeze
+ * @param previousRecord the current record, or undefined on the tree's first migration
+ * @param streams the positions to which the streams rewind; defined only for a restart from a checkpoint
  */
 export function buildCommitRecord(
   agent: Dependencies,
@@ -54,7 +61,9 @@ export function buildCommitRecord(
   };
 }
 
-// What it does at home nobody notes: of that no server is known.
+// Carries the tree's checkpoint over to the new record, and adds the savepoint of the target's file server.
+// No server logs the file changes of a tree that runs on its home node, so that case is recorded as the
+// placeholder server 0.
 function checkpointFields(
   { peers }: Dependencies,
   target: number,
@@ -63,7 +72,8 @@ function checkpointFields(
   streams: readonly StreamPosition[] | undefined,
 ): Pick<HomeRecord, 'checkpoint'> {
   if (checkpoint === undefined) return {};
-  const earlier = streams === undefined ? checkpoint.savepoints : []; // begun again: all of that was undone
+  // A restart has already rolled back all changes since the earlier savepoints.
+  const earlier = streams === undefined ? checkpoint.savepoints : [];
   const isAtHome = target === peers.self.id;
   return {
     checkpoint: {
@@ -110,7 +120,8 @@ function initialFields(
   };
 }
 
-// What the first move laid down, and who has ended at home since: also while this move was under way.
+// Returns the fields that the first migration established, plus the processes that have since been killed on
+// the home node. Rereads the current record, because a kill may have happened during this migration.
 function carriedFields(agent: Dependencies, previousRecord: HomeRecord): CarriedFields {
   const {
     pids: processes,

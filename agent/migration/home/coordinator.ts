@@ -1,5 +1,6 @@
-// Coordinates the moves of the units that were born here, whoever asked: finds the target, lets a unit make one
-// move at a time, and writes down what came of it.
+// Coordinates all migrations of the process trees that started on this node (their home node), whether a user
+// or the scheduler requested the migration. Resolves the target, allows one migration per tree at a time, and
+// records the outcome in the journal and the metrics. The steps of one migration are in tree-migration.ts.
 import { homeNode, ok, type MigrateRequest__Output, type ActiveMigration, type Result } from '../../../proto';
 import { failure, formatRefusal, refuse } from '../../../proto/errors';
 import { nextMigrationId, planMigration, type MigrationPlan } from '../protocol/home-record';
@@ -46,7 +47,10 @@ const SYSTEM_REQUEST_DEFAULTS = {
   nodeNetwork: false,
 };
 
-/** Chooses a target for `balance`; undefined when no node is better. */
+/**
+ * Chooses the node for the target name `balance`. Resolves with undefined if no node is better than the
+ * current node.
+ */
 export type TargetChooser = (pid: number) => Promise<ClusterNode | undefined>;
 
 interface UnderWay {
@@ -55,9 +59,10 @@ interface UnderWay {
   readonly result: Promise<Result<MigrationResult>>;
 }
 
+/** The entry point for migrations on the home node. */
 export class Coordinator {
   private lastMigrationId = 0;
-  private readonly activeMigrations = new Map<number, UnderWay>(); // by PID
+  private readonly activeMigrations = new Map<number, UnderWay>(); // keyed by root PID
 
   constructor(
     private readonly agent: Dependencies,
@@ -65,7 +70,12 @@ export class Coordinator {
     private readonly chooseTarget: TargetChooser,
   ) {}
 
-  /** Moves a unit of this home. Resolves with where it is, or with the sentence why it stayed. */
+  /**
+   * Migrates a process tree whose home is this node. Waits first for any launch or checkpoint of the tree to
+   * finish.
+   *
+   * @returns the tree's new location and the timings, or a refusal that explains why the tree stayed
+   */
   async migrate(request: MigrateRequest__Output): Promise<Result<MigrationResult>> {
     const target = await this.resolveTarget(request);
     if (!target.ok) return target;
@@ -80,7 +90,8 @@ export class Coordinator {
       : result;
   }
 
-  // Whoever has it moved there already, it is where it shall be then. Undefined: it is not.
+  // If the tree is already migrating to the same node, waits for that migration and shares its successful
+  // result. Resolves with undefined if there is no such migration or if the migration failed.
   private async joinActiveMigration(
     pid: number,
     { id }: ClusterNode,
@@ -91,8 +102,8 @@ export class Coordinator {
   }
 
   /**
-   * Begins a unit of this home again on this node, from its last save: the node where it ran has died, and nothing of
-   * it runs any more.
+   * Restarts a process tree on `target` from the tree's latest checkpoint. The caller must have established
+   * that the node that ran the tree has failed and that no process of the tree still runs.
    */
   restartFromCheckpoint(pid: number, target: ClusterNode, reason: string): Promise<Result<MigrationResult>> {
     const request = { ...SYSTEM_REQUEST_DEFAULTS, pid, reason, target: target.name };
@@ -116,12 +127,15 @@ export class Coordinator {
     return result;
   }
 
-  /** The moves of units of this home that are being made. */
+  /** Lists the migrations that this node is currently coordinating. */
   listActive(): ActiveMigration[] {
     return [...this.activeMigrations].map(([pid, { source, target }]) => ({ pid, source, target }));
   }
 
-  /** The node that is meant by a target. */
+  /**
+   * Resolves the request's target, which is `home`, `balance` or a specific node. Refuses if this node is not
+   * the process's home node.
+   */
   async resolveTarget(request: MigrateRequest__Output): Promise<Result<ClusterNode>> {
     if (homeNode(request.pid) !== this.agent.peers.self.id)
       return refuse('wrong-home-node', { pid: request.pid, node: this.agent.peers.self.name });
@@ -186,7 +200,8 @@ export class Coordinator {
     }
   }
 
-  // Whatever forbids moves, it need not be asked: nothing moves.
+  // Handles a request for the node on which the tree already runs. Nothing migrates, so the preflight checks
+  // and migration restrictions do not apply.
   private skipMigration(pid: number, target: ClusterNode): Result<MigrationResult> {
     const { remoteTrees, table } = this.agent;
     table.refreshChanged();
@@ -217,7 +232,9 @@ export class Coordinator {
     }
   }
 
-  // Only for who wants to know: whatever comes of it, the move is made, and others may move the unit on.
+  // Waits until post-copy has transferred all memory, and adds the wait to the timings. The wait is only
+  // informational: the migration is committed whatever the outcome, and the tree is already unlocked for
+  // further migrations.
   private async awaitPostcopy(pid: number, migration: MigrationResult): Promise<MigrationResult> {
     const stepTimer = new StepTimer(migration.node);
     await this.agent.peers.call(migration.node, 'AwaitMemory', { pid }, MEMORY_TIMEOUT_MS);

@@ -1,4 +1,5 @@
-// Where a unit of this home could go: what a move asks before it freezes anything, asked of all nodes at once.
+// Lists the nodes to which a process tree could migrate. Runs on the tree's home node. Performs the checks
+// that a migration makes before the freeze, against all nodes concurrently and without side effects.
 import type { Destination, DestinationsReply, TreeDescription__Output } from '../../../proto';
 import { failure, formatRefusal, RefusalError } from '../../../proto/errors';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
@@ -11,7 +12,11 @@ type Dependencies = Pick<AgentContext, 'config' | 'fileServers' | 'files' | 'pee
 
 const DESCRIBE_TIMEOUT_MS = 5_000;
 
-/** Where it could go, in the words of a move that fails. */
+/**
+ * Returns an entry for each node other than the tree's current node. The entry's message is empty if the
+ * migration would be accepted; otherwise the message is the error that a real migration would report. Sets
+ * `cantmove` instead if the tree cannot migrate at all.
+ */
 export async function listDestinations(agent: Dependencies, pid: number): Promise<DestinationsReply> {
   const { remoteTrees, peers } = agent;
   const record = remoteTrees.get(pid)?.record;

@@ -1,4 +1,6 @@
-// Where a move takes a unit from, as its home asks for it: the node on which it runs.
+// The home node's interface to the source of a migration, and the implementation for a running process tree,
+// which makes RPCs to the node where the tree runs. checkpoint-source.ts has the implementation for a
+// checkpoint.
 import type {
   DescribeReply__Output,
   DumpReply__Output,
@@ -16,32 +18,40 @@ import type { RemoteTree } from '../trees/remote-tree';
 import type { AgentContext } from '../../context';
 
 const RPC_TIMEOUT_MS = 5_000;
-const DESCRIBE_TIMEOUT_MS = 15_000; // it looks at all that a unit has, and others may leave a busy node with it
+// Describe inspects every resource of the tree, possibly on a busy node that other trees are leaving at the
+// same time.
+const DESCRIBE_TIMEOUT_MS = 15_000;
 const DUMP_TIMEOUT_MS = 420_000;
-// for memory that still follows from the last move; then the user may try again
+// How long to wait for the post-copy of the previous migration to finish. After that, the migration fails and
+// the user can retry.
 const POSTCOPY_WAIT_TIMEOUT_MS = 60_000;
 const POSTCOPY_POLL_INTERVAL_MS = 100;
 
-/** What has the unit before a move, and lets go of it only after the commit. Each rejects with why it cannot. */
+/**
+ * Holds a process tree before a migration, and releases the tree only after the commit. A method that fails
+ * rejects with the reason.
+ */
 export interface MigrationSource {
-  /** Node that sends images and memory. */
+  /** The ID of the node that sends the images and the memory. */
   readonly node: number;
-  /** Where the streams of a unit stood that is taken from the past. */
+  /** The stream positions at the checkpoint. Defined only for a restart from a checkpoint. */
   readonly streams?: readonly StreamPosition[];
   describe(): Promise<TreeDescription__Output>;
-  /** It will probably be dumped soon. */
+  /** Hints that `dump` will probably be called soon, so that the source can start CRIU early. */
   expectDump(): void;
-  /** From then on nothing of it runs, and the target has its images. */
+  /** Dumps the tree. When the promise resolves, no process of the tree runs and the target has the images. */
   dump(target: number, prepared: PrepareReply__Output, mode: string): Promise<DumpReply__Output>;
-  /** Before the commit: it is as if nothing had been tried. */
+  /** Rolls back before the commit, and leaves the tree as if no migration had been attempted. */
   thaw(): Promise<void>;
-  /** After the commit: nothing of it is left there. */
+  /** Removes the source's copy of the tree, after the commit. */
   discard(): Promise<void>;
 }
 
 /**
- * What `source` says of a unit of this home, with the names of its users here; a host says nothing of its rights.
- * Throws why it cannot move.
+ * Unwraps the reply of node `source` to Describe, and adds the user names from this home node. If the source
+ * is untrusted, the credentials and limits come from the home node's own records.
+ *
+ * @throws {RefusalError} if the tree cannot migrate
  */
 export function readDescription(
   { remoteTrees, peers }: Pick<AgentContext, 'remoteTrees' | 'peers'>,
@@ -70,6 +80,7 @@ function withHomeCredentials(
   return sanitizeDescription(description, { user, limits });
 }
 
+/** A migration source for a running tree. Forwards each operation to the node where the tree runs. */
 export class RunningTreeSource implements MigrationSource {
   readonly node: number;
 
@@ -80,7 +91,8 @@ export class RunningTreeSource implements MigrationSource {
     this.node = plan.source;
   }
 
-  // A unit whose memory still follows from its last move is `busy` for as long: that is waited for.
+  // The source replies `busy` while the post-copy of the previous migration is in progress. Poll until the
+  // post-copy has finished.
   async describe(): Promise<TreeDescription__Output> {
     const { peers } = this.agent;
     const { before } = this.plan;

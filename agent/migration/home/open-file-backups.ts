@@ -1,15 +1,18 @@
-// What a saved program had open to write to: it may have given that another name since, or have removed it, and is not
-// begun again without. So copies of it go with the save.
+// Backs up the files that a checkpointed process tree has open for writing. The program may later rename or
+// delete such a file, and CRIU cannot restore the tree without the file. The home node therefore stores
+// copies with the checkpoint, and recreates missing files before a restart.
 import { writtenFiles } from '../../platform/criu/images';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import type { AgentContext } from '../../context';
 
-const MAX_FILES = 64; // native/user-files/file-backups.c
+const MAX_FILES = 64; // must match native/user-files/file-backups.c
 const NOT_ON_DISK = /^\/(dev|proc|sys|run)\//;
 
 /**
- * Copies it into `directory`, where the images are, with the rights of this user. Resolves with what is wrong: a file is
- * gone already, and the save of no use.
+ * Copies the tree's writable files into the image directory `directory`, with the credentials of `user`.
+ *
+ * @returns undefined on success, or an error message. An error, such as an already deleted file, makes the
+ *   checkpoint unusable.
  */
 export async function backUpOpenFiles(
   { files }: Pick<AgentContext, 'files'>,
@@ -25,8 +28,11 @@ export async function backUpOpenFiles(
 }
 
 /**
- * The same by the word of its host, for a program whose files this node served by `fileServer`: that could have read
- * them. One without has had files of its own there.
+ * Like `backUpOpenFiles`, but for images from a remote node, whose list of files cannot be trusted. Accepts
+ * only files that the remote node could already access through the homefs server `fileServer`. Does nothing
+ * if there was no server, because the tree then used the remote node's own files.
+ *
+ * @returns undefined on success, or an error message
  */
 export async function backUpServedFiles(
   agent: Pick<AgentContext, 'files' | 'fileServers'>,
@@ -43,8 +49,9 @@ export async function backUpServedFiles(
 }
 
 /**
- * Resolves with what tells whether a program of this user could have a file open to write to by way of this server, by
- * its path without links, as the kernel tells of files.
+ * Creates a predicate that tests whether a process of `user` could have a file open for writing through the
+ * homefs server `fileServer`. The predicate takes a path without symbolic links, as the kernel reports for
+ * open files.
  */
 export async function createWriteCheck(
   { files, fileServers }: Pick<AgentContext, 'files' | 'fileServers'>,
@@ -57,7 +64,10 @@ export async function createWriteCheck(
   return (path) => isServed(path) && !hidden.some((item) => `${path}/`.startsWith(`${item}/`));
 }
 
-/** Makes those again that are gone. CRIU says what is missing all the same. */
+/**
+ * Recreates missing files from their backups in `directory`. Ignores errors, because CRIU reports any file
+ * that is still missing during the restore.
+ */
 export async function recreateOpenFiles(
   { files }: Pick<AgentContext, 'files'>,
   directory: string,
@@ -76,12 +86,15 @@ function listWritableFiles(directory: string): ReturnType<typeof writtenFiles> {
     .slice(0, MAX_FILES);
 }
 
-/** Whether a file with this path may be there still when its machine was started anew. */
+/** Returns whether a file with this path can survive a reboot. */
 export function isOnDisk(path: string): boolean {
   return path.startsWith('/') && !NOT_ON_DISK.test(path);
 }
 
-/** Of whom krg-user-files takes the rights. */
+/**
+ * Formats the credentials that the helper krg-user-files assumes, as `UID:GID:GROUP,...`. A null user means
+ * root.
+ */
 export function formatUserArg(user: FileUser | null): string {
   const { uid, gid, groups } = user ?? { uid: 0, gid: 0, groups: [] };
   return `${uid}:${gid}:${groups.join(',')}`;

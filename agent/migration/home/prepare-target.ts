@@ -1,4 +1,6 @@
-// Asks a node to take a program, and offers it the home's files, which most nodes do not have themselves.
+// The Prepare step of a migration, on the home node. Asks the target node to accept a process tree, and
+// offers the target a homefs server. homefs is the FUSE file system that serves the home node's files, which
+// most nodes do not share.
 import type {
   FileIdentity__Output,
   PrepareReply__Output,
@@ -21,27 +23,38 @@ import type { BorrowedServer } from '../sandbox/file-servers';
 import { PREPARE_TIMEOUT_MS } from '../sandbox/endpoint';
 import type { AgentContext } from '../../context';
 
-const CONSIDER_TIMEOUT_MS = 5_000; // within the patience of who asks where a program can go
-// A room has its host's; only krg's own part of it is there.
+const CONSIDER_TIMEOUT_MS = 5_000; // shorter than the timeout of the client that lists destinations
+// Paths that homefs does not serve. A sandbox (the tree's namespaces on the target) has the remote node's
+// /run; only /run/krg is equivalent there.
 const NODE_LOCAL_RUN_PATTERN = /^\/run\/(?!krg(\/|$))/;
 
-/** A node that expects the program. */
+/** A target that has accepted the tree and waits for the images. */
 export interface PreparedTarget {
   readonly reply: PrepareReply__Output;
-  /** Where it gets the home's files; undefined: it needs none but its own. The caller gives it back. */
+  /**
+   * The homefs server for the target, or undefined if the target needs no server from this node. The caller
+   * must release the server.
+   */
   readonly files: BorrowedServer | undefined;
 }
 
-/** A program, and whose files and network it has. */
+/**
+ * A migrating tree, its user, and whether the tree uses the target's own files and network instead of the
+ * home node's.
+ */
 export interface MigrationSubject extends NodeLocalResources {
   readonly pid: number;
-  /** null: root. */
+  /** null means root. */
   readonly user: FileUser | null;
 }
 
 type HomeContext = Pick<AgentContext, 'config' | 'files' | 'fileServers' | 'peers'>;
 
-/** Rejects with why the target does not take it. */
+/**
+ * Calls Prepare on the target, and starts a homefs server if the target needs the home node's files.
+ *
+ * @throws {RefusalError} if the target does not accept the tree
+ */
 export async function prepareTarget(
   agent: HomeContext,
   target: ClusterNode,
@@ -68,7 +81,8 @@ export async function prepareTarget(
   };
 }
 
-// Whose files it has there is another home, which would have to judge as well.
+// Rejects migrations that an untrusted target must not receive. If `sandbox` is set, the tree uses the files
+// of another home node, and that node would also have to approve the target.
 function assertTargetTrustedEnough(
   peers: AgentContext['peers'],
   target: ClusterNode,
@@ -118,8 +132,11 @@ async function prepareWithFileServer(
 }
 
 /**
- * The same without anything that would have to be undone: rejects with why the target would not take it, as far as
- * that can be said before its home serves it its files.
+ * A dry run of `prepareTarget` that reserves nothing and starts no file server. Checks that need a running
+ * file server are skipped.
+ *
+ * @returns the services of the home node that the tree would have on the target
+ * @throws {RefusalError} if the target would not accept the tree
  */
 export async function considerTarget(
   agent: HomeContext,
@@ -144,10 +161,15 @@ export async function considerTarget(
   return { files: { shared: [] }, homeNetwork: config.sandbox.network && !nodeNetwork };
 }
 
-/** What a program will have of its home on a target. */
+/** Whether a tree will have the home node's files (homefs) and network (the network proxy) on a target. */
 export type TargetServices = Pick<PrepareReply__Output, 'files' | 'homeNetwork'>;
 
-/** Rejects with why a program cannot go where it has less of its home than this. */
+/**
+ * Checks that the target offers the services that the tree needs: homefs for file locks, and the network
+ * proxy for sockets.
+ *
+ * @throws {RefusalError} if a needed service is missing
+ */
 export function assertTargetServices(
   target: ClusterNode,
   { lockObstacle, processes, sockets: [socket], tree }: TreeDescription__Output,
@@ -155,10 +177,10 @@ export function assertTargetServices(
 ): void {
   const { name } = target;
   const reason =
-    // the nodes that share files do not know of each other's locks
+    // Nodes that share a file system do not see each other's locks, so locks need homefs.
     lockObstacle !== '' && files === null
       ? decodeRefusal({ kind: 'cannot-move', code: 'holds-file-lock', message: lockObstacle })
-      : // what it has open stays at home, and it can have that only where it has its home's network
+      : // The real sockets stay on the home node, and only the network proxy can reach them.
         socket !== undefined && !homeNetwork
         ? refusal('home-network-unavailable', { socket: describeSocket(socket), node: name })
         : undefined;
@@ -166,7 +188,8 @@ export function assertTargetServices(
   throw new RefusalError(cannotMigrate(tree?.pid ?? 0, processes[0]?.comm ?? '', reason));
 }
 
-// A child that was born in a room keeps the files that it has there.
+// Handles a process that was forked inside a sandbox. Such a process must keep the files of the sandbox's
+// home node, so that node is asked to export its files to the target.
 async function withExportedFiles(
   peers: AgentContext['peers'],
   target: ClusterNode,
@@ -189,7 +212,8 @@ async function withExportedFiles(
   return { ...request, description: { ...request.description, processes }, files };
 }
 
-// Why a program of root's sees no files there but those that both nodes share.
+// Returns why a tree owned by root cannot use homefs, and would see only the file systems that both nodes
+// share. Returns undefined if homefs is available.
 function whyRootFilesNotServed(
   { config, peers }: Pick<AgentContext, 'config' | 'peers'>,
   target: ClusterNode,
@@ -203,8 +227,10 @@ function whyRootFilesNotServed(
     : refusal('root-files-not-exported', { node: target.name, homeName: peers.self.name });
 }
 
-// What root has opened for a program its user may not open, and so the server does not open it either: open files are
-// streams there, without anything else it stays. What is hidden the server does not even find.
+// Checks that the tree's files can be reopened through homefs. The file server runs as the user, so the
+// server cannot open a file that root opened for the process. Descriptors of such files are relayed as
+// streams instead, but any other use prevents the migration. Hidden paths and the home node's /run are not
+// served at all.
 async function assertFilesOpenable(
   files: UserFiles,
   user: FileUser | null,

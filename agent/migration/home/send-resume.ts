@@ -1,14 +1,18 @@
-// After a commit: the target is told to let the body run, again until it has heard or the user must be
-// answered.
+// The Resume step of a migration. After the commit, the home node tells the target node to let the restored,
+// paused process tree run. Retries until the target acknowledges or the user's request must be answered.
 import type { TreeRef } from '../../../proto';
 import type { ClusterContext } from '../../cluster/membership/cluster-context';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { refusalOfResult } from '../../cluster/rpc/peer-client';
 
-const RESUME_TIMEOUT_MS = 5_000; // then the user hears that it moved, and the target finds out by itself
+// After this time, the migration is reported as successful, and the target learns of the commit by polling
+// the home node.
+const RESUME_TIMEOUT_MS = 5_000;
 const RESUME_RETRY_DELAY_MS = 300;
 
-/** False when it has not answered. */
+/**
+ * Sends Resume to the target, with retries. Resolves with false if the target did not acknowledge in time.
+ */
 export async function sendResume(
   agent: Pick<ClusterContext, 'log' | 'peers'>,
   node: ClusterNode,
@@ -20,7 +24,8 @@ export async function sendResume(
     );
     if (refusal === undefined) return true;
     agent.log.warn({ pid: tree.pid, refusal }, 'resume request not acknowledged');
-    if (refusal.kind === 'not-found') return true; // it died while it was held: joining the relay will tell
+    // The tree died while paused. The home node discovers the loss when it connects the relay.
+    if (refusal.kind === 'not-found') return true;
     await new Promise((resolve) => setTimeout(resolve, RESUME_RETRY_DELAY_MS));
   }
   return false;

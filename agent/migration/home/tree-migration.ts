@@ -1,5 +1,6 @@
-// One attempt to move a unit, as its home makes it: asks source and target, and writes the record that commits
-// it. docs/architecture.md has the picture.
+// One attempt to migrate a process tree, using two-phase commit. Runs on the home node (where the tree
+// started), which calls the source and the target and commits by writing its record of the tree's location.
+// See docs/design/migration-protocol.md for the sequence diagram.
 import type {
   DumpReply__Output,
   MigrateRequest__Output,
@@ -39,21 +40,27 @@ type Dependencies = Pick<
 >;
 
 const RPC_TIMEOUT_MS = 5_000;
-const AWAIT_PAUSED_TIMEOUT_MS = 420_000; // with all memory of a unit that is held until it is across
-const PAUSED_RECHECK_AFTER_MS = 5; // asking once more takes about as long
+// In copy mode, the wait includes the transfer of all of the tree's memory.
+const AWAIT_PAUSED_TIMEOUT_MS = 420_000;
+// The age at which the target's vote is checked again before the commit. The extra RPC takes about this long.
+const PAUSED_RECHECK_AFTER_MS = 5;
 
-/** The frozen originals of a unit that leaves its home for the first time. */
+/** Access to the frozen original processes of a tree that leaves its home node for the first time. */
 export interface FrozenOriginals {
-  /** The member that was killed while it was frozen, if any. */
+  /** Returns the PID of a process of the tree that was killed while frozen, if any. */
   findKilledProcess(pid: number): number | undefined;
-  /** After the commit. False: not all did, which is tried again. */
+  /**
+   * After the commit, replaces each original with a deputy, the relay that keeps the PID on the home node.
+   * Resolves with false if some replacements failed; those are retried later.
+   */
   becomeDeputies(pid: number): Promise<boolean>;
 }
 
+/** The steps of one migration attempt and their rollback. Start reading at `run`. */
 export class TreeMigration {
   private readonly stepTimer: StepTimer;
   private readonly pid: number;
-  /** On performance.now()'s clock. */
+  /** A `performance.now()` timestamp. */
   private frozenAtMs = 0;
   private resumedAtMs = 0;
   private note = '';
@@ -61,7 +68,7 @@ export class TreeMigration {
   private savepoints: readonly FileServerSavepoint[] = [];
   private readonly nodeOptions: NodeLocalResources;
 
-  /** `old`: the home's record of the unit, if it is away. */
+  /** @param previousRecord the tree's home record, or undefined if the tree has not migrated before */
   constructor(
     private readonly agent: Dependencies,
     private readonly originals: FrozenOriginals,
@@ -78,21 +85,26 @@ export class TreeMigration {
   }
 
   /**
-   * Resolves when the unit runs on the target; rejects with why it stays where it is. What fails before the
-   * commit is undone, and nothing after the commit can fail the move.
+   * Performs the migration, and resolves when the tree runs on the target. Any failure before the commit is
+   * rolled back. No failure after the commit can fail the migration.
+   *
+   * @returns the downtime and the total duration in milliseconds, and the duration of each step
+   * @throws the reason why the tree stays on the source, usually a `RefusalError`
    */
   async run(): Promise<MigrationResult> {
     const startMs = performance.now();
-    let rollBack = (): Promise<void> => this.source.thaw(); // nothing is frozen yet, but the source makes itself ready
+    // Nothing is frozen yet, but Thaw also cancels the source's preparations for the dump.
+    let rollBack = (): Promise<void> => this.source.thaw();
     let dumped: DumpReply__Output, remoteTree: RemoteTree;
     try {
       const description = await this.describe();
       const prepared = await this.prepare(description);
-      rollBack = () => this.abortAndThaw(); // also when no answer comes: the source may have frozen it
+      // Set before the dump, because the source may freeze the tree even if its reply never arrives.
+      rollBack = () => this.abortAndThaw();
       assertTargetServices(this.target, description, prepared);
       dumped = await this.dump(prepared);
       const pausedAtMs = await this.awaitPaused();
-      // now it runs nowhere: what comes later it does there
+      // The tree runs nowhere at this point, so all file changes after the savepoint come from the target.
       if (this.previousRecord?.checkpoint?.survives === true)
         this.savepoints = await this.agent.fileServers.setSavepoint(this.fileServer?.number, this.pid);
       if (performance.now() - pausedAtMs >= PAUSED_RECHECK_AFTER_MS) await this.assertStillPaused();
@@ -105,7 +117,8 @@ export class TreeMigration {
       await rollBack().catch((rollbackError: unknown) =>
         this.logError(rollbackError, 'migration rollback failed'),
       );
-      await this.settleSockets(this.previousRecord?.fileServer); // the source may have gone on until then
+      // Settle again, because the source may have kept handing over sockets until the rollback.
+      await this.settleSockets(this.previousRecord?.fileServer);
       throw error;
     } finally {
       this.fileServer?.release();
@@ -133,7 +146,8 @@ export class TreeMigration {
     return description;
   }
 
-  // Resolves with where the target waits for images and memory. The source gets ready meanwhile.
+  // Prepares the target, while the source prepares for the dump. The reply contains the endpoint at which the
+  // target listens for images and memory.
   private async prepare(description: TreeDescription__Output): Promise<PrepareReply__Output> {
     const request = {
       description,
@@ -152,14 +166,16 @@ export class TreeMigration {
     return reply;
   }
 
-  // Where it cannot be said now, it is when the agent starts anew.
+  // Tells the network proxies which server now owns the tree's sockets; 0 means the home node itself. If this
+  // fails, the agent repeats the notification at its next start.
   private settleSockets(server = 0): Promise<void> {
     return this.agent.homeSockets
       .settle(this.pid, server)
       .catch((error: unknown) => this.logError(error, 'cannot finalize the socket handover'));
   }
 
-  // Those that its home kept for it while it was away.
+  // If the tree has returned home, releases the file locks that the homefs server held for the tree while the
+  // tree was remote.
   private async releaseHomeLocks({ processes }: DumpReply__Output): Promise<void> {
     const { homeLocks, peers } = this.agent;
     if (this.previousRecord?.fileServer === undefined || this.target.id !== peers.self.id) return;
@@ -169,7 +185,7 @@ export class TreeMigration {
       .catch((error: unknown) => this.logError(error, 'cannot release the file locks'));
   }
 
-  // Resolves with the unit as it was found when it was frozen: only that counts.
+  // Freezes and dumps the tree. The reply describes the frozen tree, and supersedes the earlier description.
   private async dump(prepared: PrepareReply__Output): Promise<DumpReply__Output> {
     const { failpoints, remoteTrees } = this.agent;
     this.frozenAtMs = performance.now();
@@ -177,11 +193,12 @@ export class TreeMigration {
     const dumped = await this.source.dump(this.target.id, prepared, this.request.mode);
     this.stepTimer.addRemoteSteps(dumped.steps);
     await failpoints.trigger('home-dumped');
-    this.assertAffinity(dumped); // its node sets may have changed since it was described
+    this.assertAffinity(dumped); // The tree's node sets (its allowed nodes) may have changed since Describe.
     return dumped;
   }
 
-  // Resolves with when the target said that it holds the unit.
+  // Waits for the target's vote: the tree is restored and paused. Resolves with the time at which the vote
+  // arrived.
   private async awaitPaused(): Promise<number> {
     const { peers, failpoints } = this.agent;
     const pausedReply = unwrapReply(
@@ -193,13 +210,15 @@ export class TreeMigration {
     return pausedAtMs;
   }
 
-  // What holds the unit may die at any moment, and after the commit the unit would be lost.
+  // Confirms the target's vote just before the commit. The shim or CRIU that holds the paused tree can die at
+  // any moment, and a commit would then lose the tree.
   private async assertStillPaused(): Promise<void> {
     unwrapReply(await this.agent.peers.call(this.target.id, 'StillPaused', this.plan.after, RPC_TIMEOUT_MS));
     this.stepTimer.end('recheck', this.target.id);
   }
 
-  // Who was killed at home is dead for its parent: it must not live on elsewhere.
+  // Aborts the migration if a process was killed on the home node in the meantime. The parent has seen the
+  // process die, so the process must not continue on another node.
   private assertStillAliveAtHome(): void {
     const { pid } = this;
     const hasDeputy = this.agent.remoteTrees.get(pid)?.record.pids.includes(pid) === true;
@@ -209,7 +228,8 @@ export class TreeMigration {
     this.assertNoSharedDatabase();
   }
 
-  // From now on nobody here can open those of the unit; who did so since it was frozen keeps it here.
+  // Checks that no other local process shares one of the tree's databases. After the commit, no local process
+  // can open those databases. A process that opened a database since the freeze forces the tree to stay.
   private assertNoSharedDatabase(): void {
     const { table } = this.agent;
     const root =
@@ -237,7 +257,8 @@ export class TreeMigration {
     return remoteTree;
   }
 
-  // What cannot be said now is found out by whom it concerns.
+  // Runs the steps after the commit. These messages are best effort: a node that misses a message polls the
+  // home node.
   private async finish(remoteTree: RemoteTree): Promise<void> {
     this.resumedAtMs = performance.now();
     try {
@@ -250,7 +271,7 @@ export class TreeMigration {
     }
   }
 
-  // The body runs, and the copy that it was made from ends, at the same time.
+  // Resumes the tree on the target, and concurrently ends the source's copy.
   private async resumeTargetAndEndSource(): Promise<void> {
     const startMs = performance.now();
     const elapsedMs = (): number => performance.now() - startMs;
@@ -275,8 +296,9 @@ export class TreeMigration {
     await this.originals.becomeDeputies(this.pid);
   }
 
-  // Either may be out of reach: then it asks, and hears the same. One after the other: what is being restored may
-  // still take the names of the unit's sockets.
+  // Rolls back on both nodes. A node that is unreachable later queries the home node and reaches the same
+  // result. Abort must finish before Thaw, because a restore in progress could still bind the paths of the
+  // tree's Unix sockets.
   private async abortAndThaw(): Promise<void> {
     const { peers, remoteTrees } = this.agent;
     await peers.call(this.target.id, 'Abort', this.plan.after, RPC_TIMEOUT_MS);

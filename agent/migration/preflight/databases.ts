@@ -1,15 +1,25 @@
-// SQLite's databases with journal_mode=wal: programs that have one open share memory through a file, and so must be on
-// one node. Who has that memory mapped is found like any other; this is about who opens it while a unit moves.
+// Migration checks for SQLite databases in WAL mode and for LMDB databases, run on the source node. All
+// processes that use such a database share memory through a mapped file, so the processes must run on one
+// node. shared-resources.ts already finds the processes that have the file mapped. This module detects
+// processes that open the database while a process tree is migrating.
 import { cannotMigrate, refusal, RefusalError } from '../../../proto/errors';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { readByteLocks } from '../../platform/linux/proc/machine';
 
-/** Whoever has one open has a lock on this byte of its memory: UNIX_SHM_DMS of SQLite's os_unix.c. */
+/**
+ * Every process that has a WAL database open locks this byte of the database's -shm file. The value is
+ * UNIX_SHM_DMS in SQLite's os_unix.c.
+ */
 export const SQLITE_DMS_LOCK_OFFSET = 128;
-const SQLITE_SHM_SUFFIX = '-shm'; // behind the name of the database
+const SQLITE_SHM_SUFFIX = '-shm'; // appended to the database's file name
 const LMDB_LOCK_FILE_PATTERN = /\/lock\.mdb$|-lock$/;
 
-/** The PID of another process of this node that has a database open which one of these has open, too. */
+/**
+ * Returns the PID of another process on this node that has one of the databases of `processes` open, or
+ * undefined if there is no such process.
+ *
+ * @param lockOffset the byte that every user of the database locks; pass 0 for LMDB
+ */
 export function findDatabaseSharer(
   processes: readonly NodeProcess[],
   lockOffset = SQLITE_DMS_LOCK_OFFSET,
@@ -20,7 +30,11 @@ export function findDatabaseSharer(
   return locks.find(({ pid, file }) => treeFiles.has(file) && !isInTree(pid))?.pid;
 }
 
-/** `environment`: the lock file of an LMDB database; else it is one of SQLite's. */
+/**
+ * Builds the error for a process that cannot migrate because the process `sharer` uses the same database.
+ *
+ * @param lmdbLockPath the lock file of an LMDB database; undefined for an SQLite database
+ */
 export function sharedDatabaseError(
   { pid, stat }: NodeProcess,
   sharer: number,
@@ -34,13 +48,14 @@ export function sharedDatabaseError(
 }
 
 /**
- * Whether this may be the lock file of an LMDB database. Its programs share memory through that, and have a lock on its
- * first byte.
+ * Returns whether the path is named like the lock file of an LMDB database. The database's users share memory
+ * through the lock file, and each user locks the file's first byte.
  */
 export function isLmdbLockFile({ link }: { readonly link: string }): boolean {
   return LMDB_LOCK_FILE_PATTERN.test(link);
 }
 
+/** Returns whether the path is named like the shared-memory file of an SQLite database in WAL mode. */
 export function isSqliteShm({ path }: { readonly path: string }): boolean {
   return path.endsWith(SQLITE_SHM_SUFFIX);
 }

@@ -1,4 +1,6 @@
-// Who holds which descriptor, of all processes of the node at one moment; made once for a whole listing.
+// An index of the open file descriptors of all processes on this node. The preflight, the read-only check
+// that a process tree can migrate, uses the index to find the pipes, sockets and open files that a tree
+// shares with outside processes.
 import type { ProcessFd } from '../../platform/native/channel';
 import { compareOpenFiles, type DescriptorRef } from '../../platform/native/open-files';
 import { readFdAccess, readFdLinks, readProcLink, type ProcFd } from '../../platform/linux/proc/proc';
@@ -9,7 +11,7 @@ import type { AgentContext } from '../../context';
 import { SharedResources } from './shared-resources';
 import { isSocket } from './plan-descriptors';
 
-// what can lead from one process to another, or have an offset in common
+// Matches the /proc/PID/fd links of objects that can connect two processes or have a shared file offset.
 const SHAREABLE_LINK_PATTERN = /^(pipe:\[|socket:\[|\/(?!dev\/(?!shm\/)|proc\/))/;
 
 interface NetworkSockets {
@@ -17,7 +19,7 @@ interface NetworkSockets {
   others?: OtherSockets;
 }
 
-/** The processes that hold the ends of a pipe. */
+/** The PIDs of the processes that hold each end of a pipe. */
 interface PipeEnds {
   readonly readers: readonly number[];
   readonly writers: readonly number[];
@@ -25,15 +27,26 @@ interface PipeEnds {
 
 type Holders = ReadonlyMap<string, readonly DescriptorRef[]>;
 
+/**
+ * A snapshot of which process holds which descriptor. The data is read on first use and cached, so one index
+ * can serve the checks of many trees, as in a process listing.
+ *
+ * A "link" is the text of a /proc/PID/fd symlink, such as `pipe:[1]`. All PIDs are outer PIDs, which are PIDs
+ * in the agent's PID namespace.
+ */
 export class DescriptorIndex {
   private holders: Promise<Holders> | undefined;
   private openFileClasses: Promise<ReadonlyMap<string, string>> | undefined;
-  /** By link. Thousands may share a pipe: each is looked at once, not once for each of the others. */
+  /**
+   * Cache of pipe ends, by link. Thousands of processes may share a pipe, and the cache inspects each holder
+   * once instead of once for every other holder.
+   */
   private readonly ends = new Map<string, Promise<PipeEnds>>();
-  /** By network namespace: a room may have its own. */
+  /** Socket tables by network namespace. A guest's sandbox may have its own namespace. */
   private readonly networks = new Map<string, NetworkSockets>();
 
-  // As they are now: a child that a unit has while it is looked at would seem to be somebody outside it.
+  // The process list is copied at construction. Otherwise a child that the tree forks during the check would
+  // look like a process outside the tree.
   private readonly processes: readonly NodeProcess[];
   readonly sharedResources: SharedResources;
 
@@ -42,7 +55,7 @@ export class DescriptorIndex {
     this.sharedResources = new SharedResources(this.processes, agent.files);
   }
 
-  // A unit that has nothing others could have as well, as most daemons have, needs to know of nobody.
+  // Scans all processes only if some link is shareable. Most daemons hold nothing shareable.
   private async holdersOf(links: Iterable<string>): Promise<Holders> {
     const wanted = [...links].filter((link) => SHAREABLE_LINK_PATTERN.test(link));
     if (wanted.length === 0) return new Map();
@@ -59,7 +72,10 @@ export class DescriptorIndex {
     );
   }
 
-  /** Ends of what has these links ("pipe:[1] in") that processes outside the unit hold. */
+  /**
+   * Returns the ends of the given pipes that processes outside the tree hold, as "pipe:[1] in" for a read end
+   * and "pipe:[1] out" for a write end.
+   */
   async pipeEndsOutside(links: Iterable<string>, treePids: ReadonlySet<number>): Promise<Set<string>> {
     const isOutside = (outerPid: number): boolean => !treePids.has(outerPid);
     const found = new Set<string>();
@@ -75,8 +91,9 @@ export class DescriptorIndex {
   }
 
   /**
-   * What tells whether a process outside the unit has the very same file open as a descriptor with this link: a
-   * name for that open file, or undefined.
+   * Returns a lookup function for descriptors with the given links. If a process outside the tree shares the
+   * descriptor's open file description, the function returns an identifier of that description. Otherwise the
+   * function returns undefined.
    */
   async sharedOpenFiles(
     links: Iterable<string>,
@@ -98,7 +115,8 @@ export class DescriptorIndex {
     };
   }
 
-  // Only what several processes have open can be shared; the same open file has the same link, whoever looks.
+  // Maps each descriptor to an identifier of its open file description. Descriptors of one description have
+  // the same link in every process, so only links that several processes hold need comparing.
   private async classifyOpenFiles(): Promise<Map<string, string>> {
     const groups = [...((await this.holders) ?? new Map<string, readonly DescriptorRef[]>())]
       .filter(
@@ -118,12 +136,18 @@ export class DescriptorIndex {
     );
   }
 
-  /** Whether krg itself has made this file append, by CRIU's name of it, for a unit that is away. */
+  /**
+   * Returns whether krg has set O_APPEND on this file on behalf of a migrated tree. `key` is CRIU's name for
+   * the file.
+   */
   isAppended(key: string): boolean {
     return this.agent.remoteTrees.appended.has(key);
   }
 
-  /** Of the network that this process has; none where `held` has no sockets. The tables are read at most once. */
+  /**
+   * Returns the Unix sockets in the network namespace of `pid`, or an empty map if `descriptors` contains no
+   * socket. Each namespace's table is read at most once.
+   */
   async unixSockets(pid: number, descriptors: readonly ProcessFd[]): Promise<UnixSockets> {
     if (!descriptors.some(({ fd }) => isSocket(fd))) return new Map();
     return (this.networkOf(pid).unix ??= this.agent.files.unixSockets(pid));
@@ -141,10 +165,11 @@ export class DescriptorIndex {
   }
 }
 
-// A process that has not run since has the same descriptors as then.
+// The process table replaces a NodeProcess object only after the process has run, and the descriptors cannot
+// change before then. An entry therefore stays valid for as long as its key is in use.
 const linkCache = new WeakMap<NodeProcess, readonly { fd: number; link: string }[]>();
 
-/** What this process has open, as it was asked for just now. */
+/** Caches a freshly read list of a process's open descriptors. */
 export function cacheLinks(process: NodeProcess, open: readonly Pick<ProcFd, 'fd' | 'link'>[]): void {
   linkCache.set(
     process,

@@ -1,5 +1,5 @@
-// Finds the build-id in the beginning of an ELF file (elf(5)): what linkers write to tell one build from
-// another. Pure.
+// Extracts the GNU build ID from the first bytes of an ELF file; see elf(5). Linkers write the ID to
+// distinguish builds, and file-identity.ts uses the ID to compare binaries across nodes. No I/O.
 
 const PT_NOTE = 4;
 const NT_GNU_BUILD_ID = 3;
@@ -13,8 +13,8 @@ interface Layout {
 }
 
 /**
- * The build-id as hexadecimal digits; undefined when there is none in these bytes, or they are no
- * little-endian ELF file.
+ * Returns the build ID in hexadecimal. Returns undefined if `head` contains no build ID or is not the start
+ * of a little-endian ELF file.
  */
 export function readBuildId(head: Buffer): string | undefined {
   const layout = readLayout(head);

@@ -1,5 +1,7 @@
-// Whether a path is the same file on two nodes, shared or a copy. Contents are remembered while a file does
-// not change, so that moving often costs a look each.
+// Checks that the files of a process tree are also available on the target node of a migration, either as the
+// same shared file or as an identical copy. The source node calls identifyFiles(), and the target node passes
+// the result to compareFiles(). Content fingerprints are cached until a file changes, so a repeated migration
+// costs only one stat per file.
 import { createHash } from 'node:crypto';
 import { constants } from 'node:fs';
 import type { FileIdentity, FileIdentity__Output } from '../../../proto';
@@ -19,13 +21,13 @@ const USES_WITHOUT_DESCRIPTOR = new Set(['mapped', 'executed', 'shared']);
 
 const fingerprintCache = new Map<string, string>();
 
-/** Asks what is there under names; `withBeginning`: and how it begins. */
+/** Stats each path. With `withHeader`, also reads the first bytes of each file. */
 export type FileLookup = (
   names: readonly string[],
   withHeader?: boolean,
 ) => Promise<(FoundFile | undefined)[]>;
 
-/** What tells one file system from another. */
+/** The kernel's boot ID and the mount table, which together identify a file system. */
 interface MountView {
   readonly kernel: string;
   readonly mounts: ReadonlyMap<number, Mount>;
@@ -39,9 +41,11 @@ async function readMountView(
 }
 
 /**
- * What the target needs to know its own files by. `look` finds what `at` says of each. `reference`: a process
- * that sees the mounts that the unit sees. What has been closed meanwhile is left out. Rejects when a file
- * system does not answer.
+ * Describes a process tree's files so that the target node can compare them with its own. Omits files that
+ * the tree has closed since they were listed. Rejects if a file system does not respond.
+ *
+ * @param lookup resolves the `procPath` of each file
+ * @param reference a process in the same mount namespace as the tree
  */
 export async function identifyFiles(
   files: Pick<UserFiles, 'kernel'>,
@@ -73,14 +77,17 @@ export async function identifyFiles(
   }));
 }
 
-/** How a unit that is to come finds its files here. */
+/** The result of comparing an incoming tree's files with this node's files. */
 export interface FileComparison {
-  /** Why they will not do; undefined when they are the same. */
+  /** Why this node's files are unsuitable; undefined if all files match. */
   readonly reason: Refusal | undefined;
   readonly rootOpened: readonly RootOpenedFile[];
 }
 
-/** One of them; `isClosed`: its user may not open it, and `there` is what root finds. */
+/**
+ * One of the tree's files as found on this node. `isRestricted` means that the tree's user may not open the
+ * file; `stat` then comes from a lookup as root.
+ */
 interface LookedUpFile {
   readonly file: FileIdentity__Output;
   readonly stat: FoundFile | undefined;
@@ -88,8 +95,11 @@ interface LookedUpFile {
 }
 
 /**
- * Compares this node's files with those of a unit that is to come, as its user finds them (null: root).
- * `reference`: a process that sees the mounts that the unit will see. Rejects when a file system does not answer.
+ * Compares this node's files with the files of an incoming tree. The result also lists the files that root
+ * must open on the user's behalf. Rejects if a file system does not respond.
+ *
+ * @param reference a process in the mount namespace that the tree will have
+ * @param user the credentials for the lookups; null for root
  */
 export async function compareFiles(
   files: UserFiles,
@@ -119,8 +129,8 @@ export async function compareFiles(
 }
 
 /**
- * The first of these files of this node that their user (null: root) may not open. What has changed since they were
- * identified does not matter. Rejects when a file system does not answer.
+ * Returns the first of these local files that `user` (null for root) may not open. Ignores any other change
+ * since the files were identified. Rejects if a file system does not respond.
  */
 export async function findRestrictedFile(
   files: UserFiles,
@@ -153,7 +163,7 @@ async function findAll(
   });
 }
 
-// As far as that can be said without looking into it.
+// Returns a mismatch that can be detected without reading the file's contents.
 function mismatchReason(
   { file, stat, isRestricted }: LookedUpFile,
   mountView: MountView,
@@ -169,7 +179,8 @@ function mismatchReason(
   return isWritten(file.use) || stat.sizeBytes !== file.sizeBytes ? differentFileMessage(file) : undefined;
 }
 
-// CRIU insists on the permissions. Who owns it decides what others find in it, and who may change it.
+// CRIU requires identical permission bits. The owner must match too, because the owner determines who can
+// read and change the file.
 function metadataMismatchReason(file: FileIdentity__Output, stat: FoundFile): Refusal | undefined {
   const name = describeFile(file);
   if ((stat.mode & constants.S_IFMT) !== (file.mode & constants.S_IFMT))
@@ -187,13 +198,15 @@ function metadataMismatchReason(file: FileIdentity__Output, stat: FoundFile): Re
     : refusal('file-mode-differs', { file: name, mode: octal(stat.mode), expectedMode: octal(file.mode) });
 }
 
-// The owner can allow himself what he needs, and to execute a file takes less than to read it.
+// An owner always counts as having access, because the owner can chmod the file. Executing a file does not
+// require read permission.
 function mayOpen({ use }: FileIdentity__Output, stat: FoundFile | undefined, user: FileUser): boolean {
   if (stat === undefined || user.uid === stat.uid) return stat !== undefined;
   return isWritten(use) ? stat.mayWrite : stat.mayRead || (use === 'executed' && stat.isExecutable);
 }
 
-// Why root must not open a file for a user who may not. What he may execute and not read CRIU would let him read.
+// Returns why root must not open this file on behalf of a user who lacks access. For example, CRIU would let
+// the user read an execute-only file.
 function restrictedFileReason(
   file: FileIdentity__Output,
   stat: FoundFile,
@@ -202,47 +215,51 @@ function restrictedFileReason(
 ): Refusal | undefined {
   if (file.use === 'mapped' && (file.mode & EXECUTE_BITS) !== 0)
     return refusal('file-not-readable', { file: describeFile(file) });
-  const isOpened = file.use !== 'executed' && file.use !== 'shared'; // CRIU opens the latter to read
+  // CRIU opens a shared mapping's file for reading
+  const isOpened = file.use !== 'executed' && file.use !== 'shared';
   if (!isOpened || !(isWritten(file.use) ? stat.mayWrite : stat.mayRead)) return restrictedFileMessage(file);
   const isSameFile = fileSystemOf(stat, mountView) === file.fileSystem && stat.inode === file.inode;
   if (isSameFile) return undefined;
   if (file.use !== 'cwd') return differentFileMessage(file);
-  return hasAnyPermission(user, stat) ? restrictedFileMessage(file) : undefined; // else he can do nothing but stand there
+  // Without any permission, the user can only have the directory as working directory, which is harmless.
+  return hasAnyPermission(user, stat) ? restrictedFileMessage(file) : undefined;
 }
 
-// What its own permissions say, whether he may come there or not.
+// Checks only the file's own mode bits, and not whether the user can traverse the path to the file.
 function hasAnyPermission({ uid, gid, groups }: FileUser, stat: FoundFile): boolean {
   const isInGroup = stat.gid === gid || groups.includes(stat.gid);
   return (stat.mode & (stat.uid === uid ? 0o700 : isInGroup ? 0o070 : 0o007)) !== 0;
 }
 
-/** Why a program cannot go where it may not open this file. */
+/** Builds the refusal for a target node on which the user may not open the file. */
 export function restrictedFileMessage(file: Pick<FileIdentity__Output, 'path' | 'use'>): Refusal {
   return refusal('file-access-denied', { file: describeFile(file) });
 }
 
-// What is written to must be the very file. What is only read may be a copy; of what is mapped, every byte
-// counts already.
+// Returns whether the file is the very same inode, so that the contents need no comparison. A written file
+// must be the same inode, while a file that is only read may be a copy. The contents of a mapped file are
+// always compared, because the process already depends on every byte.
 function isSame(file: FileIdentity__Output, stat: FoundFile, mountView: MountView): boolean {
   const inode = inodeOf(stat, mountView);
   if (fileSystemOf(stat, mountView) !== file.fileSystem || inode !== file.inode) return false;
-  // it may be growing while it is read
+  // A file may grow while being read, so the same inode is accepted without comparing sizes.
   return isWritten(file.use) || (file.use === 'read' && inode !== 0);
 }
 
-// Local ones are never the same on two machines, whatever numbers they have: machines are cloned. Nodes of one
-// kernel have the same devices.
+// Returns a cluster-wide identifier of the file's file system. Local file systems on two machines are never
+// the same, even with equal device numbers, because machines are often cloned. Nodes that run on one kernel
+// do share their devices.
 function fileSystemOf({ mountId, dev }: FoundFile, { mounts, kernel }: MountView): string {
   const mount = mounts.get(mountId);
   return (mount && networkFsIdentity(mount)) ?? `${kernel} ${dev}`;
 }
 
-// FUSE: each mount may make them up.
+// Returns 0 (unknown) on FUSE, where each mount may invent its own inode numbers.
 function inodeOf({ mountId, inode }: FoundFile, { mounts }: MountView): number {
   return mounts.get(mountId)?.type.startsWith('fuse') === true ? 0 : inode;
 }
 
-// By `at`; what is gone by now has none.
+// Returns the content fingerprints by `procPath`. Omits files that have disappeared or been replaced.
 async function readFingerprints(
   wanted: readonly { readonly procPath: string; readonly stat: FoundFile }[],
   lookup: FileLookup,
@@ -266,12 +283,13 @@ async function readFingerprints(
   return new Map([...found].flatMap(([at, content]) => (content === undefined ? [] : [[at, content]])));
 }
 
-// Who may not read it finds nothing in it.
+// The key includes `mayRead`, because a lookup without read permission returns no contents.
 function cacheKeyOf({ dev, inode, changed, sizeBytes, mayRead }: FoundFile): string {
   return `${dev}:${inode}:${changed}:${sizeBytes}:${mayRead}`;
 }
 
-// The build-id of what linkers make stands in the first few KiB; any two other files differ by then.
+// A linked binary has its build ID in the first few KiB. Other files are assumed to differ within those bytes
+// if they differ at all.
 function fingerprintOf(header: Buffer): string {
   const id = readBuildId(header);
   return id === undefined ? `head ${createHash('sha256').update(header).digest('hex')}` : `build-id ${id}`;
@@ -281,7 +299,7 @@ function isRegular(mode: number): boolean {
   return (mode & constants.S_IFMT) === constants.S_IFREG;
 }
 
-/** Whether a unit that uses a file so needs the very one. */
+/** Returns whether this FileUse writes to the file, so that a copy on the target node is not enough. */
 export function isWritten(use: string): boolean {
   return use === 'written' || use === 'appended' || use === 'shared';
 }
@@ -290,7 +308,7 @@ function differentFileMessage(file: FileIdentity__Output): Refusal {
   return refusal('file-differs', { file: describeFile(file) });
 }
 
-/** What sentences call a file of a program. */
+/** Describes a process's file for a refusal message, as in "the open file /tmp/x". */
 export function describeFile({ path, use }: Pick<FileIdentity__Output, 'path' | 'use'>): string {
   if (use === 'cwd') return `the working directory ${path}`;
   return `the ${USES_WITHOUT_DESCRIPTOR.has(use) ? '' : 'open '}${use === 'directory' ? 'directory' : 'file'} ${path}`;

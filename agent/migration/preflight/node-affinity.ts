@@ -1,4 +1,5 @@
-// Why a unit may not run on a node, by the node sets that its user gave it or one of its members.
+// Checks a migration's target against the node sets of a process tree. A node set lists the nodes on which a
+// user allows or forbids a process to run (`krgadm allow` and `krgadm deny`).
 import type { Refusal, TreeDescription__Output } from '../../../proto';
 import { decodeSets } from '../../../proto/capability-cgroup';
 import { ANYWHERE, mayRunOn, formatNodeSets } from '../../../proto/node-sets';
@@ -8,7 +9,10 @@ import type { ClusterNode } from '../../cluster/rpc/member-names';
 type DescribedTree = Pick<TreeDescription__Output, 'processes'>;
 type NodeNameLookup = (node: number) => string;
 
-/** Undefined: it may. What the user did not want is not done by hand either. */
+/**
+ * Returns a refusal if any process of the tree may not run on `node`, and undefined otherwise. Node sets also
+ * apply to manual migrations.
+ */
 export function checkAffinity(
   { processes }: DescribedTree,
   node: Pick<ClusterNode, 'id' | 'name'>,

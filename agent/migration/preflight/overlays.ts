@@ -1,5 +1,7 @@
-// Files of an overlay that lies upon another one. What a program has mapped of them the kernel shows as the lower one's,
-// by its name in there, and CRIU finds it only where it is the same file here.
+// Preflight check, on the source node, for files mapped from an overlayfs that is stacked on another
+// overlayfs. The kernel reports such a mapping as a file of the lower overlay, with the path inside that
+// overlay. CRIU can find the file only if that path also leads to the same file in the process's mount
+// namespace.
 import { readMounts, rootOf, type ProcMap } from '../../platform/linux/proc/proc';
 import type { FoundFile, UserFiles } from '../../platform/native/user-files';
 import { refusal, type Refusal } from '../../../proto/errors';
@@ -7,8 +9,10 @@ import { refusal, type Refusal } from '../../../proto/errors';
 const LINKED_PATH_PATTERN = /^\/(?!.* \(deleted\)$)/;
 
 /**
- * Why a unit stays with what it has mapped; undefined when it need not. `reference`: a process that sees the mounts that
- * the unit sees. Rejects when a file system does not answer.
+ * Returns a refusal if CRIU could not find one of the tree's mapped files, and undefined otherwise. Rejects
+ * if a file system does not respond.
+ *
+ * @param reference a process in the same mount namespace as the tree
  */
 export async function overlayReason(
   files: Pick<UserFiles, 'find' | 'follow'>,
@@ -35,7 +39,7 @@ export async function overlayReason(
   return unreachable && refusal('nested-overlay-file', { path: unreachable.path });
 }
 
-// "fd:0a" is 253:10 among mounts.
+// Converts a device number from the format of /proc/PID/maps ("fd:0a") to that of mountinfo ("253:10").
 function deviceToDecimal(device: string): string {
   return device
     .split(':')

@@ -1,67 +1,83 @@
-// Sorts the open descriptors of a unit: what CRIU carries by itself, what must be joined to the outside by a
-// channel, what cannot move and why. Pure: it is given facts read from /proc and returns a plan.
+// Classifies the open descriptors of a process tree before a migration. Each descriptor is restored by CRIU,
+// becomes a channel, or causes a refusal. A channel is a pipe, socket, terminal or file that leads outside
+// the tree. The deputy, which replaces the migrated process on its home node, keeps the original descriptor
+// and relays the data.
+//
+// No I/O: tree-facts.ts supplies the facts from /proc.
 import { constants } from 'node:fs';
 import type { ChannelPlan, ChannelKind, Direction, ProcessFd } from '../../platform/native/channel';
 import type { ProcFd } from '../../platform/linux/proc/proc';
 import { fileLockReason, unsupportedObjectReason } from './unsupported';
 import { refusal, type Refusal } from '../../../proto/errors';
 
-/** What the outside holds, as far as it matters: texts of descriptor links, peers of Unix sockets, mounts. */
+/**
+ * Facts about the tree's surroundings that affect the plan: other processes' descriptors, socket peers and
+ * mounts.
+ */
 export interface OutsideFacts {
   /**
-   * Whether every process that could hold the other end of something was looked at; false when some may be
-   * out of sight.
+   * True if every process that could hold the other end of a pipe or socket was inspected. False if some
+   * processes may be invisible to the agent.
    */
   readonly isComplete: boolean;
-  /** Link texts (`pipe:[1]`, `socket:[2]`, `/dev/pts/0`) held by processes outside the unit. */
+  /**
+   * The /proc/PID/fd links (`pipe:[1]`, `socket:[2]`, `/dev/pts/0`) that processes outside the tree also
+   * hold.
+   */
   readonly links: ReadonlySet<string>;
-  /** Ends of pipes (`pipe:[1] in`) held by processes outside the unit. */
+  /** The pipe ends (`pipe:[1] in`) that processes outside the tree hold. */
   readonly pipeEnds: ReadonlySet<string>;
-  /** Unix sockets: inode to inode of the peer; 0 when there is none. */
+  /** Maps the inode of each Unix socket to the inode of its peer, or to 0 if there is no peer. */
   readonly unixPeers: ReadonlyMap<number, number>;
-  /** Inode to a sentence about sockets that cannot move ("a TCP connection 10.0.0.1:80 to 10.0.0.2:5000"). */
+  /**
+   * Sockets that cannot leave this node, by inode. The value describes the socket for messages: "a TCP
+   * connection 10.0.0.1:80 to 10.0.0.2:5000".
+   */
   readonly fixedSockets: ReadonlyMap<number, string>;
-  /** Inodes of those of them that stay at home and that the program has wherever it goes. */
+  /** Inodes of the `fixedSockets` that stay on the home node and remain usable through the network proxy. */
   readonly homeSockets: ReadonlySet<number>;
-  /** Inode to a sentence part about sockets that carry messages instead of a stream. */
+  /** Message-oriented (non-stream) sockets, by inode. The value describes the socket for messages. */
   readonly packetSockets: ReadonlyMap<number, string>;
-  /** Inodes of sockets that lead to the system's log, which whoever writes there finds again by himself. */
+  /** Inodes of sockets connected to syslog. Syslog clients reconnect automatically. */
   readonly logSockets: ReadonlySet<number>;
-  /** Inode to path of the Unix sockets on which the unit listens for nobody but its members. */
+  /** Paths of the listening Unix sockets that only the tree's own processes use, by inode. */
   readonly privateListeners: ReadonlyMap<number, string>;
-  /** Mount ids of the namespace in which CRIU will run. */
+  /** Mount IDs of the mount namespace in which CRIU will run. */
   readonly mounts: ReadonlySet<number>;
   /**
-   * Descriptors ("pid:fd") of regular files whose open file, with its offset, processes outside have too: a
-   * name for that open file.
+   * Descriptors ("pid:fd") of regular files whose open file description, and thus offset, is shared with a
+   * process outside the tree. The value identifies the open file description.
    */
   readonly sharedFiles: ReadonlyMap<string, string>;
   /**
-   * Descriptors ("pid:fd") whose open file, with its locks, processes outside have too, at the place where it
-   * was locked.
+   * Descriptors ("pid:fd") whose open file description is shared with a process outside the tree. That
+   * process keeps the description's locks on the node where the locks were taken.
    */
   readonly keptLocks: ReadonlySet<string>;
   /**
-   * Descriptors ("pid:fd") of regular files that root has opened for the unit's user and that nobody would open for him
-   * where the unit goes: they are streams there.
+   * Descriptors ("pid:fd") of regular files that root opened for the tree's user, and that the user could not
+   * reopen on the target. These files are relayed as streams.
    */
   readonly restrictedFiles: ReadonlySet<string>;
-  /** Descriptors ("pid:fd") of files without a name that only take what the unit says to processes outside: streams. */
+  /**
+   * Descriptors ("pid:fd") of unlinked files that only collect the tree's output for outside processes. These
+   * files are relayed as streams.
+   */
   readonly outputFiles: ReadonlySet<string>;
-  /** "dev:inode" of files that are open with O_APPEND only because krg made it so. */
+  /** Files ("dev:inode") that are open with O_APPEND only because krg set the flag. */
   readonly appended: ReadonlySet<string>;
 }
 
 export interface DescriptorPlan {
   readonly channels: readonly ChannelPlan[];
-  /** Why it cannot move; the first one found, undefined when it can. */
+  /** The first reason found why the tree cannot migrate; undefined if the tree can migrate. */
   readonly reason: Refusal | undefined;
-  /** That is a lock on a file. */
+  /** True if `reason` is a file lock. */
   readonly isLock?: boolean;
 }
 
 const { O_APPEND, S_IFBLK, S_IFCHR, S_IFIFO, S_IFMT, S_IFREG } = constants;
-const O_ACCMODE = 3; // not among them
+const O_ACCMODE = 3; // missing from Node's fs.constants
 const SUPPORTED_ANON_INODES =
   /^anon_inode:(\[eventpoll\]|\[eventfd\]|\[timerfd\]|\[signalfd\]|inotify|\[inotify\]|\[pidfd\])$/;
 const HARMLESS_DEVICES = new Set([
@@ -72,19 +88,19 @@ const HARMLESS_DEVICES = new Set([
   '/dev/urandom',
   '/dev/tty',
 ]);
-/** Ids are 0..63 on the wire. */
+/** The wire protocol allows channel IDs from 0 to 63. */
 export const MAX_CHANNELS = 64;
-/** Of the standard streams, which are read or written from end to end. */
+/** The highest descriptor of the standard streams, which programs read or write sequentially. */
 export const LAST_STDIO_FD = 2;
 
-const FIRST_FREE_PIPE = 0xffff0000; // the kernel counts inodes of pipes from 1
+const FIRST_FREE_PIPE = 0xffff0000; // far above real pipe inodes, which count up from 1
 
 interface ChannelCandidate {
   readonly kind: ChannelKind;
   readonly direction: Direction;
   readonly key: string;
   readonly path?: string;
-  /** What descriptors of one channel have in common, where CRIU's name of it does not say. */
+  /** Groups descriptors into one channel when `key`, CRIU's name for the file, is not specific enough. */
   readonly identity?: string;
   readonly shared?: boolean;
 }
@@ -94,14 +110,14 @@ type Verdict =
   | { readonly channel: ChannelCandidate }
   | 'restored-by-criu';
 
-const DIRECTIONS: readonly Direction[] = ['in', 'out', 'io']; // by O_RDONLY, O_WRONLY, O_RDWR
+const DIRECTIONS: readonly Direction[] = ['in', 'out', 'io']; // indexed by O_RDONLY, O_WRONLY, O_RDWR
 
-/** What a descriptor is open for. */
+/** Returns a descriptor's access mode: `in` for reading, `out` for writing, `io` for both. */
 export function directionOf(fd: ProcFd): Direction {
   return DIRECTIONS[fd.flags & O_ACCMODE] ?? 'io';
 }
 
-/** A pipe, with or without a name. */
+/** Returns whether the descriptor is an anonymous pipe or a FIFO. */
 export function isPipe(fd: ProcFd): boolean {
   return (fd.mode & S_IFMT) === S_IFIFO;
 }
@@ -110,7 +126,10 @@ export function isSocket({ link }: Pick<ProcFd, 'link'>): boolean {
   return link.startsWith('socket:[');
 }
 
-/** A socket of TCP, UDP or ping that is nothing yet, or nothing any more: none of them has a size. */
+/**
+ * Returns whether the descriptor is a TCP, UDP or ping socket that is not yet in use or no longer in use.
+ * Sockets have no size, so krg-user-files reports this flag in the `size` field.
+ */
 export function isIdleSocket(fd: ProcFd): boolean {
   return isSocket(fd) && fd.size === 1;
 }
@@ -119,28 +138,29 @@ export function isRegular(fd: ProcFd): boolean {
   return (fd.mode & S_IFMT) === S_IFREG;
 }
 
-/** How `Outside` names a descriptor, and a file. */
+/** Returns "pid:fd", the key of a descriptor in OutsideFacts. */
 export function descriptorKey(descriptor: ProcessFd): string {
   return `${descriptor.pid}:${descriptor.fd.fd}`;
 }
 
+/** Returns "dev:inode", the key of a file in OutsideFacts. */
 export function fileKey(fd: ProcFd): string {
   return `${fd.dev}:${fd.inode}`;
 }
 
-/** Whether it is open for writing, and what is written next comes behind all else. */
+/** Returns whether the descriptor is writable and the next write goes to the end of the file. */
 export function writesAtEnd(fd: ProcFd): boolean {
   return directionOf(fd) !== 'in' && ((fd.flags & O_APPEND) !== 0 || fd.pos >= fd.size);
 }
 
 /**
- * CRIU's name for the open file behind a descriptor of this kind: what dump calls external and restore
- * inherits.
+ * Returns CRIU's name for the open file behind a descriptor. The dump declares this name as external, and the
+ * restore inherits a descriptor under this name.
  */
 export function channelKey(kind: ChannelKind, fd: ProcFd): string {
   switch (kind) {
     case 'pipe':
-      return fd.link.startsWith('/') ? channelKey('file', fd) : fd.link; // a named pipe is a file to CRIU
+      return fd.link.startsWith('/') ? channelKey('file', fd) : fd.link; // CRIU treats a FIFO as a file
     case 'sock':
       return `unix[${fd.inode}]`;
     case 'tty':
@@ -150,7 +170,9 @@ export function channelKey(kind: ChannelKind, fd: ProcFd): string {
   }
 }
 
-/** Works out the plan for all descriptors of all members, in order of PID and descriptor. */
+/**
+ * Plans the descriptors of all processes in a tree. `descriptors` is ordered by PID and descriptor number.
+ */
 export function planDescriptors(descriptors: readonly ProcessFd[], outside: OutsideFacts): DescriptorPlan {
   const channels = new Map<string, ChannelPlan>();
   const tree: TreeInodes = {
@@ -174,7 +196,7 @@ export function planDescriptors(descriptors: readonly ProcessFd[], outside: Outs
   return { channels: reason === undefined ? all.map((channel) => withRestoreKey(channel, all)) : [], reason };
 }
 
-// Several descriptors of one thing are one channel; the first is the one that the deputy keeps.
+// Merges all descriptors of one object into one channel. The deputy keeps the first such descriptor.
 function addChannel(
   channels: Map<string, ChannelPlan>,
   { pid, fd }: ProcessFd,
@@ -208,8 +230,8 @@ function limitReason(channels: readonly ChannelPlan[]): Refusal | undefined {
     : refusal('multiple-terminals', { path: first.path, otherPath: second.path });
 }
 
-// Who talks with a member by more than its standard streams, as a parent with a worker process, may know the name.
-// On another node than that it is no use to him.
+// An outside process that talks to the tree through more than the standard streams, like a parent with a
+// worker, may know the path of a private listener. That process could not connect after a migration.
 function listenerReason(
   descriptors: readonly ProcessFd[],
   channels: readonly ChannelPlan[],
@@ -231,7 +253,8 @@ function listenerReason(
       });
 }
 
-// CRIU knows one descriptor for each name, and the two ends of a pipe have the same one.
+// CRIU inherits one descriptor per name, but both ends of a pipe have the same name. If both ends are
+// channels, the write end gets a new name.
 function withRestoreKey(channel: ChannelPlan, all: readonly ChannelPlan[]): ChannelPlan {
   const isSecondEnd =
     channel.kind === 'pipe' &&
@@ -246,14 +269,15 @@ function withRestoreKey(channel: ChannelPlan, all: readonly ChannelPlan[]): Chan
   };
 }
 
-// A terminal always is: by the shell that owns it. Nobody out of sight of the agent counts.
+// Returns whether an outside process also uses the channel. A terminal is always shared with its shell.
+// Processes that the agent cannot see do not count.
 function isShared(kind: ChannelKind, fd: ProcFd, outside: OutsideFacts): boolean {
   return kind === 'pipe'
     ? outside.pipeEnds.has(pipeEndKey(fd))
     : kind === 'tty' || outside.links.has(fd.link);
 }
 
-/** What the unit itself holds: inodes, pipe ends ("pipe:[1] in"), terminals by the number of their master. */
+/** The tree's own inodes, pipe ends ("pipe:[1] in") and pty masters (by pty index). */
 interface TreeInodes {
   readonly inodes: ReadonlySet<number>;
   readonly pipeEnds: ReadonlySet<string>;
@@ -277,8 +301,9 @@ function classifyDescriptor(descriptor: ProcessFd, outside: OutsideFacts, tree: 
   return classifyFile(descriptor, outside);
 }
 
-// A pipe of the unit's own is CRIU's, unless it has a name: what is in it must not be there twice. One with a
-// single end here leads outside, even if nobody can be seen at its other end.
+// CRIU restores a pipe that is internal to the tree. A FIFO does not count as internal unless
+// `outside.isComplete`, because the buffered data must not exist on two nodes. A pipe with only one end in
+// the tree leads outside, even if no process is visible at the other end.
 function classifyPipe({ pid, fd }: ProcessFd, outside: OutsideFacts, tree: TreeInodes): Verdict {
   const isFifo = fd.link.startsWith('/');
   const hasBothEnds =
@@ -288,8 +313,9 @@ function classifyPipe({ pid, fd }: ProcessFd, outside: OutsideFacts, tree: TreeI
   if (isInternal && !outside.links.has(fd.link)) return 'restored-by-criu';
   const direction = directionOf(fd);
   const key = channelKey('pipe', fd);
-  // Only a socket takes what is written apart from what is read, as the pipe at home does for who is away. Where nobody
-  // else reads, what is written there at once is read at once.
+  // Relay a read-write FIFO as a socket. Only a socket keeps the two directions apart, so that the guest's
+  // writes and reads both go through the real FIFO on the home node. If no other process reads the FIFO, the
+  // deputy reads written data back immediately.
   if (isFifo && tree.pipeEnds.has(`${fd.link} io`))
     return { channel: { kind: 'sock', direction: 'io', key, shared: outside.pipeEnds.has(`${fd.link} in`) } };
   if (direction === 'io')
@@ -299,7 +325,7 @@ function classifyPipe({ pid, fd }: ProcessFd, outside: OutsideFacts, tree: TreeI
   return { channel: { kind: 'pipe', direction, key } };
 }
 
-// `name`: what it is in a sentence.
+// `name` describes the socket for messages.
 function classifyFixedSocket(
   { pid, fd: { fd, inode, link } }: ProcessFd,
   name: string,
@@ -339,7 +365,7 @@ function classifyDevice({ pid, fd }: ProcessFd, masters: ReadonlySet<number>): V
   if (HARMLESS_DEVICES.has(fd.link)) return 'restored-by-criu';
   if (/^\/dev\/(pts\/)?ptmx$/.test(fd.link)) return 'restored-by-criu';
   const slave = /^\/dev\/pts\/(\d+)$/.exec(fd.link);
-  // both sides of the terminal are inside
+  // The tree holds both the master and the slave of this pty.
   if (slave !== null && masters.has(Number(slave[1]))) return 'restored-by-criu';
   if (slave !== null || /^\/dev\/(tty|console)\w*$/.test(fd.link)) {
     return { channel: { kind: 'tty', direction: 'io', key: channelKey('tty', fd), path: fd.link } };
@@ -354,7 +380,7 @@ const SHARED_MEMORY = /^\/memfd:|^\/dev\/zero \(deleted\)$/;
 
 function classifyFile(descriptor: ProcessFd, outside: OutsideFacts): Verdict {
   const { pid, fd } = descriptor;
-  if (SHARED_MEMORY.test(fd.link)) return 'restored-by-criu'; // of a mount that no namespace has
+  if (SHARED_MEMORY.test(fd.link)) return 'restored-by-criu'; // on a kernel-internal mount that is in no namespace
   if (/^\w+:\[\d+\]$/.test(fd.link))
     return { reason: refusal('namespace-open', { pid, fd: fd.fd, path: fd.link }) };
   if (fd.mountId >= 0 && !outside.mounts.has(fd.mountId))
@@ -367,8 +393,8 @@ function classifyFile(descriptor: ProcessFd, outside: OutsideFacts): Verdict {
   return identity === undefined ? 'restored-by-criu' : classifySharedFile({ pid, fd }, identity, outside);
 }
 
-// The deputy keeps it, and reads or writes there what its program reads or writes, from one end to the other. Standard
-// output and errors are written, whatever else they are open for, as those of jobs of at(1).
+// The deputy keeps a restricted file open and reads or writes the file sequentially for the guest. Standard
+// output and standard error count as write-only even if opened read-write, as they are in at(1) jobs.
 function classifyRestrictedFile({ pid, fd }: ProcessFd, shared: boolean): Verdict {
   const isOutput = fd.fd > 0 && fd.fd <= LAST_STDIO_FD && writesAtEnd(fd);
   const direction = isOutput ? 'out' : directionOf(fd);
@@ -377,15 +403,17 @@ function classifyRestrictedFile({ pid, fd }: ProcessFd, shared: boolean): Verdic
     : { channel: { kind: 'pipe', direction, key: channelKey('file', fd), shared } };
 }
 
-// Who appends does so here and there alike, and needs nothing. A place in the middle of a file cannot be kept
-// in step. A descriptor that never moved is a lock, or serves pread.
+// Classifies a file whose offset is shared with an outside process. O_APPEND works the same from every node
+// and needs no channel. A write offset in the middle of a file cannot be kept synchronized, so the migration
+// is refused. A descriptor that is still at offset 0 is assumed to serve only for a lock or for pread.
 function classifySharedFile({ pid, fd }: ProcessFd, identity: string, outside: OutsideFacts): Verdict {
   const direction = directionOf(fd);
   const appends = (fd.flags & O_APPEND) !== 0;
   const isAppendSetByKrg = appends && outside.appended.has(fileKey(fd));
   if (appends && !isAppendSetByKrg && direction === 'out') return 'restored-by-criu';
   const shared = direction !== 'in' && (appends ? isAppendSetByKrg : fd.pos >= fd.size);
-  const isGuestChannel = identity === channelKey('file', fd); // a body's: what holds for it was found out at home
+  // The tree is a guest, and the home node already classified this file before the first migration.
+  const isGuestChannel = identity === channelKey('file', fd);
   if (direction !== 'in' && !shared && !appends && !isGuestChannel && fd.pos !== 0)
     return {
       reason: refusal('shared-file-offset', { pid, fd: fd.fd, path: fd.link }),

@@ -1,5 +1,6 @@
-// Unix sockets on which a unit listens for its own members, as Python's multiprocessing does: they go along. Whoever
-// else knows their names would find nobody there.
+// Finds the Unix sockets on which a process tree listens only for its own processes, as Python's
+// multiprocessing does. Such private listeners migrate with the tree. An outside process that knew the path
+// could no longer connect afterwards. Part of the preflight on the source node.
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { readUptimeMs, TICK_MS } from '../../platform/linux/proc/proc';
 import type { UnixSockets } from '../../platform/linux/sockets';
@@ -7,11 +8,12 @@ import type { ProcessFd } from '../../platform/native/channel';
 import type { UserFiles } from '../../platform/native/user-files';
 import { isSocket } from './plan-descriptors';
 
-const DAEMONIZE_WINDOW_MS = 50; // within which one has made its directory and forked into the background
+const DAEMONIZE_WINDOW_MS = 50; // time a process may take to create a directory and then daemonize
 
 /**
- * Their paths by inode: sockets in a directory that is open to their user alone and that the unit has made itself.
- * Rejects when a file system does not answer.
+ * Returns the paths of the tree's private listeners, by inode. A listener is private if only the tree's user
+ * can access the socket's directory, and the tree created the directory, judging by the directory's birth
+ * time. Rejects if a file system does not respond.
  */
 export async function findPrivateListeners(
   files: Pick<UserFiles, 'privateSince'>,
@@ -28,7 +30,11 @@ export async function findPrivateListeners(
   );
 }
 
-/** All sockets with a path on which the unit listens. Where it is away from home nobody else looks for them. */
+/**
+ * Returns the paths of all listening Unix sockets of the tree, by inode, except for abstract sockets. For a
+ * tree that has already migrated, all listeners count as private, because no other process on that node looks
+ * for them.
+ */
 export function findListeners(
   descriptors: readonly ProcessFd[],
   sockets: UnixSockets,

@@ -1,5 +1,6 @@
-// Files that are not for everybody who has to do with them: those that a file system shows to their user and not to
-// root, over NFS with root_squash or over FUSE; and those that root has opened for a user who may not.
+// Preflight checks, on the source node, for open files that either root or the process's user cannot access.
+// Root may be denied on NFS with root_squash and on FUSE. The user may be denied a file that root opened and
+// passed down; krg calls such a file a restricted file.
 import { hasLink, readFdLinks } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import type { FileUser } from '../../platform/linux/proc/credentials';
@@ -9,7 +10,10 @@ import { descriptorKey, directionOf, isRegular, LAST_STDIO_FD } from './plan-des
 
 const REGULAR_PATH_PATTERN = /^\/(?!(dev|proc|sys)\/)/;
 
-/** Whether these processes have such files. Rejects when a file system does not answer. */
+/**
+ * Returns whether root is denied access to the working directory, the executable or an open file of any of
+ * the processes. Rejects if a file system does not respond.
+ */
 export async function anyFileDeniedToRoot(
   files: Pick<UserFiles, 'follow'>,
   processes: readonly NodeProcess[],
@@ -22,16 +26,21 @@ export async function anyFileDeniedToRoot(
       .map(({ fd }) => `/proc/${outerPid}/fd/${fd}`),
   ]);
   const found = await files.follow(names);
-  // of a child that has ended meanwhile nothing is found, and no name is left
+  // Lookups also fail for a child that has just exited, but then the /proc link is gone too.
   return names.some((name, index) => found[index] === undefined && hasLink(name));
 }
 
-/** Whether the file has another name now, which the kernel does not tell: at(1) gives its jobs such an input. */
+/**
+ * Returns whether the name under which the file was opened is deleted while another hard link remains. The
+ * kernel does not report the remaining name. at(1) gives its jobs such a file as standard input.
+ */
 export function isRenamed({ fd }: ProcessFd): boolean {
   return fd.linkCount > 0 && fd.link.endsWith(' (deleted)');
 }
 
-/** Names of the standard streams ("pid:fd") whose files nobody finds by the names they had, wherever the unit goes. */
+/**
+ * Returns the standard streams ("pid:fd") whose files cannot be reopened by their original names on any node.
+ */
 export function findRenamedStreams(descriptors: readonly ProcessFd[]): ReadonlySet<string> {
   const streams = descriptors.filter(
     (item) => item.fd.fd <= LAST_STDIO_FD && isRegular(item.fd) && isRenamed(item),
@@ -39,7 +48,10 @@ export function findRenamedStreams(descriptors: readonly ProcessFd[]): ReadonlyS
   return new Set(streams.map(descriptorKey));
 }
 
-/** Names of the descriptors ("pid:fd") whose files this user (null: root) could not open in that way by their names. */
+/**
+ * Returns the descriptors ("pid:fd") whose files `user` (null for root) could not reopen by name with the
+ * same access mode.
+ */
 export async function findRestrictedFiles(
   files: Pick<UserFiles, 'find'>,
   user: FileUser | null,
@@ -56,7 +68,7 @@ export async function findRestrictedFiles(
   );
   const isRestricted = ({ fd }: ProcessFd, index: number): boolean => {
     const file = found[index];
-    if (file?.uid === user.uid) return false; // he can allow himself
+    if (file?.uid === user.uid) return false; // the owner can chmod the file
     const direction = directionOf(fd);
     return !(
       (direction === 'out' || file?.mayRead === true) &&

@@ -1,5 +1,5 @@
-// What ties a unit to processes outside it so that it cannot go without them: memory and nameless files that
-// both use, tracing.
+// Preflight checks, on the source node, for resources that a process tree shares with outside processes and
+// that prevent a migration: shared memory, unlinked files and ptrace.
 import { textOf } from '../../../proto/byte-text';
 import { refusal, type Refusal } from '../../../proto/errors';
 import { descriptorKey, directionOf, fileKey, isRegular, writesAtEnd } from './plan-descriptors';
@@ -16,15 +16,15 @@ import {
   type ProcMap,
 } from '../../platform/linux/proc/proc';
 
-const PF_KTHREAD = 0x00200000; // PF_KTHREAD: has neither memory nor files
-const MAPS_BATCH_SIZE = 200; // processes whose mappings are asked for
-const MAX_MAPS_BYTES = 1 << 20; // of one
-// cannot be opened again by path: it travels in the images, as a copy
+const PF_KTHREAD = 0x00200000; // a kernel thread has no memory map and no files
+const MAPS_BATCH_SIZE = 200; // processes per request to krg-user-files
+const MAX_MAPS_BYTES = 1 << 20; // per process
+// Matches files that cannot be reopened by path. CRIU copies such files into its images.
 const UNLINKED_PATTERN = /^\/memfd:|^\/.* \(deleted\)$/;
 const MEMORY_FILE_PATTERN = /^\/(memfd:|dev\/zero )/;
 const OUTPUT_FDS: ReadonlySet<number> = new Set([1, 2]); // standard output and error
 
-/** What of a unit can tie it. */
+/** The parts of a process tree that can be shared with outside processes. */
 export interface TreeResources {
   readonly processes: readonly NodeProcess[];
   readonly descriptors: readonly ProcessFd[];
@@ -32,7 +32,8 @@ export interface TreeResources {
 }
 
 /**
- * What all processes share and trace at one moment; read when first asked for, and once for a whole listing.
+ * A snapshot of the shared mappings and ptrace relationships of all processes on this node. The data is read
+ * on first use and cached, so one instance can serve the checks of many trees.
  */
 export class SharedResources {
   private tracees: Promise<ReadonlyMap<number, NodeProcess>> | undefined;
@@ -54,19 +55,19 @@ export class SharedResources {
     return found;
   }
 
-  /** By the number of the thread that traces them. */
+  /** Returns the traced processes, by the ID of the tracing thread. */
   traceesByTracer(): Promise<ReadonlyMap<number, NodeProcess>> {
     return (this.tracees ??= this.mapProcesses(({ outerPid }) => readTracer(outerPid)).then(
       (all) => new Map(all.filter(([, tracer]) => tracer !== 0).map(([tracee, tracer]) => [tracer, tracee])),
     ));
   }
 
-  /** The mappings of each process that others may have too. */
+  /** Returns the shared mappings of each process. */
   sharedMaps(): Promise<ReadonlyMap<NodeProcess, readonly ProcMap[]>> {
     return (this.shared ??= this.readShared());
   }
 
-  // Of one whose memory cannot be looked at: none.
+  // A process whose maps are unreadable counts as having no shared mappings.
   private async readShared(): Promise<ReadonlyMap<NodeProcess, readonly ProcMap[]>> {
     const all = this.processes.filter(isScanned);
     const uncached = all.filter((other) => !sharedMapsCache.has(other));
@@ -82,7 +83,10 @@ export class SharedResources {
     return new Map(all.map((other) => [other, sharedMapsCache.get(other) ?? []]));
   }
 
-  /** Nameless files that processes outside the unit have open; of one that cannot be looked at, none. */
+  /**
+   * Returns the unlinked files that processes outside the tree have open. Skips processes that cannot be
+   * inspected.
+   */
   async unlinkedFilesOutside(treePids: ReadonlySet<number>): Promise<(readonly [NodeProcess, ProcFd])[]> {
     const holders = await this.mapProcesses(
       ({ outerPid }) =>
@@ -98,15 +102,16 @@ export class SharedResources {
   }
 }
 
-// The agent has a great many mappings, none of them in common.
+// Skips kernel threads and the agent. The agent has very many mappings, and none is shared.
 function isScanned({ stat, outerPid }: NodeProcess): boolean {
   return (stat.flags & PF_KTHREAD) === 0 && outerPid !== process.pid;
 }
 
-// A process that has not run since has the same mappings as then.
+// The process table replaces a NodeProcess object only after the process has run, and the mappings cannot
+// change before then. An entry therefore stays valid for as long as its key is in use.
 const sharedMapsCache = new WeakMap<NodeProcess, readonly ProcMap[]>();
 
-/** Why the unit cannot leave the processes outside it; undefined when nothing ties it to them. */
+/** Returns a refusal if the tree shares a resource with an outside process, and undefined otherwise. */
 export async function sharedResourceReason(
   tree: TreeResources,
   sharedResources: SharedResources,
@@ -134,7 +139,7 @@ async function tracerReason(
     : refusal('traces-other-process', { other: tracee.pid, comm: tracee.stat.comm });
 }
 
-// Both only reading is harmless: each has the same bytes for ever.
+// A mapping that both sides only read is harmless, because the contents never change.
 async function sharedMemoryReason(
   maps: readonly ProcMap[],
   treePids: ReadonlySet<number>,
@@ -167,8 +172,9 @@ function isWritten(writtenByTree: boolean | undefined, writtenByOther: boolean):
 }
 
 /**
- * Descriptors ("pid:fd") of files without a name through which a unit tells processes outside what it has to say, as jobs of
- * GNU parallel do: its standard output or error, written at the end only, and read and mapped by no member.
+ * Returns the descriptors ("pid:fd") of unlinked files through which the tree passes output to outside
+ * processes, as jobs of GNU parallel do. Such a file is a standard output or standard error, is written only
+ * at the end, and is not read or mapped by any process of the tree.
  */
 export async function findOutputFiles(
   { processes, descriptors, maps }: TreeResources,

@@ -1,5 +1,6 @@
-// System V IPC: it belongs to a namespace, and only a whole namespace can move. A unit that has one to itself
-// takes it along.
+// Preflight check for System V IPC, on the source node. IPC objects belong to an IPC namespace, and CRIU can
+// only migrate a whole namespace. A process tree that uses IPC can therefore migrate only with a private
+// namespace.
 import type { UserCredentials } from '../../../proto';
 import { refusal, type Refusal } from '../../../proto/errors';
 import type { NodeProcess, ProcessTable } from '../../platform/linux/process-table';
@@ -9,13 +10,14 @@ import { readIpcUsers } from '../../platform/linux/proc/sysvipc';
 interface TreeIpc {
   readonly processes: readonly NodeProcess[];
   readonly maps: readonly ProcMap[];
-  /** Null: root. */
+  /** The tree's credentials; null for root. */
   readonly user: UserCredentials | null;
 }
 
 /**
- * Why the unit's System V IPC keeps it where it is. `reference`: a process in the common namespace of the
- * place where the unit runs.
+ * Returns a refusal if System V IPC prevents the tree's migration, and undefined otherwise.
+ *
+ * @param reference a process in the default IPC namespace of the tree's environment
  */
 export function ipcReason(
   tree: TreeIpc,
@@ -26,7 +28,7 @@ export function ipcReason(
     tree.processes
       .map((process) => readProcLink(process.outerPid, 'ns/ipc'))
       .filter((link) => link !== undefined),
-  ); // one that has just ended has none
+  ); // a process that has just exited has no link
   const nodeNamespace = readProcLink(reference, 'ns/ipc');
   const [namespace = nodeNamespace] = namespaces;
   if (namespaces.size > 1) return refusal('mixed-ipc-namespaces');

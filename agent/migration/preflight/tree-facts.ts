@@ -1,5 +1,10 @@
-// Everything in /proc that decides whether and how a unit can move, and why not: the preflight on the source,
-// run before the freeze and once more after it.
+// The preflight: collects the facts from /proc that decide whether and how a process tree can migrate. Runs
+// on the source node, once before the tree is frozen and once more after the freeze.
+//
+// The home node is the node where the tree started. A local tree has never migrated. A guest has migrated,
+// and may run in a sandbox: namespaces that give the guest the home node's files and network. A deputy
+// replaces each migrated process on the home node, and relays the channels, which are the descriptors that
+// lead outside the tree.
 import type { Terminals, UserCredentials__Output } from '../../../proto';
 import type { CapabilityRecord } from '../../../proto/capability-cgroup';
 import { textOf } from '../../../proto/byte-text';
@@ -54,9 +59,9 @@ import { unreadableUnlinkedFileReason } from './unlinked-files';
 import { unsupportedObjectReason } from './unsupported';
 import { unlinkedFileReason, listTreeFiles, type TreeFile } from './tree-files';
 
-const PF_KTHREAD = 0x00200000; // PF_KTHREAD
-const PF_EXITING = 0x00000004; // PF_EXITING
-const MAX_MAPS_BYTES = 16 << 20; // of one member: the kernel allows some 65,000 mappings
+const PF_KTHREAD = 0x00200000;
+const PF_EXITING = 0x00000004;
+const MAX_MAPS_BYTES = 16 << 20; // per process; the kernel allows about 65,000 mappings
 const NAMESPACES = ['mnt', 'net', 'uts', 'user', 'pid', 'cgroup'] as const;
 
 export interface TreeFacts {
@@ -64,81 +69,99 @@ export interface TreeFacts {
   readonly channels: readonly ChannelPlan[];
   readonly files: readonly TreeFile[];
   readonly maps: readonly ProcMap[];
-  /** Descriptors with locks, which stay at home, and with those that go along. */
+  /**
+   * Descriptors with file locks that stay on the home node (`locked`), and with file locks that migrate with
+   * the tree (`transferredLocks`).
+   */
   readonly locked: readonly ProcessFd[];
   readonly transferredLocks: readonly ProcessFd[];
-  /** Of the latter, all descriptors of files on which their process has POSIX locks. */
+  /** All descriptors of the files on which their process has a POSIX lock in `transferredLocks`. */
   readonly ownLocked: readonly ProcessFd[];
-  /** Paths of the Unix sockets on which it listens for its members. */
+  /** Paths of the listening Unix sockets that only the tree's own processes use. */
   readonly listening: readonly string[];
-  /** Connections and ports that its home keeps for it. */
+  /** The connections and bound ports that the home node keeps open for the tree. */
   readonly sockets: readonly HomeSocket[];
-  /** All its sockets of TCP, UDP and ping, once each. */
+  /** All TCP, UDP and ping sockets of the tree, with one descriptor per socket. */
   readonly internetSockets: readonly ProcessFd[];
-  /** Descriptors by which it writes to the system's log. */
+  /** Descriptors connected to syslog. */
   readonly syslogSockets: readonly ProcessFd[];
-  /** What has gone over its connections. */
+  /** Total traffic on the tree's connections, in bytes. */
   readonly socketBytes: number;
-  /** It shows something on a screen. */
+  /** True if the tree is connected to an X11 or Wayland display server. */
   readonly hasWindow: boolean;
-  /** Paths of files that were opened in another mount namespace and are there in this one, by CRIU's names of them. */
+  /**
+   * Files that were opened in another mount namespace but also exist in the tree's namespace. Maps CRIU's
+   * name for each file to the path.
+   */
   readonly foreignMountFiles: ReadonlyMap<string, string>;
   readonly terminals: Terminals | null;
-  /** Of its open descriptors. */
+  /** The highest open descriptor number in the tree. */
   readonly highestDescriptor: number;
-  /** Whose rights all members have; null: root's. */
+  /** The credentials that all processes of the tree have; null for root. */
   readonly user: UserCredentials__Output | null;
-  /** Why it cannot move; undefined when it can. */
+  /** Why the tree cannot migrate; undefined if the tree can migrate. */
   readonly reason: Refusal | undefined;
-  /** That is nothing but a lock on a file. */
+  /** True if `reason` is a file lock. */
   readonly isLocked?: boolean;
 }
 
-/** A socket that stays at home, by a descriptor of a member. */
+/** A socket that stays on the home node, identified by one of the tree's descriptors. */
 export interface HomeSocket extends NetworkSocket {
   readonly pid: number;
   readonly fd: number;
   readonly inode: number;
-  /** It is at home, and krg-netproxy does not stand for whom it leads to. */
+  /**
+   * True if the process holds the real socket on the home node. False if the process's peer is the network
+   * proxy, krg-netproxy.
+   */
   readonly isDirect: boolean;
 }
 
-/** Which locks on files, by kind and path, need not keep a unit. */
+/** Selects the file locks that do not prevent a migration, by lock kind and path. */
 export type IgnoredLocks = (kind: string, path: string) => boolean;
 
-/** What the source knows and /proc does not tell. */
+/** The source node's services and knowledge that the preflight needs in addition to /proc. */
 export interface PreflightContext {
   readonly table: ProcessTable;
   readonly index: DescriptorIndex;
   readonly files: UserFiles;
-  /** A process whose namespaces the unit must share: the agent or the guest init. */
+  /**
+   * A process whose namespaces the tree must share, such as the agent or the init process of the guest PID
+   * namespace.
+   */
   readonly reference: number | 'self';
-  /** The capability record of a member, also while it is frozen in another cgroup. */
+  /** Returns a process's krg capability record, even while the process is frozen in another cgroup. */
   readonly record: (proc: NodeProcess) => CapabilityRecord | undefined;
-  /** None, if it is missing. */
+  /** By default, no lock is ignored. */
   readonly ignoresLock?: IgnoredLocks | undefined;
-  /** Files that its user may not open himself are none that he finds where the unit goes. Undefined: it may go anywhere. */
+  /**
+   * True if the target will access files through the home node's file server, and so cannot open files that
+   * the user may not open. Undefined if the target is not known yet.
+   */
   readonly isServed?: boolean;
-  /** It has its home's network where it goes. */
+  /** True if the tree will have the home node's network on the target. */
   readonly keepsNetwork?: boolean;
-  /** It is saved where it is: a lock, which keeps it there, does not matter. */
+  /**
+   * True for a checkpoint, which leaves the tree on its node. A user's lock against migration is then
+   * ignored.
+   */
   readonly isCheckpoint?: boolean;
   readonly isAtHome?: boolean;
-  /** Its network is a room's. */
+  /** True if the tree's network namespace belongs to a sandbox. */
   readonly isInSandbox?: boolean;
-  /** Where the body of this deputy runs. */
+  /** Returns the name of the node that runs the guest of the deputy with this PID. */
   readonly nodeName: (pid: number) => string;
 }
 
-/** What processes outside the unit have to do with its files and sockets. */
+/** The facts about files and sockets that the tree shares with outside processes. */
 type Sharing = Pick<
   OutsideFacts,
   'sharedFiles' | 'keptLocks' | 'appended' | 'privateListeners' | 'restrictedFiles' | 'outputFiles'
 >;
-/** Of that, what is about files that have a name. */
+/** The subset of Sharing that describes shared open files and locks. */
 type NamedSharing = Omit<Sharing, 'privateListeners' | 'restrictedFiles' | 'outputFiles'>;
 
-/** Facts of a unit that is where it was born. */
+/** Runs the preflight for a tree that started on this node and has not migrated. */
 export function gatherLocalFacts(root: NodeProcess, context: PreflightContext): Promise<TreeFacts> {
   return gatherFacts(root, context, async ({ processes, descriptors, maps }, user, sockets) => ({
     ...(await sharingOfLocal(processes, descriptors, context.index)),
@@ -151,7 +174,11 @@ export function gatherLocalFacts(root: NodeProcess, context: PreflightContext): 
   }));
 }
 
-/** Facts of a body; `channelKeys`: CRIU's names of the channels that it has to its home. */
+/**
+ * Runs the preflight for a guest.
+ *
+ * @param channelKeys CRIU's names for the guest's existing channels to the home node
+ */
 export function gatherGuestFacts(
   root: NodeProcess,
   context: PreflightContext,
@@ -166,7 +193,9 @@ export function gatherGuestFacts(
   return gatherFacts(root, context, sharingOf, channelKeys);
 }
 
-/** What processes have mapped. `isWhole`: each of them could be looked at. */
+/**
+ * Reads the memory mappings of the processes. `isComplete` is false if some process's maps were unreadable.
+ */
 export async function readMaps(
   files: Pick<UserFiles, 'quota'>,
   processes: readonly NodeProcess[],
@@ -234,7 +263,8 @@ async function gatherFacts(
     sharing.outputFiles.has(descriptorKey(item)) ||
     (renamed.has(descriptorKey(item)) &&
       (context.isServed !== false || sharing.restrictedFiles.has(descriptorKey(item))));
-  const migratingFds = descriptors.filter((item) => !staysAtHome(item)); // by the unit, wherever it goes
+  // the descriptors that migrate to any target
+  const migratingFds = descriptors.filter((item) => !staysAtHome(item));
   const reason =
     plan.reason ??
     (isComplete ? undefined : refusal('memory-maps-unreadable', { pid: root.pid })) ??
@@ -285,7 +315,8 @@ function pairWithPids(processes: readonly NodeProcess[], open: readonly (readonl
   return processes.flatMap(({ pid }, index) => open[index]?.map((fd): ProcessFd => ({ pid, fd })) ?? []);
 }
 
-// Closing any descriptor of such a file would cost the process its locks.
+// Returns every descriptor of a file on which the same process has a POSIX lock. Closing any of these
+// descriptors would release the process's locks.
 function ownLocked(all: readonly ProcessFd[], transferredLocks: readonly ProcessFd[]): ProcessFd[] {
   const keyOf = ({ pid, fd }: ProcessFd): string => `${pid} ${fileKey(fd)}`;
   const files = new Set(transferredLocks.filter(({ fd }) => fd.locks.includes('POSIX')).map(keyOf));
@@ -308,12 +339,13 @@ function hasWindow(
 interface HomeSocketSet {
   readonly inodes: ReadonlySet<number>;
   readonly sockets: readonly HomeSocket[];
-  /** What has gone over them. */
+  /** Total traffic on the sockets, in bytes. */
   readonly bytes: number;
 }
 
-// Those that the unit has wherever it goes, once each: whoever has one besides is one of the unit. Netlink sockets ask
-// the kernel about the network, which is the same everywhere.
+// Finds the sockets that the tree keeps on any target through the network proxy. Each socket is listed once,
+// since any other holder must also belong to the tree. Netlink sockets are accepted too: they only query the
+// kernel about the network, which looks the same on every node.
 function findHomeSockets(
   [root]: readonly NodeProcess[],
   descriptors: readonly ProcessFd[],
@@ -364,15 +396,16 @@ function internetSockets(
   );
 }
 
-// Connections that a body has made itself by Unix sockets: with krg-netproxy, which stands for services of its home, or at
-// home with whomever it likes.
+// Finds the Unix socket connections that a guest opened after migrating. In a sandbox, the peer is
+// krg-netproxy, which stands in for the home node's services. For a guest that has returned to the home node,
+// the peer can be any process.
 function findServiceSockets(
   descriptors: readonly ProcessFd[],
   { isAtHome, isInSandbox }: PreflightContext,
   sockets: UnixSockets,
   channelKeys: ReadonlySet<string> | undefined,
 ): HomeSocket[] {
-  if (channelKeys === undefined) return []; // at its birthplace they are channels
+  if (channelKeys === undefined) return []; // a local tree's connections become channels
   const inside = new Set(descriptors.map(({ fd }) => fd.inode));
   const socketsByInode = new Map(
     descriptors.filter(({ fd }) => isSocket(fd)).map((item) => [item.fd.inode, item]),
@@ -388,8 +421,8 @@ function findServiceSockets(
   });
 }
 
-// Terminals; and epoll descriptors that whoever started a member has left it without what they watch, of which CRIU
-// does not know what that was.
+// Checks terminals and inherited epoll descriptors. A process may inherit an epoll descriptor without the
+// watched files, and CRIU then cannot identify those files.
 function kernelObjectsReason(
   processes: readonly NodeProcess[],
   descriptors: readonly ProcessFd[],
@@ -410,7 +443,8 @@ function kernelObjectsReason(
     : refusal('inherited-epoll', { pid: inheritedEpoll.pid, fd: inheritedEpoll.fd.fd });
 }
 
-// What came home with its lock was opened by the home's server, with mounts of its own.
+// Finds open files whose mount ID belongs to another mount namespace. A tree that returns home with a file
+// lock gets the descriptor from the home node's file server, which has its own mount namespace.
 async function findForeignMountFiles(
   descriptors: readonly ProcessFd[],
   { files, reference }: PreflightContext,
@@ -446,7 +480,7 @@ function withoutLocks(descriptor: ProcessFd, isIgnored: IgnoredLocks | undefined
   return { pid, fd: { ...fd, locks: fd.locks.filter((kind) => !isIgnored(kind, fd.link)) } };
 }
 
-/** What of the world around it decides about the descriptors of a single process that was born here. */
+/** Collects the input of planDescriptors() for a single local process. */
 export async function outsideFactsOfLocal(
   process: NodeProcess,
   descriptors: readonly ProcessFd[],
@@ -479,7 +513,7 @@ async function gatherOutsideFacts(
   const otherSocketTexts =
     root === undefined || sockets.length === 0 ? [] : index.otherSockets(root.outerPid).descriptions;
   return {
-    // the agent may itself live in a namespace of a larger machine, the guests are all its own
+    // The agent may run in a container and miss the peers of a local process. The agent sees all guests.
     isComplete: isGuest,
     links: await index.linksHeldOutside(links, outerPids),
     pipeEnds: await index.pipeEndsOutside(pipes, outerPids),
@@ -509,7 +543,8 @@ async function gatherOutsideFacts(
   };
 }
 
-// A body's parent is its shim; which files it shares with home was found out there. Its locks are of its node.
+// A guest's parent is the shim, krg's relay process, so the home node has already determined which files the
+// guest shares. No outside process keeps the locks that the guest took on its current node.
 function sharingOfGuest(descriptors: readonly ProcessFd[], channelKeys: ReadonlySet<string>): NamedSharing {
   const shared = descriptors.filter(({ fd }) => isRegular(fd) && channelKeys.has(channelKey('file', fd)));
   return {
@@ -541,7 +576,8 @@ async function sharingOfLocal(
   const keptLocks = descriptors.filter(
     (entry) =>
       entry.fd.locks.length > 0 &&
-      // one that is not frozen yet may have ended or closed the file since, so that nobody else was found to have it
+      // Before the freeze, the process may have exited or closed the file since the scan, which would explain
+      // why no other holder was found.
       (openFileOf(entry) !== undefined || !holdsLocks(outerPids.get(entry.pid) ?? 0, entry.fd.fd)),
   );
   const appended = descriptors.filter(({ fd }) => isRegular(fd) && index.isAppended(channelKey('file', fd)));
@@ -552,14 +588,14 @@ async function sharingOfLocal(
   };
 }
 
-/** Why these processes cannot move, whatever they have open. */
+/** Returns a reason why these processes cannot migrate that does not depend on their open files. */
 export function processesReason(
   processes: readonly NodeProcess[],
   context: PreflightContext,
 ): Refusal | undefined {
   for (const proc of processes) {
     const reason = singleProcessReason(proc, context);
-    // what was read of it means nothing
+    // Ignore a child that has exited, because the data read from /proc is meaningless.
     if (reason !== undefined && proc !== processes[0] && hasEnded(proc)) continue;
     if (reason !== undefined)
       return proc === processes[0]
@@ -568,7 +604,8 @@ export function processesReason(
   }
   const remoteChild = context.table.deputiesBelow(processes)[0];
   if (remoteChild === undefined) return undefined;
-  // its deputy cannot move, and is there also when it has come home
+  // A child has migrated separately. The child's deputy cannot migrate, and exists even after the child has
+  // returned home.
   return refusal('child-is-remote', {
     pid: remoteChild.pid,
     comm: remoteChild.stat.comm,
@@ -577,8 +614,8 @@ export function processesReason(
 }
 
 /**
- * Whether it has ended since the table was read, or is about to: every link of such a process reads as missing. Closing
- * its files in a room takes a while.
+ * Returns whether the process has exited since the process table was read, or is exiting. All /proc links of
+ * such a process read as missing. Exiting can take a while in a sandbox, where closing files is slow.
  */
 export function hasEnded(proc: NodeProcess): boolean {
   const stat = readStat(proc.outerPid);
@@ -600,13 +637,14 @@ function singleProcessReason(
   return statusReason(proc, table, capabilities?.filtered ?? false) ?? namespaceReason(proc, reference);
 }
 
-/** Why a process that its user wants to stay does, and how to let it go. */
+/** Builds the refusal for a process that its user has locked to the current node. */
 export function userLockReason(pid: number): Refusal {
   return refusal('locked-by-user', { pid });
 }
 
-// The filter of krgrun lets the deputy live; any other might kill it at its first system call. Filters cannot
-// be taken off again, so where krgrun left one and there is one, it is that.
+// Checks ptrace and seccomp. krgrun's seccomp filter is known to allow the deputy's system calls, but any
+// other filter might kill the deputy at its first call. Filters cannot be removed, so if krgrun installed a
+// filter (`filtered`) and the process has exactly one, that filter is krgrun's.
 function statusReason(proc: NodeProcess, table: ProcessTable, filtered: boolean): Refusal | undefined {
   const status = readStatus(proc.outerPid);
   if (status === undefined) return refusal('exited-during-preflight', { pid: proc.pid });

@@ -1,5 +1,6 @@
-// Lists the files a unit needs where it goes: mapped, open, or a working directory. Files without a name
-// travel in the images. Pure.
+// Lists the files that a process tree needs on the target node of a migration: mapped files, open files and
+// working directories. Unlinked files are omitted, because CRIU copies them into its images. Part of the
+// preflight. No I/O.
 import { constants } from 'node:fs';
 import { deletedFileReason } from '../../platform/criu/criu';
 import type { ProcessFd } from '../../platform/native/channel';
@@ -7,11 +8,11 @@ import type { ProcFd, ProcMap } from '../../platform/linux/proc/proc';
 import { directionOf, isRegular } from './plan-descriptors';
 import type { Refusal } from '../../../proto/errors';
 
-/** What a unit does with a file decides how alike the one on the target must be. */
+/** How the tree uses a file. The use determines how closely the target's file must match. */
 export type FileUse =
   | 'mapped'
-  | 'executed' // of a program that begins there
-  | 'shared' // mapped, and written that way
+  | 'executed' // the executable of a program launched on the target
+  | 'shared' // mapped shared and writable
   | 'read'
   | 'written'
   | 'appended'
@@ -21,7 +22,7 @@ export type FileUse =
 export interface TreeFile {
   readonly path: string;
   readonly use: FileUse;
-  /** A name in /proc that leads to the very file. */
+  /** A magic link in /proc that resolves to exactly this file. */
   readonly procPath: string;
   readonly inode?: number;
 }
@@ -36,10 +37,10 @@ const STRICTEST_FIRST: readonly FileUse[] = [
   'cwd',
 ];
 const UNLINKED_PATTERN = / \(deleted\)$|^\/(SYSV|memfd:)/;
-// CRIU knows what to do with these, or they were refused as devices
+// CRIU handles these paths specially, or the preflight has already refused them as devices.
 const KERNEL_PATH_PATTERN = /^\/(proc|sys|dev\/(?!shm\/))/;
 
-/** Every file once, with the use that asks most of it. */
+/** Lists each file once, with its strictest use. */
 export function listTreeFiles(
   descriptors: readonly ProcessFd[],
   maps: readonly ProcMap[],
@@ -76,7 +77,7 @@ function treeFileOfFd(fd: ProcFd): TreeFile[] {
   return isRegular(fd) ? [{ path, use: useOf(fd), procPath, inode }] : [];
 }
 
-// What is written through a shared mapping changes while it is compared.
+// A writable shared mapping can change during a comparison of contents, so the file counts as written.
 function useOfMap({ perms }: ProcMap): FileUse {
   return perms[1] === 'w' && perms[3] === 's' ? 'shared' : 'mapped';
 }
@@ -88,8 +89,8 @@ function useOf(fd: ProcFd): FileUse {
 }
 
 /**
- * Why a file that lost its name keeps the unit where it is: too large for the images, or it has another name
- * that CRIU cannot find.
+ * Returns a refusal if a deleted open file is too large for CRIU's images, or has another hard link that CRIU
+ * cannot find.
  */
 export function unlinkedFileReason(descriptors: readonly ProcessFd[]): Refusal | undefined {
   for (const { pid, fd } of descriptors) {

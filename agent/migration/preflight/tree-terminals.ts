@@ -1,5 +1,6 @@
-// The terminals a unit has to itself, and whose controlling terminals they are: the shim of a target must
-// know before CRIU makes the first process (krg-ctty.so). Pure.
+// Describes the ptys inside a process tree, and the sessions that have them as controlling terminals. The
+// shim, the tree's parent on the target node, needs this description for the preload library krg-ctty.so
+// before CRIU creates the first process. Part of the preflight. No I/O.
 import type { Terminals } from '../../../proto';
 import { refusal, type Refusal } from '../../../proto/errors';
 import type { ChannelPlan, ProcessFd } from '../../platform/native/channel';
@@ -7,10 +8,10 @@ import type { NodeProcess } from '../../platform/linux/process-table';
 import { terminalIndex } from '../../platform/linux/terminal';
 
 const CHANNEL_TERMINAL_INDEX = -1;
-const MAX_PTY_INDEX_GAP = 31; // CRIU looks no further for the one it wants
+const MAX_PTY_INDEX_GAP = 31; // CRIU searches no further for a given pty index
 
 /**
- * What a unit has of terminals that CRIU alone would not bring back as they were; null when that is nothing.
+ * Returns the terminal state that CRIU would not restore correctly without help, or null if there is none.
  */
 export function describeTerminals(
   processes: readonly NodeProcess[],
@@ -66,13 +67,14 @@ function leaderOf(
   return isChannel ? [{ pid, index: CHANNEL_TERMINAL_INDEX }] : [];
 }
 
-/** Why a unit with these terminals of its own cannot move; undefined when it can. */
+/** Returns a refusal if CRIU could not restore the tree's own ptys, and undefined otherwise. */
 export function terminalsReason(
   descriptors: readonly ProcessFd[],
   processes: readonly NodeProcess[],
 ): Refusal | undefined {
   const holders = holdersOf(descriptors);
-  // CRIU would have the leader open the master, as the first of those that have to do with it
+  // CRIU opens the master in the first process that uses the pty. That process must not be a session leader
+  // that does not hold the master.
   for (const { pid, outerPid, stat } of processes) {
     const index = stat.session === outerPid ? terminalIndex(stat.ttyNr) : -1;
     const [first] = holders.filter((holder) => holder.index === index);

@@ -1,4 +1,6 @@
-// Removed files travel in the images and are made anew as their user's, who must have been able to read them.
+// Preflight check for deleted files that a process tree has open or mapped. CRIU copies such files into its
+// images, and the restore recreates them with the tree's user as owner. The user must therefore already have
+// read permission.
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import { mayOwnGhost, unreadableReason } from '../../platform/criu/image-ghosts';
 import type { ProcMap } from '../../platform/linux/proc/proc';
@@ -9,8 +11,8 @@ import type { Refusal } from '../../../proto/errors';
 const UNLINKED_PATTERN = /^\/(?!memfd:|dev\/zero |SYSV).* \(deleted\)$/;
 
 /**
- * Why a unit of this user (null: root) stays with what it has open and mapped; undefined when it need not. Rejects
- * when a file system does not answer.
+ * Returns a refusal if `user` (null for root) may not read one of the tree's deleted files, and undefined
+ * otherwise. Rejects if a file system does not respond.
  */
 export async function unreadableUnlinkedFileReason(
   files: Pick<UserFiles, 'follow'>,

@@ -1,5 +1,5 @@
-// Names the kernel objects behind a descriptor or mapping that nothing can checkpoint, in words a user knows.
-// Pure.
+// Builds the preflight's refusals for descriptors that prevent a migration: kernel objects that CRIU cannot
+// dump, and file locks that cannot stay behind. No I/O.
 
 import type { ProcFd } from '../../platform/linux/proc/proc';
 import { refusal, type Refusal } from '../../../proto/errors';
@@ -28,16 +28,17 @@ export function unsupportedObjectReason(link: string, holder: { pid: number; fd?
     : refusal(code, holder);
 }
 
-// Locks on files: which of a unit's stay held by a process that stays at home, so that it can move without
-// them. Pure.
 
-// whoever has the same open file has the lock; a POSIX lock is its process's own, a lease tells it something
+// These locks belong to the open file description, so any process that shares the description keeps them. In
+// contrast, a POSIX lock belongs to one process, and a lease signals one process.
 const OPEN_FILE_LOCK_KINDS = new Set(['FLOCK', 'OFDLCK']);
 
 /**
- * Why the locks held through a descriptor keep the unit where it is; undefined when it has none, or when they
- * can be left behind. `keptAtHome`: a process outside the unit has the same open file, at the place where it
- * was locked.
+ * Returns a refusal if the descriptor has a lock that prevents migration. Returns undefined if there is no
+ * lock, or if all locks can stay behind.
+ *
+ * @param keptAtHome whether a process outside the tree shares the open file description, on the node where
+ *   the lock was taken
  */
 export function fileLockReason(
   pid: number,

@@ -1,5 +1,6 @@
-// Units of this home whose host has died: those that are to survive it are begun again from their last save, on the
-// best node that takes them.
+// Failover for process trees whose remote node has failed. Runs on the home node, where the trees started. A
+// tree that was started with `--survive` restarts from its latest checkpoint, on the best node that accepts
+// the tree.
 import type { Coordinator } from '../home/coordinator';
 import type { CheckpointRecord } from '../../platform/daemon/record-store';
 import type { RemoteTree } from '../trees/remote-tree';
@@ -8,17 +9,18 @@ import type { AgentContext } from '../../context';
 const INITIAL_BACKOFF_MS = 5000;
 const MAX_BACKOFF_MS = 600_000;
 
-/** From one save. */
+/** The backoff state of the restart attempts from one checkpoint. */
 interface RestartBackoff {
   readonly checkpoint: CheckpointRecord;
   readonly backoffMs: number;
-  /** On performance.now()'s clock; infinite while one is under way. */
+  /** The earliest `performance.now()` time of the next attempt. Infinity while an attempt is in progress. */
   readonly nextMs: number;
 }
 
-/** The node with the most room of those that are fit, by number. */
+/** Returns the ID of the eligible node with the most free capacity, or undefined if there is none. */
 type NodeChooser = (isEligible: (node: number) => boolean) => number | undefined;
 
+/** Restarts lost trees from their checkpoints, with exponential backoff. */
 export class Failover {
   private readonly backoffs = new WeakMap<RemoteTree, RestartBackoff>();
   private readonly unrecoverable = new WeakSet<RemoteTree>();
@@ -30,14 +32,18 @@ export class Failover {
   ) {}
 
   /**
-   * Whether the unit is being begun again, or will be: asked as long as it has no body. False: it has ended with that.
-   * One that brings down whoever runs it comes back later and later, until it has been saved anew.
+   * Starts a restart of a lost tree if an attempt is due. Called repeatedly for as long as the tree runs
+   * nowhere. The backoff doubles with each attempt until there is a new checkpoint, which slows down a tree
+   * that crashes every node on which it runs.
+   *
+   * @returns true if a restart is in progress or will be attempted; false if the tree is permanently lost
    */
   tryRestart(tree: RemoteTree, reason: string): boolean {
     const { pid, pids: processes, checkpoint } = tree.record;
     if (checkpoint?.survives !== true || !processes.includes(pid) || this.unrecoverable.has(tree))
       return false;
-    if (this.agent.remoteTrees.locate(pid).migrating) return true; // it was just being saved, which fails soon
+    // A checkpoint or migration was in progress and will fail soon. Try again afterward.
+    if (this.agent.remoteTrees.locate(pid).migrating) return true;
     const earlier = this.backoffs.get(tree);
     const isFirst = earlier?.checkpoint.directory !== checkpoint.directory;
     if (!isFirst && performance.now() < earlier.nextMs) return true;

@@ -1,5 +1,6 @@
-// Frozen units about which the home has said nothing: asks it, and does what it says. Those of an earlier agent
-// are among them.
+// Resolves in-doubt migrations on the source node. A frozen process tree is in doubt when this node has not
+// heard whether the home node committed the migration. The resolver polls the home node, and then thaws the
+// tree or ends the local copy. This includes trees that a previous agent left frozen.
 import { isBeingDumped } from '../../platform/criu/warm-workers';
 import { decideFrozen } from '../protocol/in-doubt';
 import type { HomeAnswer } from '../protocol/types';
@@ -34,8 +35,9 @@ type Dependencies = Pick<
 
 const RPC_TIMEOUT_MS = 2000;
 const DUMP_RUNNING_MESSAGE = 'frozen until the CRIU dump exits';
-const SENDER_RESTART_DELAY_MS = 10_000; // longer than it takes to start krg-pages
+const SENDER_RESTART_DELAY_MS = 10_000; // longer than krg-pages takes to start
 
+/** Polls the home nodes of in-doubt trees and applies their decisions. */
 export class InDoubtResolver {
   constructor(
     private readonly agent: Dependencies,
@@ -45,19 +47,23 @@ export class InDoubtResolver {
   ) {}
 
   /**
-   * At the agent's start, after bodies were adopted and before anybody is served. What was left frozen is
-   * settled from the first `check` on.
+   * Reconnects to the krg-pages senders of the trees that a previous agent left frozen. Call at agent
+   * startup, after adopting the guests and before serving requests. `check` then resolves those trees.
    */
   async adopt(): Promise<void> {
     for (const tree of this.frozen.all()) {
       const { pid, generation, data } = tree.record;
-      if (this.postcopyServer.get(pid)?.generation === generation) continue; // it has the connection
+      // The post-copy server already owns the connection.
+      if (this.postcopyServer.get(pid)?.generation === generation) continue;
       tree.pages = await PagesLink.find(this.agent, 'serve', data.id);
       if (tree.pages === undefined) killUnreachablePages(this.agent, data.id);
     }
   }
 
-  /** One look at everything undecided; called periodically. A unit that takes long holds up no other. */
+  /**
+   * Starts resolving every in-doubt tree whose query is due. Called periodically. The trees are resolved
+   * concurrently, so a slow tree does not delay the others.
+   */
   check(nowMs: number): void {
     for (const tree of this.frozen.all()) {
       if (tree.phase !== 'in-doubt' || tree.nextQueryMs > nowMs) continue;
@@ -73,13 +79,15 @@ export class InDoubtResolver {
   private async resolve(tree: FrozenTree): Promise<void> {
     markInDoubt(tree);
     const { pid, generation, isOriginal } = tree.record;
-    // A CRIU that outlived its agent freezes the unit once more when it is done.
+    // Wait for a CRIU that outlived the previous agent, because CRIU freezes the tree again when the dump
+    // ends.
     if (isBeingDumped(this.agent.config.paths.run, pid)) return void (tree.problem = DUMP_RUNNING_MESSAGE);
     if (tree.problem === DUMP_RUNNING_MESSAGE) tree.problem = undefined;
     if (!isOriginal && this.agent.guests.get(pid)?.record.generation !== generation)
-      return this.frozen.forget(tree); // it was ended as a body
+      return this.frozen.forget(tree); // The guest was killed in the meantime.
     const answer = await queryLocation(this.agent, tree.record, RPC_TIMEOUT_MS);
-    if (this.frozen.get(pid) !== tree || tree.phase !== 'in-doubt') return; // told meanwhile
+    // The home node's decision arrived during the query.
+    if (this.frozen.get(pid) !== tree || tree.phase !== 'in-doubt') return;
     await this.applyAnswer(tree, answer);
   }
 

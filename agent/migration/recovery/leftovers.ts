@@ -1,4 +1,5 @@
-// What an agent that died left behind and no record speaks of: the next one removes it before it serves.
+// Cleans up after an agent crash. At startup, before serving requests, the new agent removes the processes,
+// cgroups and images that the previous agent's migrations left behind and that no record mentions.
 import { readdirSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { removeDumpDirectory } from '../../platform/criu/unprivileged-images';
@@ -13,15 +14,16 @@ type Dependencies = Pick<
   'cgroups' | 'config' | 'fileServers' | 'files' | 'guests' | 'sandboxes' | 'table'
 >;
 
-/** What an earlier agent has left records of, besides bodies. */
+/** The state, other than guests, that was loaded from the previous agent's records. */
 interface AdoptedState {
   readonly frozen: FrozenTrees;
   readonly postcopyServer: PostcopyServer;
 }
 
 /**
- * Ends restores that were under way (they never ran) with their shims, lets go on what was about to be frozen,
- * and removes images. Call it after bodies, frozen units and kept memory were adopted.
+ * Kills unfinished restores, whose processes have never run, together with their shims and other stray
+ * helpers. Thaws cgroups that have no freeze record, and removes stale images. Call after the guests, the
+ * frozen trees and the retained post-copy memory have been adopted.
  */
 export async function removeLeftovers(agent: Dependencies, adopted: AdoptedState): Promise<void> {
   const recordedGuests = new Set([
@@ -39,7 +41,8 @@ export async function removeLeftovers(agent: Dependencies, adopted: AdoptedState
   removeImages(agent, adopted);
 }
 
-// The peer of a krg-pages finds that nobody answers and is ended likewise, by whoever started it.
+// Kills helper processes that no record mentions. The peer of a killed krg-pages gets no more replies, and is
+// then terminated by the agent on the peer's node.
 function killStrayHelpers(
   agent: Dependencies,
   recordedGuests: ReadonlySet<string>,
@@ -62,7 +65,10 @@ function killStrayHelpers(
   }
 }
 
-/** Ends a krg-pages that an earlier agent started and that cannot be spoken to: it had only just begun. */
+/**
+ * Kills a krg-pages that the previous agent had only just started, and whose control socket therefore cannot
+ * be reached.
+ */
 export function killUnreachablePages(agent: Dependencies, id: string): void {
   for (const { outerPid, program, args } of listHelpers(agent))
     if (program === 'krg-pages' && args[1] === id) process.kill(outerPid, 'SIGKILL');
@@ -78,8 +84,8 @@ function listHelpers({ table }: Dependencies): { outerPid: number; program: stri
     });
 }
 
-// The record is written before anything is frozen, so a frozen cgroup without one belongs to a move that was
-// not made.
+// The record is always written before the freeze, so a frozen cgroup without a record belongs to a migration
+// that was not committed.
 function thawUnrecordedCgroups(
   { guests, cgroups }: Dependencies,
   { frozen, postcopyServer }: AdoptedState,
@@ -119,6 +125,6 @@ function imagesIn(images: string): string[] {
       .filter((name) => /\.(in|out|dump)$/.test(name))
       .map((name) => join(images, name));
   } catch {
-    return []; // nothing ever arrived or left
+    return []; // The directory does not exist until the node's first migration.
   }
 }

@@ -1,21 +1,23 @@
-// Bodies that nobody has joined to their home for a while: the home is asked. By its answer they go on or end, in
-// its silence they stand still.
+// Handles guests (processes that run here for another home node) whose relay connection to the home node has
+// been down for a while. Queries the home node, and then resumes or kills the guest according to the reply.
+// If the home node stays unreachable, the guest is suspended, and eventually killed.
 import { decideGuest } from '../protocol/in-doubt';
 import type { AgentContext } from '../../context';
 import type { Guest } from '../trees/guest';
 import { queryLocation } from '../common/query-location';
 import type { FrozenTrees } from '../source/frozen-trees';
 
-const QUERY_HOME_AFTER_MS = 2000; // a home that restarts its agent joins again within this
+const QUERY_HOME_AFTER_MS = 2000; // A home node whose agent restarts normally reconnects within this time.
 const RPC_TIMEOUT_MS = 1000;
 
+/** Polls the home nodes of disconnected guests and applies the verdict of `decideGuest`. */
 export class OrphanedGuests {
   constructor(
     private readonly agent: Pick<AgentContext, 'guests' | 'peers' | 'remoteTrees' | 'config'>,
     private readonly frozen: Pick<FrozenTrees, 'get'>,
   ) {}
 
-  /** One look at all bodies; called periodically, never twice at once by its caller. */
+  /** Checks all guests once. Called periodically; the caller must not overlap calls. */
   async check(nowMs: number): Promise<void> {
     await Promise.all(this.agent.guests.all().map((guest) => this.checkGuest(guest, nowMs)));
   }
@@ -27,7 +29,7 @@ export class OrphanedGuests {
     const { peers, guests, config } = this.agent;
     const timeoutS = config.limits.home_timeout_s;
     const answer = await queryLocation(this.agent, guest.record, RPC_TIMEOUT_MS);
-    // it was joined or has gone meanwhile
+    // The guest has reconnected or exited during the query.
     if (guests.get(pid) !== guest || (guest.detachedSinceMs === undefined && !guest.isSuspended)) return;
     const verdict = decideGuest(this.describeCopy(guest), answer, detachedMs, 1000 * timeoutS);
     if (verdict === 'run') guests.resume(guest);
@@ -39,7 +41,7 @@ export class OrphanedGuests {
       await guests.kill(guest, `home node ${peers.name(home)} no longer has a record of the process`);
   }
 
-  // What is saved stays here.
+  // Builds the input of `decideGuest`. A frozen tree whose target is this node itself is being checkpointed.
   private describeCopy({ record: { pid, generation } }: Guest): Parameters<typeof decideGuest>[0] {
     const node = this.agent.peers.self.id;
     const frozen = this.frozen.get(pid)?.record;

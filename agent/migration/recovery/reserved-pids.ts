@@ -1,5 +1,6 @@
-// PIDs of this node's ranges that programs on other nodes still have after a reboot of this one: each node that may
-// have such is asked once, and the PID cursors go round them.
+// Prevents PID reuse after a reboot. Processes that migrated away before this node rebooted may still exist
+// on other nodes, with PIDs from this node's ranges. This module queries each such node once, and moves the
+// PID cursors (`ns_last_pid`) so that the kernel skips those PIDs. See docs/design/pids-and-proc.md.
 import { join } from 'node:path';
 import { guestRange, homeNode } from '../../../proto';
 import type { AgentContext } from '../../context';
@@ -13,10 +14,14 @@ type Dependencies = Pick<
   'config' | 'guestNamespace' | 'journal' | 'peers' | 'pidCursor' | 'remoteTrees'
 >;
 
-const STARTUP_QUERY_TIMEOUT_MS = 300; // nobody is served meanwhile
+const STARTUP_QUERY_TIMEOUT_MS = 300; // short, because the agent serves no requests meanwhile
 const QUERY_TIMEOUT_MS = 2_000;
 const SET_CURSOR_TIMEOUT_MS = 5_000;
 
+/**
+ * Finds and reserves the PIDs that are still in use on other nodes, for `limits.home_timeout_s` after
+ * startup.
+ */
 export class ReservedPids {
   private readonly answeredNodes = new Set<number>();
   private readonly reserved: number[] = [];
@@ -24,15 +29,15 @@ export class ReservedPids {
   private readonly startedMs = awakeMs();
   private readonly sinceMs = performance.now();
 
-  /** `hasPast`: whether an agent has run with this disk before. */
+  /** @param hasRunBefore whether an agent has previously run with this node's disk */
   private constructor(
     private readonly agent: Dependencies,
     private readonly hasRunBefore: boolean,
   ) {}
 
   /**
-   * Asks for the first time, before anybody is told that this node does not know a body: it would be ended at
-   * once, and yet be there for a moment.
+   * Runs the first round of queries. Call before the agent answers other nodes. A node that learns that its
+   * guest is unknown here kills the guest immediately, but the guest's PID remains in use for a moment.
    */
   static async start(agent: Dependencies): Promise<ReservedPids> {
     const reservedPids = new ReservedPids(agent, recordAgentStart(agent));
@@ -41,10 +46,16 @@ export class ReservedPids {
   }
 
   /**
-   * Asks those that have not answered, unless they have told since this node was started that they have no guests
-   * (`guestsOf`; undefined: they have not told). A node without a past asks only who tells of some: where many are
-   * started at once each would connect to all. `nowMs` as awake-clock.ts counts. Periodic.
-   * Bodies that nobody looks after stand still after `home_timeout_s`, and end when they hear of this node.
+   * Queries the nodes that have not replied yet, except nodes that have reported zero guests since this agent
+   * started. Called periodically. On the first ever start, only nodes that report guests are queried.
+   * Otherwise, when many new nodes start together, every node would connect to every other node.
+   *
+   * The reservations end after `limits.home_timeout_s`. By then, guests without contact to their home node
+   * are suspended, and they are killed as soon as their node reaches this node.
+   *
+   * @param nowMs the current time from `awakeMs()`
+   * @param guestCountOf returns the number of guests that a node has reported since `sinceMs`, or undefined
+   *   without a report
    */
   async poll(
     nowMs: number,
@@ -84,8 +95,9 @@ export class ReservedPids {
       .filter((pid) => homeNode(pid) === self.id && !trackedPids.has(pid));
   }
 
-  // Children born in bodies have the other half; krg-init keeps that cursor, which goes on from where it is
-  // put.
+  // Moves the PID cursor of the guest namespace to the largest free range. Children forked by guests get
+  // their PIDs from the upper half of this node's PIDs. krg-init manages that cursor, and continues from the
+  // value written here.
   private async setGuestCursor(): Promise<void> {
     const range = guestRange(this.agent.peers.self.id);
     const freeRange = largestFreeRange(range, this.reserved);
@@ -103,7 +115,8 @@ export class ReservedPids {
   }
 }
 
-// Whether an earlier start was noted; where this one cannot be, the next could not tell, so each counts as a later one.
+// Creates the marker file for this start, and returns whether the file already existed. If the file cannot be
+// written, the next start could not detect this start, so every start conservatively counts as a restart.
 function recordAgentStart({ config }: Dependencies): boolean {
   const file = join(config.paths.lib, 'started');
   if (tryReadFile(file) !== undefined) return true;

@@ -1,5 +1,6 @@
-// One end of the way to a home's files or to its network: krg-homefs, krg-netproxy (docs/native-protocol.md), which outlive
-// the agent.
+// Starts, finds and stops endpoints. An endpoint is one side of krg-homefs or krg-netproxy, the helper
+// programs that give a migrated process the files and the network of its home node. Endpoints keep running
+// when the agent restarts. See docs/reference/native-protocol.md for the frames.
 import { bytesOf } from '../../../proto/byte-text';
 import { join } from 'node:path';
 import { startDaemon } from '../../platform/linux/child-process';
@@ -8,24 +9,30 @@ import type { NativeLink } from '../../platform/native/native-link';
 import type { NativeSockets } from '../../platform/native/native-sockets';
 
 /**
- * How long a home waits for a place for a program, in ms: a slow machine makes one in its own time. One that is silent
- * ends the call much sooner, for its connection is asked as well (cluster/peer-client.ts).
+ * How long the home node waits for a target node to prepare for a process. The timeout is generous because a
+ * slow machine needs the time. An unresponsive node fails the call much sooner, because the connection is
+ * also probed (agent/cluster/rpc/peer-client.ts).
  */
 export const PREPARE_TIMEOUT_MS = 30_000;
-const ENDPOINT_START_TIMEOUT_MS = PREPARE_TIMEOUT_MS / 3; // there are two, one for files and one for the network
+// a target may start two endpoints: homefs and netproxy
+const ENDPOINT_START_TIMEOUT_MS = PREPARE_TIMEOUT_MS / 3;
 
-/** What they are started and found with. */
+/** The agent services needed to start and find endpoints. */
 export interface EndpointContext {
   readonly nativeDirectory: string;
   readonly nativeSockets: NativeSockets;
 }
 
-/** `home`: of the node that has the files or the network; `host`: of the one where the room is. */
+/**
+ * The program and its mode. A `home` endpoint runs on the node that owns the files or the network. A `remote`
+ * endpoint runs on the node with the migrated process.
+ */
 export type EndpointKind = 'homefs-home' | 'homefs-remote' | 'netproxy-home' | 'netproxy-remote';
 
 /**
- * Starts an end and tells it what it is for. Resolves with its answer, which is of type `answer`; rejects with why
- * it gave up. `enter`: what to put in front so that it runs where it shall.
+ * Starts an endpoint and sends its configuration frame. Resolves with the connection and the payload of the
+ * reply, whose frame type is `answer`. Rejects with the endpoint's error message if the endpoint fails.
+ * `enter` is a command prefix that runs the endpoint in other namespaces.
  */
 export async function startEndpoint(
   { nativeDirectory, nativeSockets }: EndpointContext,
@@ -59,12 +66,12 @@ interface EndpointRequest {
   readonly type: number;
   readonly strings: readonly string[];
   readonly answer: number;
-  /** A frame behind the answer that is waited for, but not for ever. */
+  /** The type of a second frame to wait for after the reply. A timeout on this frame is not an error. */
   readonly followUp?: number;
   readonly enter?: readonly string[];
 }
 
-/** One that an earlier agent started; undefined when it is gone. */
+/** Connects to an endpoint that an earlier agent started. Returns undefined if the endpoint is gone. */
 export function findEndpoint(
   { nativeSockets }: Pick<EndpointContext, 'nativeSockets'>,
   kind: EndpointKind,
@@ -73,25 +80,27 @@ export function findEndpoint(
   return nativeSockets.open(kind, id, { tries: 1 }).catch(() => undefined);
 }
 
-/** Processes with locks or sockets that were handed to it have come, or do not come. */
+/** Reports the outcome of a migration to an endpoint that was handed the locks or sockets of `pids`. */
 export function sendArrivalOutcome(link: NativeLink, hasArrived: boolean, pids: readonly number[]): void {
   link.send(FRAME.migrationEnd, Buffer.concat([Buffer.of(Number(hasArrived)), encodePids(pids)]));
 }
 
-/** As its frames have them. */
+/** Encodes PIDs for a frame payload, as little-endian 32-bit integers. */
 export function encodePids(pids: readonly number[]): Buffer {
   const list = Buffer.alloc(4 * pids.length);
   pids.forEach((pid, index) => list.writeUInt32LE(pid, 4 * index));
   return list;
 }
 
-/** It is not needed any more: it exits. `isGivenUp`: what it has to say to the other end is for nobody. */
+/**
+ * Asks an endpoint to exit. With `isAbandoned`, the endpoint discards data still queued for the other side.
+ */
 export function stopEndpoint(link: NativeLink, isAbandoned = false): void {
   link.send(FRAME.shutdown, isAbandoned ? Buffer.of(1) : undefined);
   link.finish();
 }
 
-/** What BROKE says. */
+/** Returns the error message in a FRAME.fatal frame. */
 export function readFailureReason({ payload }: Frame): string {
   return payload.toString('utf8').replace(/\0.*$/s, '');
 }

@@ -1,10 +1,17 @@
-// Which files a host can write to, by their names, as native/homefs/home/exports.c has it by their numbers. Pure.
+// Decides which of the home node's files an untrusted node may write through homefs, krg's FUSE file system.
+// Applies the rules of native/homefs/home/exports.c to paths instead of inode numbers. No I/O.
 
-/** `lent`: what a host was lent. `home`: the home directory of the user, if he has one. */
+/**
+ * Returns whether an export covers `path`. An export of the user's home directory excludes the dot files
+ * directly in that directory, and everything below them.
+ *
+ * @param home the user's home directory, if the user has one
+ */
 export function isExported(path: string, exportedPaths: readonly string[], home = '/'): boolean {
   return exportedPaths.some((exportRoot) => {
     if (path === exportRoot) return true;
-    if (exportRoot === '/' || home.startsWith(`${exportRoot}/`)) return false; // who stands there works with none of it
+    // A working directory of / or above the user's home does not export its contents.
+    if (exportRoot === '/' || home.startsWith(`${exportRoot}/`)) return false;
     return path.startsWith(`${exportRoot}/`) && !(exportRoot === home && path.startsWith(`${home}/.`));
   });
 }

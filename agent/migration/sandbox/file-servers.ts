@@ -1,5 +1,10 @@
-// The files of this home where its programs run: a krg-homefs for each host and user who has programs there, and a
-// krg-netproxy beside it. It ends a while after the last of them, children included that outlived who took them there.
+// Manages the servers that give this node's migrated processes access to this node's files. Runs on the home
+// node. One server exists per remote node and user, and consists of a `krg-homefs home` process and, usually,
+// a `krg-netproxy home` process for the network. The server's client is a sandbox: the namespaces in which
+// the guests (the migrated processes) run on the remote node.
+//
+// A server stops some time after the last process has left its sandbox. Children that outlive the migrated
+// process count too.
 import { bytesOf } from '../../../proto/byte-text';
 import { createHash, randomBytes } from 'node:crypto';
 import { hostname, networkInterfaces } from 'node:os';
@@ -24,65 +29,79 @@ import { visibleMounts } from './shared-mounts';
 const TOKEN_BYTES = 32;
 const TEMP_DIRECTORIES = ['/tmp', '/var/tmp', '/dev/shm'];
 const RPC_TIMEOUT_MS = 2000;
-const ROLLBACK_TIMEOUT_MS = 60_000; // it may write hundreds of MiB
-const EXPORT_GRACE_MS = 5000; // until who asked for it has asked the target as well, which says then that somebody comes
-const STARTUP_GRACE_MS = 1000; // whoever is to live there has begun by then
+const ROLLBACK_TIMEOUT_MS = 60_000; // a rollback may write hundreds of MiB
+// Keeps a server alive until the caller of shareWithNode() has contacted the target node, which then reports
+// the sandbox as used.
+const EXPORT_GRACE_MS = 5000;
+const STARTUP_GRACE_MS = 1000; // time for a new sandbox's first process to start
 
 interface FileServerRecord {
   readonly number: number;
   readonly target: number;
-  /** Whose files: user and groups as text. */
+  /** The server's credentials, as "uid:gid:group,group". */
   readonly user: string;
   readonly port: number;
-  /** Where its network is; 0: programs have that of the node on which they run. */
+  /** The port of krg-netproxy; 0 if the guests use the remote node's own network. */
   readonly networkPort: number;
   readonly token: string;
-  /** Its programs have the network of the node on which they run because they were started so. */
+  /** True if the guests use the remote node's own network because they were launched with that option. */
   readonly nodeNetwork?: boolean;
-  /** What it never serves, besides /proc, /sys, /dev and /run. */
+  /** Paths that the server hides, in addition to /proc, /sys, /dev and /run. */
   readonly hidden: readonly string[];
-  /** What was mounted when it began: it sees no other, and holds these. */
+  /**
+   * A digest of the mount table at the server's start. The server never sees later mounts, and keeps these
+   * mounts busy.
+   */
   readonly mounts: string;
-  /** Of one for a host, where others may be root: it serves these and what everybody may read. */
+  /**
+   * Set only for an untrusted node, where other people may have root. The server then serves only these paths
+   * and world-readable files.
+   */
   readonly exportedPaths?: readonly string[];
 }
 
-/** Programs that may share a server, and so a room. */
+/** Guests with equal keys share a server, and therefore a sandbox. */
 type ServerKey = Pick<FileServerRecord, 'target' | 'user' | 'nodeNetwork'>;
 
-/** One that runs. */
+/** A server's record together with its runtime state. */
 export interface RunningServer extends FileServerRecord {
-  /** What its krg-homefs is called by, and its krg-netproxy. */
+  /** The sandbox ID, which names the server's krg-homefs and krg-netproxy. */
   readonly id: string;
   readonly link: NativeLink;
-  /** Another one when it was killed. */
+  /** The connection to krg-netproxy. Replaced when a killed krg-netproxy is restarted. */
   network: NativeLink | undefined;
-  /** Moves under way that count on it. */
+  /** The number of migrations in progress that rely on this server. */
   borrowers: number;
-  /** On performance.now()'s clock. */
+  /** A performance.now() timestamp. */
   lastNeededMs: number;
-  /** Nobody lives in its room, by the word of the node where that is. */
+  /** True if no process is left in the sandbox, according to checkWhetherUnused(). */
   isUnused: boolean;
-  /** Its host has died, as far as this home is concerned. */
+  /** True if this node has declared the remote node dead. */
   isAbandoned: boolean;
-  /** The last that it has had, as far as this agent knows. */
+  /** The latest savepoint that this agent knows the server to have. */
   lastSavepoint: number;
   exportedPaths?: readonly string[];
 }
 
-/** A unit that is to run on another node. */
+/** A process tree that is about to run on another node and needs a file server. */
 export interface Borrower {
   readonly pid: number;
   readonly target: number;
-  /** null: root. */
+  /** The tree's credentials; null for root. */
   readonly user: FileUser | null;
-  /** It has the network of that node. */
+  /** True if the tree uses the target node's own network. */
   readonly nodeNetwork: boolean;
-  /** What it stands in and has open, as far as that is believed. */
+  /**
+   * The tree's working directories and open files, to the extent that the home node trusts the list. These
+   * paths are exported if the target is an untrusted node.
+   */
   readonly files: readonly string[];
 }
 
-/** A file server that does not end until it is given back; then as soon as no program needs it. */
+/**
+ * A file server that keeps running at least until release(), and afterwards while any process needs the
+ * server.
+ */
 export interface BorrowedServer {
   readonly number: number;
   readonly port: number;
@@ -92,14 +111,17 @@ export interface BorrowedServer {
   release(): void;
 }
 
-/** `mark`: since when its changes are to be undone. */
+/**
+ * A process tree's PID, and the savepoint (a position in the server's undo log) to which the tree's file
+ * changes are rolled back.
+ */
 export interface ProgramSavepoint {
   readonly savepoint: number;
   readonly pid: number;
 }
 
 interface FencedServer {
-  /** By PID: how many changes were not undone, until somebody has been told. */
+  /** The number of changes that could not be rolled back, by PID. An entry is removed once reported. */
   readonly notRolledBack: Map<number, number>;
   readonly exportedPaths: readonly string[];
 }
@@ -110,19 +132,29 @@ interface HomeContext extends EndpointContext {
   readonly peers: Pick<Peers, 'call' | 'nodes' | 'self'>;
 }
 
+/** The file servers of this home node. */
 export class FileServers {
   private readonly servers = new Map<string, Promise<RunningServer>>();
   private readonly recordStore: RecordStore<FileServerRecord>;
-  /** By PID of a unit under way: the one that it will have. */
+  /** The server that each migrating tree will use on its target, by the tree's PID. */
   private readonly pendingByPid = new Map<number, RunningServer>();
-  /** By number: what came of those whose host was given up, for each of its programs that is begun again. */
+  /**
+   * The results of fencing the servers of dead nodes, by server number. Kept because each tree that used a
+   * server restarts separately.
+   */
   private readonly fenced = new Map<number, Promise<FencedServer | undefined>>();
   private lastNumber = 0;
   private isClosing = false;
-  /** Some node has not got the files of this one. */
+  /**
+   * True once any server has been started or adopted, which shows that some node does not share this node's
+   * files.
+   */
   isWanted = false;
 
-  /** `away`: the units of this home that are away, and the number of the server by which they are. */
+  /**
+   * @param remoteRecords returns the records of this node's migrated trees, each with the number of the
+   *   server in use
+   */
   constructor(
     private readonly home: HomeContext,
     private readonly remoteRecords: () => readonly Pick<HomeRecord, 'pid' | 'fileServer' | 'checkpoint'>[],
@@ -130,7 +162,7 @@ export class FileServers {
     this.recordStore = new RecordStore(join(home.config.paths.state, 'file-servers'), 'agent');
   }
 
-  /** Finds those of an earlier agent again. */
+  /** Reconnects to the servers that an earlier agent started. */
   async adopt(): Promise<void> {
     for (const record of this.recordStore.readAll()) {
       this.lastNumber = Math.max(this.lastNumber, record.number);
@@ -145,7 +177,7 @@ export class FileServers {
     }
   }
 
-  /** What a host needs to know to tell whether it has the same files itself. */
+  /** Returns the data that a remote node needs to decide whether it already has this node's files. */
   async describe(): Promise<HomeFiles> {
     return {
       port: 0,
@@ -157,7 +189,7 @@ export class FileServers {
     };
   }
 
-  /** The server for this unit, if there is one. */
+  /** Borrows the existing server for this tree. Returns undefined if there is none. */
   async find(borrower: Borrower): Promise<BorrowedServer | undefined> {
     const serverKey = serverKeyOf(borrower);
     await this.retireStale(serverKey);
@@ -165,7 +197,7 @@ export class FileServers {
     return found === undefined ? undefined : this.borrow(await found, borrower);
   }
 
-  /** The same, and starts one if there is none. Rejects with why it does not come up. */
+  /** Borrows the server for this tree, and starts one if necessary. Rejects if the server fails to start. */
   async open(borrower: Borrower): Promise<BorrowedServer> {
     return this.borrow(await this.serverFor(serverKeyOf(borrower)), borrower);
   }
@@ -187,7 +219,8 @@ export class FileServers {
     return { number, port, networkPort, token, hidden, release };
   }
 
-  // What a program had on a host it has on the next, also if that was given up.
+  // A tree keeps its exported paths when migrating from one untrusted node to the next, even if the previous
+  // node was declared dead.
   private async exportedPathsOf(pid: number): Promise<readonly string[]> {
     const server = (await this.serverOf(pid)) ?? (await this.fenced.get(this.numberOf(pid) ?? 0));
     return server?.exportedPaths ?? [];
@@ -212,8 +245,11 @@ export class FileServers {
   }
 
   /**
-   * What `target` needs to know to have the files that are in this room now, for a child that was born there and
-   * moves by itself. `nodeNetwork`: it shall have the network of that node; it does if who started it has one's.
+   * Gives `target` access to the same files as an existing sandbox, for a child that was forked in the
+   * sandbox and migrates separately. Returns the connection details for the target.
+   *
+   * @param nodeNetwork whether the child uses the target's own network; always true if the existing sandbox
+   *   uses its node's network
    */
   async shareWithNode(
     sandboxId: string,
@@ -248,7 +284,9 @@ export class FileServers {
     return starting;
   }
 
-  // Unless somebody is there with whom it has to share memory and locks, the next program sees what is mounted by now.
+  // Retires a server with an outdated mount table, so that the next guest sees the current mounts. A server
+  // that is still in use is kept, because the next guest may need to share memory and locks with the other
+  // guests.
   private async retireStale(serverKey: ServerKey): Promise<void> {
     const name = formatServerKey(serverKey);
     const starting = this.servers.get(name);
@@ -257,7 +295,7 @@ export class FileServers {
     if (this.servers.get(name) === starting) this.retire(name, server);
   }
 
-  // Whoever comes now gets another one.
+  // Moves a server to a unique key. The server keeps running, but new guests get a new server.
   private retire(name: string, server: RunningServer): void {
     const starting = this.servers.get(name);
     if (starting === undefined) return;
@@ -284,8 +322,9 @@ export class FileServers {
     }, forget);
   }
 
-  // Who lives there hears that his connections are reset, and begins new ones by way of the next krg-netproxy, which the
-  // host finds at the same port. One that ends again and again is followed by none: `giveUp`.
+  // Restarts krg-netproxy on the same port after an exit, so that the remote node can reconnect. The guests
+  // see their connections reset, and can open new ones. Calls `onAbandoned` instead if krg-netproxy exits
+  // soon after starting, or cannot start.
   private watchNetwork(trackRunning: RunningServer, onAbandoned: () => void): void {
     const startMs = performance.now();
     trackRunning.network?.on('close', () => {
@@ -357,8 +396,9 @@ export class FileServers {
   }
 
   /**
-   * What the program with this PID does to files of this server from now on is told from what came before. It is being saved, or comes
-   * there, and does not run before this resolves.
+   * Sets a savepoint for the tree `pid` on server `number`, so that the tree's later file changes can be
+   * rolled back. Called when the tree is being checkpointed or is arriving in the sandbox. The tree must not
+   * run before the promise resolves. Returns an empty list if `number` is undefined.
    */
   async setSavepoint(number: number | undefined, pid: number): Promise<FileServerSavepoint[]> {
     if (number === undefined) return [];
@@ -370,9 +410,11 @@ export class FileServers {
   }
 
   /**
-   * Whoever still uses this server on a host that was given up changes no file here any more, and those to which its
-   * `programs` appended after they were marked are as long again as then, as `undo` has it. Resolves with how much is
-   * left of the one with this `pid`, once. Rejects when it does not end.
+   * Fences the server of a node that was declared dead, so that guests that still run there cannot change
+   * files any more. Then rolls back the changes of `programs` to their savepoints, as rollBack() does.
+   * Rejects if the server does not exit.
+   *
+   * @returns the number of changes by `pid` that could not be rolled back; 0 on later calls
    */
   async fenceAndRollBack(
     number: number,
@@ -395,7 +437,7 @@ export class FileServers {
     const server = await this.findServer((item) => item.number === number);
     if (server === undefined) return undefined;
     const notRolledBack = await requestRollback(server, FRAME.fence, programs);
-    server.isAbandoned = true; // else its ports are not free for as long as it has connections
+    server.isAbandoned = true; // otherwise open connections would keep the ports bound
     stopEndpoint(server.link);
     if (!server.link.closed)
       await once(server.link, 'close', { signal: AbortSignal.timeout(RPC_TIMEOUT_MS) });
@@ -403,18 +445,24 @@ export class FileServers {
   }
 
   /**
-   * What a program has changed by this server since it was marked is as it was then. Resolves with how much is
-   * not, since others have changed it as well. `untilMs`: when it went elsewhere (Unix time), if it did.
+   * Rolls back a tree's file changes on this server to the savepoint.
+   *
+   * @param leftAtMs the Unix time at which the tree migrated to another node, if it did
+   * @returns the number of changes that were not rolled back because other processes also changed the files
    */
   async rollBack(number: number, program: ProgramSavepoint, leftAtMs = Infinity): Promise<number> {
     const server = await this.findServer((item) => item.number === number);
     const until = Buffer.alloc(8, 0xff);
     if (leftAtMs < Infinity) until.writeBigUInt64LE(BigInt(leftAtMs));
-    if (server === undefined) return 1; // it was killed, and knew
+    // The server died and lost its undo log, so report at least one change as not rolled back.
+    if (server === undefined) return 1;
     return (await requestRollback(server, FRAME.rollback, [program], until)).get(program.pid) ?? 0;
   }
 
-  /** Resolves with what tells whether a program could have this file open to write to, where that server serves it. */
+  /**
+   * Returns a predicate that reports whether a guest could have opened a path for writing through this
+   * server.
+   */
   async createWriteCheck(number: number): Promise<(path: string) => boolean> {
     const server = await this.findServer((item) => item.number === number);
     if (server?.exportedPaths === undefined) return () => server !== undefined;
@@ -423,7 +471,7 @@ export class FileServers {
     return (path) => isExported(path, exportedPaths, userHome);
   }
 
-  /** What no server shows a unit of this user. */
+  /** Returns the paths that every server hides from this user's guests. */
   hidden(user: FileUser | null): Promise<string[]> {
     return this.hiddenPathsFor(formatUserArg(user));
   }
@@ -459,7 +507,7 @@ export class FileServers {
     return trackRunning;
   }
 
-  /** Ends those whose last program ended or came home long ago. Periodic. */
+  /** Stops the servers whose last guest exited or left long enough ago. Called periodically. */
   async stopIdle(nowMs: number): Promise<void> {
     await Promise.all([...this.servers].map(([name, starting]) => this.stopIfIdle(name, starting, nowMs)));
   }
@@ -472,7 +520,7 @@ export class FileServers {
     if (idleMs <= STARTUP_GRACE_MS) return;
     if (!server.isUnused) await this.checkWhetherUnused(server, idleMs);
     if (!server.isUnused) return;
-    // A disk that was taken out stays in use until it ends.
+    // Stop an outdated server early, because the server keeps an unmounted disk busy.
     if (idleMs <= 1000 * this.home.config.sandbox.cache_ttl_s && isReusable(server)) return;
     stopEndpoint(server.link);
     if (this.servers.get(name) === starting) this.servers.delete(name);
@@ -482,8 +530,9 @@ export class FileServers {
     return borrowers > 0 || this.remoteRecords().some((tree) => dependsOnServer(tree, number));
   }
 
-  // By children too that outlived who took them there, of whom nothing is known here. A host could say for ever that
-  // somebody lives there.
+  // Asks the remote node whether the sandbox is still in use. The home node knows nothing about children that
+  // outlived a migrated process. An untrusted node is not asked, because such a node could claim forever that
+  // the sandbox is in use.
   private async checkWhetherUnused(server: RunningServer, idleMs: number): Promise<void> {
     const { id, target, exportedPaths, lastNeededMs } = server;
     const { config, peers } = this.home;
@@ -493,12 +542,16 @@ export class FileServers {
         : undefined;
     const isUsed = reply?.ok === true ? reply.value.used : undefined;
     if (isUsed === true) markNeeded(server);
-    if (server.lastNeededMs !== lastNeededMs || this.isNeeded(server)) return; // somebody may have come meanwhile
+    // a guest may have arrived during the call
+    if (server.lastNeededMs !== lastNeededMs || this.isNeeded(server)) return;
     server.isUnused =
       isUsed === false || exportedPaths !== undefined || idleMs > 1000 * config.limits.remote_timeout_s;
   }
 
-  /** Each resolves when it runs; undefined: it does not come up. */
+  /**
+   * Returns one promise per server. A promise resolves when the server runs, or with undefined if the server
+   * fails to start.
+   */
   all(): Promise<RunningServer | undefined>[] {
     return [...this.servers.values()].map((starting) => starting.catch(() => undefined));
   }
@@ -508,7 +561,7 @@ export class FileServers {
     return servers.find((server) => server !== undefined && matches(server));
   }
 
-  /** The one by which a unit is away. */
+  /** Returns the server that the migrated tree `pid` uses. */
   serverOf(pid: number): Promise<RunningServer | undefined> {
     const number = this.numberOf(pid);
     return this.findServer((server) => server.number === number);
@@ -518,19 +571,22 @@ export class FileServers {
     return this.remoteRecords().find((tree) => tree.pid === pid)?.fileServer;
   }
 
-  /** What the krg-homefs of that is called by, also while it is not heard. */
+  /**
+   * Returns the sandbox ID of the server that the tree `pid` uses. Reads the records, and so works even
+   * without a connection to the server.
+   */
   sandboxIdOf(pid: number): string | undefined {
     const number = this.numberOf(pid);
     const record = this.recordStore.readAll().find((item) => item.number === number);
     return record === undefined ? undefined : idOf(record);
   }
 
-  /** The one that a unit will have when its move, which is under way, is made. */
+  /** Returns the server that the tree `pid` will use if the migration in progress commits. */
   pendingServerOf(pid: number): RunningServer | undefined {
     return this.pendingByPid.get(pid);
   }
 
-  /** What their krg-rooms are called by, of those that an earlier agent has left. */
+  /** Returns the sandbox IDs of all recorded servers, including those of an earlier agent. */
   ids(): string[] {
     return this.recordStore.readAll().map(idOf);
   }
@@ -539,13 +595,13 @@ export class FileServers {
     return this.servers.size;
   }
 
-  /** The agent goes; the servers do not, but those that nobody needs. */
+  /** Disconnects when the agent stops. Unused servers are stopped, and all others keep running. */
   close(): void {
     this.isClosing = true;
     for (const starting of this.servers.values())
       starting.then(
         ({ link, network, isUnused }) => {
-          if (isUnused) return stopEndpoint(link); // and network with it
+          if (isUnused) return stopEndpoint(link); // also stops krg-netproxy
           link.close();
           network?.close();
         },
@@ -554,7 +610,8 @@ export class FileServers {
   }
 }
 
-// Resolves with undefined if it has had a later one, from an agent whose clock was ahead: then this one tells nothing.
+// Savepoints are increasing timestamps. Returns undefined if the server already has a later savepoint, from
+// an agent whose clock was ahead. The new savepoint is then useless, and the caller must retry.
 async function sendSavepoint(server: RunningServer, pid: number): Promise<number | undefined> {
   const savepoint = (server.lastSavepoint = Math.max(server.lastSavepoint + 1, Date.now()));
   let acknowledged = 0;
@@ -569,7 +626,7 @@ async function sendSavepoint(server: RunningServer, pid: number): Promise<number
   return acknowledged === savepoint ? savepoint : undefined;
 }
 
-// Resolves with how many changes of each are left, by PID.
+// Returns the number of changes that could not be rolled back, by PID.
 async function requestRollback(
   { link }: RunningServer,
   type: number,
@@ -582,7 +639,7 @@ async function requestRollback(
   return new Map(programs.map(({ pid }, index) => [pid, payload.readUInt32LE(4 * index)]));
 }
 
-/** As MARK, CUT and UNDO name it. */
+/** Encodes a savepoint and a PID for the frames FRAME.savepoint, FRAME.fence and FRAME.rollback. */
 export function encodeProgramSavepoint({ savepoint, pid }: ProgramSavepoint): Buffer {
   const bytes = Buffer.alloc(12);
   bytes.writeBigUInt64LE(BigInt(savepoint));
@@ -590,7 +647,8 @@ export function encodeProgramSavepoint({ savepoint, pid }: ProgramSavepoint): Bu
   return bytes;
 }
 
-// Whether it has its files from this server, or could have to be begun again as it was when it had.
+// Returns whether the tree uses the server now, or could restart from a checkpoint that has a savepoint on
+// the server.
 function dependsOnServer(
   { fileServer, checkpoint }: Pick<HomeRecord, 'fileServer' | 'checkpoint'>,
   number: number,
@@ -598,17 +656,18 @@ function dependsOnServer(
   return fileServer === number || checkpoint?.savepoints.some(({ server }) => server === number) === true;
 }
 
-// Addresses are for ever: a number may come again after the records are gone, a token does not.
+// IDs become part of socket addresses and must never repeat. A server number can be reused after the records
+// are gone, but a token cannot.
 function idOf({ token }: Pick<FileServerRecord, 'token'>): string {
   return sandboxIdFromToken(token);
 }
 
-/** Names a room and its server in addresses, without telling the token. */
+/** Derives the ID that names a sandbox and its server in socket addresses, without revealing the token. */
 export function sandboxIdFromToken(token: string): string {
   return createHash('sha256').update(token).digest('hex').slice(0, 16);
 }
 
-// Those that others can reach as well, and so programs may tell each other.
+// Returns the addresses that other machines can reach, which programs may therefore pass to their peers.
 function localAddresses(): string[] {
   const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
   return all.filter(({ internal, scopeid = 0 }) => !internal && scopeid === 0).map(({ address }) => address);
@@ -618,7 +677,7 @@ function isInHome(path: string): boolean {
   return path.startsWith('~');
 }
 
-// It does not end until what is returned is called.
+// Keeps the server running until the returned function is called.
 function pin(server: RunningServer): () => void {
   server.borrowers++;
   markNeeded(server);
@@ -646,7 +705,8 @@ function mountTableDigest(): string {
     .digest('base64');
 }
 
-// What a host was lent for one program is not there for the next.
+// A server is reusable only if its mount table is current and its node is trusted. Paths exported to an
+// untrusted node for one guest must not stay available for the next guest.
 function isReusable({ exportedPaths, mounts }: FileServerRecord): boolean {
   return exportedPaths === undefined && mounts === mountTableDigest();
 }

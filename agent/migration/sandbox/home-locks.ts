@@ -1,5 +1,6 @@
-// Locks that programs of this home have elsewhere on its files: the krg-homefs that serves the files holds them, and they
-// go from one to the next when their program moves.
+// Hands over file locks during migrations, on the home node. A migrated process accesses the home node's
+// files through a krg-homefs file server, and that server holds the process's locks. When the process
+// migrates again, the locks pass to the server for the new node.
 import type { FileLock, Refusal } from '../../../proto';
 import type { Peers } from '../../cluster/rpc/peers';
 import type { NodeProcess } from '../../platform/linux/process-table';
@@ -14,26 +15,27 @@ import type { FileServers, RunningServer } from './file-servers';
 import { encodePids, sendArrivalOutcome } from './endpoint';
 
 const LOCKS_TIMEOUT_MS = 2000;
-const ARRIVED_AT_HOME = 2; // native/homefs/home/incoming-locks.c
+const ARRIVED_AT_HOME = 2; // see native/homefs/home/incoming-locks.c
 
-/** Processes of a unit that moves, and what some of them have locked files by. */
+/** A process of a migrating tree. */
 type Holder = Pick<NodeProcess, 'pid' | 'outerPid'>;
 
 type Server = Pick<RunningServer, 'id' | 'number' | 'link'>;
 
-/** Of the file servers as much as locks need. */
+/** The subset of FileServers that the lock handover needs. */
 interface Servers extends Pick<FileServers, 'sandboxIdOf'> {
   findServer(matches: (server: Server) => boolean): Promise<Server | undefined>;
   serverOf(pid: number): Promise<Server | undefined>;
   pendingServerOf(pid: number): Server | undefined;
 }
 
-/** A unit on its way with locks. */
+/** A lock handover whose migration is still undecided. */
 interface PendingHandover {
   readonly server: Server;
   readonly processes: readonly number[];
 }
 
+/** Transfers the file locks of this node's migrating process trees to and between file servers. */
 export class HomeLocks {
   private readonly pendingHandovers = new Map<number, PendingHandover>();
 
@@ -46,20 +48,25 @@ export class HomeLocks {
     private readonly servers: Servers,
   ) {}
 
-  /** Those that programs in this room have on their files. */
+  /** Lists the locks that the processes in a sandbox hold on this node's files. */
   async listInSandbox(sandboxId: string): Promise<FileLock[]> {
     const link = (await this.servers.findServer(({ id }) => id === sandboxId))?.link;
     return link === undefined ? [] : listLocks(link);
   }
 
-  /** Has the server for where a unit of this home goes hold the locks that its frozen processes have, and `others`. */
+  /**
+   * Hands the locks of a frozen tree on this node to the file server for the tree's target.
+   *
+   * @param extraArgs further locks, as arguments for `krg-user-files locks`
+   */
   async takeFromLocal(
     processes: readonly Holder[],
     descriptors: readonly ProcessFd[],
     extraArgs: readonly string[],
   ): Promise<void> {
     const outerPids = new Map(processes.map(({ pid, outerPid }) => [pid, outerPid]));
-    // POSIX locks are their process's own: for reading two can have them.
+    // Skip POSIX locks, which belong to a process and cannot be passed on. Two processes can hold the same
+    // read lock, so the guest can acquire its own.
     const wanted = descriptors
       .filter(({ fd }) => fd.locks.some((kind) => kind !== 'POSIX'))
       .map(({ pid, fd }) => `${pid}:${fd.fd}:${outerPids.get(pid)}:${Number(fd.locks.includes('FLOCK'))}`);
@@ -68,8 +75,10 @@ export class HomeLocks {
   }
 
   /**
-   * The same for a unit that is away and goes on to `target`. One that comes home takes them itself, and need only be
-   * let. Resolves with why it cannot.
+   * Hands the locks of an already migrated tree from its current file server to the server for `target`. A
+   * tree that returns home collects its locks itself, so the current server only has to permit that.
+   *
+   * @returns a refusal if the current server is gone
    */
   async passToTarget(
     pid: number,
@@ -81,7 +90,8 @@ export class HomeLocks {
     if (from === undefined) return refusal('file-server-gone');
     const wanted = locks.map((lock) => `${lock.pid}:${lock.ownerId}`);
     if (target === this.home.peers.self.id) await this.runLockTransfer('', this.addressOf(from.id), wanted);
-    // by its own number: its host could name another program that is just being moved
+    // List the tree's own PID first, because the first PID selects the server. The remote node supplies
+    // `processes`, and could name another tree that is migrating at the same time.
     else
       await this.handOver([pid, ...processes.filter((item) => item !== pid)], this.addressOf(from.id), [
         ...new Set(wanted),
@@ -100,7 +110,9 @@ export class HomeLocks {
     this.pendingHandovers.set(root, { server, processes });
     server.link.send(FRAME.migrationBegin, encodePids(processes));
     if (wanted.length === 0) return;
-    await listLocks(server.link); // with its answer it has heard who comes: it keeps no locks for others
+    // The reply proves that the server has processed FRAME.migrationBegin. The server accepts locks only for
+    // announced PIDs.
+    await listLocks(server.link);
     await this.runLockTransfer(this.addressOf(server.id), from, wanted);
   }
 
@@ -108,7 +120,7 @@ export class HomeLocks {
     await this.home.files.run(['locks', to, from, ...wanted]);
   }
 
-  /** A unit runs now where its locks were handed to, or does not come. */
+  /** Reports the migration's outcome to the server that received the tree's locks. */
   settle(pid: number, hasArrived: boolean): void {
     const handover = this.pendingHandovers.get(pid);
     if (handover === undefined) return;
@@ -117,17 +129,20 @@ export class HomeLocks {
   }
 
   /**
-   * A unit is at home again, and has its locks there: the server that kept them lets go of them before it runs, or it
-   * would be refused its own.
+   * Makes a server drop its copies of the locks of a tree that has returned home and holds the locks again.
+   * Must complete before the tree runs, or the tree would conflict with its own locks.
    */
   async release(server: number, processes: readonly number[]): Promise<void> {
     const link = (await this.servers.findServer(({ number }) => number === server))?.link;
     if (link === undefined) return;
     link.send(FRAME.migrationEnd, Buffer.concat([Buffer.of(ARRIVED_AT_HOME), encodePids(processes)]));
-    await listLocks(link); // with its answer it has done so
+    await listLocks(link); // the reply proves that the locks are released
   }
 
-  /** Where a unit that comes home gets its open files that are locked; empty: nowhere. */
+  /**
+   * Returns the socket address from which a returning tree collects its locked open files, or an empty string
+   * if the tree has no file server.
+   */
   addressFor(pid: number): string {
     const id = this.servers.sandboxIdOf(pid);
     return id === undefined ? '' : this.addressOf(id);
@@ -147,7 +162,7 @@ async function listLocks(link: NativeLink): Promise<FileLock[]> {
     .map(parseLock);
 }
 
-// As native/homefs/home/locks.h has it.
+// The format is defined in native/homefs/home/locks.h.
 function parseLock(text: string): FileLock {
   const [number, pid, kind = '', type, start, end = '', inode, ...path] = text.split(' ');
   return {

@@ -1,19 +1,24 @@
-// Has the kernel of this node fetch what a program that comes into a room has used of its files, so that it does not
-// wait for its home while it stands still.
+// Warms the target node's page cache with the file ranges that an incoming process has used. The process will
+// read its home node's files over the network through FUSE, and prefetching keeps those reads out of the
+// downtime.
 import { join } from 'node:path';
 import type { FileRange__Output, UserCredentials__Output } from '../../../proto';
 import type { SandboxRecord } from '../../platform/daemon/record-store';
 import { startProgram } from '../../platform/linux/child-process';
 import type { GuestNamespace } from '../../platform/linux/guest-namespace';
 
-const PREFETCH_TIMEOUT_MS = 1000; // within the patience of who asks for a place for a program, which runs meanwhile
+// Well within the caller's PREPARE_TIMEOUT_MS. The process still runs on the source in the meantime.
+const PREFETCH_TIMEOUT_MS = 1000;
 
 interface PrefetchContext {
   readonly guestNamespace: GuestNamespace;
   readonly nativeDirectory: string;
 }
 
-/** Resolves when they are here, or after a second: what is missing then comes when the program wants it. */
+/**
+ * Reads `ranges` inside the sandbox. Resolves when the data is cached, or after one second. Any remaining
+ * data is fetched on demand.
+ */
 export async function prefetchFiles(
   { guestNamespace, nativeDirectory }: PrefetchContext,
   sandbox: SandboxRecord,

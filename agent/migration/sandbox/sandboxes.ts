@@ -1,4 +1,6 @@
-// The rooms of this host: in each the programs of one user of one home see their home's files (native/homefs).
+// Manages the sandboxes on a remote node. A sandbox is a set of namespaces in which the guests (migrated
+// processes) of one user and one home node see the home node's files and network. krg-homefs provides the
+// files (native/homefs), and krg-netproxy provides the network (native/netproxy).
 import { closeSync, openSync } from 'node:fs';
 import type { HomeFiles__Output, UserCredentials__Output } from '../../../proto';
 import type { Journal } from '../../platform/daemon/log';
@@ -14,11 +16,11 @@ import { stopEndpoint, findEndpoint, startEndpoint, type EndpointContext } from 
 interface Sandbox {
   readonly record: SandboxRecord;
   readonly link: NativeLink;
-  /** Since when its home has not been heard, on performance.now()'s clock; undefined: it is there. */
+  /** The performance.now() time at which the connection to the home node broke; undefined while connected. */
   silentSinceMs: number | undefined;
 }
 
-const HOME_DISCONNECT_GRACE_MS = 2000; // a connection that heals is back sooner
+const HOME_DISCONNECT_GRACE_MS = 2000; // a brief interruption heals sooner than this
 const COUNTS_TIMEOUT_MS = 2000;
 
 interface SandboxContext extends EndpointContext {
@@ -27,7 +29,7 @@ interface SandboxContext extends EndpointContext {
   readonly journal: Journal;
 }
 
-// Without it programs from elsewhere have this node's network.
+// Returns an error message if /dev/net/tun is unusable. Without TUN, guests use this node's own network.
 function checkTunDevice(): string | undefined {
   try {
     closeSync(openSync('/dev/net/tun', 'r+'));
@@ -37,6 +39,7 @@ function checkTunDevice(): string | undefined {
   }
 }
 
+/** The sandboxes on this node, by sandbox ID. */
 export class Sandboxes {
   private readonly sandboxes = new Map<string, Promise<Sandbox>>();
   private readonly waits = new Map<string, FileWaits>();
@@ -44,7 +47,7 @@ export class Sandboxes {
 
   private readonly tunError = checkTunDevice();
 
-  /** `isUsed`: whether a program lives in the room of this name. */
+  /** @param isUsed returns whether any process runs in the sandbox with the given ID */
   constructor(
     private readonly context: SandboxContext,
     readonly isUsed: (id: string) => boolean,
@@ -57,8 +60,12 @@ export class Sandboxes {
   }
 
   /**
-   * The room with the files that a home serves for this user (null: root); made when there is none. `address`: of
-   * the home; `shared`: mount points of file systems that this node has itself. Rejects with why it cannot be made.
+   * Returns the sandbox for a home node's file server, and creates the sandbox if necessary. Rejects if the
+   * creation fails.
+   *
+   * @param address the home node's address
+   * @param user the guests' credentials; null for root
+   * @param shared mount points of the file systems that this node has too, which bypass the file server
    */
   open(
     address: string,
@@ -103,7 +110,10 @@ export class Sandboxes {
     return { record, link, silentSinceMs: undefined };
   }
 
-  /** One that has nothing but the home's network: its files this node has itself. Rejects with why it cannot be made. */
+  /**
+   * Returns a sandbox with only the home node's network, for a home node whose files this node already has.
+   * Creates the sandbox if necessary, and rejects if the creation fails.
+   */
   openNetworkOnly(address: string, files: HomeFiles__Output): Promise<SandboxRecord> {
     const id = sandboxIdFromToken(files.token);
     const found = this.sandboxes.get(id);
@@ -120,7 +130,8 @@ export class Sandboxes {
     return { record, link, silentSinceMs: undefined };
   }
 
-  // `holder`: of the room that shall have it; undefined: it has one of its own.
+  // `holder` is the PID of the process that keeps an existing sandbox's namespaces alive. Without `holder`,
+  // krg-netproxy creates its own sandbox.
   private startNetwork(
     id: string,
     address: string,
@@ -139,12 +150,12 @@ export class Sandboxes {
         ...addresses.map((homeAddress) => `home-address=${homeAddress}`),
       ],
       answer: FRAME.sandbox,
-      followUp: FRAME.connected, // whoever begins there at once finds the home's services
+      followUp: FRAME.connected, // so that the first process already finds the home node's services
       enter: guestNamespace.commandPrefix,
     });
   }
 
-  // Without the room nobody has that network.
+  // The network proxy has no users once the sandbox is gone.
   private stopNetworkWithSandbox(sandbox: NativeLink, network: NativeLink): void {
     sandbox.on('close', () => {
       if (this.isClosing) network.close();
@@ -166,7 +177,10 @@ export class Sandboxes {
     }, forget);
   }
 
-  /** Finds one of an earlier agent again, in which `pid` lives. */
+  /**
+   * Reconnects to a sandbox that an earlier agent created. `pid` is a guest in the sandbox, for the error
+   * message.
+   */
   async adopt(record: SandboxRecord, pid: number): Promise<void> {
     if (this.sandboxes.has(record.id)) return;
     const files = record.hasFiles ? await findEndpoint(this.context, 'homefs-remote', record.id) : undefined;
@@ -180,7 +194,7 @@ export class Sandboxes {
     else this.context.journal.add('error', `${pid} lost the connection to its home node's files or network`);
   }
 
-  /** Ends those where nobody lives and whose home serves them no more. Periodic. */
+  /** Stops the sandboxes that are empty and disconnected from their home node. Called periodically. */
   async stopAbandoned(nowMs: number): Promise<void> {
     for (const [id, creating] of [...this.sandboxes]) {
       const sandbox = await creating.catch(() => undefined);
@@ -190,7 +204,7 @@ export class Sandboxes {
     }
   }
 
-  /** Asks each how long its programs have waited for their home's files. Periodic. */
+  /** Samples how long each sandbox's processes have waited for the home node's files. Called periodically. */
   async sampleFileWaits(): Promise<void> {
     for (const [id, creating] of [...this.sandboxes]) {
       const sandbox = await creating.catch(() => undefined);
@@ -204,12 +218,18 @@ export class Sandboxes {
     }
   }
 
-  /** Part of the last seconds in which programs in this room waited for their home's files. */
+  /**
+   * Returns the fraction of the last few seconds that the sandbox's processes spent waiting for the home
+   * node's files.
+   */
   fileWaitFraction(id: string): number {
     return this.waits.get(id)?.share ?? 0;
   }
 
-  /** Has the home know all that a frozen unit has not read yet, of these sockets. Rejects with why it cannot. */
+  /**
+   * Sends the data that a frozen tree has not yet read from these sockets back to the home node. Rejects on
+   * failure.
+   */
   async detachSockets(
     { id }: Pick<SandboxRecord, 'id'>,
     pid: number,
@@ -219,7 +239,10 @@ export class Sandboxes {
     await this.context.files.run(['hand-over-remote', address, String(pid), ...sockets]);
   }
 
-  /** Joins these new sockets of a unit that has come to the services that it was connected with. Rejects with why it cannot. */
+  /**
+   * Connects the restored sockets of an incoming tree to the home node's services that the tree was using.
+   * Rejects on failure.
+   */
   async attachSockets(
     { id }: Pick<SandboxRecord, 'id'>,
     pid: number,
@@ -233,12 +256,12 @@ export class Sandboxes {
     return this.sandboxes.size;
   }
 
-  /** What their krg-rooms are called by. */
+  /** Returns the IDs of all sandboxes. */
   ids(): string[] {
     return [...this.sandboxes.keys()];
   }
 
-  /** The agent goes; the rooms do not. */
+  /** Disconnects when the agent stops. The sandboxes keep running. */
   close(): void {
     this.isClosing = true;
     for (const creating of this.sandboxes.values())

@@ -1,26 +1,28 @@
-// Which files two nodes have in common, by what is mounted on each. Pure.
+// Compares the mount tables of two nodes to find the file systems that both nodes share. A migrated process
+// accesses shared file systems directly, instead of through its home node's file server. No I/O.
 import { posix } from 'node:path';
 import type { HomeMount__Output } from '../../../proto';
 import type { Mount } from '../../platform/linux/proc/proc';
 
-// Their source names a server, and so the same files wherever it is mounted. All others are one machine's:
-// that of virtiofs and 9p is a name that each host gives its own files, that of rclone one of its user's.
+// File system types whose mount source names a server, and therefore the same files on every node. All other
+// types count as local. The source of virtiofs or 9p is a tag that each hypervisor chooses, and the source of
+// rclone is a name that each user chooses.
 const NETWORK_FS_PATTERN = /^(nfs4?|cifs|smb3|ceph|afs|lustre|beegfs|fuse\.(sshfs|glusterfs|juicefs))$/;
-// A tunnel's end on each node: what is behind it nobody knows.
+// A loopback source is the local end of a tunnel, which may lead to a different server on each node.
 const LOOPBACK_SOURCE_PATTERN = /^(.*@)?\/*(localhost|127\.[\d.]+|\[?::1\]?)([:/]|$)/;
-// Each node's own for every program, wherever that has its other files.
+// Every process gets these directories from the node on which the process runs.
 const NODE_LOCAL_PATTERN = /^\/(proc|sys|dev|run)(\/|$)/;
 
-/** What a node has mounted, and the kernel that runs there: nodes of one machine have it in common. */
+/** A node's mounts and kernel ID. Nodes that run on the same machine have the same kernel ID. */
 export interface NodeMounts {
   readonly kernelId: string;
-  /** As `visibleMounts` has them. */
+  /** The result of visibleMounts(). */
   readonly mounts: readonly HomeMount__Output[];
 }
 
 /**
- * The mounts that a path leads to, from the root on: not those that later ones cover, nor those that every node
- * has for itself.
+ * Returns the mounts that are reachable by path, with parents first. Omits mounts that later mounts cover,
+ * and the node-local /proc, /sys, /dev and /run.
  */
 export function visibleMounts(all: ReadonlyMap<number, Mount>): HomeMount__Output[] {
   const children = new Map<number, Set<string>>();
@@ -34,7 +36,8 @@ export function visibleMounts(all: ReadonlyMap<number, Mount>): HomeMount__Outpu
     .sort((a, b) => (a.path < b.path ? -1 : 1));
 }
 
-// Whether a path to it, or to one it stands on, now ends in a mount above its own place.
+// Returns whether the mount, or one of its ancestors, is hidden by a mount on a directory above its mount
+// point.
 function isShadowed(
   mount: Mount,
   all: ReadonlyMap<number, Mount>,
@@ -53,16 +56,18 @@ function isShadowed(
   return false;
 }
 
-/** The directories over `path`, up to `top`. */
+/** Returns the ancestor directories of `path`, up to and including `top`. */
 function ancestorPaths(path: string, top: string): string[] {
   const parent = posix.dirname(path);
   return parent === path || parent === top ? [parent] : [parent, ...ancestorPaths(parent, top)];
 }
 
 /**
- * What a program of `home` finds on `host` as it is at home: `everything`, when both have mounted the same, as nodes
- * of one machine can; else the mount points, each before what is below it. To be bound one by one: what else the
- * host has mounted below them is its own.
+ * Returns the mounts that are identical on a process's home node and on a remote node.
+ *
+ * @returns `everything` if the mount tables match completely, which is possible for nodes on one machine.
+ *   Otherwise the shared mount points, with parents first. Bind each mount point non-recursively, because
+ *   other mounts below them are private to the remote node.
  */
 export function findSharedMounts(home: NodeMounts, remote: NodeMounts): 'everything' | readonly string[] {
   const isOneMachine = home.kernelId === remote.kernelId && remote.kernelId !== '';
@@ -77,12 +82,15 @@ export function findSharedMounts(home: NodeMounts, remote: NodeMounts): 'everyth
   }
   if (shared.has('/') && shared.size === homeMounts.size && shared.size === remote.mounts.length)
     return 'everything';
-  // The host's own directory must not cover what only the home has mounted.
+  // Skip a shared mount that would hide a mount that only the home node has below the same path.
   const homeOnlyPaths = [...homeMounts.keys()].filter((path) => !shared.has(path));
   return [...shared].filter((path) => path !== '/' && !homeOnlyPaths.some((b) => b.startsWith(`${path}/`)));
 }
 
-/** Names what is mounted, the same on all nodes, where it comes from a server; undefined: it is one machine's. */
+/**
+ * Returns an identifier of a network file system that is the same on all nodes. Returns undefined for a file
+ * system that is local to one machine.
+ */
 export function networkFsIdentity({
   type,
   source,

@@ -1,4 +1,5 @@
-// Writes the images of a frozen unit: runs CRIU and puts right in them what CRIU cannot carry.
+// Dumps a frozen process tree on the source node. Runs CRIU, and then edits the images to fix the state that
+// CRIU cannot carry over. See docs/design/criu-workarounds.md.
 import type { Refusal } from '../../../proto';
 import { refusal } from '../../../proto/errors';
 import {
@@ -26,24 +27,28 @@ import type { ProcessFd } from '../../platform/native/channel';
 import type { StepTimer } from '../../platform/daemon/step-timer';
 import { patchWaitsInImages, type ThreadWait } from './thread-waits';
 
-const DUMP_TIMEOUT_MS = 120_000; // a dump that takes longer than this is stuck; the unit is thawed
-// their numbers are handed to the deputy through the memory of the program it replaces
+const DUMP_TIMEOUT_MS = 120_000; // A dump that takes longer is considered stuck, and the tree is thawed.
+// The signal numbers are passed to the deputy (the relay that replaces the original process) through the
+// original's memory, where space is limited.
 const MAX_PENDING_SIGNALS = 1000;
 
-/** What is known of a frozen unit besides its record. */
+/** The facts about a frozen tree that the dump needs in addition to the tree's record. */
 export interface DumpInputs {
-  /** What its threads waited for when they were frozen. */
+  /** The system call in which each thread was blocked at the freeze, keyed by the thread ID in the images. */
   readonly waits: ReadonlyMap<number, ThreadWait>;
-  /** Some of its memory stays out of the images. */
+  /** Whether the images omit some memory, which krg-pages transfers separately. */
   readonly isLazy: boolean;
-  /** Whoever restores it finds the very files that it has here, not copies. */
+  /** Whether the restore will open the identical files, and not copies of the files. */
   readonly areSameFiles: boolean;
-  /** As UnitFacts has it. */
+  /** The paths of files that were opened in another mount namespace, keyed by CRIU's name for each file. */
   readonly foreignMountFiles: ReadonlyMap<string, string>;
-  /** Descriptors with locks on files that go along, and locks that are its home's to know: those count. */
+  /**
+   * The descriptors whose file locks migrate with the tree. `locks` lists further locks to write into the
+   * images, such as those reported by the home node, and takes precedence over CRIU's own entries.
+   */
   readonly transferredLocks: readonly ProcessFd[];
   readonly locks: readonly ImageLock[];
-  /** Inodes of its connections to services of its home. */
+  /** The inodes of the tree's Unix socket connections to services on the home node. */
   readonly serviceSocketInodes: ReadonlySet<number>;
 }
 
@@ -53,7 +58,11 @@ interface ThreadSignals {
   readonly pending: bigint;
 }
 
-/** Dumps into the unit's directory by way of this worker. */
+/**
+ * Dumps the tree into `tree.directory` with the worker `criu`, and edits the images.
+ *
+ * @returns undefined on success, or the reason why the tree cannot migrate
+ */
 export async function runDump(
   frozen: FrozenTrees,
   tree: FrozenTree,
@@ -94,7 +103,8 @@ export async function runDump(
     tree.directory,
     processes.map((process) => process.pid),
   );
-  // Those that stay are held by processes there; taken at the target they would wait for those for ever.
+  // Remove the locks that do not migrate from the images. Processes on the home node keep holding those
+  // locks, so the restore would block forever trying to acquire them.
   const isTransferable = (holderPid: number, fd: number): boolean =>
     transferredLocks.some((descriptor) => descriptor.pid === holderPid && descriptor.fd.fd === fd) &&
     !locks.some((lock) => lock.pid === holderPid && lock.fd === fd);
@@ -112,8 +122,10 @@ export async function runDump(
   return rejection ?? incompleteDumpRefusal(pid, tree.directory);
 }
 
-// Resolves with CRIU's status when the images are in the unit's directory. In a room it has the rights of the user
-// whose room it is, writes where he may, and insists on being able to freeze the unit.
+// Sends the dump request, and resolves with CRIU's exit status once the images are in the tree's directory.
+// In a sandbox, CRIU runs with the credentials of the sandbox's user. CRIU then writes to a directory that
+// the user can access, and needs ownership of the freezer because CRIU insists on being able to freeze the
+// tree.
 async function requestDump(
   frozen: FrozenTrees,
   criu: CriuWorker,
@@ -142,7 +154,9 @@ async function requestDump(
   }
 }
 
-// The process is still frozen. `numberOf`: by which number the images know a thread.
+// Rearms the timers that expired during the dump, after CRIU had read the pending signals. Such a signal is
+// pending in /proc but missing from the images, and would be lost. The process must still be frozen.
+// `imageTidOf` returns a thread's ID in the images.
 function rearmDueTimers(
   directory: string,
   outerPid: number,
@@ -164,7 +178,9 @@ function rearmDueTimers(
   if (lateMask !== 0n) rearmTimers(directory, imageTidOf(first), lateMask);
 }
 
-// By what criu found, not by what /proc says now: a signal that came after it waits for the deputy.
+// Records the pending signals that travel in the images, so that the deputy does not forward them a second
+// time. Reads the images instead of /proc, because the deputy must still forward a signal that arrived after
+// the dump.
 function recordPendingSignals(frozen: FrozenTrees, tree: FrozenTree, isGuest: boolean): Refusal | undefined {
   const processes = tree.record.processes.map((process) => {
     const core = coreOf(tree.directory, isGuest ? process.pid : process.outerPid);

@@ -1,5 +1,7 @@
-// Locks on files that a unit has when it moves: which it must let go of first, and how the others go with it. Its home
-// keeps them wherever it serves the unit's files; nodes that share files do not know of each other's locks.
+// Migrates the file locks of a process tree, on the source node. Decides which locks the tree must release
+// before the freeze, and hands the other locks over. Locks can migrate only if the tree uses homefs (the FUSE
+// mount of its home node's files), because the home node's file server then holds the locks. Nodes that
+// merely share a file system do not see each other's locks.
 import { constants } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import {
@@ -33,28 +35,40 @@ const HANDOVER_TIMEOUT_MS = 5000;
 const MAX_LOCK_POLLS = 100;
 const MAX_FREEZE_ATTEMPTS = 100;
 const MAX_OPTIONAL_FREEZE_ATTEMPTS = 10;
-const MAX_LOCKED_FILES = 150; // krg-inject keeps 256 descriptors open for a deputy, MOST_CHANNELS among them
-const PROMISED_LOCK_KIND = 'PROMISED'; // native/homefs/home/lock-owners.c
-const MAX_JITTER_MS = 4; // at most, and never the same: who locks may do so in step
+// krg-inject keeps at most 256 descriptors open for a deputy, and up to MAX_CHANNELS of those are channels.
+const MAX_LOCKED_FILES = 150;
+// The file server's placeholder for locks that cannot be listed at the moment; see
+// native/homefs/home/lock-owners.c.
+const PROMISED_LOCK_KIND = 'PROMISED';
+// The delay between polls is random, so that the polls do not synchronize with a program that locks
+// periodically.
+const MAX_JITTER_MS = 4;
 const { O_RDONLY, O_WRONLY } = constants;
-const O_ACCMODE = 3; // not among them
+const O_ACCMODE = 3; // missing from Node's `constants`
 
-/** A lock that a unit must let go of before it can move. */
+/** A lock that a tree must release before the tree can migrate. */
 interface BlockingLock {
   readonly pid: number;
-  /** Undefined: the kernel does not say it here. */
+  /** Undefined if the kernel's lock table was the source, because the table has no paths. */
   readonly path?: string;
-  /** It need not, but costs less if it does. */
+  /** The tree can also migrate with this lock held, but releasing the lock first is cheaper. */
   readonly canStayAtHome?: boolean;
 }
 
-/** Names a lock that keeps the unit at this moment, if there is one. */
+/** Returns a lock that currently blocks the migration, if any. */
 export type BlockingLockFinder = () => Promise<BlockingLock | undefined>;
 
 /**
- * POSIX locks belong to a process and cannot be handed to another; for reading two may have them. Who has one for writing
- * comes home when it has let go, and leaves so if it does for moments; else krg-locks keeps them. Between two hosts all stay
- * with the home's server. `files`: how the target has its home's.
+ * Creates the check for locks that block a migration. A POSIX lock belongs to a process and cannot be handed
+ * to another process. Two processes can hold the same read lock, so a read lock can be duplicated, but a
+ * write lock cannot.
+ *
+ * - A tree that returns home must first release its write locks.
+ * - A tree that leaves home is frozen between two write locks if the tree holds them only briefly. Otherwise
+ *   the helper krg-locks keeps the locks on the home node.
+ * - Between two remote nodes, all locks stay with the home node's file server.
+ *
+ * @param files the target's homefs mount, or null if the target will not use homefs
  */
 export async function createBlockingLockFinder(
   agent: Dependencies,
@@ -77,12 +91,15 @@ export async function createBlockingLockFinder(
   };
 }
 
-/** So that `keepingLocks` has less to wait for, some ms before it. */
+/** Reads /proc/locks a few milliseconds ahead, so that `createBlockingLockFinder` waits less. */
 export function warmUpLockTable(agent: Dependencies, root: NodeProcess): void {
   if (!hasHomeFiles(agent, root)) void warmUpProcLocks();
 }
 
-/** Whether the locks that it has for itself are kept here when it leaves: it has never done so. */
+/**
+ * Returns whether krg-locks can keep the tree's POSIX write locks on this node. That is possible only for a
+ * tree that is on its home node and has never migrated.
+ */
 export function canLeaveLocksAtHome(
   { peers }: Pick<AgentContext, 'peers'>,
   { pid, kind }: NodeProcess,
@@ -103,7 +120,12 @@ function findLocalPosixLock(
   return holder && { pid: holder.pid };
 }
 
-/** The POSIX locks that the unit cannot do without: none when it was without for a moment, within some tenths of a second. */
+/**
+ * Samples the tree's POSIX locks for a few tenths of a second, to find out which locks the tree never
+ * releases.
+ *
+ * @returns `none` if a sample had no lock, `WRITE` if every sample had a write lock, and `READ` otherwise
+ */
 export async function classifyPersistentLocks(
   agent: Dependencies,
   root: NodeProcess,
@@ -117,7 +139,11 @@ export async function classifyPersistentLocks(
   return weakestKind;
 }
 
-/** Has a frozen unit run on, for moments, until it is frozen without such a lock. Rejects when it never is. */
+/**
+ * Briefly thaws and refreezes a frozen tree until a freeze catches the tree without a blocking lock.
+ *
+ * @throws {RefusalError} if every attempt finds a lock, unless the lock can stay on the home node
+ */
 export async function freezeWithoutLocks(
   root: NodeProcess,
   { freeze, thaw }: { readonly freeze: () => Promise<void>; readonly thaw: () => void },
@@ -142,22 +168,33 @@ function lockRefusal(root: NodeProcess, { pid, path = 'a file' }: BlockingLock):
   return cannotMigrate(root.pid, root.stat.comm, refusal('lock-cannot-migrate', { pid, path }));
 }
 
-/** Locks that need not keep a unit at its home: they go where its home serves its files. */
+/**
+ * Returns a predicate for the locks that can migrate: any lock other than a lease, on a file that homefs
+ * serves to the target. With `files` null, the target has no homefs and no lock can migrate.
+ */
 export function transferableLockFilter(files: Pick<TargetFiles__Output, 'shared'> | null): IgnoredLocks {
   if (files === null) return () => false;
   return (kind, path) =>
     kind !== 'LEASE' && !files.shared.some((mount) => path === mount || path.startsWith(`${mount}/`));
 }
 
-/** Locks of a frozen unit that CRIU does not find by itself. */
+/** The locks of a frozen tree that CRIU cannot discover itself. */
 export interface LockHandover {
-  /** To be taken where it is restored. */
+  /** The locks to acquire during the restore. */
   readonly toAcquire: readonly ImageLock[];
-  /** Their open files are given to it there, at home. */
+  /**
+   * For a tree that returns home: the locks whose open file descriptions the restored tree inherits from the
+   * file server.
+   */
   readonly toInherit: readonly FileLock__Output[];
 }
 
-/** Has the home's server for the target hold the locks of a frozen unit. Rejects with why they cannot go. */
+/**
+ * Hands the locks of a frozen tree to the homefs server that serves the target.
+ *
+ * @returns the locks that the restore must acquire or inherit
+ * @throws {RefusalError} if a lock cannot migrate
+ */
 export async function handOverLocks(
   agent: Dependencies,
   root: NodeProcess,
@@ -177,11 +214,12 @@ export async function handOverLocks(
     throw sharedDatabaseError(root, sharer.pid, isSqliteShm(sharer) ? undefined : sharer.path);
   assertNoForeignLocks(agent, root, [...treeLocks, ...sandboxLocks]);
   const isReturningHome = target === homeNode(root.pid);
-  // Of a room's own locks only that on memory is in the way of a program that comes home.
+  // The file server also holds database locks for the sandbox as a whole. Of those, only the lock on SQLite's
+  // shared-memory file conflicts with a tree that returns home.
   const locks = isReturningHome
     ? sandboxLocks.filter(({ start }) => start === SQLITE_DMS_LOCK_OFFSET)
     : [...treeLocks, ...sandboxLocks];
-  // Of an LMDB database it has the room's own lock from then on.
+  // For an LMDB database, the tree inherits the lock that the server held for the whole sandbox.
   const files = treeLocks.map((lock) => ({
     ...lock,
     ownerId: lmdbLockNumbers.get(lock.inode) ?? lock.ownerId,
@@ -199,7 +237,9 @@ export async function handOverLocks(
   return { toAcquire, toInherit };
 }
 
-// What programs lock in memory that they share is for those alone who share it.
+// Hands over the locks of a tree that does not use homefs yet. Locks on the shared-memory file of an LMDB or
+// SQLite database are meaningful only among the processes that share the memory, so krg-locks cannot keep
+// such locks for a remote tree.
 async function handOverLocalLocks(
   agent: Dependencies,
   root: NodeProcess,
@@ -225,7 +265,8 @@ async function handOverLocalLocks(
   await agent.homeLocks.takeFromLocal(processes, otherLocks, lmdbHandoverArgs(lmdbLocks));
 }
 
-// Its home, which coordinates the move, is not where they are held.
+// Refuses to migrate a tree that holds a lock in the sandbox of another home node. The tree's own home node
+// coordinates the migration, but does not hold such locks.
 function assertNoForeignLocks(
   agent: Dependencies,
   root: NodeProcess,
@@ -236,17 +277,22 @@ function assertNoForeignLocks(
 }
 
 interface LocksAtHome {
-  /** Each with a descriptor that it belongs to. */
+  /** The tree's locks, each with a descriptor of the locked file. */
   readonly treeLocks: readonly (FileLock__Output & ImageLock)[];
-  /** The room's, for all who have a database open there. */
+  /** The locks that the file server holds on behalf of all sandbox processes that have a database open. */
   readonly sandboxLocks: readonly FileLock__Output[];
-  /** Lock files of LMDB's databases among them, and the numbers of the room's locks. */
+  /** Maps the inode of each LMDB lock file to the owner ID of its entry in `sandboxLocks`. */
   readonly lmdbLocks: ReadonlyMap<number, number>;
-  /** A lock of somebody else who has one of the unit's databases open there. */
+  /**
+   * A lock held by a process outside the tree that has one of the tree's databases open in the same sandbox.
+   */
   readonly sharer: FileLock__Output | undefined;
 }
 
-/** What its home says of the locks of a unit that has its files from there. Once that is frozen one answer is enough. */
+/**
+ * Queries the home node for the locks of a tree that uses homefs, and caches the reply. The locks of a frozen
+ * tree cannot change, so one reply after the freeze is enough.
+ */
 export class HomeLockQuery {
   private lastQuery: Promise<LocksAtHome> | undefined;
 
@@ -257,16 +303,17 @@ export class HomeLockQuery {
 
   refresh(): Promise<LocksAtHome> {
     this.lastQuery = queryLocksAtHome(this.agent, this.root);
-    this.lastQuery.catch(() => undefined); // for whoever waits for it later
+    // Prevents an unhandled rejection. A later `await` still gets the error.
+    this.lastQuery.catch(() => undefined);
     return this.lastQuery;
   }
 
-  /** Asks where there is something to ask, so that the answer need not be waited for. */
+  /** Starts the query early if the tree uses homefs, so that `get` does not have to wait. */
   prefetch(): void {
     if (hasHomeFiles(this.agent, this.root)) void this.get();
   }
 
-  /** The last one; asks when there is none. */
+  /** Returns the result of the latest query, and starts a query if there has been none. */
   get(): Promise<LocksAtHome> {
     return this.lastQuery ?? this.refresh();
   }
@@ -302,7 +349,7 @@ async function queryLocksAtHome(agent: Dependencies, root: NodeProcess): Promise
     const treeLocks = openFiles.find(
       (file) => file.pid === lock.pid && file.inode === lock.inode && accessModeAllowsLock(file, lock),
     );
-    // An open file's that is none of these is another program's.
+    // A flock that matches none of the tree's open file descriptions belongs to another program.
     return treeLocks === undefined || lock.kind === 'FLOCK'
       ? []
       : [{ ...lock, kind: 'POSIX', fd: treeLocks.fd }];

@@ -1,5 +1,6 @@
-// Freezes a unit for a move or a checkpoint: whether it may be, its record, its cgroup, and the freeze itself at
-// a moment at which CRIU can dump it.
+// Freezes a process tree with the cgroup freezer, on the source node, for a migration or a checkpoint. Checks
+// the preconditions, writes the recovery record, gathers the processes in one cgroup, and freezes them at a
+// moment when CRIU can dump them.
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Refusal, TreeRef__Output } from '../../../proto';
 import { refusal, RefusalError } from '../../../proto/errors';
@@ -25,16 +26,22 @@ type Dependencies = Pick<
   'cgroups' | 'config' | 'files' | 'guests' | 'peers' | 'sleepTimes' | 'table'
 >;
 
-const MAX_GATHER_ROUNDS = 100; // 5 s: a unit that forks faster than it can be gathered this often is left alone
-const ROUNDS_WITHOUT_DELAY = 3; // after so many at once, others get the CPU in between
+// About 5 s in total. A tree that forks faster than its processes can be gathered is not frozen.
+const MAX_GATHER_ROUNDS = 100;
+const ROUNDS_WITHOUT_DELAY = 3; // Later rounds sleep first, so that other processes get the CPU.
 const POLL_DELAY_MS = 1;
-const SLEEP_CELL = new Int32Array(new SharedArrayBuffer(4)); // nobody ever wakes who waits here
+// Never notified; `Atomics.wait` on this cell is a synchronous sleep.
+const SLEEP_CELL = new Int32Array(new SharedArrayBuffer(4));
 const MAX_STATE_POLLS = 50;
 const MAX_FREEZE_ROUNDS = 50;
-// a vfork child execs within a fraction of this; grows with the rounds for those that take their time
+// A vfork child usually executes within a fraction of this delay. The delay grows with each round, for slower
+// children.
 const RETRY_DELAY_MS = 4;
 
-/** Why the unit must not be frozen now: it is another one than meant, somebody has it already, or the disk is full. */
+/**
+ * Returns why the tree must not be frozen now: the request names another generation, the tree or an
+ * overlapping tree is already frozen, or the disk is full. Returns undefined if the freeze may proceed.
+ */
 export function checkCanFreeze(
   agent: Dependencies,
   frozen: FrozenTrees,
@@ -60,7 +67,8 @@ export function checkCanFreeze(
     : refusal('node-out-of-disk', { node, shortage: capacityError });
 }
 
-// A unit frozen here for a move of its own that has members in common with the one below `root`, or lives in it.
+// Finds a tree that is frozen for its own migration and that either shares processes with the tree under
+// `root`, or is the guest in which `root` was forked.
 function findOverlappingTree(
   agent: Dependencies,
   frozen: readonly FrozenTree[],
@@ -80,8 +88,10 @@ function isAtOrigin(agent: Dependencies, root: NodeProcess): boolean {
 }
 
 /**
- * Its record, from which an agent that comes after this one lets it go on; nothing is frozen yet.
- * `directory`: for its images, where that is not the agent's own.
+ * Writes the tree's recovery record, which lets the next agent thaw the tree after a crash. Does not freeze
+ * anything yet.
+ *
+ * @param directory the image directory, if not the agent's default
  */
 export function beginFreezing(
   agent: Dependencies,
@@ -120,8 +130,11 @@ export function beginFreezing(
 }
 
 /**
- * From here on nothing of the unit runs. Rejects with a sentence when that does not come about; it may be
- * frozen then. `findLock`: a lock that it must not have then.
+ * Freezes the tree. When the promise resolves, no thread of the tree runs.
+ *
+ * @param findLock finds a file lock that the tree must not hold at the moment of the freeze
+ * @throws if the tree cannot be frozen in a dumpable state. The tree may still be frozen, so the caller must
+ *   roll back.
  */
 export async function freezeTree(
   agent: Dependencies,
@@ -143,7 +156,8 @@ export async function freezeTree(
   stepTimer?.end('freeze');
 }
 
-// New children are born into the cgroup of their parent, so it ends when no member is left outside.
+// Moves all processes of the tree into the freeze cgroup. New children inherit the cgroup of their parent, so
+// the loop is done once no process is left outside.
 async function gatherInFreezeCgroup(
   agent: Dependencies,
   frozen: FrozenTrees,
@@ -151,7 +165,8 @@ async function gatherInFreezeCgroup(
   root: NodeProcess,
 ): Promise<void> {
   for (let round = 0; round < MAX_GATHER_ROUNDS; round++) {
-    // one that is about to end can be moved no more, and ends only when it has had a CPU: on a busy node that takes time
+    // An exiting process can no longer change its cgroup, and needs CPU time to finish exiting. On a busy
+    // node, that takes a while.
     if (round >= ROUNDS_WITHOUT_DELAY) await pause(POLL_DELAY_MS * round);
     agent.table.refreshChanged();
     if (hasEnded(root)) throw new RefusalError(refusal('process-exited', { pid: root.pid }));
@@ -160,14 +175,15 @@ async function gatherInFreezeCgroup(
       .filter((process) => !Cgroups.pidsIn(tree.freezeCgroup).includes(process.outerPid));
     if (missing.length === 0) return;
     frozen.update(tree, { origins: { ...readOriginCgroups(agent, missing), ...tree.record.origins } });
-    // One that ended meanwhile is missing from the next round's table.
+    // Failures are ignored: a process that has exited is absent from the next round's process table.
     for (const { outerPid } of missing)
       if (tree.record.origins[outerPid] !== undefined) Cgroups.tryAdd(tree.freezeCgroup, outerPid);
   }
   throw new Error('the process tree forks faster than it can be frozen');
 }
 
-// Who was born after the gathering belongs where its parent came from.
+// Records an origin cgroup for each process that was forked after the gathering. Such a process belongs in
+// the original cgroup of its parent.
 function inheritOrigins(table: ProcessTable, frozen: FrozenTrees, tree: FrozenTree, root: NodeProcess): void {
   const origins = { ...tree.record.origins };
   for (const { outerPid, parentOuterPid } of table.treeOf(root)) {
@@ -184,13 +200,14 @@ function readOriginCgroups(agent: Dependencies, processes: readonly NodeProcess[
   );
 }
 
-// A process that waits for its vfork child counts as frozen, but no tracer can stop it: CRIU would wait for it
-// in vain. Tries for about 5 s, and freezes no more often than it must: epoll_wait(2) fails each time.
+// Freezes the cgroup, and retries for about 5 s until the tree is in a state that CRIU can dump. A process
+// that waits for its vfork child counts as frozen, but ptrace cannot stop such a process, so CRIU would hang.
+// Freezes as rarely as possible, because every freeze makes epoll_wait(2) fail with EINTR.
 async function freezeWhenDumpable(agent: Dependencies, cgroup: string, root: NodeProcess): Promise<void> {
   const { table } = agent;
   for (let round = 1; round <= MAX_FREEZE_ROUNDS; round++) {
     table.refreshChanged();
-    // the CRIU that restored a body is in its cgroup for some ms
+    // The CRIU that restored a guest stays in the guest's cgroup for a few milliseconds.
     if (!isRestorerStillRunning(agent, root)) {
       await Cgroups.freeze(cgroup);
       table.refreshChanged();
@@ -212,7 +229,8 @@ async function freezeWhenDumpable(agent: Dependencies, cgroup: string, root: Nod
     );
 }
 
-// It will be frozen again in a moment.
+// Thaws a tree that will be frozen again shortly. First records the interrupted system calls, which the
+// kernel does not report afterward.
 function thawBriefly({ sleepTimes, table }: Dependencies, cgroup: string, root: NodeProcess): void {
   recordInterruptedWaits(
     sleepTimes,
@@ -221,7 +239,8 @@ function thawBriefly({ sleepTimes, table }: Dependencies, cgroup: string, root: 
   Cgroups.thaw(cgroup);
 }
 
-// Somebody has connected to a socket of theirs and is not accepted yet: what he has sent CRIU cannot read.
+// Returns whether a listening Unix socket of the tree has a connection that is not yet accepted. CRIU cannot
+// read the data that the client has already sent on such a connection.
 async function hasUnacceptedConnection(
   { files }: Dependencies,
   processes: readonly NodeProcess[],
@@ -236,7 +255,8 @@ async function hasUnacceptedConnection(
   return listenersWithBacklog.some(({ inode }) => links.has(`socket:[${inode}]`));
 }
 
-// Its shim is the parent of both; what was born here has none.
+// Returns whether the CRIU that restored this guest is still running. CRIU and the guest are both children of
+// the shim. A tree that started on this node has no shim.
 function isRestorerStillRunning({ table, guests }: Dependencies, root: NodeProcess): boolean {
   return (
     guests.get(root.pid) !== undefined &&
@@ -251,8 +271,8 @@ function isRestorerStillRunning({ table, guests }: Dependencies, root: NodeProce
   );
 }
 
-// Who has a thread that waits for its vfork child, or is on its way into such a wait or out of it: what is frozen
-// otherwise sleeps interruptibly.
+// Finds a process with a thread that waits for its vfork child, or is entering or leaving that wait. Such a
+// thread is in state D or R, whereas all other frozen threads are in interruptible sleep.
 function findVforkParent(processes: readonly NodeProcess[]): NodeProcess | undefined {
   const parents = new Set(processes.map((process) => process.parentOuterPid));
   return processes.find(({ outerPid, stat }) => {
@@ -261,7 +281,8 @@ function findVforkParent(processes: readonly NodeProcess[]): NodeProcess | undef
   });
 }
 
-// The kernel counts a thread as frozen a moment before it leaves its CPU, which takes ms on a busy machine.
+// Reads a frozen thread's state, and waits briefly while the state is R. The kernel counts a thread as frozen
+// just before the thread leaves its CPU, which can take milliseconds on a busy machine.
 function readSettledState(tid: number): string {
   let state = readStat(tid)?.state ?? '';
   for (let polls = 1; state === 'R' && polls < MAX_STATE_POLLS; polls++) {
@@ -271,7 +292,7 @@ function readSettledState(tid: number): string {
   return state;
 }
 
-/** What its record says of the members, once they are frozen. */
+/** Builds the per-process entries of the recovery record. Call once the tree is frozen. */
 export function describeFrozenProcesses(
   { processes, locked, ownLocked, terminals }: TreeFacts,
   lazy: readonly LazyProcess[],

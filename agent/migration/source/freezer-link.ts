@@ -1,12 +1,16 @@
-// A unit is frozen below the cgroup that it was in. CRIU would wait for whoever freezes that one meanwhile, as systemctl
-// freeze does: so the unit is taken out then, and CRIU finds its freezer by a link.
+// Lets CRIU finish a dump when another program freezes the tree's parent cgroup, as `systemctl freeze` does.
+// The source node freezes a process tree in a child of the tree's original cgroup, and CRIU would hang until
+// the parent is thawed. In that case, the tree moves to a freeze cgroup elsewhere. CRIU accesses the freezer
+// through a symbolic link, which is updated to follow the move.
 import { renameSync, rmSync, symlinkSync } from 'node:fs';
 import { bytesOf } from '../../../proto/byte-text';
 import type { FrozenTree, FrozenTrees } from './frozen-trees';
 
 const POLL_INTERVAL_MS = 500;
 
-/** Has CRIU do something with the unit: `use` gets the name of the cgroup that freezes it. */
+/**
+ * Runs a CRIU operation on a frozen tree. `action` receives the path that CRIU must use as the freeze cgroup.
+ */
 export async function withFreezerLink<T>(
   frozen: FrozenTrees,
   tree: FrozenTree,

@@ -1,5 +1,6 @@
-// Units that are frozen here to leave or to be saved, and their durable records: from them the next agent
-// thaws what this one left frozen, ends it or makes deputies of it.
+// Tracks the process trees that are frozen on this node for a migration or a checkpoint, and stores a durable
+// record for each tree. After a crash, the next agent uses the records to thaw a tree, kill the tree, or
+// replace its processes with deputies (the relays that keep the PIDs on the home node).
 import { makePrivateDirectory, removePrivateDirectory } from '../../platform/daemon/private-directory';
 import { join } from 'node:path';
 import type { FrozenRef } from '../protocol/source-copy';
@@ -13,7 +14,7 @@ import { isDeputy, readStat } from '../../platform/linux/proc/proc';
 import { RecordStore } from '../../platform/daemon/record-store';
 import type { DumpedWaits } from './thread-waits';
 
-const QUERY_HOME_AFTER_MS = 2000; // the coordinator speaks long before, unless something is wrong
+const QUERY_HOME_AFTER_MS = 2000; // The home node normally sends its decision much sooner.
 
 export interface FrozenProcess {
   readonly pid: number;
@@ -22,23 +23,32 @@ export interface FrozenProcess {
   readonly comm: string;
   readonly args: readonly string[];
   /**
-   * Signals pending when CRIU dumped, a number once an instance: they travel in the images, so the deputy
-   * must not pass them on again.
+   * The signals that were pending at the dump, with one entry per queued instance. These signals travel in
+   * the images, so the deputy must not forward them again.
    */
   readonly dumpedSignals: readonly number[];
-  /** Its body begins stopped: who continues it from then on continues its deputy. */
+  /**
+   * The process was stopped at the dump, so the guest starts out stopped. From then on, SIGCONT goes to the
+   * deputy.
+   */
   readonly wasStopped?: boolean;
-  /** Descriptors that its deputy keeps open for their locks. */
+  /** Descriptors that the deputy keeps open to preserve their file locks. */
   readonly keptFds: readonly number[];
-  /** Descriptors of files that it has locked for itself, for writing too: krg-locks keeps those locks. */
+  /**
+   * Descriptors of the files on which the process has POSIX locks, if any of the locks is a write lock. The
+   * helper krg-locks keeps these locks.
+   */
   readonly ownLocked?: readonly number[];
-  /** What its deputy does without, or speaks for. */
+  /** Resources of the tree that the deputy must give up or represent. */
   readonly privateResources: readonly PrivateResource[];
-  /** Part of its memory is not in the images. */
+  /** Whether the images omit part of the process's memory, which krg-pages transfers separately. */
   readonly isLazy: boolean;
 }
 
-/** A process that keeps the memory of a member that is a deputy already, or the frozen member of a body. */
+/**
+ * A frozen process that keeps an address space alive for post-copy. On the home node, this is the krg-holder
+ * left behind by a process that became a deputy. On a remote node, this is the frozen guest process itself.
+ */
 export interface MemoryHolder {
   readonly pid: number;
   readonly outerPid: number;
@@ -46,49 +56,63 @@ export interface MemoryHolder {
 }
 
 /**
- * Written before the first process is frozen, again when all are; removed when nothing is frozen any more.
+ * The recovery record of a frozen tree. Written before the first process is frozen, updated when all
+ * processes are frozen, and removed when no process is frozen any more.
  */
 export interface FrozenRecord {
   readonly pid: number;
   readonly comm: string;
-  /** Incarnation of the frozen copy. */
+  /** The generation of the frozen copy. */
   readonly generation: number;
   readonly migrationId: number;
   readonly target: number;
-  /** Frozen where it was born: it becomes deputies. Otherwise a body, of which nothing stays. */
+  /**
+   * True if the tree is frozen on the node where it started, and becomes deputies after the commit. False for
+   * a guest, which is killed after the commit.
+   */
   readonly isOriginal: boolean;
   /**
-   * Name of the cgroup of the body it was born in, if any, or of the one that somebody has put it into: it is
-   * frozen below that, so that this does not look empty.
+   * The cgroup under which the freeze cgroup is created, so that the parent does not appear empty. This is
+   * the cgroup of the guest that forked the tree, or a cgroup in which another program placed the tree.
    */
   readonly parentCgroup?: string;
-  /** It was taken out of that one, which somebody had frozen. */
+  /** The freeze cgroup was moved out of `parentCgroup`, because another program had frozen that cgroup. */
   readonly isRelocated?: boolean;
-  /** Where its images go, when that is not below the agent's own: they are a checkpoint. */
+  /** The image directory of a checkpoint. Undefined if the images go to the agent's default directory. */
   readonly directory?: string;
   readonly processes: readonly FrozenProcess[];
   readonly channels: readonly ChannelPlan[];
-  /** The connection to the target. */
+  /** The data connection to the target. */
   readonly data: DataLink;
-  /** Paths of Unix sockets whose files have other names until it is known where it goes on. */
+  /** Paths of listening Unix sockets whose files are temporarily renamed until the migration is decided. */
   readonly sockets?: readonly string[];
-  /** LMDB databases that are closed to others until it is known where it goes on, as krg-user-files has them. */
+  /**
+   * LMDB databases that are locked exclusively until the migration is decided, in the argument format of
+   * krg-user-files.
+   */
   readonly lmdbLocks?: readonly string[];
-  /** After the commit memory of it is still needed. */
+  /** Whether the target still fetches memory from this copy after the commit. */
   readonly isPostcopy: boolean;
-  /** Holders that were left behind by members that are deputies already. */
+  /** The memory holders left behind by processes that have already become deputies. */
   readonly memoryHolders?: readonly MemoryHolder[];
-  /** Cgroup each member came from, by outer PID; empty for a body, whose cgroup is frozen where it is. */
+  /**
+   * The original cgroup of each process, by outer PID (the PID in the agent's namespace). Empty for a guest,
+   * whose own cgroup is frozen in place.
+   */
   readonly origins: Readonly<Record<number, string>>;
 }
 
 /**
- * - `dumping`: it is frozen, dumped and sent. If that fails it goes on here.
- * - `undecided`: all of it is sent. The home thaws it or has it end; when nobody says anything, it is asked.
- * - `ending`: its move was committed. Originals become deputies, a body is killed. If that fails it is
- *   undecided again.
+ * The phase of a frozen tree:
  *
- * After that it is gone. If the target still needs memory, `PostcopyServer.takeOver` keeps what has it.
+ * - `dumping`: the tree is being frozen, dumped and sent. After a failure, the tree resumes here.
+ * - `in-doubt`: everything is sent, and the home node decides whether to thaw or to end this copy. If no
+ *   decision arrives, this node polls the home node.
+ * - `ending`: the decision is being applied. After a commit, original processes become deputies and a guest
+ *   is killed. After a failure, the tree returns to `in-doubt`.
+ *
+ * The tree is then forgotten. If the target still needs memory, `PostcopyServer.takeOver` keeps the memory
+ * holders.
  */
 export type FrozenPhase = 'dumping' | 'in-doubt' | 'ending';
 
@@ -96,27 +120,39 @@ export interface FrozenTree {
   record: FrozenRecord;
   freezeCgroup: string;
   readonly directory: string;
-  /** Each lets go of a file that was made to append; by then a deputy needs it, or nobody. */
+  /**
+   * Callbacks that each release a shared output file that was switched to O_APPEND. They run when the tree is
+   * forgotten, because by then either a deputy holds the file or the flag is no longer needed.
+   */
   readonly appendReleases: (() => void)[];
-  /** The sending side of the data connection, which ends with the unit; undefined when krg-pages is gone. */
+  /**
+   * The sending end of the data connection, closed when the tree is forgotten. Undefined if krg-pages has
+   * exited.
+   */
   pages: PagesLink | undefined;
   phase: FrozenPhase;
-  /** When its home is asked, while it is undecided; on performance.now()'s clock. */
+  /** The `performance.now()` time at which to query the home node next, while the tree is in doubt. */
   nextQueryMs: number;
-  /** Why it is still frozen, once that is out of the ordinary; a user reads it. */
+  /**
+   * A message for the user that explains why the tree is still frozen. Undefined during a normal migration.
+   */
   problem: string | undefined;
-  /** Since CRIU was asked to dump it. */
+  /** The threads' blocked system calls. Set when the dump starts. */
   waits: DumpedWaits | undefined;
-  /** Resolves when CRIU has let go of its processes. */
+  /** Resolves when CRIU has detached from the processes. */
   dumped: Promise<unknown> | undefined;
-  /** Has its home keep its connections and ports for where it goes. */
+  /** Settles when the tree's connections and ports have been handed to the home node's network proxy. */
   socketHandover: Promise<void> | undefined;
-  /** On how many rounds of memory that was sent ahead its images build. */
+  /** The number of pre-copy rounds that the images depend on. */
   precopyRounds: number;
-  /** What has copied those rounds, if it was not CRIU. */
+  /**
+   * The krg-precopy helper that copied the rounds. Undefined if CRIU's pre-dump was used, or if there is no
+   * helper.
+   */
   precopyTracker: PrecopyHelper | undefined;
 }
 
+/** The registry of frozen trees, keyed by root PID and backed by records on disk. */
 export class FrozenTrees {
   private readonly trees = new Map<number, FrozenTree>();
   private readonly recordStore: RecordStore<FrozenRecord>;
@@ -128,7 +164,12 @@ export class FrozenTrees {
     this.recordStore = new RecordStore(join(paths.state, 'frozen'), 'agent');
   }
 
-  /** Begins with a unit; nothing is frozen yet. Throws when the disk refuses. */
+  /**
+   * Registers a tree, and creates its record, image directory and freeze cgroup. Does not freeze anything
+   * yet.
+   *
+   * @throws if a write fails, for example on a full disk
+   */
   register(record: FrozenRecord): FrozenTree {
     const tree = this.treeFromRecord(record);
     removePrivateDirectory(tree.directory);
@@ -139,19 +180,19 @@ export class FrozenTrees {
       if (record.isOriginal) this.cgroups.make(freezeCgroupName(record));
       return tree;
     } catch (error) {
-      this.forget(tree); // nothing of it may stay: the disk is full
+      this.forget(tree); // The disk is probably full. Leave no partial state.
       throw error;
     }
   }
 
-  /** Changes what is known of a unit, on disk first. */
+  /** Updates a tree's record, first on disk and then in memory. */
   update(tree: FrozenTree, change: Partial<FrozenRecord>): void {
     const record = { ...tree.record, ...change };
     this.recordStore.write(record.pid, record);
     tree.record = record;
   }
 
-  /** The units an earlier agent left frozen. */
+  /** Loads the trees that the previous agent left frozen, and marks them as in doubt. */
   adopt(): void {
     for (const record of this.recordStore.readAll()) {
       const tree: FrozenTree = { ...this.treeFromRecord(record), phase: 'in-doubt', nextQueryMs: 0 };
@@ -160,18 +201,24 @@ export class FrozenTrees {
     }
   }
 
-  /** Whether somebody else has frozen what a native unit was taken from, or what is around it. */
+  /**
+   * Returns whether another program has frozen one of the tree's original cgroups, or an ancestor of such a
+   * cgroup.
+   */
   isFrozenExternally({ record: { origins } }: FrozenTree): boolean {
     return [...new Set(Object.values(origins))].some((path) => this.cgroups.isFrozenOrUnderFrozen(path));
   }
 
   /**
-   * Has a unit be frozen outside, where its tracers can work; it goes back to where it came from. `moved` is called
-   * when it has another freezer, before it is there.
+   * Moves a tree to a freeze cgroup outside its externally frozen parent cgroup, so that ptrace-based tools
+   * can work on the tree. The processes still return to their original cgroups afterward.
+   *
+   * @param onRelocated called after the new freeze cgroup exists, and before the processes move into it
    */
   relocateFreezer(tree: FrozenTree, onRelocated: () => void = () => undefined): void {
     if (tree.record.parentCgroup === undefined || tree.record.isRelocated === true) return;
-    this.update(tree, { isRelocated: true }); // whoever comes after this agent goes on with it
+    // Recorded first, so that the next agent can finish the move after a crash.
+    this.update(tree, { isRelocated: true });
     tree.freezeCgroup = this.cgroups.make(freezeCgroupName(tree.record));
     Cgroups.copyFreezeState(tree.freezeCgroup, this.nestedFreezerPath(tree));
     onRelocated();
@@ -189,7 +236,7 @@ export class FrozenTrees {
     return this.cgroups.path(freezeCgroupName({ ...record, isRelocated: false }));
   }
 
-  /** A name below the agent's own directory that is the unit's alone. */
+  /** Returns the tree's unique image path under the agent's run directory. */
   imageDirectory({ record: { pid, generation } }: Pick<FrozenTree, 'record'>): string {
     return join(this.paths.run, 'images', `${pid}.${generation}.out`);
   }
@@ -221,7 +268,7 @@ export class FrozenTrees {
     return [...this.trees.values()];
   }
 
-  /** Whether a process of this PID is still the frozen original of a member, and no deputy yet. */
+  /** Returns whether `pid` is a frozen original process that has not yet become a deputy. */
   hasOriginal(pid: number): boolean {
     return this.all().some(
       ({ record }) =>
@@ -231,8 +278,8 @@ export class FrozenTrees {
   }
 
   /**
-   * Whether a process belongs to a unit that is about to be frozen, or is: its cgroup decides whether it
-   * runs.
+   * Returns whether a process belongs to a tree that is frozen or about to be frozen. The freeze cgroup then
+   * controls whether the process runs.
    */
   containsProcess({ pid, outerPid }: { readonly pid: number; readonly outerPid: number }): boolean {
     return this.all().some(
@@ -240,12 +287,17 @@ export class FrozenTrees {
     );
   }
 
-  /** Cgroups that members come back to: they must not be removed as empty. */
+  /**
+   * Returns the cgroups to which frozen processes will return. These cgroups must not be removed even if they
+   * are empty.
+   */
   origins(): Set<string> {
     return new Set(this.all().flatMap((tree) => Object.values(tree.record.origins)));
   }
 
-  /** Nothing of it is frozen any more. */
+  /**
+   * Removes a tree's record, images and data connection. Call when no process of the tree is frozen any more.
+   */
   forget(tree: FrozenTree): void {
     if (this.trees.get(tree.record.pid) !== tree) return;
     this.trees.delete(tree.record.pid);
@@ -257,7 +309,7 @@ export class FrozenTrees {
   }
 }
 
-/** What the decisions about it need to know. */
+/** Returns the input for the decision functions in agent/migration/protocol. */
 export function toFrozenRef({
   record: { pid, generation, migrationId, isOriginal },
   phase,
@@ -265,7 +317,7 @@ export function toFrozenRef({
   return { pid, generation, migrationId, isOriginal, isInDoubt: phase === 'in-doubt' };
 }
 
-/** Name of the cgroup that is frozen. */
+/** Returns the name of a tree's freeze cgroup, relative to krg's cgroup root. */
 export function freezeCgroupName({
   isOriginal,
   pid,
@@ -278,25 +330,30 @@ export function freezeCgroupName({
   return `${isOriginal ? 'freeze' : 'guests'}/${pid}.${generation}`;
 }
 
-/** From now on the home decides; when it says nothing for `delayMs` it is asked. */
+/**
+ * Marks a tree as waiting for the home node's decision. The home node is queried if no decision arrives
+ * within `delayMs`.
+ */
 export function markInDoubt(tree: FrozenTree, delayMs = QUERY_HOME_AFTER_MS): void {
   tree.phase = 'in-doubt';
   tree.nextQueryMs = performance.now() + delayMs;
 }
 
-/** Whether the target needs memory of it after the commit, as far as is known here. */
+/**
+ * Returns whether the target still needs memory from this copy after the commit, as far as this node knows.
+ */
 export function isMemoryNeeded({ record, pages }: FrozenTree): boolean {
   return record.isPostcopy && pages?.completion === undefined;
 }
 
-/** Hands the data connection over: whoever takes it ends it. */
+/** Transfers ownership of the data connection to the caller, which must end the connection. */
 export function takePages(tree: FrozenTree): PagesLink | undefined {
   const { pages } = tree;
   tree.pages = undefined;
   return pages;
 }
 
-/** Whether the frozen original of a member is still there: neither a deputy already nor ended meanwhile. */
+/** Returns whether a frozen original process still exists, and has neither become a deputy nor exited. */
 export function isStillOriginal(process: Pick<FrozenProcess, 'outerPid' | 'startTicks'>): boolean {
   const stat = readStat(process.outerPid);
   return stat?.startTicks === process.startTicks && stat.state !== 'Z' && !isDeputy(process.outerPid);

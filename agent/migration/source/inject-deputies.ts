@@ -1,4 +1,6 @@
-// Turns the frozen originals of a unit into its deputies: runs krg-inject for each member.
+// Turns the frozen original processes of a migrated tree into deputies, on the home node after the commit. A
+// deputy is a small relay that keeps the original's PID, parent and descriptors. The helper krg-inject uses
+// ptrace to make each process execute krg-deputy.
 import { join } from 'node:path';
 import type { AgentContext } from '../../context';
 import { Cgroups } from '../../platform/linux/cgroups';
@@ -16,17 +18,17 @@ import { readStat } from '../../platform/linux/proc/proc';
 import { SANDBOX_PROGRAM_DIRECTORY } from '../../platform/linux/process-table';
 
 const INJECT_TIMEOUT_MS = 10_000;
-const EXIT_NO_MEMORY_HOLDER = 3; // exit status
-// an injector that was killed leaves a process that can be injected again, and that cannot run by itself
+const EXIT_NO_MEMORY_HOLDER = 3; // exit status of krg-inject
+// Retrying is safe: if krg-inject is killed, the process cannot run by itself and can be injected again.
 const MAX_ATTEMPTS = 3;
 
-/** What krg-inject is started with. */
+/** The parts of the agent that are needed to run krg-inject. */
 type InjectorContext = Pick<
   AgentContext,
   'guests' | 'cgroups' | 'nativeDirectory' | 'nativeSockets' | 'failpoints' | 'homeLocks'
 >;
 
-/** KRG_CHANNELS of one member: the channels whose home descriptor it keeps. */
+/** Formats KRG_CHANNELS for one process: the relayed channels whose descriptors its deputy keeps. */
 export function formatChannelsVariable(channels: readonly ChannelPlan[], pid: number): string {
   return channels
     .filter((channel) => channel.pid === pid)
@@ -37,13 +39,19 @@ export function formatChannelsVariable(channels: readonly ChannelPlan[], pid: nu
     .join(',');
 }
 
-/** The cgroup.procs of the cgroup where a deputy begins, and of the one where it stays if that is another. */
+/**
+ * The cgroup.procs files of the cgroup in which a deputy starts, and of the deputy's final cgroup if that
+ * differs.
+ */
 interface DeputyCgroups {
   readonly procs: string;
   readonly finalProcs: string | undefined;
 }
 
-/** Arguments of krg-inject for one member; its command line stays what ps shows. */
+/**
+ * Builds the arguments of krg-inject for one process. The deputy keeps the process's command line, so that
+ * the output of ps does not change.
+ */
 export function injectArguments(
   process: Pick<
     FrozenProcess,
@@ -90,8 +98,12 @@ export function injectArguments(
 }
 
 /**
- * Every member becomes a deputy, children before parents; one whose memory is still needed leaves a holder
- * behind, which is noted in its record. Resolves with why some did not; they stay frozen and never run again.
+ * Turns every process of the tree into a deputy, children before parents. With `needsMemoryHolder`, each
+ * process whose pages are still needed for post-copy leaves a memory holder behind, which is added to the
+ * tree's record.
+ *
+ * @returns undefined on success, or the last failure. Processes that failed stay frozen and never run the
+ *   original program again.
  */
 export async function injectDeputies(
   agent: InjectorContext,
@@ -107,10 +119,12 @@ export async function injectDeputies(
   return failure;
 }
 
-/** Why a member is no deputy yet. */
+/** Why a process has not become a deputy yet. */
 export interface InjectFailure {
   readonly message: string;
-  /** Nobody could be made to hold its memory: it becomes one when that is across. */
+  /**
+   * No memory holder could be created, so the process can become a deputy only after post-copy has finished.
+   */
   readonly waitsForMemory: boolean;
 }
 
@@ -146,7 +160,8 @@ async function runInjector(
   const { cgroups, nativeDirectory, failpoints } = agent;
   const { record, freezeCgroup } = tree;
   const origin = record.origins[process.outerPid] ?? cgroups.path('');
-  // In what somebody has frozen it would never begin.
+  // A deputy could never start in a cgroup that another program has frozen. If the original cgroup is frozen
+  // or could be, the deputy starts in a temporary cgroup.
   const transitCgroups =
     cgroups.isUserControlled(origin) || cgroups.isFrozenOrUnderFrozen(origin) ? [`${freezeCgroup}-out`] : [];
   const args = argumentsFor(agent, tree, process, [...transitCgroups, origin], needsMemoryHolder);
@@ -154,7 +169,7 @@ async function runInjector(
   try {
     for (const path of [origin, ...transitCgroups]) Cgroups.ensure(path);
     const { stdout } = await execFile(program, [...rest, ...args], { timeout: INJECT_TIMEOUT_MS });
-    const holderOuterPid = Number(stdout); // of the holder, if there is one
+    const holderOuterPid = Number(stdout); // krg-inject prints the memory holder's PID, if there is a holder.
     const memoryHolder = {
       pid: process.pid,
       outerPid: holderOuterPid,
@@ -184,7 +199,8 @@ function argumentsFor(
     locks: (process.ownLocked ?? []).length > 0 ? agent.homeLocks.addressFor(record.pid) : '',
   };
   const holderProcs = needsMemoryHolder ? join(freezeCgroup, 'cgroup.procs') : undefined;
-  // stopped or continued: for members that is between them and their parents, where those are
+  // Continue the deputies of stopped descendants. Whether a descendant is stopped concerns only its parent,
+  // which has migrated too. Only the root's deputy must mirror a stop.
   const wake = process.pid === record.pid ? [] : ['--wake'];
   return [...wake, ...injectArguments(process, { procs, finalProcs }, deputy, record.channels, holderProcs)];
 }
@@ -194,7 +210,8 @@ function toInjectFailure(error: unknown): InjectFailure {
   return { message, waitsForMemory: (error as { code?: unknown }).code === EXIT_NO_MEMORY_HOLDER };
 }
 
-// Where it finds krg's programs: in a room all others are its home's files.
+// Returns the directory of krg's programs as the tree sees it. In a sandbox, all other paths lead to the
+// files of the sandbox's home node.
 function programDirectoryFor(
   { guests, nativeDirectory }: InjectorContext,
   { parentCgroup }: FrozenRecord,

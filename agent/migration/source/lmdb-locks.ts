@@ -1,5 +1,6 @@
-// LMDB's databases that a unit has open when it leaves home: nobody else there may have them open, or open them from
-// then on, since their programs share memory through a file.
+// Locks the LMDB databases of a process tree that leaves its home node. Processes that use an LMDB database
+// share memory through its lock file, and that memory cannot be shared across nodes. No other process on the
+// home node may therefore have the database open, or open the database while the tree is remote.
 import { cannotMigrate, refusal, RefusalError } from '../../../proto/errors';
 import type { ImageLock } from '../../platform/criu/image-locks';
 import type { NodeProcess } from '../../platform/linux/process-table';
@@ -12,14 +13,16 @@ import type { FrozenTree, FrozenTrees } from './frozen-trees';
 
 type Dependencies = Pick<AgentContext, 'cgroups' | 'files' | 'guests' | 'log' | 'table'>;
 
-/** A process that has such a database open, and the descriptor of its lock file. */
+/** A process that has an LMDB database open, and its descriptor of the database's lock file. */
 export interface LmdbLockHolder extends Pick<NodeProcess, 'pid' | 'outerPid'> {
   readonly fd: Pick<ProcFd, 'fd' | 'link' | 'inode'>;
 }
 
 /**
- * Keeps others from the databases of a unit that still runs, if locks on these files go with it. Rejects when somebody
- * has one open.
+ * Locks the tree's LMDB databases exclusively, before the freeze. Skips databases whose locks cannot migrate
+ * according to `isTransferable`.
+ *
+ * @throws {RefusalError} if another process has one of the databases open
  */
 export async function lockLmdbExclusively(
   agent: Dependencies,
@@ -31,7 +34,7 @@ export async function lockLmdbExclusively(
   if (hasHomeFiles(agent, root)) return [];
   const processes = agent.table.treeOf(root);
   const found = await agent.files.descriptors(processes.map(({ outerPid }) => outerPid));
-  if ('reason' in found) return []; // which is said when it is frozen
+  if ('reason' in found) return []; // The preflight check after the freeze reports this error.
   const holders = processes.flatMap(({ pid, outerPid }, index) =>
     (found.open[index] ?? [])
       .filter(
@@ -41,7 +44,8 @@ export async function lockLmdbExclusively(
       .map((fd) => ({ pid, outerPid, fd })),
   );
   if (holders.length === 0) return [];
-  frozen.update(tree, { lmdbLocks: holders.map(formatHolderArg) }); // first: who comes after this agent gives them back
+  // Record first, so that the next agent can release the locks after a crash.
+  frozen.update(tree, { lmdbLocks: holders.map(formatHolderArg) });
   for (const group of groupByDatabase(holders))
     await agent.files.run(['lock-exclusive', ...group.map(formatHolderArg)]).catch((error: unknown) => {
       const reason = error instanceof Error ? error.message : String(error);
@@ -56,7 +60,10 @@ export async function lockLmdbExclusively(
   return holders;
 }
 
-/** Others at home may open them again. Before the unit runs on: its next move takes them for itself. */
+/**
+ * Lets other processes open the tree's LMDB databases again, during a rollback. Must finish before the tree
+ * resumes, because the tree's next migration takes the exclusive locks again.
+ */
 export async function restoreSharedLmdbLocks(
   { files, log }: Dependencies,
   { record }: FrozenTree,
@@ -68,15 +75,21 @@ export async function restoreSharedLmdbLocks(
   });
 }
 
-/** As krg-user-files hands them to the krg-homefs that will have them for the unit. */
+/**
+ * Formats the arguments with which krg-user-files hands the exclusive locks to the homefs server that will
+ * hold them for the tree.
+ */
 export function lmdbHandoverArgs(holders: readonly LmdbLockHolder[]): string[] {
-  const HOMEFS_OWNED_LOCK = 2; // native/lib/lock-copies.h
+  const HOMEFS_OWNED_LOCK = 2; // LOCK_KIND_SANDBOX in native/lib/lock-copies.h
   return groupByDatabase(holders).flatMap(([first, ...rest]) =>
     [first, ...rest].map(({ pid }) => `${pid}:${first.fd.fd}:${first.outerPid}:${HOMEFS_OWNED_LOCK}`),
   );
 }
 
-/** The locks that their programs believe to have. */
+/**
+ * Returns the locks that LMDB expects each process to hold, for the CRIU images: a read lock on byte 0, and
+ * for a reader, a write lock on the byte at the offset of its PID.
+ */
 export function lmdbImageLocks(holders: readonly LmdbLockHolder[]): ImageLock[] {
   return holders.flatMap((holder) => {
     const { pid } = holder;
@@ -88,7 +101,6 @@ export function lmdbImageLocks(holders: readonly LmdbLockHolder[]): ImageLock[] 
   });
 }
 
-// Those of one database.
 function groupByDatabase(holders: readonly LmdbLockHolder[]): [LmdbLockHolder, ...LmdbLockHolder[]][] {
   const groups = new Map<number, [LmdbLockHolder, ...LmdbLockHolder[]]>();
   for (const holder of holders) {

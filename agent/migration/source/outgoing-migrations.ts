@@ -1,5 +1,6 @@
-// The source's half of a move up to the commit: freezes and dumps a unit and sends its images to the target.
-// What becomes of the frozen unit is in source-outcome.ts.
+// The source node's part of a migration, up to the commit: freezes a process tree, dumps the tree with CRIU,
+// and sends the images to the target. The tree's home node drives these steps by RPC. source-outcome.ts
+// handles the frozen tree after the home node's decision.
 import { setTimeout as pause } from 'node:timers/promises';
 import {
   parseRequestedMode,
@@ -78,11 +79,11 @@ type Dependencies = Pick<
 >;
 
 const DETACH_TIMEOUT_MS = 10_000;
-const DUMP_WAIT_TIMEOUT_MS = 3000; // its home waits for 5 s
+const DUMP_WAIT_TIMEOUT_MS = 3000; // shorter than the home node's 5 s RPC timeout
 
 /**
- * A unit that was dumped and sent: as it was found when it was frozen, what that took, and which way its
- * memory goes.
+ * The result of dumping and sending a tree: the description of the frozen tree, the duration of each step,
+ * and the memory transfer mode.
  */
 export interface DumpResult {
   readonly description: TreeDescription;
@@ -91,19 +92,23 @@ export interface DumpResult {
   readonly modeReason: string;
 }
 
-/** Where a unit goes and how, as the home asks for it. */
+/** The destination and options of a migration, as requested by the home node. */
 export interface OutgoingMigration {
   readonly target: number;
-  /** The one it will have there. */
+  /** The generation that the tree will have on the target. */
   readonly generation: number;
   readonly mode: string;
   readonly data: DataEndpoint__Output;
-  /** How the target has its home's files; null: as this node has them, or it is the home. */
+  /**
+   * The target's homefs mount. Null if the target sees the same files as this node, or if the target is the
+   * home node.
+   */
   readonly files: TargetFiles__Output | null;
-  /** It will have its home's network there. */
+  /** Whether the tree will have the home node's network on the target, through the network proxy. */
   readonly homeNetwork: boolean;
 }
 
+/** Serves the home node's requests to prepare and perform a dump. */
 export class OutgoingMigrations {
   private readonly warmWorkers: WarmWorkers;
 
@@ -116,20 +121,23 @@ export class OutgoingMigrations {
     this.warmWorkers = new WarmWorkers(agent, (pid) => sandboxOf(agent, agent.table.byPid(pid)));
   }
 
-  /** A move of this unit is being prepared: makes ready what can be before it is frozen. */
+  /** Starts a CRIU worker for an upcoming migration, so that CRIU's startup does not count as downtime. */
   expectDump(pid: number): void {
     const root = this.agent.table.byPid(pid);
-    // one CRIU for a unit, not one for each of its processes: the home may be anybody's machine
+    // Start at most one CRIU per tree, not one per process. The caller may be an untrusted node.
     if (root !== undefined && isTreeRoot(this.agent, root))
       this.warmWorkers.prewarm(pid, root.kind === 'guest');
   }
 
-  /** The move was not made. */
+  /** Stops the CRIU worker that `expectDump` started, after a migration was canceled. */
   cancelExpectedDump(pid: number): void {
     this.warmWorkers.drop(pid);
   }
 
-  /** As `endMember`, but not while CRIU works on its unit: it would give up and take others along (SIGTRAP). */
+  /**
+   * Calls `endGuestProcess`, but first waits for a running dump of the tree. Killing a process during the
+   * dump would make CRIU abort, and other processes of the tree would die of SIGTRAP.
+   */
   async endProcess(request: TerminateRequest__Output): Promise<Outcome> {
     const { dumped } = this.frozen.get(request.tree?.pid ?? 0) ?? {};
     await Promise.race([dumped, pause(DUMP_WAIT_TIMEOUT_MS, undefined, { ref: false })]);
@@ -137,8 +145,8 @@ export class OutgoingMigrations {
   }
 
   /**
-   * Freezes, dumps and sends the unit. On any failure it goes on as before; on success it stays frozen until
-   * somebody decides.
+   * Freezes, dumps and sends a tree. After any failure, the tree resumes on this node. After success, the
+   * tree stays frozen until the home node commits or aborts.
    */
   async dump(
     ref: TreeRef__Output,
@@ -203,13 +211,15 @@ export class OutgoingMigrations {
       if (tree !== undefined) this.sourceOutcome.rollBack(tree);
       return { ok: false, error: failure(`freezing or dumping ${ref.pid} failed`, error) };
     } finally {
-      // What is handed over later than the home decides where its sockets are would stay so.
+      // Finish the socket handover before replying. Sockets that are handed over after the home node has
+      // decided on their owner would stay in transit forever.
       await tree?.socketHandover?.catch(() => undefined);
       stopPrecopy(tree);
     }
   }
 
-  // In a room CRIU has the rights of its user anyway.
+  // Returns whether the tree has open files that root cannot access. Skipped in a sandbox, where CRIU always
+  // runs with the user's credentials.
   private checkRestrictedFiles(pid: number): Promise<boolean> {
     const { files, table } = this.agent;
     table.refreshChanged();
@@ -219,7 +229,8 @@ export class OutgoingMigrations {
       : anyFileDeniedToRoot(files, table.treeOf(root));
   }
 
-  // What cannot be sent ahead goes another way: the unit has lost nothing by the attempt.
+  // Runs pre-copy if that mode was chosen, and returns the final mode. If pre-copy fails or is not
+  // worthwhile, falls back to another mode. The attempt does not harm the tree.
   private async prepareMemory(
     tree: FrozenTree,
     candidate: MigrationCandidate,
@@ -263,7 +274,7 @@ export class OutgoingMigrations {
     const homeLockQuery = new HomeLockQuery(this.agent, root);
     const findLock = await createBlockingLockFinder(this.agent, root, files, homeLockQuery);
     await freezeTree(this.agent, this.frozen, tree, root, stepTimer, findLock);
-    homeLockQuery.prefetch(); // while the unit is looked over
+    homeLockQuery.prefetch(); // runs concurrently with the preflight checks
     const skippingCopiedPages = skipCopiedPages(tree);
     const frozenRefusal = this.refuseIfFrozenExternally(tree, root);
     if (frozenRefusal !== undefined) return frozenRefusal;
@@ -277,7 +288,7 @@ export class OutgoingMigrations {
     await disconnectSyslog(this.agent, facts);
     const locks = await handOverLocks(this.agent, root, facts, ref, target, lmdbLocks, homeLockQuery);
     const socketHandover = handOverSockets(this.agent, root, facts, ref);
-    socketHandover.catch(() => undefined); // awaited when CRIU is done
+    socketHandover.catch(() => undefined); // awaited after the dump
     tree.socketHandover = socketHandover;
     const waits = await readWaits(
       this.agent,
@@ -316,9 +327,9 @@ export class OutgoingMigrations {
     const dumping = this.warmWorkers.withSkippedRanges(ref.pid, lazy, () =>
       runDump(this.frozen, tree, root, criu, dumpInputs, stepTimer),
     );
-    dumping.catch(() => undefined); // awaited below, unless describing fails first
+    dumping.catch(() => undefined); // awaited below, unless building the description fails first
     const description = {
-      ...(await this.treeInspector.description(ref, root, facts)), // while CRIU works
+      ...(await this.treeInspector.description(ref, root, facts)), // runs concurrently with the dump
       locks: [...locks.toInherit],
       socketOptions: await readSocketOptions(this.agent, facts),
     };
@@ -336,7 +347,7 @@ export class OutgoingMigrations {
     return sendRefusal === undefined ? ok(description) : { ok: false, error: sendRefusal };
   }
 
-  // What somebody has frozen meanwhile shall not run elsewhere.
+  // A tree that another program has frozen in the meantime must not start running on another node.
   private refuseIfFrozenExternally(
     tree: FrozenTree,
     { pid, stat: { comm } }: NodeProcess,
@@ -344,24 +355,28 @@ export class OutgoingMigrations {
     return this.frozen.isFrozenExternally(tree) ? refused(frozenExternallyMessage(pid, comm)) : undefined;
   }
 
-  // `user`: whose rights it takes, if root may not look at the unit's files.
+  // Returns the CRIU worker for the dump. `user` is set if root cannot access the tree's files, and CRIU then
+  // runs with that user's credentials.
   private takeCriuWorker(
     { record, freezeCgroup: freezer }: FrozenTree,
     root: NodeProcess,
     user: UserCredentials__Output | null,
   ): CriuWorker {
     const isGuest = root.kind === 'guest';
-    const sandbox = record.isOriginal ? sandboxOf(this.agent, root) : undefined; // it is frozen in a cgroup of its own
+    // An original tree inside a sandbox needs a special worker, because the tree is frozen in a separate
+    // cgroup.
+    const sandbox = record.isOriginal ? sandboxOf(this.agent, root) : undefined;
     if (user === null && sandbox === undefined) return this.warmWorkers.take(record.pid, isGuest);
     return this.warmWorkers.takeUnprivileged(record.pid, isGuest, { user, ...sandbox, freezer });
   }
 
-  // Begun at once, so that it goes on while the unit is looked over. Whoever gives up lets the streams go on.
+  // Has a guest's shim drain the guest's pipes and return the stream state. Starts right after the freeze, to
+  // overlap with the preflight checks. A rollback resumes the streams.
   private drainStreams(tree: FrozenTree): Promise<Buffer | undefined> {
     if (tree.record.isOriginal) return Promise.resolve(undefined);
     const draining =
       this.agent.guests.get(tree.record.pid)?.detachStreams(DETACH_TIMEOUT_MS) ?? Promise.resolve(undefined);
-    draining.catch(() => undefined); // awaited when the unit has been looked over
+    draining.catch(() => undefined); // awaited after the preflight checks
     return draining;
   }
 }

@@ -1,5 +1,7 @@
-// The source after the commit of a post-copy move: keeps memory that the target still needs, until it has all
-// of it or nobody wants it any more. The memory is held by processes that never run; records outlive the agent.
+// The source node's part of post-copy, after the commit. The process tree already runs on the target, and
+// fetches its remaining pages from the helper krg-pages on this node. This module keeps the memory until the
+// target has all pages or no longer needs them. Frozen processes (memory holders) keep the address spaces
+// alive, and records on disk let the next agent continue after a crash.
 import { join } from 'node:path';
 import { isRetainedMemoryObsolete } from '../protocol/in-doubt';
 import type { AgentContext } from '../../context';
@@ -38,12 +40,15 @@ type Dependencies = Pick<
 export interface RetainedMemoryRecord {
   readonly pid: number;
   readonly comm: string;
-  /** Incarnation of the copy whose memory this was. */
+  /** The generation of the copy that owned the memory. */
   readonly generation: number;
-  /** Name of the frozen cgroup with all that is left of it. */
+  /** The name of the frozen cgroup that contains the memory holders. */
   readonly cgroup: string;
   readonly isOriginal: boolean;
-  /** Number of the attempt that had brought it here, by which its shim is found; 0: it was born here. */
+  /**
+   * The ID of the migration that brought the tree to this node, needed to find the tree's shim. 0 if the tree
+   * started here.
+   */
   readonly arrivalMigrationId: number;
   readonly data: DataLink;
   readonly memoryHolders: readonly MemoryHolder[];
@@ -51,20 +56,21 @@ export interface RetainedMemoryRecord {
 
 interface RetainedMemory {
   readonly record: RetainedMemoryRecord;
-  /** The sending side of the data connection; undefined while krg-pages is gone. */
+  /** The sending end of the data connection. Undefined while krg-pages is not running. */
   pages: PagesLink | undefined;
   isRestarting: boolean;
-  /** How often krg-pages was started anew. */
+  /** The number of times that krg-pages was restarted. */
   restarts: number;
-  /** Since when its home could not be asked; in awake time (agent/platform/daemon/awake-clock.ts). */
+  /** Since when the home node has been unreachable, on the clock of agent/platform/daemon/awake-clock.ts. */
   silentSinceMs?: number | undefined;
-  /** It is being let go; resolves when nothing of it is left. */
+  /** Set once the release has started. Resolves when all resources are freed. */
   ending?: Promise<void>;
 }
 
 const RPC_TIMEOUT_MS = 1000;
 const MAX_SENDER_RESTARTS = 3;
 
+/** Retains the memory of migrated trees, and supervises the krg-pages processes that send the memory. */
 export class PostcopyServer {
   private readonly recordStore: RecordStore<RetainedMemoryRecord>;
   private readonly retained = new Map<number, RetainedMemory>();
@@ -76,19 +82,21 @@ export class PostcopyServer {
     this.recordStore = new RecordStore(join(agent.config.paths.state, 'following'), 'agent');
   }
 
-  /** Finds the memory again that an earlier agent kept. */
+  /** Loads the previous agent's records, and reconnects to the krg-pages processes. */
   async adopt(): Promise<void> {
     for (const record of this.recordStore.readAll())
       this.add(record, await PagesLink.find(this.agent, 'serve', record.data.id));
   }
 
   /**
-   * Takes over what is left of a unit when none of its originals is: its data connection, its cgroup and
-   * `keepers` in that, which are holders or the frozen body itself. They end when nobody needs the memory.
+   * Takes over a frozen tree's data connection, cgroup and memory holders after the commit. Any original
+   * processes must already have become deputies. The holders are killed when the memory is no longer needed.
+   *
+   * @param memoryHolders the krg-holder processes, or the frozen guest processes themselves
    */
   async takeOver(tree: FrozenTree, memoryHolders: readonly MemoryHolder[]): Promise<void> {
     const { pid, comm, generation, isOriginal, data } = tree.record;
-    // an earlier agent may have died in the middle of this
+    // The record already exists if the previous agent crashed in the middle of this method.
     if (this.get(pid)?.generation !== generation) {
       await this.release(pid);
       const arrivalMigrationId = this.agent.guests.get(pid)?.record.migrationId ?? 0;
@@ -119,8 +127,8 @@ export class PostcopyServer {
   }
 
   /**
-   * Whether memory of this incarnation is here that its target still needs, as far as is known here: kept, or
-   * of a unit that is frozen yet.
+   * Returns whether the target still needs memory of this generation from this node, as far as this node
+   * knows. Covers both retained memory and trees that are still frozen.
    */
   isNeeded(pid: number, generation: number): boolean {
     const tree = this.frozen.get(pid);
@@ -129,12 +137,12 @@ export class PostcopyServer {
     return memory?.record.generation === generation && memory.pages?.completion === undefined;
   }
 
-  /** Whether memory is here that others still need. */
+  /** Whether any other node still needs memory from this node. */
   get isServing(): boolean {
     return this.retained.size > 0 || this.frozen.all().some(isMemoryNeeded);
   }
 
-  /** Which node fetches the memory of a unit that has left. */
+  /** Returns the node that is fetching the memory of a migrated tree, if any. */
   targetOf(pid: number): number | undefined {
     const tree = this.frozen.get(pid);
     return tree?.record.isPostcopy === true ? tree.record.target : this.get(pid)?.data.target;
@@ -159,12 +167,13 @@ export class PostcopyServer {
     }
   }
 
-  // An earlier agent died before it had taken over: there may be originals in the cgroup.
+  // True if the previous agent crashed before `takeOver` finished. The cgroup may then still contain original
+  // processes, which must not be killed.
   private isStillFrozenTree({ record: { pid, generation } }: RetainedMemory): boolean {
     return this.frozen.get(pid)?.record.generation === generation;
   }
 
-  // krg-pages was killed: the memory is still here.
+  // Restarts krg-pages after the helper has died. The holders still have the memory.
   private async restartSender(memory: RetainedMemory): Promise<void> {
     if (memory.ending !== undefined || memory.isRestarting) return;
     if (memory.restarts++ >= MAX_SENDER_RESTARTS) return this.abandon(memory, 'krg-pages failed to start');
@@ -191,7 +200,7 @@ export class PostcopyServer {
     } catch (error) {
       agent.log.error({ pid: record.pid, error: String(error) }, 'cannot restart krg-pages');
       memory.pages?.end();
-      memory.pages = undefined; // the next look tries again: the memory is still here
+      memory.pages = undefined; // The next check retries, because the holders still have the memory.
     }
   }
 
@@ -207,11 +216,12 @@ export class PostcopyServer {
     await this.release(pid);
   }
 
-  /** Nobody needs the memory any more: what kept it ends. */
+  /** Kills the memory holders and removes the record. Idempotent. */
   private async release(pid: number): Promise<void> {
     const memory = this.retained.get(pid);
     if (memory === undefined) return;
-    memory.ending ??= Promise.resolve().then(() => this.releaseResources(memory)); // `changed` comes while it ends
+    // Deferred so that `ending` is set first: the release emits `changed`, which calls this method again.
+    memory.ending ??= Promise.resolve().then(() => this.releaseResources(memory));
     await memory.ending;
   }
 
@@ -232,29 +242,37 @@ export class PostcopyServer {
     }
   }
 
-  /** Resolves when nothing of a unit that has left is here any more, or after the time. */
+  /** Resolves when this node no longer holds memory of a migrated tree, or after `timeoutMs`. */
   async waitUntilReleased(pid: number, timeoutMs: number): Promise<void> {
     const isHere = (): boolean => this.retained.has(pid) || this.frozen.get(pid)?.record.isPostcopy === true;
     for (const deadlineMs = performance.now() + timeoutMs; isHere() && performance.now() < deadlineMs;)
       await new Promise((resolve) => setTimeout(resolve, 5));
   }
 
-  /** Whose processes these are matters to nobody else on this node. */
+  /**
+   * Marks the memory holders in the process table, so that the rest of the agent does not treat them as
+   * users' processes.
+   */
   private hideHolders(): void {
     const outerPids = this.all().flatMap(({ cgroup }) => this.agent.cgroups.pidsBelow(cgroup));
     this.agent.table.setMemoryHolders(new Set(outerPids));
   }
 
-  /** Ends what nobody needs any more: the program has ended, or runs elsewhere by now. Periodic. */
+  /**
+   * Releases memory that is no longer needed because the tree has exited or has migrated again. Called
+   * periodically.
+   */
   async check(): Promise<void> {
     for (const memory of [...this.retained.values()]) {
-      await this.checkSender(memory); // an earlier agent's krg-pages may have ended before this one began
+      // A krg-pages of the previous agent may have exited before this agent started.
+      await this.checkSender(memory);
       if (!this.isStillFrozenTree(memory) && (await this.isObsolete(memory)))
         await this.release(memory.record.pid);
     }
   }
 
-  // A home that is silent for long has ended the program as well, if it is there at all.
+  // Queries the home node to find out whether the memory is still needed. After a long silence with no data
+  // connection, the memory is obsolete too: the home node has either failed or given up the tree.
   private async isObsolete(memory: RetainedMemory): Promise<boolean> {
     const { generation, data } = memory.record;
     const answer = await queryLocation(this.agent, memory.record, RPC_TIMEOUT_MS);

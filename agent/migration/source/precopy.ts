@@ -1,5 +1,7 @@
-// Pre-copy: sends the memory of a unit ahead while it runs, in rounds of krg-precopy or, where the kernel has that for
-// it, of CRIU's pre-dump, each of what was written since the one before it. What goes wrong ends the rounds, not the move.
+// Pre-copy, on the source node: sends the memory of a process tree while the tree still runs. Each round
+// sends the pages written since the previous round. The rounds use the helper krg-precopy, or CRIU's pre-dump
+// if the kernel supports CRIU's dirty page tracking. An error ends the rounds, but does not fail the
+// migration. See docs/design/memory-transfer.md.
 import { mkdirSync, rmSync, watch } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { TreeRef } from '../../../proto';
@@ -54,29 +56,32 @@ type Dependencies = Pick<
 const ROUND_TIMEOUT_MS = 120_000;
 const MAX_ATTEMPTS = 25;
 const MIN_PRESCAN_BYTES = 32 << 20;
-const RETRY_DELAY_MS = 2; // grows with the tries
-const POLL_INTERVAL_MS = 20; // should the kernel not report the file CRIU opens
+const RETRY_DELAY_MS = 2; // multiplied by the attempt number
+const POLL_INTERVAL_MS = 20; // fallback in case inotify does not report the file that CRIU opens
 
-/** A unit whose memory goes ahead. */
+/** The tree whose memory is being pre-copied. */
 export interface PrecopyContext {
   readonly frozen: FrozenTrees;
   readonly tree: FrozenTree;
   readonly root: NodeProcess;
-  /** As it will be on the target. */
+  /** The tree's reference on the target, with the new generation. */
   readonly targetRef: TreeRef;
-  /** For krg-skip.so. */
+  /** The file that lists the address ranges that krg-skip.so hides from CRIU's dump. */
   readonly skipFile: string;
 }
 
-/** How the rounds ended. The unit runs; `unit.ahead` says how many rounds its images shall build on. */
+/**
+ * The result of the pre-copy rounds. The tree is still running, and `tree.precopyRounds` holds the number of
+ * rounds that the final images will depend on.
+ */
 export interface PrecopyOutcome {
   readonly isWorthwhile: boolean;
   readonly reason: string;
 }
 
 /**
- * Runs rounds until what is left is little, or until they turn out to be in vain: then nothing of them stays
- * here.
+ * Runs pre-copy rounds until few dirty pages remain, or until the rounds prove useless. In the latter case,
+ * removes the rounds from this node.
  */
 export async function runPrecopy(
   agent: Dependencies,
@@ -101,8 +106,9 @@ export async function runPrecopy(
 }
 
 /**
- * For a unit whose memory does not go ahead: what CRIU reads about its mappings is read before it is frozen, where that
- * takes long. CRIU can do without.
+ * Reads a large tree's memory mappings before the freeze, for a migration without pre-copy. CRIU would
+ * otherwise read `smaps` during the downtime, which is slow. This is only an optimization, so errors are
+ * ignored.
  */
 export async function prescanMappings(
   agent: Dependencies,
@@ -121,7 +127,10 @@ export async function prescanMappings(
   stepTimer.end('prescan');
 }
 
-/** The unit is frozen: has CRIU spared what krg-precopy has copied. Where that fails CRIU writes all of it. */
+/**
+ * Makes CRIU skip the pages that krg-precopy has already copied. Call after the freeze. On failure, discards
+ * the rounds, and CRIU dumps all pages.
+ */
 export async function skipCopiedPages(tree: FrozenTree): Promise<void> {
   try {
     await tree.precopyTracker?.notifyFrozen({ wipes: false });
@@ -131,12 +140,12 @@ export async function skipCopiedPages(tree: FrozenTree): Promise<void> {
   }
 }
 
-/** CRIU has written its images: they build on those rounds. */
+/** Edits the final images so that they refer to the pages in krg-precopy's rounds. Call after the dump. */
 export async function linkImagesToRounds({ precopyRounds, precopyTracker }: FrozenTree): Promise<void> {
   if (precopyRounds > 0) await precopyTracker?.linkToRounds();
 }
 
-/** Nothing of krg-precopy's is needed any more. */
+/** Stops the tree's krg-precopy helper, if any. */
 export function stopPrecopy(tree: FrozenTree | undefined): void {
   if (tree?.precopyTracker === undefined) return;
   tree.precopyTracker.stop();
@@ -175,7 +184,7 @@ async function runRounds(
   }
 }
 
-// Nothing of the unit stands still for it.
+// Runs one round with krg-precopy, which does not freeze the tree.
 async function runTrackedRound(
   agent: Dependencies,
   context: PrecopyContext,
@@ -197,7 +206,8 @@ async function runPreDumpRound(
   const directory = roundDirectory(tree.directory, round);
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { mode: 0o700 });
-  const worker = startWorker(agent, context.root.kind === 'guest'); // before the unit is frozen
+  // Started before the freeze, to keep the freeze short.
+  const worker = startWorker(agent, context.root.kind === 'guest');
   let releasedAtMs: number;
   try {
     await freezeOutsideTimedWait(agent, context);
@@ -214,8 +224,9 @@ async function runPreDumpRound(
   return { bytes, releasedAtMs };
 }
 
-// CRIU works in the main thread of each process, whose wait with a time limit ends with EINTR when it leaves.
-// So the unit is frozen again until no main thread is in such a wait, which stays so while it is frozen.
+// Freezes the tree at a moment when no main thread is in a timed wait. CRIU runs code in each main thread,
+// and a timed wait would fail with EINTR when CRIU detaches. The check stays valid for as long as the tree is
+// frozen.
 async function freezeOutsideTimedWait(
   agent: Dependencies,
   { frozen, tree, root }: PrecopyContext,
@@ -234,8 +245,8 @@ async function freezeOutsideTimedWait(
   throw new Error('the main thread is always in a timed wait, which a pre-copy round would interrupt');
 }
 
-// Resolves when CRIU has everything in its images. The unit is thawed as soon as CRIU has let go of it, which
-// is when its pages begin to be read.
+// Runs CRIU's pre-dump, and resolves when the images are complete. Thaws the tree as soon as CRIU has
+// detached, which happens before CRIU reads the pages. Returns the time of the thaw.
 async function preDump(
   { frozen, tree, root }: PrecopyContext,
   worker: CriuWorker,
@@ -270,7 +281,8 @@ function startWorker(
   });
 }
 
-// Calls `act` once, as soon as CRIU has let go; never after the function that is returned was called.
+// Calls `callback` once, as soon as CRIU has detached from the processes. The returned function cancels the
+// callback.
 function onCriuDetached(directory: string, callback: () => void): () => void {
   const stop = (): void => {
     watcher.close();
@@ -281,7 +293,7 @@ function onCriuDetached(directory: string, callback: () => void): () => void {
     stop();
     callback();
   };
-  const watcher = watch(directory, check).on('error', () => undefined); // the timer looks as well
+  const watcher = watch(directory, check).on('error', () => undefined); // The timer is the fallback.
   const timer = setInterval(check, POLL_INTERVAL_MS);
   return stop;
 }

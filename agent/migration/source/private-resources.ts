@@ -1,13 +1,20 @@
-// What a frozen member has that is the unit's alone and that its deputy must do without: the far side of its
-// terminal, its IPC namespace; and which deputy speaks for a process group.
+// Finds the resources of a frozen process that need special handling by its deputy, the relay that replaces
+// the process on the home node. The deputy must do without a terminal whose pty master belongs to the process
+// tree, and must leave the tree's private IPC namespace. One deputy per process group also forwards the
+// group's signals.
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { onePerProcessGroup, readProcLink } from '../../platform/linux/proc/proc';
 import { terminalIndex } from '../../platform/linux/terminal';
 
-/** As the deputy is told: KRG_OWN_TTY, KRG_OWN_IPC, KRG_OWN_GROUP. */
+/** Passed to the deputy as the environment variables KRG_OWN_TTY, KRG_OWN_IPC and KRG_OWN_GROUP. */
 export type PrivateResource = 'TTY' | 'IPC' | 'GROUP';
 
-/** By outer PID; to be asked while the members are still the originals. `terminals`: numbers of those whose far side they have. */
+/**
+ * Returns the private resources of each process, keyed by outer PID (the PID in the agent's namespace). Call
+ * before the processes become deputies.
+ *
+ * @param terminals the numbers of the ptys whose master the tree holds
+ */
 export function findPrivateResources(
   processes: readonly NodeProcess[],
   terminals: ReadonlySet<number>,

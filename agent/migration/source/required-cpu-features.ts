@@ -1,15 +1,20 @@
-// Which instructions a unit may rely on. A program asks for those of the CPU when it begins, and so does code when it is
-// mapped: so what has come to another CPU and done neither since relies on no more than before. Pure.
+// Determines which CPU features a process tree may depend on, so that the tree migrates only to compatible
+// nodes. A program detects CPU features when it starts, and a library does so when it is loaded. A tree that
+// has done neither since arriving on this node therefore needs no more features than before. Pure functions.
 import type { GuestRecord } from '../../platform/daemon/record-store';
 import { isLauncher } from '../../../scheduler/load/program-lifetimes';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import type { ProcMap } from '../../platform/linux/proc/proc';
 
-const PF_FORKNOEXEC = 0x40; // PF_FORKNOEXEC: it has executed nothing since it was made, by fork or by CRIU
+// Kernel process flag: the process has not called execve since it was created by fork or by CRIU.
+const PF_FORKNOEXEC = 0x40;
 const PAGE_BYTES = 4096;
-const MAX_PAGES = 2 ** 18; // with the first page it fills the 53 bits of a number
+// The length takes 18 bits and the start page 35 bits, which fills the 53 bits of a safe integer.
+const MAX_PAGES = 2 ** 18;
 
-/** Where code from files is mapped, each place as a number. */
+/**
+ * Encodes the address range of each executable file mapping as one number, and returns the sorted numbers.
+ */
 export function encodeCodeMappings(maps: readonly ProcMap[]): number[] {
   const mappings = maps
     .filter(({ perms, inode }) => inode > 0 && perms.includes('x'))
@@ -23,7 +28,13 @@ export function encodeCodeMappings(maps: readonly ProcMap[]): number[] {
   return [...new Set(mappings)].sort((item, other) => item - other);
 }
 
-/** `own`: the instructions of this node; `arrived`: how it came here, if it did. */
+/**
+ * Returns the CPU features that a target node must have to run the tree.
+ *
+ * @param arrivalRecord the tree's features and code mappings when it arrived, or undefined if the tree
+ *   started here
+ * @param localFeatures the features of this node's CPU
+ */
 export function requiredCpuFeatures(
   {
     processes,
@@ -42,7 +53,10 @@ export function requiredCpuFeatures(
     : [...new Set([...arrivalRecord.cpuFeatures, ...localFeatures])];
 }
 
-/** Whether a unit begins programs, which rely on the CPU where it is then. */
+/**
+ * Returns whether a tree appears to execute new programs. Such programs come to depend on the CPU of the node
+ * where they start.
+ */
 export function spawnsPrograms([root, ...descendants]: readonly Pick<NodeProcess, 'stat'>[]): boolean {
   return (
     isLauncher(root?.stat.comm ?? '') || descendants.some(({ stat }) => (stat.flags & PF_FORKNOEXEC) === 0)
@@ -50,8 +64,9 @@ export function spawnsPrograms([root, ...descendants]: readonly Pick<NodeProcess
 }
 
 /**
- * The nodes but `self` from which what has begun there could not come home. Who has not told its instructions is none,
- * and with a home that has not nobody is.
+ * Returns the nodes, other than `self`, that have CPU features that the home node lacks. A program that
+ * started on such a node could not migrate home. Omits nodes that have not reported their features, and
+ * returns no nodes if the home node has not reported.
  */
 export function findOneWayNodes(
   home: number,

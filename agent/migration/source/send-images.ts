@@ -1,5 +1,6 @@
-// What the source sends of a frozen unit: opens its memory, says where its images grow, and knows when the
-// target has them all.
+// Sends the images and the memory of a frozen process tree from the source node, using the helper krg-pages.
+// Opens the tree's memory, tells krg-pages which directory CRIU is writing, and waits until the target has
+// all images.
 import type { MigrationMode, Refusal } from '../../../proto';
 import { refusal, withContext } from '../../../proto/errors';
 import type { AgentContext } from '../../context';
@@ -19,12 +20,13 @@ type Dependencies = Pick<
 >;
 
 const IMAGES_TIMEOUT_MS = 300_000;
-// of a unit that is held anyway: less is across in the images before CRIU could be told
+// The threshold in copy mode, where the tree is stopped for the whole transfer anyway. Less memory is sent in
+// the images faster than CRIU can be told to skip the ranges.
 const MIN_LAZY_BYTES = 4 << 20;
 
 /**
- * Memory that stays out of the images. Pre-copy has sent most of it already, and little is best sent with the
- * rest.
+ * Selects the lazy memory: the ranges that the images omit and that krg-pages sends separately. Selects
+ * nothing after pre-copy, which has already sent most pages, or for a small tree in copy mode.
  */
 export function selectLazyProcesses(
   { processes }: Pick<TreeFacts, 'processes'>,
@@ -37,7 +39,10 @@ export function selectLazyProcesses(
     : [];
 }
 
-/** Before the dump. The memory is opened now: later another program may have taken the place of this one. */
+/**
+ * Starts streaming the image directory. Call before the dump. The memory is opened now, because the process
+ * may later have been replaced by another program, such as the deputy.
+ */
 export async function beginSending({ record, pages, directory }: FrozenTree): Promise<void> {
   const processes = lazyProcessesOf(record);
   if (pages === undefined) throw new Error('no connection is open for the image transfer');
@@ -50,8 +55,8 @@ function lazyProcessesOf({ processes }: FrozenRecord): { pid: number; outerPid: 
 }
 
 /**
- * Whether the target waits for memory of a unit that is sent and frozen, and nothing sends it: krg-pages has
- * ended. What follows after the commit is postcopy-server.ts's.
+ * Returns whether krg-pages has died while the target still waits for memory of a dumped, frozen tree. Always
+ * false for post-copy, where postcopy-server.ts supervises krg-pages.
  */
 export function needsSenderRestart({ record, pages }: FrozenTree): boolean {
   return (
@@ -62,7 +67,10 @@ export function needsSenderRestart({ record, pages }: FrozenTree): boolean {
   );
 }
 
-/** Starts another krg-pages for such a unit; the memory is still there. */
+/**
+ * Starts a new krg-pages for a tree for which `needsSenderRestart` is true. The frozen processes still have
+ * the memory.
+ */
 export async function restartSender(
   agent: Dependencies,
   frozen: FrozenTrees,
@@ -73,11 +81,15 @@ export async function restartSender(
   const pages = await openSender(agent, data);
   tree.pages?.detach();
   tree.pages = pages;
-  if (frozen.get(pid) !== tree) return pages.end(); // it was decided about meanwhile
+  if (frozen.get(pid) !== tree) return pages.end(); // The migration was decided in the meantime.
   await openMemory(pages, lazyProcessesOf(tree.record));
 }
 
-/** After the dump: resolves when the target has all images, or with why it never will. */
+/**
+ * Completes the transfer after the dump.
+ *
+ * @returns undefined once the target has all images, or the reason for the failure
+ */
 export async function finishSending(
   agent: Dependencies,
   { record, pages, directory }: FrozenTree,
@@ -98,8 +110,8 @@ async function callFinishTransfer(
   return answer.ok ? refusalIn(answer.value) : answer.error;
 }
 
-// The target cannot tell a sender that is gone from one that is slow, and the unit is frozen for as long as
-// it waits.
+// Detects a failed sender on this side. The target cannot distinguish a dead sender from a slow sender, and
+// the tree would stay frozen until the target times out.
 function refusalOnTransferFailure(pages: PagesLink | undefined): Promise<Refusal> {
   return new Promise((resolve) =>
     pages?.onFailure((message) => resolve(refusal('page-transfer-failed', { error: message }))),

@@ -1,13 +1,18 @@
-// Files of the Unix sockets on which a frozen unit listens. Where it is restored others are bound by the same names,
-// and its own wait under another one meanwhile, so that it can go on here as before.
+// Handles the files of a frozen process tree's listening Unix sockets, on the source node. The restore on the
+// target binds new sockets to the same paths. The original socket files are therefore renamed during the
+// migration, so that a rollback can put them back.
 import { setTimeout as delay } from 'node:timers/promises';
 import type { AgentContext } from '../../context';
 import { isStillOriginal, type FrozenTree, type FrozenTrees } from './frozen-trees';
 
-const RETRY_TIMEOUT_MS = 20_000; // a busy machine or home may not answer in time
+const RETRY_TIMEOUT_MS = 20_000; // A busy machine or home node may not reply in time.
 const RETRY_DELAY_MS = 50;
 
-/** Rejects when one cannot be: then it must not be restored elsewhere. */
+/**
+ * Renames the socket files to temporary names.
+ *
+ * @throws if a file cannot be renamed, in which case the tree must not be restored elsewhere
+ */
 export async function moveSocketFilesAside(
   { files }: Pick<AgentContext, 'files'>,
   frozen: FrozenTrees,
@@ -20,8 +25,8 @@ export async function moveSocketFilesAside(
 }
 
 /**
- * The unit goes on here (`back`), or elsewhere (`end`). What fails is tried again, for without their names nobody finds
- * its sockets; in the end it is logged.
+ * Restores the original names after a rollback (`back`), or removes the renamed files after a commit (`end`).
+ * Retries on failure, because clients cannot find a renamed socket. Logs a warning if the retries time out.
  */
 export async function settleSocketFiles(
   { files, log }: Pick<AgentContext, 'files' | 'log'>,
@@ -42,7 +47,8 @@ export async function settleSocketFiles(
   }
 }
 
-// One that was killed meanwhile sees no files.
+// Returns a live process of the tree through which to resolve the paths, or 0. A process that was killed no
+// longer has a view of the file system.
 function findLiveOuterPid({ record: { processes } }: FrozenTree): number {
   return processes.find(isStillOriginal)?.outerPid ?? 0;
 }

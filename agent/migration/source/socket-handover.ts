@@ -1,5 +1,6 @@
-// Connections and ports of a frozen unit that has them wherever it goes: its home keeps the sockets, and is told who has
-// them next.
+// Hands over the connections and ports of a frozen process tree, on the source node. The real sockets stay on
+// the tree's home node, whose network proxy relays them to the node that runs the tree next. See
+// docs/design/network-proxy.md.
 import { homeNode, type TreeRef } from '../../../proto';
 import { refusal, RefusalError, withContext } from '../../../proto/errors';
 import { refusalOfResult } from '../../cluster/rpc/peer-client';
@@ -13,8 +14,8 @@ type Dependencies = Pick<AgentContext, 'guests' | 'homeSockets' | 'peers' | 'san
 const HANDOVER_TIMEOUT_MS = 12_000;
 
 /**
- * Cuts a frozen unit's connections to the system's log, which CRIU cannot carry. Whoever writes there connects again when
- * he is told that he is not connected: logs are started anew.
+ * Disconnects a frozen tree's syslog sockets, whose connections CRIU cannot migrate. Syslog clients reconnect
+ * after a "not connected" error, because they must also survive a restart of the log daemon.
  */
 export async function disconnectSyslog(
   { files }: Pick<AgentContext, 'files'>,
@@ -25,7 +26,11 @@ export async function disconnectSyslog(
   if (args.length > 0) await files.run(['disconnect', ...args]);
 }
 
-/** Resolves when they can be had at the target. Rejects with why not. */
+/**
+ * Passes the tree's sockets to the home node's network proxy, and resolves when the target can use them.
+ *
+ * @throws {RefusalError} if the handover fails
+ */
 export async function handOverSockets(
   agent: Dependencies,
   root: NodeProcess,

@@ -1,5 +1,6 @@
-// What becomes of a unit that is frozen here: it goes on, or its move was committed and its originals become
-// deputies, or its body ends. Whoever calls knows what the home has decided.
+// Applies the home node's decision to a process tree that is frozen on this source node. After a rollback,
+// the tree resumes here. After a commit, original processes become deputies (relays that keep the PIDs on the
+// home node), and a guest is killed. The caller must already know the decision.
 import type { TreeRef__Output } from '../../../proto';
 import { acceptsDiscard, acceptsThaw } from '../protocol/source-copy';
 import type { AgentContext } from '../../context';
@@ -37,6 +38,7 @@ type Dependencies = Pick<
 
 const INJECT_RETRY_DELAY_MS = 10_000;
 
+/** Thaws or ends the source's copy of a tree. */
 export class SourceOutcome {
   constructor(
     private readonly agent: Dependencies,
@@ -45,8 +47,8 @@ export class SourceOutcome {
   ) {}
 
   /**
-   * Before the commit: the unit goes on here as if nothing had been tried. A word about another attempt is
-   * not heard.
+   * Handles the home node's Thaw request: the tree resumes here as if no migration had been attempted.
+   * Ignores a request that belongs to another migration attempt.
    */
   thaw(ref: TreeRef__Output): void {
     const tree = this.frozen.get(ref.pid);
@@ -54,10 +56,11 @@ export class SourceOutcome {
   }
 
   /**
-   * Lets a frozen unit run here. Whoever calls knows that it is not, and will not be, committed elsewhere.
+   * Resumes a frozen tree on this node. The caller must know that the migration is not committed and never
+   * will be.
    */
   rollBack(tree: FrozenTree): void {
-    markInDoubt(tree); // if what follows fails, it is tried again
+    markInDoubt(tree); // If the rest fails, the in-doubt resolver retries.
     const { sockets, lmdbLocks } = tree.record;
     if (sockets === undefined && lmdbLocks === undefined) return this.resumeLocally(tree);
     tree.phase = 'ending';
@@ -87,7 +90,7 @@ export class SourceOutcome {
     this.frozen.forget(tree);
   }
 
-  // Better that a wait ends early than that the program stands still.
+  // Errors are only logged, because a wait that ends early is better than a program that stays frozen.
   private restoreInterruptedWaits({ record: { pid }, waits }: FrozenTree): void {
     try {
       if (waits !== undefined) resumeWaitsLocally(this.agent.nativeDirectory, waits);
@@ -97,8 +100,9 @@ export class SourceOutcome {
   }
 
   /**
-   * After the commit, a native unit: each frozen original becomes its deputy. False: not all did, which is
-   * tried again.
+   * After the commit of a tree's first migration, replaces each frozen original process with a deputy.
+   *
+   * @returns false if some processes are not deputies yet. The in-doubt resolver retries later.
    */
   async becomeDeputies(pid: number): Promise<boolean> {
     const tree = this.frozen.get(pid);
@@ -141,17 +145,20 @@ export class SourceOutcome {
       tree.pages
         ?.until(() => !isMemoryNeeded(tree), INJECT_RETRY_DELAY_MS, 'post-copy did not complete')
         .then(() => this.becomeDeputiesAndConnect(pid))
-        .catch(() => undefined); // it is tried again without
+        .catch(() => undefined); // The scheduled retry still happens.
   }
 
-  /** The same some time after the commit: the home joins them to the body now. */
+  /**
+   * Calls `becomeDeputies` on a delayed attempt, and then connects the deputies to the guest, which is
+   * already running.
+   */
   async becomeDeputiesAndConnect(pid: number): Promise<void> {
     if (await this.becomeDeputies(pid)) await this.agent.remoteTrees.connectLateDeputies(pid);
   }
 
   /**
-   * After the commit, a body: what is left of it here is killed without anybody hearing of it, but not what it has
-   * started here and does not wait for.
+   * After the commit, kills the frozen copy of a guest without reporting an exit. Processes that the guest
+   * started here but that are no longer its descendants, such as daemons, keep running.
    */
   async discard(pid: number, generation: number): Promise<void> {
     const tree = this.frozen.get(pid);
@@ -162,7 +169,7 @@ export class SourceOutcome {
       await settleSocketFiles(this.agent, tree, 'unlink');
       const outerPids = tree.record.processes.map(({ outerPid }) => outerPid);
       this.agent.guests.leaveBehind({ pid, generation }, outerPids);
-      const keepsMemory = isMemoryNeeded(tree); // then it stays frozen
+      const keepsMemory = isMemoryNeeded(tree); // If so, the guest stays frozen for post-copy.
       if (!keepsMemory) {
         await this.agent.files.clearRobustLists(outerPids);
         await Cgroups.kill(tree.freezeCgroup);
@@ -177,26 +184,26 @@ export class SourceOutcome {
   }
 
   /**
-   * The member of a frozen native unit that was killed meanwhile, if any: a signal that nothing can hold
-   * back.
+   * Returns the PID of a frozen original process that has been killed since the freeze, if any. The freezer
+   * does not hold back SIGKILL.
    */
   findKilledProcess(pid: number): number | undefined {
     return this.frozen.get(pid)?.record.processes.find((process) => !isStillOriginal(process))?.pid;
   }
 
-  /** The incarnation of a unit that is frozen here, if any. */
+  /** Returns the generation of the tree that is frozen here under this PID, if any. */
   frozenGeneration(pid: number): number | undefined {
     return this.frozen.get(pid)?.record.generation;
   }
 
-  /** Has the home of an undecided unit asked with the next look at it. */
+  /** Makes the in-doubt resolver query the tree's home node on its next check. */
   queryHomeSoon(pid: number): void {
     const tree = this.frozen.get(pid);
     if (tree !== undefined) tree.nextQueryMs = 0;
   }
 }
 
-// Of a frozen body: its processes keep the memory themselves.
+// A frozen guest needs no separate memory holders: its own processes keep the memory.
 function guestMemoryHolders({ record: { processes } }: FrozenTree): MemoryHolder[] {
   return processes
     .filter(({ isLazy }) => isLazy)

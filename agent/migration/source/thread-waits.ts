@@ -1,5 +1,6 @@
-// The waits in which a move finds the threads of a unit: noted while it is frozen, put back into CRIU's
-// images after the dump.
+// Preserves the blocking system calls of a process tree's threads across a migration. Without this module,
+// timed waits would fail with EINTR after a CRIU dump. The source node records each thread's call while the
+// tree is frozen, and patches the images after the dump so that the call restarts with the remaining time.
 import { join } from 'node:path';
 import { execFileSync } from '../../platform/linux/child-process';
 import { rewriteRegisters } from '../../platform/criu/image-registers';
@@ -24,18 +25,18 @@ const CLOCK_NANOSLEEP = 230;
 const RESUME_WAITS_TIMEOUT_MS = 3000;
 const MAX_THREADS_CHECKED = 64;
 
-/** A thread of a frozen process `hostPid`, and the call it was in. */
+/** A thread of the frozen process `outerPid`, and the system call in which the thread was blocked. */
 export interface ThreadWait extends FrozenThread {
   readonly outerPid: number;
   readonly tid: number;
   readonly call: ThreadSyscall | undefined;
-  /** The signals it blocks, signal 1 lowest. */
+  /** The mask of blocked signals, with signal 1 as the lowest bit. */
   readonly blocked: bigint;
 }
 
 /**
- * Before frozen processes go on for a moment: remembers which calls their threads go on with, which the kernel does
- * not tell afterwards.
+ * Records each thread's current system call before a brief thaw. After the thaw, the kernel reports only
+ * restart_syscall, and not the original call.
  */
 export function recordInterruptedWaits(sleepTimes: SleepTimes, outerPids: readonly number[]): void {
   const nowMs = performance.now();
@@ -49,8 +50,11 @@ export function recordInterruptedWaits(sleepTimes: SleepTimes, outerPids: readon
 }
 
 /**
- * A thread of a running process that can be interrupted for a moment: one that is in no call, or else the first, whose
- * wait is remembered as above. `asleepMs`: how long it has waited.
+ * Picks a thread of a running process that can be interrupted briefly. Prefers a thread that is not in a
+ * system call. Otherwise picks the first thread, and records its call in `sleepTimes` so that the wait can be
+ * restarted later.
+ *
+ * @returns the thread's ID, and how long the thread has already waited
  */
 export function pickThreadToInterrupt(
   sleepTimes: SleepTimes,
@@ -64,7 +68,8 @@ export function pickThreadToInterrupt(
   const call = readThreadSyscall(outerPid, tid, 1);
   if (call === undefined) return { tid, asleepMs: 0 };
   const earlier = sleepTimes.interruptedCall(tid, call);
-  const runs = (readThreadTimes(outerPid, tid)?.runs ?? 0) + 1; // as if it had been frozen
+  // `asleepMs` expects the one extra run that a freeze causes.
+  const runs = (readThreadTimes(outerPid, tid)?.runs ?? 0) + 1;
   const startMs = earlier?.startMs ?? nowMs - sleepTimes.asleepMs(tid, runs, nowMs);
   sleepTimes.recordInterrupted(tid, { call: earlier?.call ?? call, startMs });
   return { tid, asleepMs: nowMs - startMs };
@@ -85,8 +90,10 @@ function readWait(
 }
 
 /**
- * The threads of frozen processes, by the number CRIU knows each by: the one in the unit's own PID namespace.
- * Rejects when their memory is that of a file system that does not answer.
+ * Reads the system call of every thread of the frozen processes. The result is keyed by the thread ID that
+ * CRIU uses, which is the ID in the tree's own PID namespace.
+ *
+ * @throws if a sleep's timespec is in memory mapped from a file system that does not respond
  */
 export async function readWaits(
   {
@@ -128,8 +135,9 @@ function timespecAddress({ call, restartedSyscall = call?.number }: ThreadWait):
 }
 
 /**
- * Makes the threads go on waiting after the restore for what is left of their time, unless a signal that
- * waits in the images ends that: it may have come when they were frozen already.
+ * Patches the registers in the images, so that each thread resumes its wait for the remaining time after the
+ * restore. A wait is interrupted instead if the images contain a pending signal that would end the wait. Such
+ * a signal may have arrived after the freeze.
  */
 export function patchWaitsInImages(directory: string, waits: ReadonlyMap<number, ThreadWait>): void {
   const imageOf = (tid: number, { blocked }: ThreadWait): ThreadImage => ({
@@ -150,15 +158,17 @@ export function patchWaitsInImages(directory: string, waits: ReadonlyMap<number,
   }
 }
 
-/** What the threads of a unit waited for when CRIU began with it; `atMs` on performance.now()'s clock. */
+/** The waits of a tree's threads at the start of the dump. `atMs` is a `performance.now()` timestamp. */
 export interface DumpedWaits {
   readonly threads: ReadonlyMap<number, ThreadWait>;
   readonly atMs: number;
 }
 
 /**
- * Before a frozen unit that CRIU has been in goes on here: has its threads wait on, for what is left of their
- * time. Throws when that cannot be done.
+ * Makes the threads resume their waits for the remaining time, using the helper krg-resume-wait. Call during
+ * a rollback, after CRIU has dumped the tree and before the thaw.
+ *
+ * @throws if the helper fails
  */
 export function resumeWaitsLocally(nativeDirectory: string, { threads, atMs }: DumpedWaits): void {
   const elapsedMs = performance.now() - atMs;

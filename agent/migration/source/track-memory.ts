@@ -1,4 +1,5 @@
-// The memory of a unit that runs, watched by krg-precopy: for a move that sends it ahead, and for a save.
+// Starts the helper krg-precopy, which tracks and copies the memory of a running process tree for a pre-copy
+// migration or a checkpoint.
 import { PrecopyHelper, type PrecopyProcess, type PrecopyOutput } from '../../platform/criu/precopy-helper';
 import type { NodeProcess } from '../../platform/linux/process-table';
 import { readStatus } from '../../platform/linux/proc/proc';
@@ -7,11 +8,13 @@ import { pickThreadToInterrupt } from './thread-waits';
 
 type Dependencies = Pick<AgentContext, 'nativeDirectory' | 'sleepTimes' | 'table'>;
 
-const MIN_TRACKED_BYTES = 8 << 20; // of a process: less is written sooner than watched
+const MIN_TRACKED_BYTES = 8 << 20; // Per process. Dumping less memory is faster than tracking the writes.
 
 /**
- * Begins with the members of a unit. `isWatched`: false for one that is only to be frozen with it. Rejects with a
- * MemoryFailure where that cannot be.
+ * Starts krg-precopy for all processes of a tree.
+ *
+ * @param tracksWrites false if the helper should only prepare for the freeze, without tracking writes
+ * @throws {PrecopyHelperError} if the helper cannot attach to the processes
  */
 export function trackMemory(
   agent: Dependencies,

@@ -1,4 +1,5 @@
-// Describes the units of this node as the messages of a move do: whether and how they could move.
+// Inspects the process trees on this node for migration. Runs the preflight checks that decide whether a tree
+// can migrate, and builds the `TreeDescription` that the source node sends to the home node and the target.
 import {
   homeNode,
   ok,
@@ -66,20 +67,21 @@ type Dependencies = Pick<
   | 'table'
 >;
 
-const GLOBAL_MUTEX_KEY = 0; // key of what is done for one at a time
-const MAX_SOCKET_SCANS = 10; // at sockets: who opens and closes them all the time
-const NOBODY_UID = 65_534; // whoever it was, it is not root
+const GLOBAL_MUTEX_KEY = 0; // the only key, so that all scans are serialized
+const MAX_SOCKET_SCANS = 10; // Retries for a program that opens and closes sockets during the scan.
+const NOBODY_UID = 65_534; // Fallback for a process whose UID cannot be read. Must not be root.
 
-/** Where the unit is to go, as far as that is known: as Surroundings has it. */
+/** What is known about the tree's destination. See `PreflightContext` for the fields. */
 type FactsOptions = Partial<
   Pick<PreflightContext, 'index' | 'ignoresLock' | 'isServed' | 'keepsNetwork' | 'isCheckpoint'>
 >;
 
-/** Why what somebody else has frozen stays. */
+/** Returns the refusal for a tree whose cgroup another program has frozen. */
 export function frozenExternallyMessage(pid: number, comm: string): Refusal {
   return cannotMigrate(pid, comm, refusal('cgroup-frozen', { pid }));
 }
 
+/** Runs the preflight checks and describes process trees. */
 export class TreeInspector {
   private readonly scanMutex = new KeyedMutex();
 
@@ -90,7 +92,10 @@ export class TreeInspector {
     private readonly autoMigration: Pick<AutoMigrationPolicy, 'mayMigrate'>,
   ) {}
 
-  /** Whether and how the unit could move, from /proc alone; nothing is touched. */
+  /**
+   * Serves the Describe RPC: returns the tree's description, or the reason why the tree cannot migrate. Only
+   * reads /proc, and does not affect the tree.
+   */
   async describe(ref: TreeRef__Output): Promise<Result<TreeDescription>> {
     this.agent.table.refreshChanged();
     const root = this.agent.table.byPid(ref.pid);
@@ -121,22 +126,25 @@ export class TreeInspector {
 
   private whyFrozenOrInJob(root: NodeProcess): Refusal | undefined {
     const { pid, outerPid, kind, stat } = root;
-    // It would go on elsewhere, and here nobody could become its deputy.
+    // A tree that another program has frozen would start running on the target, and its deputies (the relays
+    // that replace the original processes) could not start here.
     if (kind === 'local' && !this.frozen.containsProcess(root) && this.agent.cgroups.isFrozen(outerPid))
       return frozenExternallyMessage(pid, stat.comm);
     const jobReason = this.whyInJob(root);
     return jobReason && cannotMigrate(pid, stat.comm, jobReason);
   }
 
-  // Without it a move takes longer, no more.
+  // Lists the resident ranges of mapped files, for the target to prefetch. Errors are ignored, because a
+  // missing list only slows the migration down.
   private residentFiles({ processes }: TreeFacts): Promise<FileRange[]> {
     const outerPids = processes.map(({ outerPid }) => outerPid);
     return this.agent.files.residentRanges(outerPids).catch(() => []);
   }
 
   /**
-   * Why a unit cannot move, and what has gone over its connections, for who asks about many, or often: one look at a
-   * time, whoever asks, and others have their turn before it. Moves do not wait for these.
+   * Returns why a tree cannot migrate, if there is a reason, and the traffic on the tree's sockets. Meant for
+   * callers that check many trees or check often, such as the scheduler. These checks run one at a time
+   * across all callers, and yield to the event loop first. Real migrations do not wait in this queue.
    */
   quickCheck(root: NodeProcess, index: DescriptorIndex): Promise<Pick<TreeFacts, 'reason' | 'socketBytes'>> {
     return this.scanMutex.runExclusive(GLOBAL_MUTEX_KEY, async () => {
@@ -153,7 +161,8 @@ export class TreeInspector {
     });
   }
 
-  // Who sits at it is not asked.
+  // Returns a refusal if the tree is interactive: the tree has a window, or runs in the foreground of a
+  // terminal in non-canonical mode. An automatic migration would affect the user without asking.
   private async whyInteractive({ processes, channels, hasWindow }: TreeFacts): Promise<Refusal | undefined> {
     if (hasWindow) return refusal('has-window');
     const terminal = channels.find(({ kind }) => kind === 'tty');
@@ -167,8 +176,10 @@ export class TreeInspector {
     return settings !== undefined && isNonCanonical(settings) ? refusal('interactive-terminal') : undefined;
   }
 
-  // A unit with locks on files will be frozen without its POSIX locks, if it has them for moments only. `lock`: why
-  // it can nevertheless go only where its home serves its files.
+  // Repeats the preflight checks for a tree that holds file locks. POSIX locks that are held only briefly are
+  // ignored, because the freeze will wait for a moment without them. A non-empty `lock` in the result
+  // explains why the tree can migrate only to a target that uses homefs, the FUSE mount of the home node's
+  // files.
   private async factsWithLocks(
     root: NodeProcess,
     first: TreeFacts,
@@ -198,7 +209,10 @@ export class TreeInspector {
     return { facts: { ...factsIgnoringLocks, reason }, lock: facts.reason?.message ?? '' };
   }
 
-  /** What /proc says of the unit. Where it would go is said by `about`; else it may be anywhere. */
+  /**
+   * Gathers the facts about a tree from /proc. The options describe the destination; without options, any
+   * destination is assumed.
+   */
   async facts(root: NodeProcess, { index, ...options }: FactsOptions = {}): Promise<TreeFacts> {
     const nested = isNestedRoot(this.agent, root);
     const context: PreflightContext = {
@@ -222,8 +236,9 @@ export class TreeInspector {
     return this.withKnownChannels(root.pid, facts);
   }
 
-  // Whether there are nodes, for all that is known here, where the unit has its connections and ports; and whether it is
-  // krg-netproxy that stands at their other ends.
+  // Determines whether the tree could keep its connections and ports on some target, as far as this node
+  // knows (`keepsNetwork`). Also determines whether the tree's sockets currently lead to the network proxy
+  // krg-netproxy (`isInSandbox`).
   private networkOptionsFor(
     root: NodeProcess,
   ): Pick<PreflightContext, 'keepsNetwork' | 'isAtHome' | 'isInSandbox'> {
@@ -236,13 +251,15 @@ export class TreeInspector {
     return { keepsNetwork: isInSandbox && guest.filesNode === undefined, isAtHome, isInSandbox };
   }
 
-  // By what krgadm scheduler automatic says, and not because it was given CAN_MIGRATE.
+  // Returns whether the tree is eligible only through the policy of `krgadm scheduler automatic`, and not
+  // through the CAN_MIGRATE capability.
   private migratesAutomatically(root: NodeProcess): boolean {
     const sets = effectiveSetsFor(this.capabilityName(root.pid, root), root.pid) ?? defaultSets();
     return !hasCapability(sets.effective, 'CAN_MIGRATE') && this.autoMigration.mayMigrate(root);
   }
 
-  // A child that was born here could leave, and its parent not before it has ended.
+  // Keeps a child that a guest forked in a sandbox from migrating separately. The child could migrate, but
+  // the parent could then not migrate until the child exits.
   private whyTiedToParent(root: NodeProcess): Refusal | undefined {
     const enclosingGuest = isNestedRoot(this.agent, root)
       ? enclosingGuestOf(this.agent, root)?.record
@@ -254,7 +271,9 @@ export class TreeInspector {
       : refusal('migrates-with-parent', { parent: enclosingGuest.pid, comm: enclosingGuest.comm });
   }
 
-  // If this node died its job would be begun again with it, while it ran on elsewhere. A krgrun has not begun yet.
+  // Refuses to separate a process from its job, a tree that restarts from a checkpoint after a failure. If
+  // this node failed, the job would restart with a copy of the process while the migrated process still ran
+  // elsewhere. A krgrun launcher is exempt, because its program has not started yet.
   private whyInJob(root: NodeProcess): Refusal | undefined {
     const enclosingGuest = isNestedRoot(this.agent, root)
       ? enclosingGuestOf(this.agent, root)?.record
@@ -269,7 +288,7 @@ export class TreeInspector {
         effectiveSetsFor(this.capabilityName(job.pid, process), process.pid)?.effective ?? 0,
         'SURVIVE',
       );
-    // one that was born here is no job of its own
+    // A child that was forked on this node is not a job of its own, so its SURVIVE capability does not count.
     return this.agent.table
       .treeOf(job)
       .some((process) => !isNestedRoot(this.agent, process) && survives(process))
@@ -277,13 +296,15 @@ export class TreeInspector {
       : undefined;
   }
 
-  // Its home cannot give along what it has open there.
+  // Refuses a guest that runs directly on the node that serves its files, if that node is not the guest's
+  // home node. The home node cannot hand over the files that the guest has open there.
   private whyAtFileServerNode(root: NodeProcess): Refusal | undefined {
     const { sandbox, filesNode: fileServerNode } = this.agent.guests.get(root.pid)?.record ?? {};
     return fileServerNode === undefined || sandbox !== undefined ? undefined : refusal('runs-at-file-server');
   }
 
-  // A child that was born in a body shares what the body still misses: a dump of it would have holes.
+  // Returns the post-copy status if the tree's memory is incomplete. A child that a guest has forked lacks
+  // the same pages as the guest, so a dump of the child would have holes too.
   private whyPostcopyPending(root: NodeProcess): string | undefined {
     return root.kind === 'guest'
       ? this.postcopyClient.problemOf(enclosingGuestOf(this.agent, root)?.record.pid ?? root.pid)
@@ -295,8 +316,9 @@ export class TreeInspector {
     return status === undefined ? undefined : refusal('memory-incomplete', { status });
   }
 
-  // A body's channels keep the ids they were given at home, and what was found out there; one that is not the
-  // shim's leads to a program of this node.
+  // Matches a guest's channels (its relayed descriptors) against the guest's record. The channels keep the
+  // IDs and properties that the home node assigned. A channel that is not in the record does not lead to the
+  // shim but to another process on this node, which prevents the migration.
   private withKnownChannels(pid: number, facts: TreeFacts): TreeFacts {
     const record = this.agent.guests.get(pid)?.record;
     if (record === undefined) return { ...facts, reason: refusal('not-tree-root', { pid }) };
@@ -321,7 +343,11 @@ export class TreeInspector {
     return { ...facts, channels };
   }
 
-  /** The unit as these facts show it. Rejects when a file system does not answer. */
+  /**
+   * Builds the tree's description from the gathered facts.
+   *
+   * @throws if a file system does not respond
+   */
   async description(ref: TreeRef__Output, root: NodeProcess, facts: TreeFacts): Promise<TreeDescription> {
     const { table } = this.agent;
     const guest = this.agent.guests.get(root.pid)?.record;
@@ -330,7 +356,9 @@ export class TreeInspector {
     const capabilityNameOf = this.capabilityNamesFor(ref.pid, facts);
     const effectiveCapabilityName = (process: NodeProcess): string => {
       const name = capabilityNameOf(process);
-      return migratesAutomatically ? withMigration(name, root.pid) : name; // other nodes go by the name alone
+      // Add CAN_MIGRATE, because other nodes see only the capability cgroup's name and not this node's
+      // policy.
+      return migratesAutomatically ? withMigration(name, root.pid) : name;
     };
     const processes = facts.processes.map((process, index) => ({
       pid: process.pid,
@@ -365,7 +393,10 @@ export class TreeInspector {
     };
   }
 
-  /** How its user would find the unit's files here, were it to begin anew. Root finds them as they are. */
+  /**
+   * Checks whether the tree's user could reopen the tree's files on this node, as a restart from a checkpoint
+   * would require. The check always succeeds for root.
+   */
   async checkLocalFiles(root: NodeProcess, { files: wanted, user }: TreeFacts): Promise<FileComparison> {
     if (user === null) return { reason: undefined, rootOpened: [] };
     const { files } = this.agent;
@@ -375,7 +406,7 @@ export class TreeInspector {
     return compareFiles(files, reference, user, identities as FileIdentity__Output[]);
   }
 
-  // What a target must have.
+  // Returns the files, memory, CPU features and CRIU version that a target needs to run the tree.
   private async targetRequirements(
     root: NodeProcess,
     facts: TreeFacts,
@@ -386,7 +417,8 @@ export class TreeInspector {
     const lookup: FileLookup = (names, withHeader) => files.follow(names, withHeader);
     const code = encodeCodeMappings(facts.maps);
     const arrivalRecord = this.agent.guests.get(root.pid)?.record;
-    const usesHomeFiles = hasHomeFiles(this.agent, root); // wherever it goes they are its home's
+    // Such a tree sees the home node's files on every target, so there is nothing to compare.
+    const usesHomeFiles = hasHomeFiles(this.agent, root);
     return {
       files: usesHomeFiles
         ? []
@@ -407,21 +439,22 @@ export class TreeInspector {
   }
 
   /**
-   * Name of its capability cgroup, empty if it has none. One that is frozen is in the freeze cgroup; what it
-   * may do stands in the name of the one it came from.
+   * Returns the name of the cgroup that encodes a process's Kerrighed capabilities, or an empty string if
+   * there is none. A frozen process is in the freeze cgroup, so the name of its original cgroup is used.
    */
   capabilityName(rootPid: number, process: NodeProcess): string {
     return this.agent.cgroups.recordAt(this.cgroupOf(rootPid, process));
   }
 
-  // Its parent's, and from then on that of its shims: a program that looks whose child it is must not find another.
+  // Returns the PID for the tree's next shim, its parent on the target. Every shim takes the PID of the
+  // tree's original parent, so that getppid(2) never changes.
   private shimPidFor({ pid, parentOuterPid }: NodeProcess): number {
     const isGuest = this.agent.guests.get(pid) !== undefined;
     const parentPid = this.agent.table.byOuterPid(parentOuterPid)?.pid;
     return (isGuest ? readStatus(parentOuterPid)?.nsPids.at(-1) : parentPid) ?? 0;
   }
 
-  // Of its cgroups at home, wherever it has come to.
+  // Returns the resource limits of the tree's cgroups on the home node, which apply on every node.
   private limitsOf(rootPid: number, root: NodeProcess): CgroupLimits | undefined {
     const { guests, cgroups } = this.agent;
     return guests.get(root.pid)?.record.limits ?? cgroups.limitsAt(this.cgroupOf(rootPid, root));
@@ -432,8 +465,9 @@ export class TreeInspector {
   }
 
   /**
-   * The same for each member of a unit as it will be: a user's CRIU can give krgrun's filter to all that it restores
-   * or to none.
+   * Returns a function that gives each process's capability cgroup name on the target. An unprivileged CRIU
+   * can apply krgrun's seccomp filter only to all restored processes or to none. If any process has the
+   * filter, all processes are therefore marked as filtered.
    */
   capabilityNamesFor(
     rootPid: number,
@@ -448,8 +482,8 @@ export class TreeInspector {
       : effectiveCapabilityName;
   }
 
-  // Channels the body has closed stay listed with descriptor -1: bytes of theirs may still be on their way
-  // home.
+  // Converts the channels to protocol messages. A channel that the guest has closed stays in the list with
+  // descriptor -1, because some of its data may still be in transit to the home node.
   private async channelMessages(
     facts: TreeFacts,
     knownChannels: readonly { id: number; kind: string; direction: string; path: string; shared: boolean }[],

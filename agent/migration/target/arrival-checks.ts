@@ -1,4 +1,6 @@
-// Why this node cannot take a unit, as far as that can be known before it is frozen.
+// The target node's checks of whether an incoming process tree can run here: PIDs, CRIU version, CPU
+// features, users, memory, disk space and files. Most checks run during Prepare, before the source freezes
+// the tree.
 import {
   ok,
   type FileIdentity__Output,
@@ -22,10 +24,11 @@ import { describeMissingFeatures, localCpuFeatures } from '../../platform/linux/
 import { readMemory } from '../../platform/linux/proc/machine';
 import { userMismatchReason } from '../../platform/linux/user-names';
 
-const MEMORY_MARGIN = 1.1; // page tables and the shim, on top of what is resident
+const MEMORY_MARGIN = 1.1; // Allows for page tables and the shim in addition to the resident memory.
 
 /**
- * Why this unit cannot run here, whatever files it has; undefined: it can.
+ * Returns why the tree cannot run on this node, or undefined if the tree can. Does not check the tree's
+ * files.
  */
 export function checkArrival(
   agent: Pick<AgentContext, 'config' | 'peers' | 'table'>,
@@ -47,7 +50,11 @@ export function checkArrival(
   );
 }
 
-/** Why the files that it has of this node itself will not do; or those of them that root has to open for it. */
+/**
+ * Checks a tree that will use this node's own file systems.
+ *
+ * @returns the files that root must open on the user's behalf, or a refusal if the local files are unsuitable
+ */
 export async function checkLocalFiles(
   agent: Pick<AgentContext, 'files' | 'guestNamespace'>,
   tree: TreeDescription__Output,
@@ -57,7 +64,7 @@ export async function checkLocalFiles(
 }
 
 function criuMismatchReason(command: string, sourceVersion: string): Refusal | undefined {
-  if (sourceVersion === '') return undefined; // nothing is restored: it is born there
+  if (sourceVersion === '') return undefined; // A remote exec has no images and needs no CRIU.
   const localVersion = criuVersion(command);
   if (localVersion === undefined) return refusal('criu-unavailable', { command });
   return isOlderVersion(localVersion, sourceVersion)
@@ -76,7 +83,9 @@ function userSentence({ processes }: TreeDescription__Output): Refusal | undefin
     .find((reason) => reason !== undefined);
 }
 
-// What is born here opens its files itself, and all processes begin in one directory.
+// Compares the tree's files with this node's files, and limits the files that root opens for the user. A
+// remote exec (empty `criuVersion`) opens its files itself, so root can open none. A restore allows at most
+// one root-opened working directory, because all restored processes start in the same directory.
 async function compareWithLocalFiles(
   { files, guestNamespace }: Pick<AgentContext, 'files' | 'guestNamespace'>,
   tree: Pick<TreeDescription__Output, 'criuVersion' | 'files' | 'user'>,
@@ -99,8 +108,12 @@ async function compareWithLocalFiles(
 }
 
 /**
- * The same for a frozen unit that was promised a place: what it has open that it had not, or not in this way, when
- * it was announced. It must not have other users. `hasOwnFiles`: those of this node.
+ * Repeats the checks for an accepted tree, using the description taken after the freeze. Checks only the
+ * files that were opened or changed since the tree was announced in Prepare. The tree must not have gained
+ * any user IDs.
+ *
+ * @param usesLocalFiles whether the tree uses this node's own file systems instead of the home node's
+ * @returns the additional files that root must open on the user's behalf, or a refusal
  */
 export async function checkFrozenTree(
   agent: Pick<AgentContext, 'files' | 'guestNamespace' | 'peers'>,

@@ -1,4 +1,6 @@
-// Where a unit that is to come will find its files: on this node itself if its home has the same, else in a room.
+// Decides how an incoming process tree accesses its files on this target node. If this node has the same file
+// systems as the tree's home node, the tree uses them directly. Otherwise the tree runs in a sandbox: a set
+// of namespaces with the home node's files (homefs) and network.
 import { ok, type HomeFiles__Output, type Result, type TreeDescription__Output } from '../../../proto';
 import { homeNode } from '../../../proto/pid';
 import { refuse } from '../../../proto/errors';
@@ -17,15 +19,23 @@ type Dependencies = Pick<
 >;
 
 export interface ArrivalFiles {
-  /** Undefined: this node's own are its home's, and it needs nothing else of that. */
+  /**
+   * Undefined if this node has the home node's file systems and the tree does not need the home node's
+   * network.
+   */
   readonly sandbox: SandboxRecord | undefined;
-  /** Mount points of what this node has itself, in a room. */
+  /** The mount points in the sandbox that both nodes share, and that therefore bypass homefs. */
   readonly shared: readonly string[];
-  /** Of those, what root has to open for it. */
+  /** The local files that root must open on the user's behalf. */
   readonly rootOpened: readonly RootOpenedFile[];
 }
 
-/** `wants-files`: it would be taken, and its home has to serve its files. Else why it cannot run here. */
+/**
+ * Checks an incoming tree, and opens a sandbox if the tree needs one.
+ *
+ * @returns how the tree accesses its files; `needs-home-files` if the home node must start a file server and
+ *   call again; or a refusal
+ */
 export async function resolveArrivalFiles(
   agent: Dependencies,
   tree: TreeDescription__Output,
@@ -54,7 +64,9 @@ async function openFileSandbox(
   offered: HomeFiles__Output,
   shared: readonly string[],
 ): Promise<Result<ArrivalFiles>> {
-  await agent.criuFeatures.probed; // a room has what CRIU knows by the time it is made, and CRIU finds out nothing there
+  // The sandbox gets CRIU's cached probe results at creation, and CRIU cannot probe the kernel from inside a
+  // sandbox.
+  await agent.criuFeatures.probed;
   const sandbox = await openSandboxWith(agent, tree, offered, async (address) => {
     const opened = await agent.sandboxes.open(address, offered, tree.user, shared);
     await prefetchFiles(agent, opened, tree.user, tree.residentRanges);

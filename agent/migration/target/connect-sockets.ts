@@ -1,12 +1,13 @@
-// Connections of a unit that has come: CRIU has made its sockets, which are connected anew within the room, and the home
-// joins them to the old ones.
+// Reconnects the sockets of a restored process tree on the target node. CRIU restores connections as
+// unconnected sockets. This module connects them again inside the tree's sandbox, and the network proxy on
+// the home node joins them to the original connections. See docs/design/network-proxy.md.
 import type { TreeDescription__Output } from '../../../proto';
 import type { SandboxRecord } from '../../platform/daemon/record-store';
 import { isServiceConnection } from '../../platform/linux/sockets';
 import type { AgentContext } from '../../context';
 import { formatSocketArg } from '../common/socket-argument';
 
-// As krg-user-files is told them.
+// The suffix for each socket state in the arguments of krg-user-files.
 const STATE_SUFFIXES: Readonly<Record<string, string>> = {
   closed: ':w',
   connecting: ':c',
@@ -14,7 +15,12 @@ const STATE_SUFFIXES: Readonly<Record<string, string>> = {
   lost: ':r',
 };
 
-/** Rejects with why one cannot be had. `hostPids`: of the members, by cluster PID. */
+/**
+ * Reconnects the tree's network sockets and its connections to Unix socket services.
+ *
+ * @param outerPids maps each process's cluster-wide PID to its PID in the agent's namespace
+ * @throws if a socket cannot be reconnected
+ */
 export async function connectSockets(
   agent: Pick<AgentContext, 'files' | 'sandboxes'>,
   sandbox: SandboxRecord,

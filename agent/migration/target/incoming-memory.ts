@@ -1,5 +1,5 @@
-// How much memory is on its way to this node, and the limit for it: while a program comes it takes twice what
-// it will need, for its images lie in memory too.
+// Limits the total memory of the process trees that are migrating to this node at the same time. During its
+// migration, a tree takes twice its eventual memory, because the images are in tmpfs too.
 import type { Refusal } from '../../../proto';
 import { refusal } from '../../../proto/errors';
 import { formatBytes } from '../../../scheduler/state/format';
@@ -9,12 +9,15 @@ interface IncomingSize {
   readonly rssBytes: number;
 }
 
+/** Tracks the memory reservation of each incoming tree. */
 export class IncomingMemory {
   private readonly reservedBytes = new Map<number, number>();
 
   /**
-   * Counts a unit from now on, before anything is waited for, so that of many that ask at once no more are
-   * taken than there is room for. Returns why it has to wait instead, as `whyFull`.
+   * Reserves memory for a tree. The method is synchronous, so that concurrent requests cannot exceed the
+   * limit together.
+   *
+   * @returns undefined on success, or the refusal from `whyFull`
    */
   claim(tree: IncomingSize, maxBytes: number, postcopyBytes: number): Refusal | undefined {
     const capacityError = this.whyFull(tree, maxBytes, postcopyBytes);
@@ -23,8 +26,10 @@ export class IncomingMemory {
   }
 
   /**
-   * Why a unit would have to wait; one alone never has to. `followingBytes`: of programs that run here already
-   * and miss memory yet.
+   * Returns a refusal if the tree must wait for other migrations to finish. A tree is never refused if no
+   * other memory is incoming.
+   *
+   * @param postcopyBytes the memory that trees already running here have yet to fetch
    */
   whyFull(tree: IncomingSize, maxBytes: number, postcopyBytes: number): Refusal | undefined {
     const otherBytes = [...this.reservedBytes].reduce(
@@ -41,7 +46,7 @@ export class IncomingMemory {
     return undefined;
   }
 
-  /** It is here, or will not come. */
+  /** Releases a reservation after the tree has arrived or the migration was aborted. */
   release(pid: number): void {
     this.reservedBytes.delete(pid);
   }

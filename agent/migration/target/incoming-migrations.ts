@@ -1,5 +1,7 @@
-// The target's half of moves: every unit on its way to this node, from Prepare until it runs or is undone.
-// What the home has decided is asked of it when nothing is heard.
+// The target node's part of a migration. Tracks each incoming process tree from Prepare until the tree runs
+// or is rolled back. CRIU restores the tree under a shim, the tree's parent on this node. The shim keeps the
+// tree paused until the tree's home node has committed. If no decision arrives, this module polls the home
+// node. See docs/design/migration-protocol.md.
 import { removePrivateDirectory } from '../../platform/daemon/private-directory';
 import { join } from 'node:path';
 import {
@@ -74,28 +76,30 @@ type Dependencies = Pick<
 >;
 
 const RESUME_TIMEOUT_MS = 10_000;
-// the node it comes from and this one hear at the same time that all memory is across
+// How long to wait for this node to release the post-copy memory of a returning tree. The wait is short,
+// because both nodes learn at the same time that the transfer is complete.
 const OLD_COPY_TIMEOUT_MS = 3000;
-const IN_DOUBT_POLL_INTERVAL_MS = 2000; // how often the home is asked what became of the move
+const IN_DOUBT_POLL_INTERVAL_MS = 2000; // how often to query the home node for the outcome
 
-/** What this node kept of units that left it, and that come back. */
+/** The post-copy memory that this node retains for trees that have left, and that may now be returning. */
 interface OldCopies {
   waitUntilReleased(pid: number, timeoutMs: number): Promise<void>;
 }
 
-/** The scheduler of this node (Balancer), which judges whether units may come and counts those that do. */
+/** This node's scheduler (`Balancer`), which decides on admission and counts the incoming trees. */
 interface ArrivalScheduler {
   readonly schedulerState: SchedulerState;
   onArrivalStarted(pid: number, from: number | undefined): void;
   onArrivalFinished(pid: number, isHere: boolean): void;
 }
 
+/** Serves the target's migration RPCs, and holds the state of all incoming trees. */
 export class IncomingMigrations {
   private readonly trees = new Map<number, IncomingTree>();
   private readonly incomingMemory = new IncomingMemory();
   private readonly prepareMutex = new KeyedMutex();
 
-  /** `scheduler` is a function, since the scheduler itself asks what is expected here. */
+  /** @param scheduler a getter, to break a dependency cycle: the scheduler also queries the incoming trees */
   constructor(
     private readonly agent: Dependencies,
     private readonly postcopyClient: PostcopyClient,
@@ -104,8 +108,9 @@ export class IncomingMigrations {
   ) {}
 
   /**
-   * Promises a unit a place: checks all that can be checked without the images, reserves PIDs and memory, and
-   * waits for the data. Refuses when there is no room, or something is missing here.
+   * Serves Prepare. Runs all checks that do not need the images, reserves PIDs and memory, and starts
+   * listening for the data connection. Refuses if this node lacks the capacity or anything else that the tree
+   * needs.
    */
   async prepare(request: PrepareRequest__Output): Promise<Result<PrepareReply>> {
     const { description } = request;
@@ -114,7 +119,7 @@ export class IncomingMigrations {
     const { pid } = ref;
     const capacityError = this.checkMemory('claim', pid, description.rssBytes);
     if (capacityError !== undefined) return { ok: false, error: capacityError };
-    // a home that gave up waiting asks anew
+    // Serialize by PID, because a home node that timed out may send Prepare again.
     const prepared: Result<PrepareReply> = await this.prepareMutex
       .runExclusive(pid, async (): Promise<Result<PrepareReply>> => {
         const arrivalFiles = await this.admitAndResolveFiles(request, description, ref);
@@ -137,7 +142,7 @@ export class IncomingMigrations {
     return prepared;
   }
 
-  /** Whether `prepare` would take it; nothing is promised, and its home's files are not fetched. */
+  /** A dry run of `prepare`. Reserves nothing, and does not connect to the home node's file server. */
   async consider(request: PrepareRequest__Output): Promise<Result<PrepareReply>> {
     const { description, files } = request;
     const pid = description?.tree?.pid;
@@ -167,7 +172,8 @@ export class IncomingMigrations {
     pid: number,
   ): Result<undefined> {
     const { schedulerState } = this.scheduler();
-    // What root runs on this very machine, with its files, is no guest: it is what the machine was emptied for.
+    // Admit maintenance commands while draining. A program that root launches on this specific node, with the
+    // node's own files, is the kind of work for which the node was drained.
     const isMaintenance =
       schedulerState.admission === 'draining' &&
       program.length > 0 &&
@@ -177,8 +183,8 @@ export class IncomingMigrations {
     return isMaintenance ? ok(undefined) : acceptArrival(schedulerState, limit, pid, source);
   }
 
-  // Where it will find its files, or why it is not taken. An earlier attempt to bring it here, and what was left here
-  // when it went, are gone afterwards.
+  // Admits a tree and decides how the tree accesses its files. Also rolls back any earlier attempt to bring
+  // the tree here, and waits for the release of memory left from the tree's previous stay.
   private async admitAndResolveFiles(
     request: PrepareRequest__Output,
     description: TreeDescription__Output,
@@ -230,7 +236,8 @@ export class IncomingMigrations {
         earlyShim: undefined,
       } as const;
       const launched = this.add({ ...tree, pages: undefined, phase: expected });
-      this.restore(launched, expected, { description, mode: 'copy', lazy: [] }); // nothing else will come
+      // A remote exec has no images to wait for.
+      this.restore(launched, expected, { description, mode: 'copy', lazy: [] });
       return ok({ port: 0, token: '', noPostcopyReason: '' });
     }
     const { pages, port, token } = await listenForData(this.agent, tree, source, directory);
@@ -238,7 +245,8 @@ export class IncomingMigrations {
       ? undefined
       : startShimEarly(this.agent, plan);
     const expected = this.add({ ...tree, pages, phase: { name: 'expected', plan, rootOpened, earlyShim } });
-    // terminals of its own must have their numbers here before it is frozen
+    // If the tree has its own ptys, wait for the shim. The pty numbers must be reserved here before the tree
+    // is frozen.
     const planned = (description.terminals?.internal.length ?? 0) > 0 ? await earlyShim : undefined;
     if (planned === undefined || planned.ok)
       return ok({
@@ -265,21 +273,22 @@ export class IncomingMigrations {
     return tree !== undefined && matchesPending(toPendingRef(tree), ref) ? tree : undefined;
   }
 
-  /** Where memory of a unit that is sent ahead goes; a refusal when it was not announced. */
+  /** Returns the image directory for a tree's pre-copy rounds, or a refusal if the tree is not expected. */
   acceptPrecopyRound(ref: TreeRef__Output): string | Refusal {
     return this.find(ref)?.directory ?? notExpectedRefusal(this.agent.peers.self.name, ref.pid);
   }
 
   /**
-   * Resolves when the images of a unit are here, and has them restored; with a refusal when it was not
-   * announced.
+   * Serves FinishTransfer. Waits until all images have arrived, and starts the restore.
+   *
+   * @returns a refusal if the tree is not expected
    */
   async arrived(ref: TreeRef__Output): Promise<Refusal | undefined> {
     const tree = this.find(ref);
     if (tree === undefined) return notExpectedRefusal(this.agent.peers.self.name, ref.pid);
     const images = await waitForImages(tree);
     await this.agent.failpoints.trigger('target-arrived');
-    // it may have been given up meanwhile, or this is said twice
+    // The migration may have been aborted in the meantime, or the request may be a duplicate.
     if (tree.phase.name === 'expected') this.restore(tree, tree.phase, images);
     return undefined;
   }
@@ -287,7 +296,9 @@ export class IncomingMigrations {
   private restore(tree: IncomingTree, expected: ExpectedPhase, images: ArrivedImages): void {
     const { plan, earlyShim } = expected;
     const { isFromUntrusted = false } = plan;
-    // they go on during a move; if it was too quick for that, another shim is needed
+    // The tree's clocks must not go backward. They normally advance by the duration of the migration, using
+    // the offsets from Prepare. If those offsets would be behind the frozen tree's clocks, newer offsets and
+    // therefore a new shim are needed.
     const frozenOffsets = offsetsFrom(images.description.clocks ?? NO_CLOCKS);
     const clockOffsets = laterOffsets(plan.clockOffsets, frozenOffsets);
     const restoring: RestoringPhase = {
@@ -308,7 +319,8 @@ export class IncomingMigrations {
     enterPhase(tree, restoring);
   }
 
-  // Why it cannot be held its home hears when it asks.
+  // Restores the tree. A failure is returned instead of thrown, and the home node receives the refusal in the
+  // reply to AwaitPaused.
   private async restoreUntilPaused(
     tree: IncomingTree,
     restoring: RestoringPhase,
@@ -341,8 +353,10 @@ export class IncomingMigrations {
   }
 
   /**
-   * Resolves when the body is complete and held, with what restoring it took; or with why that failed, and
-   * nothing of it is left.
+   * Serves AwaitPaused, the target's vote in the two-phase commit. Waits until the tree is restored and
+   * paused.
+   *
+   * @returns the durations of the restore's steps, or a refusal after the failed restore has been rolled back
    */
   async awaitPaused(ref: TreeRef__Output): Promise<Result<Required<Step>[]>> {
     const tree = this.find(ref);
@@ -364,15 +378,18 @@ export class IncomingMigrations {
     return checkStillPaused(this.agent.peers.self.name, tree);
   }
 
-  /** Why a body that was held is not any more; undefined: it is, and its home may commit. */
+  /**
+   * Serves StillPaused. Returns undefined if the tree is still paused and the home node may commit, and a
+   * refusal otherwise.
+   */
   async stillPaused(ref: TreeRef__Output): Promise<Refusal | undefined> {
     const tree = this.find(ref);
     const { name } = this.agent.peers.self;
     return tree === undefined ? notPausedRefusal(name, ref.pid) : checkStillPaused(name, tree);
   }
 
-  // A held body whose shim or CRIU dies can never run: the home hears so when it asks for the last time
-  // before the commit.
+  // Rolls back a paused tree if its shim or CRIU dies, because the tree can then never run. The home node
+  // learns of the loss in its last check before the commit.
   private watchShim(tree: IncomingTree, paused: PausedPhase): void {
     const { journal, log, peers } = this.agent;
     const abortArrival = (): void => {
@@ -387,7 +404,7 @@ export class IncomingMigrations {
     });
   }
 
-  /** A shim found by a restarted agent that still holds its body. */
+  /** After an agent restart, takes over a shim whose tree is still paused. */
   async adoptPaused(record: GuestRecord, shim: NativeLink): Promise<void> {
     const { pid, generation, migrationId, nmigs, pids: processes, postcopySource: source = 0 } = record;
     const pages = await PagesLink.find(this.agent, 'fetch', pagesId(record));
@@ -408,8 +425,8 @@ export class IncomingMigrations {
   }
 
   /**
-   * A shim whose body was allowed to run: the agent may have died before it said so. Said twice it does no
-   * harm.
+   * After an agent restart, takes over a shim whose tree was committed. Sends RELEASE again, because the
+   * previous agent may have died before sending the frame. A duplicate is harmless.
    */
   async adoptRunning(record: GuestRecord, shim: NativeLink): Promise<void> {
     await this.postcopyClient.adopt(record);
@@ -432,26 +449,26 @@ export class IncomingMigrations {
   private async resolveInDoubt(tree: IncomingTree): Promise<void> {
     if (isDecided(tree)) return;
     const verdict = await queryHomeForVerdict(this.agent, tree);
-    if (isDecided(tree)) return; // meanwhile
+    if (isDecided(tree)) return; // The decision arrived during the query.
     const { pid, generation } = tree;
     if (verdict === 'resume') await this.resume({ pid, generation, migrationId: 0 });
     else if (verdict === 'abort') await this.rollBack(tree);
     else this.scheduleInDoubtCheck(tree);
   }
 
-  /** Whether a place is made here for units, or was promised to some that do not run yet. */
+  /** Whether any tree is being prepared, or has been accepted and does not run yet. */
   get hasIncoming(): boolean {
     return this.trees.size > 0 || this.prepareMutex.isBusy;
   }
 
-  /** A unit that was promised a place here and does not run yet. */
+  /** Returns the tree with this root PID, if the tree has been accepted and does not run yet. */
   expected(pid: number): IncomingTree | undefined {
     return this.trees.get(pid);
   }
 
   /**
-   * Why a held body is not running yet, when that is out of the ordinary; undefined while its move goes its
-   * way.
+   * Returns a message for the user if a process is paused because its home node is unreachable. Returns
+   * undefined during a normal migration.
    */
   problemOf(pid: number): string | undefined {
     const tree = this.findTreeContaining(pid);
@@ -460,17 +477,20 @@ export class IncomingMigrations {
       : `paused until home node ${this.agent.peers.name(homeNode(tree.pid) ?? 0)} reports whether the migration was committed`;
   }
 
-  /** Whether a process is left out of listings: it arrives here, and is still listed where it comes from. */
+  /**
+   * Returns whether process listings should omit a process. An incoming process is still listed by its source
+   * node.
+   */
   hidesProcess(pid: number): boolean {
     return this.findTreeContaining(pid) !== undefined && this.problemOf(pid) === undefined;
   }
 
-  // Members are restored under their own PIDs; each belongs to one arriving unit at most.
+  // Processes are restored under their original PIDs, so a PID belongs to at most one incoming tree.
   private findTreeContaining(pid: number): IncomingTree | undefined {
     return [...this.trees.values()].find(({ processes }) => processes.includes(pid));
   }
 
-  /** What `go` would do. */
+  /** Returns what `resume` would do, without side effects. */
   decideResume(ref: TreeRef__Output): ReturnType<typeof decideResume> {
     const tree = this.trees.get(ref.pid);
     return decideResume(
@@ -480,7 +500,10 @@ export class IncomingMigrations {
     );
   }
 
-  /** After the commit: the body runs. Asked again for one that runs already, it says yes again. */
+  /**
+   * Serves Resume: lets a paused tree run, after the commit. Idempotent: also succeeds for a tree that
+   * already runs.
+   */
   async resume(ref: TreeRef__Output): Promise<Refusal | undefined> {
     const verdict = this.decideResume(ref);
     if (verdict === 'runs') return undefined;
@@ -507,14 +530,18 @@ export class IncomingMigrations {
     return undefined;
   }
 
-  // While they were restored the members were CRIU's, and so root's.
+  // Drops the cached process table entries. During the restore, the processes were still CRIU's and belonged
+  // to root.
   private invalidateRestoredProcesses({ pids: processes }: GuestRecord): void {
     const { table } = this.agent;
     for (const { pid, kind, outerPid } of table.all())
       if (kind === 'guest' && processes.includes(pid)) table.invalidate(outerPid);
   }
 
-  /** Before the commit: whatever arrived is removed, and nothing of it ever ran. */
+  /**
+   * Serves Abort, before the commit. Removes everything that has arrived. The restored processes have never
+   * run.
+   */
   async abort(ref: TreeRef__Output): Promise<void> {
     const tree = this.find(ref);
     if (tree !== undefined) await this.rollBack(tree);
@@ -536,7 +563,7 @@ export class IncomingMigrations {
     return rolledBack;
   }
 
-  // It runs here, or will not come.
+  // Releases the tree's reservations, whether the tree now runs here or the migration was aborted.
   private finishArrival(pid: number, isHere: boolean): void {
     this.incomingMemory.release(pid);
     this.scheduler().onArrivalFinished(pid, isHere);

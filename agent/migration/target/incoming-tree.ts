@@ -1,4 +1,6 @@
-// A unit on its way to this node, and the phases it goes through.
+// The state of a process tree that is migrating to this node, and the phases of its arrival.
+// incoming-migrations.ts drives the transitions. The shim is the helper that runs CRIU's restore and becomes
+// the tree's parent. A running tree on a remote node is called a guest.
 import type { MigrationMode, Refusal, Result, Step, TreeDescription__Output } from '../../../proto';
 import { refusal } from '../../../proto/errors';
 import type { PendingRef } from '../protocol/target-copy';
@@ -9,61 +11,68 @@ import type { NativeLink } from '../../platform/native/native-link';
 import type { PagesLink } from '../../platform/native/pages-link';
 import type { PlannedShim, ShimPlan } from './shim';
 
-/** Its home has announced it; the source freezes and dumps it. */
+/** The home node has announced the tree, and the source is freezing and dumping the tree. */
 export interface ExpectedPhase {
   readonly name: 'expected';
   readonly plan: ShimPlan;
   readonly rootOpened: readonly RootOpenedFile[];
-  /** Started meanwhile; undefined where nothing will be restored by CRIU. */
+  /**
+   * The shim that is started during the dump. Undefined for a remote exec, and if a failpoint overrides CRIU.
+   */
   readonly earlyShim: Promise<Result<PlannedShim>> | undefined;
 }
 
-/** What came with the images. */
+/** The manifest that arrived with the images. */
 export interface ArrivedImages {
-  /** The unit as it was when it was frozen. */
+  /** The tree as inspected after the freeze. */
   readonly description: TreeDescription__Output;
   readonly mode: MigrationMode;
-  /** Memory that is not in the images. */
+  /** The memory ranges that the images omit and that krg-pages transfers separately. */
   readonly lazy: readonly LazyProcess[];
 }
 
 export type RestorePlan = ShimPlan & ArrivedImages;
 
-/** Its shim has CRIU restore it, or has it begin if it is born here. */
+/** The shim is running CRIU's restore, or is starting the program in the case of a remote exec. */
 export interface RestoringPhase {
   readonly name: 'restoring';
   readonly plan: RestorePlan;
   readonly earlyShim: Promise<Result<PlannedShim>> | undefined;
-  /** Once it is known which one restores it. */
+  /** The shim that performs the restore, once chosen. */
   shim: NativeLink | undefined;
-  /** Resolves when it is held, or with why it cannot be. */
+  /** Resolves with undefined when the tree is paused, or with the reason for the failure. */
   readonly outcome: Promise<Refusal | undefined>;
 }
 
-/** Complete and on record, and not one instruction run: its home decides. */
+/**
+ * The tree is fully restored and recorded on disk, but has not executed any instruction. The home node
+ * decides whether the tree runs.
+ */
 export interface PausedPhase {
   readonly name: 'paused';
   readonly shim: NativeLink;
   readonly record: GuestRecord;
-  /** What restoring it took; empty if an earlier agent did it. */
+  /** The durations of the restore's steps. Empty if the previous agent did the restore. */
   readonly steps: Required<Step>[];
 }
 
-/** It was given up, or died. */
+/** The migration was aborted, or the restored tree died. */
 interface RollingBackPhase {
   readonly name: 'rolling-back';
-  /** Resolves when nothing of it is left. */
+  /** Resolves when the cleanup is complete. */
   readonly rolledBack: Promise<void>;
 }
 
-/** Its shim was told to let it run: it is one of the node's bodies. */
+/** The shim has been told to let the tree run, and the tree is now one of this node's guests. */
 interface RunningPhase {
   readonly name: 'running';
 }
 
 /**
- *   expected ──▶ restoring ──▶ held ──▶ running     (then it is one of the node's bodies)
- *       └─────────────┴──────────┴────▶ undoing     (then nothing of it is left)
+ * The phases of an incoming tree:
+ *
+ *   expected ──▶ restoring ──▶ paused ──▶ running       (the tree is now a guest)
+ *       └────────────┴───────────┴──────▶ rolling-back  (the tree is removed)
  */
 export type IncomingPhase = ExpectedPhase | RestoringPhase | PausedPhase | RunningPhase | RollingBackPhase;
 
@@ -78,25 +87,31 @@ const ALLOWED_TRANSITIONS: Readonly<Record<IncomingPhase['name'], readonly Incom
 export interface IncomingTree {
   readonly pid: number;
   readonly generation: number;
-  /** Number of the attempt to move it. */
+  /** The ID of this migration attempt. */
   readonly migrationId: number;
   readonly nmigs: number;
-  /** Node it comes from. */
+  /** The ID of the source node. */
   readonly source: number;
   readonly directory: string;
-  /** The data connection; undefined if it is born here, or if that was gone when the agent started. */
+  /**
+   * The data connection. Undefined for a remote exec, or if krg-pages had exited when the agent restarted.
+   */
   readonly pages: PagesLink | undefined;
-  /** PIDs of its processes: as it was announced, and then as it was frozen. */
+  /** The PIDs of the tree's processes: first as announced, and later as found after the freeze. */
   processes: readonly number[];
-  /** Changed by `enterPhase` alone. */
+  /** Only `enterPhase` changes this field. */
   readonly phase: IncomingPhase;
-  /** When its home is asked next what became of the move. */
+  /** The timer for the next query to the home node about the migration's outcome. */
   inDoubtTimer?: NodeJS.Timeout;
-  /** Since when its home could not be asked; undefined: it answered last time. */
+  /** Since when the home node has been unreachable. Undefined if the last query succeeded. */
   silentSinceMs?: number | undefined;
 }
 
-/** The one place where a unit changes its phase. Throws where no step leads. */
+/**
+ * Moves a tree to its next phase. This is the only function that changes the phase.
+ *
+ * @throws if the transition is not allowed
+ */
 export function enterPhase(tree: IncomingTree, next: IncomingPhase): void {
   if (!ALLOWED_TRANSITIONS[tree.phase.name].includes(next.name))
     throw new Error(`invalid phase transition of ${tree.pid}: ${tree.phase.name} to ${next.name}`);
@@ -104,12 +119,14 @@ export function enterPhase(tree: IncomingTree, next: IncomingPhase): void {
   mutable.phase = next;
 }
 
-/** Whether nothing that its home says can change any more what becomes of it. */
+/**
+ * Returns whether the tree's outcome is final, so that no reply from the home node can change the outcome.
+ */
 export function isDecided({ phase }: IncomingTree): boolean {
   return phase.name === 'running' || phase.name === 'rolling-back';
 }
 
-/** What the decisions about it need to know. */
+/** Returns the input for the decision functions in agent/migration/protocol. */
 export function toPendingRef({ pid, generation, migrationId, phase }: IncomingTree): PendingRef {
   return {
     pid,
@@ -120,12 +137,12 @@ export function toPendingRef({ pid, generation, migrationId, phase }: IncomingTr
   };
 }
 
-/** Why the home must not count on a unit it asks for. */
+/** Returns the refusal that tells the home node that this node has no paused copy of the tree. */
 export function notPausedRefusal(node: string, pid: number): Refusal {
   return refusal('restored-copy-lost', { node, pid });
 }
 
-/** What the source hears of a unit that was not announced here, or given up. */
+/** Returns the refusal that tells the source that a tree was never announced here, or has been aborted. */
 export function notExpectedRefusal(node: string, pid: number): Refusal {
   return refusal('images-not-expected', { node, pid });
 }

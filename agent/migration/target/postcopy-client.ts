@@ -1,5 +1,6 @@
-// The target's side of post-copy: bodies that run while krg-pages still fetches memory of theirs from the
-// source.
+// The target node's part of post-copy. Tracks the guests (migrated process trees) that already run here while
+// the helper krg-pages still fetches their memory from the source node. Kills a guest whose remaining memory
+// is lost.
 import type { Refusal } from '../../../proto';
 import { refusal } from '../../../proto/errors';
 import type { AgentContext } from '../../context';
@@ -10,21 +11,23 @@ import { pagesId } from '../../platform/native/native-link';
 import type { GuestRecord } from '../../platform/daemon/record-store';
 
 const RPC_TIMEOUT_MS = 2000;
-const COMPLETE_TIMEOUT_MS = 300_000; // that a home waits before it moves the body on
-const SOURCE_POLL_INTERVAL_MS = 1000; // while the connection is broken
+// the longest time that a home node waits for the memory before migrating the guest again
+const COMPLETE_TIMEOUT_MS = 300_000;
+const SOURCE_POLL_INTERVAL_MS = 1000; // applies while the data connection is down
 
 interface PendingFetch {
   readonly pid: number;
   readonly generation: number;
   readonly comm: string;
-  /** Node that has the rest. */
+  /** The node that holds the remaining memory. */
   readonly source: number;
   readonly pages: PagesLink;
-  /** Since when the connection has been broken, in awake time (agent/platform/daemon/awake-clock.ts). */
+  /** Since when the data connection has been down, on the clock of agent/platform/daemon/awake-clock.ts. */
   brokenSinceMs: number | undefined;
   isFinished: boolean;
 }
 
+/** Supervises the post-copy transfers to this node. */
 export class PostcopyClient {
   private readonly pendingFetches = new Map<number, PendingFetch>();
   private lastPollMs = 0;
@@ -36,15 +39,19 @@ export class PostcopyClient {
     >,
   ) {}
 
-  /** A body is let go; its data connection is of no more use unless memory of it is still missing. */
+  /**
+   * Takes over the data connection of a guest that is about to resume. Closes the connection unless the guest
+   * still lacks memory.
+   */
   takeOver(record: GuestRecord, pages: PagesLink | undefined): void {
     if (record.postcopySource === undefined || pages === undefined) pages?.end();
     else this.track(record, record.postcopySource, pages);
   }
 
   /**
-   * A body that an earlier agent has let go. Without krg-pages nothing is left to be fetched: that stays
-   * until it is told to end, and if it dies before, so does the body.
+   * Takes over a guest that the previous agent resumed. If krg-pages is gone, no memory remains to be
+   * fetched: the helper runs until the agent ends it, and if the helper dies earlier, the guest is killed
+   * too.
    */
   async adopt(record: GuestRecord): Promise<void> {
     if (record.postcopySource === undefined) return;
@@ -76,7 +83,8 @@ export class PostcopyClient {
     entry.brokenSinceMs = pages.isLinked ? undefined : (entry.brokenSinceMs ?? awakeMs());
   }
 
-  // The body may have ended, or have moved on and been forgotten here; then there is no record to put right.
+  // Completes a transfer. The guest may have exited or migrated again, in which case there is no record to
+  // update.
   private finish(entry: PendingFetch): void {
     entry.isFinished = true;
     this.pendingFetches.delete(entry.pid);
@@ -84,8 +92,8 @@ export class PostcopyClient {
     this.agent.guests.markMemoryComplete(entry.pid, entry.generation);
   }
 
-  // krg-pages kills what is left of the body before its end, so that nothing runs on with holes; should that
-  // have gone wrong, so do we.
+  // Handles the loss of the remaining memory. krg-pages kills the guest before exiting, so that no process
+  // runs with missing pages. The agent also kills the guest, in case krg-pages failed to do so.
   private fail(entry: PendingFetch, reason: string): void {
     entry.isFinished = true;
     this.pendingFetches.delete(entry.pid);
@@ -94,7 +102,8 @@ export class PostcopyClient {
       'error',
       `${entry.pid} (${entry.comm}) was killed: post-copy from ${this.agent.peers.name(entry.source)} failed: ${reason}`,
     );
-    const guest = this.agent.guests.get(entry.pid); // its home may have heard of the end already
+    // The guest is gone if its exit has already been reported to the home node.
+    const guest = this.agent.guests.get(entry.pid);
     if (guest?.record.generation !== entry.generation) return;
     this.agent.guests.markMemoryComplete(entry.pid, entry.generation);
     if (this.agent.guests.isPopulated(entry))
@@ -103,7 +112,7 @@ export class PostcopyClient {
       );
   }
 
-  /** What a user reads about a body whose memory is not all here; undefined when it is. */
+  /** Returns a status message for the user if a guest's memory is incomplete, and undefined otherwise. */
   problemOf(pid: number): string | undefined {
     const entry = this.pendingFetches.get(pid);
     if (entry === undefined) return undefined;
@@ -113,12 +122,12 @@ export class PostcopyClient {
       : `post-copy from ${source} is stalled: the node is unreachable, and the process blocks on missing pages`;
   }
 
-  /** How much is still to come, as far as krg-pages has said. */
+  /** The total number of bytes still to be fetched, as last reported by krg-pages. */
   get missingBytes(): number {
     return [...this.pendingFetches.values()].reduce((sum, { pages }) => sum + (pages.missingBytes ?? 0), 0);
   }
 
-  /** Resolves when all memory of a body is here, or it has ended; with a refusal when that takes too long. */
+  /** Waits until a guest has all its memory or the transfer has ended. Resolves with a refusal on timeout. */
   async awaitComplete(pid: number): Promise<Refusal | undefined> {
     const entry = this.pendingFetches.get(pid);
     if (entry === undefined) return undefined;
@@ -129,7 +138,9 @@ export class PostcopyClient {
     return isComplete() ? undefined : refusal('post-copy-timeout', { pid });
   }
 
-  /** Asks the sources of broken connections whether they still have the memory. Periodic. */
+  /**
+   * For each broken data connection, asks the source whether the memory still exists. Called periodically.
+   */
   async check(nowMs: number): Promise<void> {
     if (nowMs - this.lastPollMs < SOURCE_POLL_INTERVAL_MS) return;
     this.lastPollMs = nowMs;

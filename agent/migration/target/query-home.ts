@@ -1,4 +1,5 @@
-// The question of a target to the home of a unit of whose move it hears nothing.
+// Resolves an in-doubt migration on the target node. When no decision about an incoming process tree arrives,
+// the target queries the tree's home node, which coordinates the migration.
 import { decidePaused, type PausedVerdict } from '../protocol/in-doubt';
 import type { AgentContext } from '../../context';
 import { awakeMs } from '../../platform/daemon/awake-clock';
@@ -9,7 +10,10 @@ type Dependencies = Pick<AgentContext, 'config' | 'peers' | 'remoteTrees'>;
 
 const RPC_TIMEOUT_MS = 2000;
 
-/** Asks once, and notes in the unit since when nobody answers. */
+/**
+ * Queries the home node once, and returns whether to resume, abort or keep waiting. Updates
+ * `incomingTree.silentSinceMs`.
+ */
 export async function queryHomeForVerdict(
   agent: Dependencies,
   incomingTree: IncomingTree,

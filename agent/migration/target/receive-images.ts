@@ -1,4 +1,5 @@
-// The target's end of a move's data connection: images and memory as krg-pages brings them.
+// The target node's end of a migration's data connection. The helper krg-pages receives the CRIU images and
+// the memory pages; this module starts the helper and waits for the data.
 import { randomBytes } from 'node:crypto';
 import { makePrivateDirectory } from '../../platform/daemon/private-directory';
 import type { TreeRef } from '../protocol/types';
@@ -17,8 +18,9 @@ type Dependencies = Pick<AgentContext, 'config' | 'identity' | 'nativeDirectory'
 
 const LISTEN_TIMEOUT_MS = 5000;
 const IMAGES_TIMEOUT_MS = 300_000;
-const MEMORY_TIMEOUT_MS = 400_000; // of a unit that is held meanwhile; post-copy has none
-const RECONNECT_TIMEOUT_MS = 10_000; // a link that heals, and a sender that is started again, are back sooner
+// Applies while the tree is paused for the transfer. Post-copy has no timeout.
+const MEMORY_TIMEOUT_MS = 400_000;
+const RECONNECT_TIMEOUT_MS = 10_000; // Longer than a brief network outage or a restart of the sender.
 const TOKEN_BYTES = 32;
 
 export interface DataListener {
@@ -28,8 +30,11 @@ export interface DataListener {
 }
 
 /**
- * Waits for the one connection of a move; the directory is made for what comes. `mostBytes`: the images are to be
- * kept, and there is no more room; whoever sends more, or breaks off, is not heard again.
+ * Creates `directory`, and starts krg-pages to listen for the data connection of one migration or checkpoint.
+ *
+ * @param maxBytes the disk quota for the images of a checkpoint. A sender that exceeds the quota or
+ *   disconnects cannot connect again.
+ * @returns the helper, its port, and the token that the source must present
  */
 export async function listenForData(
   agent: Dependencies,
@@ -58,7 +63,9 @@ export async function listenForData(
   }
 }
 
-/** Resolves when all images are there, with what they are of and how its memory goes. */
+/**
+ * Waits until all images have arrived, and returns the tree's description and memory plan from the manifest.
+ */
 export async function waitForImages({ pages, directory }: IncomingTree): Promise<ArrivedImages> {
   if (pages === undefined) throw new Error('the image transfer was not prepared');
   await pages.until(() => pages.hasArrived, IMAGES_TIMEOUT_MS, 'the images did not arrive');
@@ -67,7 +74,10 @@ export async function waitForImages({ pages, directory }: IncomingTree): Promise
   return { description, mode, lazy };
 }
 
-/** Before CRIU restores: which memory it does not find in the images, and what must not run on without it. */
+/**
+ * Tells krg-pages which memory ranges the images omit, and which cgroup to kill if those pages are lost. Call
+ * before the restore.
+ */
 export function announceLazyMemory(
   pages: PagesLink | undefined,
   { lazy }: Pick<ArrivedImages, 'lazy'>,
@@ -77,8 +87,8 @@ export function announceLazyMemory(
 }
 
 /**
- * The unit is restored and held: its memory comes from now on. In every mode but post-copy this resolves when
- * all of it is there.
+ * Starts fetching the memory that the images omit. Call once the tree is restored and paused. Resolves
+ * immediately for post-copy, and otherwise when all memory has arrived.
  */
 export async function fetchLazyMemory(
   pages: PagesLink | undefined,
@@ -89,7 +99,9 @@ export async function fetchLazyMemory(
   if (mode !== 'postcopy') await waitForAllMemory(pages);
 }
 
-// Nobody else ends the waiting for a source that is out of reach from here but not from the home.
+// Waits for all memory, and fails if the connection stays down. This timeout is essential if the source is
+// unreachable from this node but still reachable from the home node, because no other node would abort the
+// migration.
 async function waitForAllMemory(pages: PagesLink): Promise<void> {
   const isComplete = (): boolean => pages.completion !== undefined;
   for (const deadlineMs = performance.now() + MEMORY_TIMEOUT_MS; !isComplete();) {

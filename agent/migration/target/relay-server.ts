@@ -1,4 +1,6 @@
-// The host's end of a relay, which the home joins to a body: a sign that the move was committed.
+// The remote node's end of the relay: the connection over which a home node exchanges streams and signals
+// with a guest, its migrated process tree. The home node connects only after the commit, so a relay
+// connection also resumes a tree that is still paused.
 import type { TLSSocket } from 'node:tls';
 import { homeNode } from '../../../proto/pid';
 import { decideJoin } from '../protocol/target-copy';
@@ -7,23 +9,24 @@ import { encodeRefused, FRAME, readJoin, type JoinTarget } from '../../platform/
 import { RelaySocket } from '../../cluster/rpc/relay-socket';
 import type { IncomingMigrations } from './incoming-migrations';
 
-const JOIN_TIMEOUT_MS = 3000; // whoever connects knows what it wants
+const JOIN_TIMEOUT_MS = 3000; // A legitimate client sends JOIN immediately.
 
-/** What is frozen here to leave, by its cluster PID. */
+/** Looks up, by cluster-wide PID, the trees that are frozen on this node for an outgoing migration. */
 interface FrozenTreeLookup {
   frozenGeneration(pid: number): number | undefined;
   queryHomeSoon(pid: number): void;
 }
 
-/** A node that wants to relay, as its certificate names it. */
+/** A relay connection, and the ID of the node named in the peer's certificate. */
 interface RelayPeer {
   readonly socket: TLSSocket;
   readonly node: number;
 }
 
 /**
- * The first frame names the unit, whose home it must come from: what follows are its streams, and signals.
- * Everything after it is the body's business.
+ * Accepts a relay connection. The first frame must be a JOIN that names the tree. The peer must be the tree's
+ * home node, because the connection gives access to the tree's streams and signals. The `Guest` object
+ * handles all later frames.
  */
 export function attachRelay(
   agent: Pick<AgentContext, 'guests' | 'peers'>,
@@ -61,14 +64,14 @@ async function attach(
   const ref = { pid, generation, migrationId: 0 };
   const verdict = decideJoin(frozen.frozenGeneration(pid), incomingMigrations.decideResume(ref), ref);
   if (verdict === 'frozen') {
-    frozen.queryHomeSoon(pid); // its home is asked what it has decided
+    frozen.queryHomeSoon(pid); // Find out what the home node has decided.
     return refuseRelay(relay, false, `${pid} is frozen on ${name}`);
   }
   const refusal = await incomingMigrations.resume(ref);
   const guest = agent.guests.get(pid);
   if (verdict === 'gone' || refusal !== undefined || guest?.record.generation !== generation)
     return refuseRelay(relay, true, `${name} has no guest ${pid} of generation ${generation}`);
-  if (!relay.closed) guest.attach(relay); // a relay that is gone must not take the place of one that is there
+  if (!relay.closed) guest.attach(relay); // A closed relay must not replace a working relay.
 }
 
 function refuseRelay(relay: RelaySocket, isGone: boolean, message: string): void {

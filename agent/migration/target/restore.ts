@@ -1,5 +1,6 @@
-// Restores a unit from the images that have arrived, up to where its shim holds it: complete, recorded, and
-// not one instruction run.
+// Restores a process tree from its CRIU images on the target node. The shim, the helper that becomes the
+// tree's parent, runs CRIU and keeps the tree paused. At that point the tree is complete and recorded on
+// disk, but has not executed any instruction.
 import { homeNode, ok, type Refusal, type Result } from '../../../proto';
 import { cannotAccept, cannotMigrate, refusal, refused } from '../../../proto/errors';
 import type { AgentContext } from '../../context';
@@ -50,11 +51,12 @@ type Dependencies = Pick<
 >;
 
 const RESTORE_TIMEOUT_MS = 120_000;
-const PAUSED_CHECK_TIMEOUT_MS = 3000; // within the patience of the home
+const PAUSED_CHECK_TIMEOUT_MS = 3000; // shorter than the home node's RPC timeout
 
 /**
- * Starts the shim while the source freezes and dumps. When that fails another one is started once the images
- * are here; only terminals of the unit's own must have their numbers before.
+ * Starts the shim while the source freezes and dumps the tree. After a failure, another shim is started when
+ * the images have arrived. The failure is fatal only for a tree with its own ptys, whose numbers must be
+ * reserved before the freeze.
  */
 export async function startShimEarly(agent: Dependencies, plan: ShimPlan): Promise<Result<PlannedShim>> {
   try {
@@ -69,8 +71,11 @@ export async function startShimEarly(agent: Dependencies, plan: ShimPlan): Promi
 }
 
 /**
- * Restores a unit until it is held, which is its next phase; or returns why it cannot be. A refusal or an
- * exception leaves it to the caller to take back what there is. `handed`: files that root opens for it.
+ * Restores a tree and moves the tree to the paused phase. After a refusal or an exception, the caller must
+ * roll back.
+ *
+ * @param handedFiles the files that root opens on the tree's behalf
+ * @returns undefined on success, or the reason for the failure
  */
 export async function restorePaused(
   agent: Dependencies,
@@ -126,8 +131,8 @@ function hasPostcopyMemory({ mode, lazy }: RestorePlan): boolean {
 }
 
 /**
- * Why the home must not count on a unit that was held. The shim is asked: what has died a moment ago may not
- * have been told.
+ * Returns undefined if the tree is still paused, or a refusal that stops the home node from committing.
+ * Queries the shim, because the agent may not yet have been notified of a very recent death.
  */
 export async function checkStillPaused(node: string, tree: IncomingTree): Promise<Refusal | undefined> {
   const { phase } = tree;
@@ -137,13 +142,13 @@ export async function checkStillPaused(node: string, tree: IncomingTree): Promis
     .catch(() => undefined);
   phase.shim.send(FRAME.paused);
   const isPaused = (await answer)?.type === FRAME.paused && tree.phase === phase;
-  // its home may commit on that word: the patience with it begins anew
+  // The home node may commit on this vote, so restart the timeout for an unreachable home node.
   if (isPaused) tree.silentSinceMs = undefined;
   return isPaused ? undefined : notPausedRefusal(node, tree.pid);
 }
 
-// Resolves when CRIU has restored everything and waits for an answer, or has failed; rejects when the shim is
-// gone or stuck.
+// Has the shim restore the tree, or start the program of a remote exec. Resolves with undefined when the tree
+// is paused, or with a refusal if the restore failed. Rejects if the shim dies or times out.
 async function runRestore(node: string, plan: RestorePlan, shim: NativeLink): Promise<Refusal | undefined> {
   const { pid, description, directory, program, lazy } = plan;
   const comm = description.processes[0]?.comm ?? '';
@@ -154,7 +159,9 @@ async function runRestore(node: string, plan: RestorePlan, shim: NativeLink): Pr
   const answer = shim.expect([FRAME.paused, FRAME.failed], RESTORE_TIMEOUT_MS);
   if (program === undefined) {
     if (description.shimPid > 0) joinShimSession(directory, description.shimPid);
-    const payload = startPayload(plan, lazy.length > 0); // root does what it says: read before they are the user's
+    // The shim acts on this payload as root, so build the payload before the user gets write access to the
+    // images.
+    const payload = startPayload(plan, lazy.length > 0);
     if (description.user !== null) prepareImagesForUser(directory, description.user);
     shim.send(FRAME.start, payload);
   } else startLaunch(shim, pid, program);
@@ -166,7 +173,7 @@ async function runRestore(node: string, plan: RestorePlan, shim: NativeLink): Pr
     : refusal('remote-launch-failed', { comm, node, error });
 }
 
-// CRIU's own error, or what the shim says when CRIU was not even started, or had no log yet.
+// Returns CRIU's own error, or the shim's message if CRIU did not start or had not yet written a log.
 function explainRestoreFailure(directory: string, frame: Frame): string {
   const status = frame.payload.readInt32LE(0);
   const output = frame.payload.subarray(4).toString('utf8').replace(/\0.*$/s, '');

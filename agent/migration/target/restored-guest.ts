@@ -1,5 +1,5 @@
-// A restored, held body as seen from outside: PIDs of its members on this node, their cgroups, channels and
-// files.
+// Inspects and configures a restored process tree on the target node while the tree is still paused. Finds
+// the processes' local PIDs, assigns their cgroups, and identifies their channels (relayed descriptors).
 import type { TreeDescription__Output } from '../../../proto';
 import { Cgroups } from '../../platform/linux/cgroups';
 import { channelKey } from '../preflight/plan-descriptors';
@@ -19,7 +19,10 @@ function guestCgroup(tree: RestoredTree): string {
   return `guests/${tree.pid}.${tree.generation}`;
 }
 
-/** Outer PID of every member, by cluster PID, from the cgroup CRIU restored into. */
+/**
+ * Maps each process's cluster-wide PID to its outer PID (the PID in the agent's namespace), by reading the
+ * cgroup into which CRIU restored the tree.
+ */
 export function readRestoredOuterPids(cgroups: Cgroups, tree: RestoredTree): Map<number, number> {
   const found = new Map<number, number>();
   for (const name of cgroups.childNames(guestCgroup(tree))) {
@@ -30,7 +33,10 @@ export function readRestoredOuterPids(cgroups: Cgroups, tree: RestoredTree): Map
   return found;
 }
 
-/** CRIU puts all members into the root's capability cgroup; those with sets of their own go into theirs. */
+/**
+ * Moves each process into the cgroup that encodes its Kerrighed capabilities. CRIU restores all processes
+ * into the root process's cgroup, so only processes with different capabilities move.
+ */
 export function assignCapabilityCgroups(cgroups: Cgroups, tree: RestoredTree): void {
   const outerPids = readRestoredOuterPids(cgroups, tree);
   const rootName = tree.description.processes[0]?.capabilities ?? '';
@@ -41,7 +47,10 @@ export function assignCapabilityCgroups(cgroups: Cgroups, tree: RestoredTree): v
   }
 }
 
-/** The channels with the names their ends have now: the shim made new pipes and terminals. */
+/**
+ * Returns the tree's channels with updated keys. The keys change because the shim has created new pipes and
+ * terminals.
+ */
 export async function channelsAfterRestore(
   { cgroups, files }: Pick<AgentContext, 'cgroups' | 'files'>,
   tree: RestoredTree,
@@ -66,7 +75,8 @@ export async function channelsAfterRestore(
   });
 }
 
-// What cannot be looked at here could not have been restored.
+// Treats unreadable descriptors as an error, because CRIU could not have restored a file that cannot be
+// inspected here.
 async function readDescriptors(
   files: UserFiles,
   outerPids: readonly number[],

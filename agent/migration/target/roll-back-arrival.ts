@@ -1,4 +1,5 @@
-// Makes it as if a unit had never arrived: shim, CRIU, cgroup and images go.
+// Rolls back an incoming migration on the target node. Removes the shim (the restored tree's parent), CRIU,
+// the cgroup and the images, as if the process tree had never arrived.
 import { removePrivateDirectory } from '../../platform/daemon/private-directory';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { AgentContext } from '../../context';
@@ -6,12 +7,15 @@ import { FRAME } from '../../platform/native/frames';
 import { waitForClose, type NativeLink } from '../../platform/native/native-link';
 import type { ExpectedPhase, PausedPhase, IncomingTree, RestoringPhase } from './incoming-tree';
 
-const RESTORE_EXIT_TIMEOUT_MS = 2000; // a restore whose shim was told to end
+const RESTORE_EXIT_TIMEOUT_MS = 2000; // how long to wait for a restore after aborting its shim
 
 /**
- * Resolves when nothing of it is left, or only a restore that hangs, which is cleaned up after when it ends.
- * `from`: the phase in which it was given up. `isReplaced`: the next attempt has cgroup and directory by now, which have
- * the same names.
+ * Removes an incoming tree. If a restore hangs, resolves after a timeout, and cleans up again when the
+ * restore ends.
+ *
+ * @param phase the phase in which the migration was aborted
+ * @param isReplaced returns whether a newer attempt now owns the cgroup and the image directory, which have
+ *   the same names
  */
 export async function rollBackArrival(
   agent: Pick<AgentContext, 'guests' | 'files' | 'log'>,
@@ -28,7 +32,7 @@ export async function rollBackArrival(
   const restored = phase.name === 'restoring' ? phase.outcome : Promise.resolve(undefined);
   const removeAll = async (): Promise<void> => {
     shim?.close();
-    if (phase.name === 'restoring') phase.shim?.close(); // it may have begun to start another one
+    if (phase.name === 'restoring') phase.shim?.close(); // The restore may have started a second shim.
     if (isReplaced()) return;
     await eraseGuest(agent, tree);
     removePrivateDirectory(tree.directory);
@@ -37,7 +41,8 @@ export async function rollBackArrival(
     restored.then(() => false),
     delay(RESTORE_EXIT_TIMEOUT_MS, true, { ref: false }),
   ]);
-  await removeAll(); // a CRIU that was just being started may have come into the cgroup since
+  // Clean up again, because a CRIU that was just starting may have entered the cgroup in the meantime.
+  await removeAll();
   if (isTimedOut)
     restored
       .then(removeAll)

@@ -1,5 +1,6 @@
-// The shim of a unit that arrives: started in the guest namespace, and told what to restore (PLAN and START
-// of docs/native-protocol.md).
+// Starts and configures krg-shim for an incoming process tree. The shim runs in the guest PID namespace,
+// starts CRIU's restore, and remains the tree's parent on this node. This module builds the shim's PLAN and
+// START frames; see docs/reference/native-protocol.md.
 import { bytesOf } from '../../../proto/byte-text';
 import { makeTraversable, makePrivateDirectory } from '../../platform/daemon/private-directory';
 import { join } from 'node:path';
@@ -29,11 +30,12 @@ type Dependencies = Pick<
   'cgroups' | 'config' | 'failpoints' | 'guestNamespace' | 'nativeDirectory' | 'nativeSockets'
 >;
 
-const FIRST_CHANNEL_FD = 200; // CRIU's own descriptors are far above or below; one number a channel
-const RESTORE_MEMORY_FACTOR = 1.5; // times the memory of a unit: what CRIU takes while it restores
+// Channel N uses descriptor 200 + N. CRIU's own descriptors are far above or below this range.
+const FIRST_CHANNEL_FD = 200;
+const RESTORE_MEMORY_FACTOR = 1.5; // CRIU's peak memory during a restore, as a multiple of the tree's memory.
 const PLAN_TIMEOUT_MS = 3000;
-const FAILED_MESSAGE_OFFSET = 4; // of FAILED, behind the status
-const PROGRAM_CHUNK_BYTES = 512 << 10; // a frame has 1 MiB at most
+const FAILED_MESSAGE_OFFSET = 4; // In a FAILED frame, the message follows the status.
+const PROGRAM_CHUNK_BYTES = 512 << 10; // the maximum frame size is 1 MiB
 
 export interface ShimPlan {
   readonly pid: number;
@@ -41,33 +43,39 @@ export interface ShimPlan {
   readonly migrationId: number;
   readonly description: TreeDescription__Output;
   readonly directory: string;
-  /** Of a unit that begins here instead of being restored. */
+  /** The program to start for a remote exec. Undefined for a restore. */
   readonly program?: Buffer | undefined;
-  /** How far its clocks are from those of this node's kernel. */
+  /** The offsets of the tree's clocks from this node's kernel clocks. */
   readonly clockOffsets: ClocksUs;
-  /** Where it sees its home's files; undefined: this node's own are those. */
+  /**
+   * The sandbox that gives the tree the home node's files or network. Undefined if the tree needs no sandbox.
+   */
   readonly sandbox?: SandboxRecord | undefined;
-  /** Node whose files those are; undefined: its home's. */
+  /** The node that serves the tree's files. Undefined means the tree's home node. */
   readonly fileServerNode?: number | undefined;
-  /** Its images come from a host: root gives it nothing by their word. */
+  /**
+   * The images come from an untrusted node, so root must not grant any privileges based on their contents.
+   */
   readonly isFromUntrusted?: boolean;
-  /** Known once its images are here. */
+  /** The files that root opens on the tree's behalf. Known once the images have arrived. */
   readonly handedFiles?: readonly InheritedFile[];
 }
 
-/** A shim with its CRIU, both waiting: made for exactly this plan. */
+/** A shim and its CRIU, both waiting for START. They are valid only for the exact PLAN in `payload`. */
 export interface PlannedShim {
   readonly link: NativeLink;
   readonly payload: Buffer;
 }
 
 /**
- * Starts the shim of one incarnation, and CRIU in it. Rejects with what it said when it does not come up, or
- * cannot do what the plan says.
+ * Starts the shim for one generation of a tree, and has the shim start CRIU.
+ *
+ * @throws with the shim's message if the shim does not start or cannot carry out the plan
  */
 export async function planShim(agent: Dependencies, plan: ShimPlan): Promise<PlannedShim> {
   if (plan.program === undefined) makePrivateDirectory(plan.directory);
-  // CRIU goes back there from its room as its user, before the images are his
+  // CRIU changes into the image directory with the user's credentials, after entering the sandbox and before
+  // the user owns the images.
   if (plan.program === undefined && plan.description.user !== null) makeTraversable(plan.directory);
   const { limits } = plan.description;
   const restoreBytes = RESTORE_MEMORY_FACTOR * plan.description.rssBytes;
@@ -83,14 +91,14 @@ export async function planShim(agent: Dependencies, plan: ShimPlan): Promise<Pla
     return { link, payload };
   } catch (error) {
     link.send(FRAME.abort);
-    await waitForClose(link); // the next one needs its name
+    await waitForClose(link); // The next shim needs the same socket name.
     throw error;
   }
 }
 
 /**
- * The one that was started before the unit was frozen, unless that has died or the unit has changed since:
- * then another one.
+ * Returns the shim that was started before the freeze. Starts a new shim instead if there is no early shim,
+ * if that shim has died, or if the plan has changed.
  */
 export async function reuseOrStartShim(
   agent: Dependencies,
@@ -104,7 +112,7 @@ export async function reuseOrStartShim(
   )
     return earlyShim;
   earlyShim.link.send(FRAME.abort);
-  await waitForClose(earlyShim.link); // the next one needs its name
+  await waitForClose(earlyShim.link); // The next shim needs the same socket name.
   return planShim(agent, plan);
 }
 
@@ -120,12 +128,12 @@ async function startShim(
   return nativeSockets.open('shim', id);
 }
 
-// CRIU puts all members into the root's capability cgroup.
+// CRIU restores all processes into the cgroup that encodes the root process's Kerrighed capabilities.
 function restoreCgroupName({ pid, generation, description }: ShimPlan): string {
   return `guests/${pid}.${generation}/${description.processes[0]?.capabilities || 'none'}`;
 }
 
-// What PLAN says: NUL-terminated strings.
+// Builds the payload of the PLAN frame: a list of NUL-terminated `key=value` strings.
 function planPayload(agent: Dependencies, plan: ShimPlan, cgroup: string): Buffer {
   const { description, program, sandbox, handedFiles = [] } = plan;
   const openChannels = description.channels.filter((channel) => channel.fd >= 0);
@@ -173,7 +181,7 @@ function terminalLines({ terminals }: TreeDescription__Output): string[] {
   ];
 }
 
-/** Has the unit begin, as its program says, up to where it is held. */
+/** Sends the program of a remote exec to the shim, which creates the process and keeps the process paused. */
 export function startLaunch(shim: NativeLink, pid: number, program: Buffer): void {
   for (let offset = 0; offset < program.length; offset += PROGRAM_CHUNK_BYTES)
     shim.send(FRAME.program, program.subarray(offset, offset + PROGRAM_CHUNK_BYTES));
@@ -181,14 +189,17 @@ export function startLaunch(shim: NativeLink, pid: number, program: Buffer): voi
 }
 
 /**
- * What START says: who is restored, and the request for CRIU. `isLazy`: memory is missing from the images.
+ * Builds the payload of the START frame: the PIDs to restore, and the restore request for CRIU.
+ *
+ * @param isLazy whether the images omit some memory
  */
 export function startPayload(
   { pid, description, directory, sandbox, isFromUntrusted = false, handedFiles = [] }: ShimPlan,
   isLazy: boolean,
 ): Buffer {
-  const imageDirectory = sandbox === undefined && description.user === null ? directory : '.'; // it was started there
-  // CRIU opens files by their names
+  // With a sandbox or a user, CRIU was started in the image directory.
+  const imageDirectory = sandbox === undefined && description.user === null ? directory : '.';
+  // CRIU reopens file channels by path, so only the other channels are inherited.
   const inherited = description.channels.filter((channel) => channel.fd >= 0 && channel.kind !== 'file');
   const inherit = [
     ...inherited.map(({ id, kind, key }) => ({ fd: FIRST_CHANNEL_FD + id, kind, key })),

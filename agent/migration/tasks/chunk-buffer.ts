@@ -1,10 +1,11 @@
-// Bytes that come in pieces and are kept until all are there.
+// Accumulates data that arrives in chunks, such as a task's messages and output, with bounded overhead.
 
 const MERGE_LIMIT_BYTES = 65_536;
 
 /**
- * Adds a piece to those that are kept. Small ones are joined, in turns as digits are carried: each costs some
- * hundred bytes, however short it is, and who sends single bytes shall not fill the memory with them.
+ * Appends a chunk to `chunks`. Each Buffer costs a few hundred bytes however short it is, so a sender of
+ * single bytes could otherwise exhaust the memory. Small chunks are therefore merged, like carries in a
+ * binary counter.
  */
 export function appendChunk(chunks: Buffer[], chunk: Buffer): void {
   if (chunk.length === 0) return;

@@ -1,4 +1,7 @@
-// One task at its home, which has its newest state, delivers its output once and has it go on elsewhere.
+// Controls one task from its home node, the node where the user ran `krgrun --task`. A task is a JavaScript
+// program that migrates by serializing its state at checkpoints. The home node stores the latest state,
+// delivers the output to krgrun exactly once, migrates the task, and restarts the task after a node failure.
+// Each run of the task on a node is a generation; see task-generation.ts.
 import { EventEmitter } from 'node:events';
 import { refuse, type Refusal, type Result, type TaskStart__Output } from '../../../proto';
 import { whyNotRestartable } from '../policy/task-loss';
@@ -10,39 +13,45 @@ import { MEMORY_LIMIT_MESSAGE } from './task-memory';
 import { TaskOutput } from './task-output';
 import { TaskState } from './task-state';
 
-const PRECOPY_THRESHOLD_BYTES = 4e6; // a state is sent ahead that would take longer to send than to send twice
-const OUTPUT_CHECKPOINT_THRESHOLD_BYTES = 16 << 20; // so much output waits for a state before one is wanted out of turn
-const MAX_BUFFERED_OUTPUT_BYTES = 256 << 20; // and with so much the task has forgotten its checkpoints
+// Larger states are pre-copied, because the downtime saved outweighs sending a state twice.
+const PRECOPY_THRESHOLD_BYTES = 4e6;
+const OUTPUT_CHECKPOINT_THRESHOLD_BYTES = 16 << 20; // This much buffered output triggers an early checkpoint.
+// With this much buffered output, the task evidently never checkpoints, and is ended.
+const MAX_BUFFERED_OUTPUT_BYTES = 256 << 20;
 
-/** What krgrun hands over. */
+/** The task and the connection that krgrun provides at launch. */
 export interface TaskLaunch {
   readonly start: TaskStart__Output;
   readonly bundle: Buffer;
-  /** krgrun. */
+  /** Sends a message to krgrun. */
   readonly send: MessageHandler;
-  /** Where krgrun has one, the sealed state to begin from. */
+  /** The signed checkpoint to resume from, if krgrun has one. */
   readonly state: Buffer | undefined;
-  /** Whether krgrun keeps states. */
+  /** True if krgrun saves checkpoints to disk. */
   readonly persistsState: boolean;
-  /** How many bytes more its user may have in the agent's memory. */
+  /** Returns the user's remaining quota of agent memory, in bytes. */
   readonly freeBytes: () => number;
 }
 
-/** How a move went, in milliseconds. */
+/** The downtime and the total duration of a task's migration. */
 export interface TaskMigrationTimes {
   readonly downtimeMs: number;
   readonly totalMs: number;
 }
 
 interface HomeTaskEvents {
-  /** With its status as wait(2) has it; undefined when its krgrun is gone, and nobody was told one. */
+  /**
+   * The task ended with this wait(2) status. The status is undefined if the task was closed without reporting
+   * a status, as when krgrun disconnects.
+   */
   ended: [status: number | undefined];
-  /** Something its user or an administrator should know. */
+  /** A message for the journal that a user or an administrator should see. */
   note: [text: string];
 }
 
 /**
- * Everything about a task is decided here, by one process and in turn, so that there is nothing to agree on.
+ * The only authority on one task. A single process makes all decisions sequentially, so tasks need no commit
+ * protocol.
  */
 export class HomeTask extends EventEmitter<HomeTaskEvents> {
   nmigs = 0;
@@ -55,11 +64,11 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
   private current: TaskGeneration | undefined;
   private readonly state: TaskState;
   private readonly stateForwarder: StateForwarder;
-  private stateBytes = 0; // of the current incarnation's output, before its newest state
+  private stateBytes = 0; // bytes of output that the current generation wrote before the latest checkpoint
   private losses = 0;
   private isMigrating = false;
-  private isClientBackpressured = false; // krgrun has not read yet what it was told
-  private pendingStateBytes = 0; // of a state that waits for the output before it
+  private isClientBackpressured = false; // krgrun has not yet read the data already sent
+  private pendingStateBytes = 0; // size of a checkpoint that waits for the preceding output
   private hasEnded = false;
   private readonly stateWait = new StateWait();
   private timer: NodeJS.Timeout | undefined;
@@ -73,7 +82,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     this.stateForwarder = new StateForwarder(launch.persistsState, launch.send);
   }
 
-  /** Id of the node it runs on. */
+  /** The ID of the node on which the task runs. */
   get node(): number {
     return this.current?.node ?? this.hostContext.peers.self.id;
   }
@@ -91,12 +100,16 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     return this.priorCpuMs + this.usage.cpuMs;
   }
 
-  /** For how long its state has been wanted in vain. */
+  /** Returns for how long a requested checkpoint has been overdue, or 0. */
   overdueMs(nowMs: number): number {
     return this.overdueSinceMs === undefined ? 0 : nowMs - this.overdueSinceMs;
   }
 
-  /** Begins on a node; resolves when it runs there, or with why not. `limitRunnable`: see `next`. */
+  /**
+   * Starts the task on a node. Resolves with undefined once the task runs, or with a refusal.
+   *
+   * @param limitRunnable the node refuses if it has more runnable threads than this; 0 for no limit
+   */
   async start(node: number, limitRunnable = 0): Promise<Refusal | undefined> {
     const nextGeneration = this.createGeneration(node, limitRunnable);
     const refusal = (await nextGeneration.prepare()) ?? (await this.commit(nextGeneration));
@@ -104,8 +117,8 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     return refusal;
   }
 
-  // Decides which incarnation counts, before it begins, so that no message of it is lost. The one before
-  // stands still or is gone; it counts again when this one does not begin.
+  // Makes `nextGeneration` current before starting it, so that none of its messages is lost. The previous
+  // generation is paused or gone, and becomes current again if the start fails.
   private async commit(nextGeneration: TaskGeneration): Promise<Refusal | undefined> {
     if (this.hasEnded) return refuse('task-exited').error;
     const before = { current: this.current, stateBytes: this.stateBytes };
@@ -124,7 +137,8 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     return undefined;
   }
 
-  // With `limitRunnable` the node refuses when it has more runnable tasks than that by now; 0: come what may.
+  // The node refuses the generation if the node has more than `limitRunnable` runnable threads; 0 means no
+  // limit.
   private createGeneration(node: number, limitRunnable: number): TaskGeneration {
     this.generationCounter += 1;
     const { bundle, freeBytes } = this.launch;
@@ -149,7 +163,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     return nextGeneration;
   }
 
-  /** Has it go on elsewhere. When that fails it goes on where it was, from the same state. */
+  /** Migrates the task to `node`. On failure, the task resumes on its current node from the same state. */
   async migrate(node: number, limitRunnable = 0): Promise<Result<TaskMigrationTimes>> {
     if (this.isMigrating) return refuse('migration-in-progress', { pid: this.launch.start.pid });
     if (node === this.node) return { ok: true, value: { downtimeMs: 0, totalMs: 0 } };
@@ -178,7 +192,8 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     return { ok: false, error: refusal };
   }
 
-  // After it stood still.
+  // Resumes a task that paused for a failed migration, or restarts the task if its node failed in the
+  // meantime.
   private resumeAfterFreeze(): void {
     if (this.current?.isClosed === true)
       void this.recover("the task's node failed while the task was frozen");
@@ -186,8 +201,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     this.scheduleCheckpoint();
   }
 
-  // Most of a large state travels while the task still runs, so that it stands still for what has changed
-  // since.
+  // Sends a large state while the task still runs, so that only a delta is sent during the downtime.
   private async precopyState(nextGeneration: TaskGeneration): Promise<Refusal | undefined> {
     if (this.state.bytes < PRECOPY_THRESHOLD_BYTES) return undefined;
     const refusal = await this.stateWait.wait(false, () => this.current?.requestPrecopyCheckpoint());
@@ -215,11 +229,11 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
         return this.updateProgress(message);
       case 'log':
         return this.sendToClient(message);
-      default: // what only its beginning is answered with, and a task can say again and again
+      default: // Ignore the replies that belong to startup, which a task could send repeatedly.
     }
   }
 
-  // A state counts when all output before it is here.
+  // A checkpoint takes effect only after all output written before the checkpoint has arrived.
   private awaitOutputBeforeState(message: TaskMessage, from: TaskGeneration): void {
     this.pendingStateBytes = message.data?.length ?? 0;
     from.output.whenReceived(message.outputBytes ?? 0, () => {
@@ -230,10 +244,10 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
 
   private updateProgress(message: TaskMessage): void {
     this.progress = message.value ?? 0;
-    if (!this.isClientBackpressured) this.sendToClient(message); // else the next one says more
+    if (!this.isClientBackpressured) this.sendToClient(message); // otherwise a later update replaces this one
   }
 
-  // While krgrun does not read, the task does not write.
+  // Applies backpressure: the task's output is paused while krgrun is not reading.
   private sendToClient(message: TaskMessage): void {
     if (this.launch.send(message) !== false) return;
     this.isClientBackpressured = true;
@@ -269,12 +283,12 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     output.release(outputBytes);
     [this.losses, this.overdueSinceMs] = [0, undefined];
     const isAwaited = this.stateWait.onStateReceived(stop);
-    if (!this.isMigrating) this.stateForwarder.forward(this.state); // else when it has moved
+    if (!this.isMigrating) this.stateForwarder.forward(this.state); // migrate() forwards the state afterwards
     if (!stop) this.scheduleCheckpoint();
-    else if (!isAwaited) this.resumeAfterFreeze(); // the move was given up before
+    else if (!isAwaited) this.resumeAfterFreeze(); // the migration was already aborted
   }
 
-  // From the newest state, here: of this node it is known that it lives.
+  // Restarts a lost task from the latest checkpoint on the home node, the only node known to be alive.
   private async recover(message: string): Promise<void> {
     if (this.hasEnded) return;
     this.stateWait.finish(refuse('task-lost', { error: message }).error);
@@ -288,7 +302,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     if (refusal !== undefined) void this.recover(refusal.message);
   }
 
-  // The next state is wanted an interval after the last one came, however long that took.
+  // The interval counts from the arrival of the previous checkpoint, however long that checkpoint took.
   private scheduleCheckpoint(): void {
     const { checkpointMs } = this.launch.start;
     clearTimeout(this.timer);
@@ -296,12 +310,12 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
       this.timer = setTimeout(() => this.requestCheckpoint(), checkpointMs);
   }
 
-  /** Has it end as by this signal. */
+  /** Ends the task as if by the given signal. */
   signal(signal: string): void {
     this.current?.terminate(signal);
   }
 
-  /** Its user reads again. */
+  /** Resumes the output after krgrun has read all pending data. */
   onDrain(): void {
     this.isClientBackpressured = false;
     this.stateForwarder.onDrain();
@@ -316,7 +330,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     this.close(waitStatusOf(message));
   }
 
-  /** Nobody waits for it any more. `status`: how it ended, when it did. */
+  /** Discards the task and emits `ended`. `status` is the wait(2) status, if the task ended by itself. */
   close(status?: number): void {
     if (this.hasEnded) return;
     this.hasEnded = true;

@@ -1,5 +1,6 @@
-// All tasks whose home is this node, by the PID of their krgrun: hands them over to it, shows them and moves
-// them.
+// The registry of the tasks whose home is this node. A task is a JavaScript program that migrates by
+// serializing its state. A task is launched by `krgrun --task` and has the PID of that krgrun. This module
+// serves krgrun's connection, lists the tasks for krgps, and migrates tasks on request.
 import { basename } from 'node:path';
 import { randomBytes } from 'node:crypto';
 import { loadPackageDefinition, type ServerDuplexStream } from '@grpc/grpc-js';
@@ -40,10 +41,10 @@ import { ChunkReader, sendInChunks, type TaskMessage } from './task-messages';
 import type { ReadCredentials } from './task-credentials';
 
 const KEY_BYTES = 32;
-const UNKNOWN_BYTES = 0; // nobody knows what it will need
-const OVERDUE_THRESHOLD_MS = 1000; // a task has the state ready sooner, or is worth a word
+const UNKNOWN_BYTES = 0; // a new task's memory use is unknown
+const OVERDUE_THRESHOLD_MS = 1000; // A checkpoint normally arrives sooner; a longer delay is shown in krgps.
 
-/** A task and its krgrun. */
+/** A task, and the krgrun process that launched the task. */
 interface TaskEntry {
   readonly task: HomeTask;
   readonly outerPid: number;
@@ -52,17 +53,18 @@ interface TaskEntry {
   readonly args: readonly string[];
 }
 
-/** Where a task begins. */
+/** The node chosen for a new task. */
 interface TaskPlacement {
   readonly node: ClusterNode;
-  /** The node refuses when it has more runnable tasks; 0: come what may. */
+  /** The node refuses the task if the node has more runnable threads than this; 0 for no limit. */
   readonly limitRunnable: number;
 }
 
+/** The tasks whose home is this node, by cluster-wide PID. */
 export class HomeTasks {
   private readonly entries = new Map<number, TaskEntry>();
 
-  /** `place`: where a task is to begin whose user has not said it. */
+  /** @param choosePlacement asks the scheduler for a node when the user has not specified one */
   constructor(
     private readonly hostContext: TaskHostContext,
     private readonly journal: Journal,
@@ -71,7 +73,7 @@ export class HomeTasks {
     private readonly readCredentials: ReadCredentials,
   ) {}
 
-  /** Answers a krgrun --task: the very process that has made the connection. */
+  /** Serves the launch stream of a `krgrun --task`. `caller` is the process that opened the connection. */
   serve(stream: ServerDuplexStream<TaskChunk__Output, TaskChunk>, caller: Caller): void {
     const send = (message: TaskMessage): boolean =>
       sendInChunks((chunk) => !stream.writable || stream.write(chunk), message);
@@ -90,7 +92,8 @@ export class HomeTasks {
           refusalCode: start.error.code,
           text: start.error.message,
         });
-      const persistsState = message.start.key.length > 0; // and has to be sealed with the key of whoever keeps it
+      // a krgrun that saves checkpoints supplies its own signing key
+      const persistsState = message.start.key.length > 0;
       const bundle = message.data ?? Buffer.alloc(0);
       task = new HomeTask(this.hostContext, {
         start: start.value,
@@ -116,17 +119,19 @@ export class HomeTasks {
         this.quota.remove(holder);
         chunks.close();
         state = undefined;
-        task?.close(); // nobody waits for it any more
+        task?.close(); // krgrun has disconnected
       });
     stream.once('end', () => stream.end());
   }
 
-  // As it is told to nodes, whatever krgrun says of itself.
+  // Builds the launch description for other nodes. The PID, user and credentials come from the caller's
+  // verified identity, and never from the request.
   private buildTaskStart(requested: TaskStart__Output, caller: Caller): Result<TaskStart__Output> {
     const pid = this.clusterPid(caller.pid);
     if (this.entries.has(pid)) return refuse('task-already-running', { pid });
     const credentials = this.readCredentials(caller);
-    const { uid, gid } = this.hostContext.peers.self.owner ?? caller; // as machines know him
+    // a rootless agent reports its owner's IDs on the root agents
+    const { uid, gid } = this.hostContext.peers.self.owner ?? caller;
     const key = requested.key.length > 0 ? requested.key : randomBytes(KEY_BYTES);
     const userName = this.hostContext.peers.self.owner === undefined ? reportedUserName(uid) : '';
     return credentials.ok
@@ -160,7 +165,7 @@ export class HomeTasks {
     return placement.ok ? this.startOnNode(task, placement.value) : placement.error;
   }
 
-  // Where nobody has asked for a node there is always this one.
+  // If a node that the scheduler chose refuses the task, the task starts on this node instead.
   private async startOnNode(
     task: HomeTask,
     { node, limitRunnable }: TaskPlacement,
@@ -206,38 +211,42 @@ export class HomeTasks {
     return this.entries.size;
   }
 
-  /** Those that run on other nodes. */
+  /** The tasks that currently run on other nodes. */
   get remoteTasks(): readonly { readonly pid: number; readonly comm: string }[] {
     return [...this.entries]
       .filter(([, { task }]) => task.node !== this.hostContext.peers.self.id)
       .map(([pid, { file }]) => ({ pid, comm: file }));
   }
 
-  /** Id of the node on which a task of this home runs; undefined when there is none of this PID. */
+  /** Returns the ID of the node that runs the task, or undefined if this node has no task with this PID. */
   nodeOf(pid: number): number | undefined {
     return this.entries.get(pid)?.task.node;
   }
 
-  /** CPU time of a task of this home, on all nodes, in ms; undefined when there is none of this PID. */
+  /** Returns the task's total CPU time on all nodes, or undefined if this node has no task with this PID. */
   cpuMsOf(pid: number): number | undefined {
     return this.entries.get(pid)?.task.cpuMs;
   }
 
-  /** The PID under which the cluster sees a process of this node. */
+  /**
+   * Converts a PID in the agent's namespace to the cluster-wide PID. A PID outside this node's range gets an
+   * alias.
+   */
   clusterPid(outerPid: number): number {
     const { id } = this.hostContext.peers.self;
     const { low, high } = localRange(id);
     return outerPid >= low && outerPid <= high ? outerPid : alias(id, outerPid);
   }
 
-  /** The PID here of a task's krgrun; undefined when it is none. */
+  /** Returns the PID of the task's krgrun in the agent's namespace, or undefined if there is no such task. */
   outerPid(pid: number): number | undefined {
     return this.entries.get(pid)?.outerPid;
   }
 
   /**
-   * Calls back when a task of this home has ended, as HomeTask's `ended` does; returns what takes that back,
-   * undefined when there is no such task.
+   * Calls `listener` with the wait status when the task ends; see the `ended` event of HomeTask.
+   *
+   * @returns a function that removes the listener, or undefined if there is no such task
    */
   onceEnded(pid: number, listener: (status: number | undefined) => void): (() => void) | undefined {
     const task = this.entries.get(pid)?.task;
@@ -246,8 +255,9 @@ export class HomeTasks {
   }
 
   /**
-   * Has a task go on at another node, which refuses when it has more runnable tasks than `limitRunnable`; 0:
-   * come what may.
+   * Migrates a task to `target` and records the outcome in the journal.
+   *
+   * @param limitRunnable the target refuses if it has more runnable threads than this; 0 for no limit
    */
   async migrate(
     pid: number,
@@ -282,13 +292,13 @@ export class HomeTasks {
     return { node: target.id, downtimeMs, totalMs };
   }
 
-  /** One task as krgps shows it; undefined when there is none of this PID. */
+  /** Returns the task's row for krgps, or undefined if this node has no task with this PID. */
   rowOf(pid: number): Process | undefined {
     const entry = this.entries.get(pid);
     return entry === undefined ? undefined : this.toRow(pid, entry);
   }
 
-  /** All tasks, or those asked for, as krgps shows them. */
+  /** Returns the krgps rows of the tasks in `pids`, or of all tasks if `pids` is empty. */
   list(pids: readonly number[]): Process[] {
     const wantedPids = new Set(pids);
     return [...this.entries]
@@ -331,7 +341,7 @@ export class HomeTasks {
 
 type LaunchStream = ServerDuplexStream<TaskChunk__Output, TaskChunk>;
 
-/** What krgrun --task asks, as one caller is offered it. */
+/** Creates the gRPC service that `krgrun --task` calls, bound to one caller. */
 export function createTasksService(tasks: HomeTasks, caller: Caller): ServiceBinding {
   const { service } = (loadPackageDefinition(packageDefinition) as unknown as TaskPackage).krg.Tasks;
   return { service, createPeerHandlers: { Launch: (stream: LaunchStream) => tasks.serve(stream, caller) } };

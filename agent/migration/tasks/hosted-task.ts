@@ -1,5 +1,7 @@
-// One incarnation of a task on the node where it runs, between the messages of its home and the process that
-// computes (task/runner.ts). It ends with the stream to its home.
+// One run of a task on the node that executes the task. A task is a JavaScript program that migrates by
+// serializing its state. This module translates between the messages of the task's home node and the runner,
+// the child process that runs the user's code (task/runner.ts). The runner is killed when the stream to the
+// home node closes.
 import { getPriority, setPriority } from 'node:os';
 import { isDelta } from '../../../task/delta';
 import { TaskRunner } from '../../../task/runner';
@@ -8,54 +10,56 @@ import { attempt } from '../../platform/linux/proc/proc';
 import { ChunkReader, type MessageHandler, type TaskMessage } from './task-messages';
 import type { RunAsCommand } from './task-credentials';
 
-// than the agent, which has no other precedence where nobody is root, and than whoever works at that machine
+// Under a rootless agent, tasks run at a lower priority than the machine's user and the agent. Without root,
+// the agent has no other way to get priority over its tasks.
 const NICE_INCREMENT = 5;
-const GRACE_MS = 2000; // for a task to end by itself
+const GRACE_MS = 2000; // time for a signaled task to exit by itself
 const EMPTY = Buffer.alloc(0);
-const MAX_FIRST_MESSAGE_BYTES = 1 << 20; // the first message says whose task it is
+const MAX_FIRST_MESSAGE_BYTES = 1 << 20; // the first message identifies the user whose quota applies
 const UNKNOWN_UID = -1;
 
-/** The bundles that are here, by their hashes. */
+/** This node's cache of bundled task programs, by SHA-256 hash. */
 export interface BundleCache {
   get(hash: string): Buffer | undefined;
-  /** False: this is not what has that hash. */
+  /** Returns false if `code` does not match `hash`. */
   store(hash: string, code: Buffer): boolean;
 }
 
-/** What it has used here by now. */
+/** A task's resource usage on this node. */
 export interface TaskUsage {
   readonly cpuMs: number;
   readonly rssBytes: number;
-  /** CPUs, over the last second. */
+  /** The average number of CPUs used during the last second. */
   readonly cpus: number;
-  /** When these figures were read, monotonic. */
+  /** The monotonic time of the measurement. */
   readonly atMs: number;
 }
 
-/** Where it runs. */
+/** The services that the hosting node provides to a task. */
 export interface TaskEnvironment {
   readonly runAsCommand: RunAsCommand;
-  /** Why this node does not take it. */
+  /** Returns a refusal if this node does not accept the task. */
   checkAdmission(start: TaskStart__Output): Refusal | undefined;
-  /** It runs here now. */
+  /** Called when the task has started to run. */
   onStarted(start: TaskStart__Output): void;
-  /** How many bytes more its user may have in the agent's memory. */
+  /** Returns the user's remaining quota of agent memory, in bytes. */
   freeBytesFor(uid: number): number;
 }
 
-/** One that runs here. Times are monotonic. */
+/** A task that runs on this node. Timestamps are monotonic. */
 export interface RunningTask {
   readonly start: TaskStart__Output;
-  /** The process that computes. */
+  /** The PID of the runner process. */
   readonly outerPid: number;
   readonly runningSinceMs: number;
-  /** Of its newest state. */
+  /** The size of the latest full checkpoint. */
   readonly stateBytes: number;
-  /** Since when its state has been wanted in vain. */
+  /** When the overdue checkpoint was requested; undefined if no checkpoint is overdue. */
   readonly overdueSinceMs: number | undefined;
   readonly usage: TaskUsage;
 }
 
+/** Executes the home node's commands for one run of a task, and reports the runner's events back. */
 export class HostedTask {
   start: TaskStart__Output | undefined;
   usage: TaskUsage = { cpuMs: 0, rssBytes: 0, cpus: 0, atMs: performance.now() };
@@ -64,7 +68,7 @@ export class HostedTask {
   private overdueSinceMs: number | undefined;
   private runner: TaskRunner | undefined;
   private isClosed = false;
-  /** What comes from another home. */
+  /** Reassembles the chunked messages from a home node other than this node. */
   readonly chunks = new ChunkReader(
     (message) => this.receive(message),
     () => (this.start === undefined ? MAX_FIRST_MESSAGE_BYTES : this.environment.freeBytesFor(this.uid)),
@@ -97,12 +101,12 @@ export class HostedTask {
     return this.chunks.bufferedBytes + (this.runner?.bufferedBytes ?? 0);
   }
 
-  /** The process that computes. */
+  /** The PID of the runner process. */
   get processId(): number | undefined {
     return this.runner?.pid;
   }
 
-  /** Undefined before it runs. */
+  /** Undefined until the task has started to run. */
   get runningInfo(): RunningTask | undefined {
     const { start, processId: outerPid, runningSinceMs, stateBytes, overdueSinceMs, usage } = this;
     return start === undefined || outerPid === undefined || runningSinceMs === undefined
@@ -114,8 +118,7 @@ export class HostedTask {
     if (!this.isClosed) this.commandHandlers[message.kind]?.(message);
   }
 
-  // Its process starts, and the program is evaluated, before the state is there, so that a task stands still
-  // no longer than it has to.
+  // Starts the runner and evaluates the program before the state arrives, to minimize the downtime.
   private prepare(start: TaskStart__Output | undefined): void {
     if (start === undefined || this.runner !== undefined)
       return void this.sendRefusal(refuse('invalid-task-start').error);
@@ -159,7 +162,7 @@ export class HostedTask {
       commandPrefix: this.environment.runAsCommand(start),
       stdio: ['ignore', 'pipe', 'pipe'],
       env: start.environment,
-      detached: true, // what it signals as its group is not the agent
+      detached: true, // a signal to the task's process group must not reach the agent
       freeBytes: () => this.environment.freeBytesFor(start.uid),
     });
     const { pid } = runner;
@@ -180,7 +183,7 @@ export class HostedTask {
     runner.on('done', () => (this.finalMessage = { kind: 'done' }));
     runner.on('failed', ({ message, began: markStarted, signal }) => {
       if (markStarted)
-        // why, it has written itself
+        // The runner has already written the error to stderr.
         this.finalMessage = signal === undefined ? { kind: 'failed' } : { kind: 'ended', signal };
       else this.send({ kind: 'refused', text: message });
     });
@@ -192,18 +195,19 @@ export class HostedTask {
           text: `the task's process ${signal ? `was killed by ${signal}` : 'exited unexpectedly'}`,
         }),
       }),
-    ); // all output was read
+    ); // the runner emits `exit` after all output was read
     runner.process.stdout?.on('data', (data: Buffer) => this.send({ kind: 'output', data }));
     runner.process.stderr?.on('data', (data: Buffer) => this.send({ kind: 'log', data }));
     return runner;
   }
 
-  // Whoever writes faster than the line to its home carries it waits, and then is not heard at all.
+  // Applies backpressure. If the task writes faster than the connection to the home node can carry, the agent
+  // stops reading both the output and the runner's messages.
   private send(message: TaskMessage): void {
     if (this.sendToHome(message) === false) this.setOutputPaused('line', true);
   }
 
-  /** All that its home was told has left. */
+  /** Called when all data queued for the home node has been sent. */
   onDrain(): void {
     this.setOutputPaused('line', false);
   }
@@ -218,7 +222,7 @@ export class HostedTask {
     this.runner?.setReading(!this.pauseReasons.has('line'));
   }
 
-  /** Its home does not want it any more, or is gone. */
+  /** Kills the task, because the home node has ended this run or has disconnected. */
   close(): void {
     this.isClosed = true;
     this.chunks.close();

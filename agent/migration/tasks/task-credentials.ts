@@ -1,4 +1,6 @@
-// What the process of a task may do: what its krgrun may at home, by the kernel's word, on whichever node.
+// Determines the credentials of a task's process. A task is a JavaScript program launched by `krgrun --task`.
+// On every node, the task runs with the credentials and limits that the home node's kernel reports for
+// krgrun. The helper krg-run-as applies them.
 import { join } from 'node:path';
 import {
   homeOf,
@@ -14,15 +16,19 @@ import { readProcessSnapshot } from '../../platform/linux/proc/process-snapshot'
 import type { Caller } from '../../platform/native/peer-credentials';
 import { kernelLimits, kernelCredentials } from '../../platform/native/program-credentials';
 
-/** Says what a krgrun may do, in words for krg-run-as, or why nobody starts a task for it. */
+/**
+ * Returns the credentials of a krgrun process as arguments for krg-run-as, or a refusal if that process may
+ * not launch tasks.
+ */
 export type ReadCredentials = (krgrun: Caller) => Result<string[]>;
 
-/** The command that becomes the process of a task. */
+/** Returns the command prefix that executes a task's process with the task's credentials. */
 export type RunAsCommand = (start: TaskStart__Output) => string[];
 
-/** `ReadRights` of a machine. */
+/** The root agent's implementation of ReadCredentials. */
 export function readTaskCredentials(cgroups: Cgroups, krgrun: Caller): Result<string[]> {
-  // first: whoever is its user's alone after that was so then
+  // Read the cgroup first. If the process is then found to belong entirely to the caller's user, the same was
+  // true when the cgroup was read.
   const cgroup = cgroups.nameOf(krgrun.pid) === undefined ? cgroups.pathOf(krgrun.pid) : undefined;
   const procTexts = readProcessSnapshot(krgrun.pid);
   if (procTexts === undefined) return refuse('task-caller-exited', { pid: krgrun.pid });
@@ -40,8 +46,9 @@ export function readTaskCredentials(cgroups: Cgroups, krgrun: Caller): Result<st
 }
 
 /**
- * `BecomeTask` of the machine `self`. What is at home there shares the weight and the limits of its krgrun's
- * cgroup; all others are in one beside the bodies, where they weigh what these do.
+ * The root agent's implementation of RunAsCommand. On the home node, a task joins krgrun's cgroup and shares
+ * its CPU weight and limits. Other tasks join the `tasks` cgroup, a sibling of the cgroup of migrated
+ * processes, and get the same weight as those processes.
  */
 export function buildRunAsCommand(
   nativeDirectory: string,
@@ -60,7 +67,8 @@ export function buildRunAsCommand(
   ];
 }
 
-// The home is the agent of a user, who would say of himself what he likes.
+// Default credentials for a task whose home node is a rootless agent. Such an agent could claim any
+// credentials.
 function unprivilegedCredentials(uid: number, gid: number): string[] {
   return [
     `users=${uid}:${uid}:${uid}`,

@@ -1,5 +1,6 @@
-// The home's side of one incarnation of a task: gets a node ready for it, starts it there, and asks for its
-// state.
+// The home node's handle on one generation of a task. A task is a JavaScript program that migrates by
+// serializing its state, and a generation is one run of the task on one node. This module prepares the node,
+// starts the task there, and requests checkpoints. home-task.ts is the caller.
 import { refuse, type Refusal, type TaskStart__Output } from '../../../proto';
 import { decodeRefusal } from '../../../proto/errors';
 import { foreignUserReason } from '../../cluster/rpc/peer-authorization';
@@ -11,25 +12,26 @@ import type { MessageHandler, TaskMessage } from './task-messages';
 import type { TaskOutput } from './task-output';
 import type { TaskState } from './task-state';
 
-const READY_TIMEOUT_MS = 15_000; // a process has to start there, and a bundle may have to travel
-const PRECOPY_TIMEOUT_MS = 120_000; // the largest state over a slow line
+const READY_TIMEOUT_MS = 15_000; // covers starting a process and possibly sending the bundle
+const PRECOPY_TIMEOUT_MS = 120_000; // covers the largest state on a slow network
 const START_TIMEOUT_MS = 15_000;
 
-/** Where incarnations run. */
+/** Access to the nodes that can run tasks: the peers and this node. */
 export interface TaskHostContext {
   readonly peers: Peers;
   readonly localHost: TaskHost;
 }
 
-/** Whoever is told of an incarnation once it has begun. */
+/** Receives the events of a running generation. */
 export interface GenerationListener {
   readonly receive: MessageHandler;
-  /** The node is gone, or does not answer. */
+  /** Called when the node has failed or stopped responding. */
   readonly onLost: (message: string) => void;
-  /** How many bytes more may come of it. */
+  /** Returns how many more bytes may be buffered for the generation. */
   readonly freeBytes: () => number;
 }
 
+/** One run of a task on one node, as seen from the task's home node. */
 export class TaskGeneration {
   private readonly nodeName: string;
   private readonly obstacle: Refusal | undefined;
@@ -64,22 +66,28 @@ export class TaskGeneration {
     return this.output.bufferedBytes + this.link.bufferedBytes;
   }
 
-  /** Resolves when the node could begin at once, or with why it does not take it. */
+  /**
+   * Asks the node to load the program. Resolves with undefined when the node is ready to start the task, or
+   * with a refusal.
+   */
   prepare(): Promise<Refusal | undefined> {
-    // before it is told anything
+    // Refuse before sending any of the task's data to the node.
     if (this.obstacle !== undefined) return Promise.resolve({ ...this.obstacle, kind: 'not-permitted' });
     this.link.send({ kind: 'prepare', start: this.start });
     return this.waitForReply('ready', READY_TIMEOUT_MS);
   }
 
-  /** Brings a state from shortly before it begins; resolves when it is there. */
+  /** Sends a recent state ahead of the start. Resolves when the node has received the state. */
   precopy(state: Buffer): Promise<Refusal | undefined> {
     this.precopiedState = state;
     this.link.send({ kind: 'ahead', data: state });
     return this.waitForReply('ready', PRECOPY_TIMEOUT_MS);
   }
 
-  /** Starts it from a state, or from the beginning; resolves when it runs. */
+  /**
+   * Starts the task from `state`, or from the beginning if there is no checkpoint yet. Resolves when the task
+   * runs.
+   */
   startFrom(state: TaskState): Promise<Refusal | undefined> {
     const data = state.payloadAfter(this.precopiedState);
     this.precopiedState = undefined;
@@ -87,34 +95,38 @@ export class TaskGeneration {
     return this.waitForReply('began', START_TIMEOUT_MS);
   }
 
-  /** Wants its state, which comes as a checkpoint; with `stop` it stands still after it. */
+  /**
+   * Requests the task's state, which arrives in a `checkpoint` message. With `stop`, the task pauses after
+   * the checkpoint.
+   */
   requestCheckpoint(stop: boolean): void {
     this.link.send({ kind: 'due', stop });
   }
 
   /**
-   * Wants its state, which comes as a checkpoint; it goes on, and that after it is what has changed since.
+   * Requests a checkpoint for pre-copy. The task keeps running, and the next checkpoint may be a delta
+   * against this one.
    */
   requestPrecopyCheckpoint(): void {
     this.link.send({ kind: 'soon' });
   }
 
-  /** It goes on after it stood still. */
+  /** Resumes a task that paused after a checkpoint. */
   resume(): void {
     this.link.send({ kind: 'resume' });
   }
 
-  /** Whether it is to wait before it writes more. */
+  /** Pauses or resumes reading the task's output, for backpressure. */
   setOutputPaused(stop: boolean): void {
     this.link.send({ kind: 'hold', stop });
   }
 
-  /** Has it end as by this signal; it says so. */
+  /** Ends the task as if by the given signal. The node confirms with a final message. */
   terminate(signal: string): void {
     this.link.send({ kind: 'end', signal });
   }
 
-  /** Nothing of it is heard any more, and it does not go on. */
+  /** Closes the link, which kills this run of the task. No further messages are delivered. */
   close(): void {
     this.isClosed = true;
     this.link.close();
@@ -147,7 +159,8 @@ export class TaskGeneration {
 
   private handleLinkLoss(message: string): void {
     if (this.isClosed) return;
-    const isAwaited = this.pendingReplies.size > 0; // whoever waits is told, and nobody twice
+    // report the loss once: to a pending call, or else to the listener
+    const isAwaited = this.pendingReplies.size > 0;
     this.settleAll(refuse('task-lost', { error: message }).error);
     this.close();
     if (!isAwaited) this.listener.onLost(message);
@@ -158,7 +171,7 @@ export class TaskGeneration {
   }
 }
 
-// `figure`: the load that was too much.
+// A nonzero `value` is the node's count of runnable threads, which exceeded the limit.
 function refusalOf({ refusalKind, refusalCode, text = '', value = 0 }: TaskMessage): Refusal {
   const received = decodeRefusal({ kind: refusalKind, code: refusalCode, message: text });
   return value > 0 ? { ...received, facts: { runnable: value } } : received;

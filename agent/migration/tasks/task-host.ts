@@ -1,5 +1,7 @@
-// What this node does for tasks of any home: runs their incarnations, keeps bundles so that each travels
-// once, and says how loaded it is.
+// Runs tasks on this node for any home node, including this node. A task is a JavaScript program that
+// migrates by serializing its state, and its home node is the node where the task was launched. This module
+// serves the TaskHost gRPC service, caches program bundles so that each is sent only once, and reports the
+// tasks' resource usage.
 import { createHash } from 'node:crypto';
 import { EventEmitter } from 'node:events';
 import type { ServerDuplexStream, ServerInterceptor } from '@grpc/grpc-js';
@@ -28,34 +30,36 @@ import type { TaskMemoryQuota } from './task-memory';
 import { sendInChunks, type MessageHandler } from './task-messages';
 import type { RunAsCommand } from './task-credentials';
 
-/** How often each home is told what its tasks use here. */
+/** How often each home node receives the resource usage of its tasks. */
 export const USAGE_REPORT_INTERVAL_MS = 1000;
 
-const MAX_BUNDLE_CACHE_BYTES = 64 << 20; // of all; each has some kilobytes, and one that is gone travels again
+// Total for all bundles. A bundle is typically a few kilobytes, and an evicted bundle is simply sent again.
+const MAX_BUNDLE_CACHE_BYTES = 64 << 20;
 
-/** The host's end of the stream of one incarnation. */
+/** The hosting node's end of the stream for one run of a task. */
 export interface HostEndpoint {
   receive: MessageHandler;
-  /** The same in pieces; throws for more than its user may have here. */
+  /** Receives part of a message. Throws if the user's memory quota is exceeded. */
   receiveChunk(chunk: TaskChunk__Output): void;
-  /** All that its home was told has left. */
+  /** Call when all data queued for the home node has been sent. */
   onDrain(): void;
   close(): void;
 }
 
-/** Whoever keeps account of what a node takes in: its scheduler. */
+/** Admission control for incoming tasks, implemented by the node's scheduler. */
 export interface TaskAdmission {
-  /** Expects it from now on, or says why it is not taken in. */
+  /** Reserves capacity for the task, or returns a refusal. */
   admit(start: TaskStart__Output): Refusal | undefined;
-  /** One that was expected runs here, or will not. */
+  /** Reports that an admitted task has started, or will never start. */
   recordArrival(pid: number, hasStarted: boolean): void;
 }
 
 interface TaskHostEvents {
-  /** A task has run here and does not any more. */
+  /** A task that ran on this node has ended or migrated away. */
   ended: [pid: number];
 }
 
+/** The tasks that run on this node. */
 export class TaskHost extends EventEmitter<TaskHostEvents> {
   private fixedMigrationCostMs = DEFAULT_FIXED_COST_MS;
   private readonly hosted = new Map<HostedTask, MessageHandler>();
@@ -73,7 +77,7 @@ export class TaskHost extends EventEmitter<TaskHostEvents> {
     super();
   }
 
-  /** Begins with an incarnation, whose messages to its home go to `send`. */
+  /** Opens the endpoint for a new run of a task. `send` delivers messages to the task's home node. */
   accept(send: MessageHandler): HostEndpoint {
     const task = new HostedTask(this.bundles, send, {
       runAsCommand: this.runAsCommand,
@@ -98,10 +102,11 @@ export class TaskHost extends EventEmitter<TaskHostEvents> {
     task.close();
     if (start === undefined) return;
     if (runningInfo === undefined) this.admission.recordArrival(start.pid, false);
-    else if (!this.isRunning(start.pid)) this.emit('ended', start.pid); // it may have come back meanwhile
+    // the task may already have migrated back
+    else if (!this.isRunning(start.pid)) this.emit('ended', start.pid);
   }
 
-  /** Those that compute here. */
+  /** Returns the tasks that have started to run on this node. */
   runningTasks(): RunningTask[] {
     return [...this.hosted.keys()].flatMap(({ runningInfo }) => runningInfo ?? []);
   }
@@ -110,21 +115,23 @@ export class TaskHost extends EventEmitter<TaskHostEvents> {
     return this.runningTasks().some(({ start }) => start.pid === pid);
   }
 
-  /** It was taken in and does not run yet. */
+  /** Returns whether the task has been admitted but does not run yet. */
   isExpecting(pid: number): boolean {
     return [...this.hosted.keys()].some(
       ({ start, runningInfo }) => start?.pid === pid && runningInfo === undefined,
     );
   }
 
-  /** How many have another home than this node. */
+  /** Counts the running tasks whose home is another node. */
   countGuests(selfId: number): number {
     return this.runningTasks().filter(({ start }) => homeOf(start.pid) !== selfId).length;
   }
 
   /**
-   * What the scheduler is told of each, `nowMs` being monotonic; `usageOf` says what it has used over the
-   * last second.
+   * Returns the scheduler's sample of each running task.
+   *
+   * @param usageOf returns a task's CPU usage during the last second
+   * @param nowMs the monotonic time
    */
   samples(usageOf: (task: RunningTask) => Usage, bytesPerS: number, nowMs: number): ProcessSample[] {
     const unixMs = Date.now();
@@ -137,7 +144,7 @@ export class TaskHost extends EventEmitter<TaskHostEvents> {
     );
   }
 
-  /** A task has left for another node, and stood still for so long. */
+  /** Updates the migration cost estimate with the downtime of a task that has left this node. */
   recordMigration(downtimeMs: number): void {
     this.fixedMigrationCostMs = updateFixedCostMs(this.fixedMigrationCostMs, downtimeMs);
   }
@@ -158,12 +165,14 @@ export class TaskHost extends EventEmitter<TaskHostEvents> {
     return true;
   }
 
-  /** Tells each home what its task uses here. Periodic. */
+  /**
+   * Measures each task's resource usage and sends the result to the task's home node. Called periodically.
+   */
   reportUsage(): void {
     const nowMs = performance.now();
     for (const [task, send] of this.hosted) {
       const stat = task.processId === undefined ? undefined : readStat(task.processId);
-      if (stat === undefined) continue; // it has not begun, or has just ended
+      if (stat === undefined) continue; // not started yet, or just exited
       const cpuMs = stat.cpuTicks * TICK_MS;
       const cpus = Math.max(0, cpuMs - task.usage.cpuMs) / Math.max(1, nowMs - task.usage.atMs);
       task.usage = { cpuMs, rssBytes: stat.rssBytes, cpus, atMs: nowMs };
@@ -178,15 +187,16 @@ export class TaskHost extends EventEmitter<TaskHostEvents> {
 }
 
 /**
- * For the option `interceptors` of a server with this service: who may say what to it. `own`: whose tasks are
- * hosted here, if not everybody's.
+ * Creates the gRPC server interceptor that authorizes messages to the TaskHost service.
+ *
+ * @param owner the only user whose tasks this node runs; undefined for all users
  */
 export const guardTaskHost = (owner?: Owner): ServerInterceptor =>
   guardMessages('TaskHost', (_method, message, caller, kind) =>
     taskDenialReason(message, caller, owner, kind),
   );
 
-/** The TaskHost service over a host. */
+/** Returns the gRPC handlers of the TaskHost service. */
 export function taskHostHandlers(host: TaskHost): TaskHostHandlers {
   return { Host: (stream) => serveStream(host, stream) };
 }

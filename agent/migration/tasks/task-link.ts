@@ -1,5 +1,6 @@
-// The connection of the home to the node where one incarnation of a task runs: a gRPC stream, or function
-// calls where that node is the home itself.
+// The connection from a task's home node to the node that runs the task. A task is a JavaScript program that
+// migrates by serializing its state. The connection is a gRPC stream, or plain function calls if the task
+// runs on the home node.
 import { credentials, loadPackageDefinition } from '@grpc/grpc-js';
 import {
   packageDefinition,
@@ -13,26 +14,27 @@ import type { TaskHost } from './task-host';
 import { ChunkReader, sendInChunks, type MessageHandler } from './task-messages';
 
 /**
- * The incarnation lives as long as its link, so that nobody has to be asked whether an old one still runs.
+ * The connection for one run of a task. The run ends when the link closes, so the home node never needs to
+ * ask whether an old copy is still running.
  */
 export interface TaskLink {
   send: MessageHandler;
-  /** Of a message that is not whole yet. */
+  /** The size of the partially received message. */
   readonly bufferedBytes: number;
-  /** Ends the incarnation. */
+  /** Closes the link, which ends the run. */
   close(): void;
 }
 
-/** Whoever holds the home's end. */
+/** The callbacks of the home node's end of a link. */
 export interface LinkListener {
   readonly receive: MessageHandler;
-  /** The line was cut, with the reason in a sentence; not called after `close`. */
+  /** Called with an error message when the link breaks. Never called after close(). */
   readonly onLost: (message: string) => void;
-  /** How many bytes more it may take in. */
+  /** Returns how many more bytes the link may buffer. */
   readonly freeBytes: () => number;
 }
 
-/** Opens a line to a node; nothing is said on it yet. */
+/** Opens a link to `node` without sending any message. */
 export function openTaskLink(
   peers: Peers,
   localHost: TaskHost,
@@ -42,14 +44,15 @@ export function openTaskLink(
   return node === peers.self.id ? openLocalLink(localHost, listener) : openRemoteLink(peers, node, listener);
 }
 
-// In turns, as over a wire: whoever speaks is not answered before he has finished.
+// Delivers messages asynchronously, like a network stream, so that a sender is never re-entered by the reply.
 function openLocalLink(localHost: TaskHost, listener: LinkListener): TaskLink {
   let isOpen = true;
   const close = (): void => {
     isOpen = false;
     hosted.close();
   };
-  // What its user or the task itself says may be impossible, such as to start it there.
+  // Input from the user or the task can make a handler throw, for example if the process cannot be spawned.
+  // An exception counts as a broken link.
   const deliverAsync = (deliver: () => void): void =>
     void setImmediate(() => {
       try {
@@ -106,8 +109,8 @@ function openRemoteLink(peers: Peers, node: number, listener: LinkListener): Tas
 }
 
 /**
- * The client of a node's TaskHost service, on the connection of all other calls, whose credentials count.
- * Throws for an id that is not in the cluster.
+ * Returns a client for a node's TaskHost service. The client reuses the existing gRPC channel to the node, so
+ * the channel's TLS credentials apply. Throws if the node is not in the cluster.
  */
 export function taskHostClient(peers: Peers, node: number): TaskHostClient {
   const definition = loadPackageDefinition(packageDefinition) as unknown as TaskPackage;

@@ -1,18 +1,20 @@
-// How much of an agent's memory the tasks of one user may have, over all his calls: states and programs on
-// their way, and what is kept of them.
+// The per-user quota of agent memory for tasks, the JavaScript programs that migrate by serializing their
+// state. The quota covers all of a user's connections, and counts states and program bundles, both in transit
+// and stored.
 import { totalmem } from 'node:os';
 
 const MAX_BYTES_PER_USER = Math.min(1 << 30, totalmem() / 4);
 
-/** Why a task ends or does not begin. */
+/** The error message for a task that is refused or ended because of the quota. */
 export const MEMORY_LIMIT_MESSAGE = `the user's tasks exceed the limit of ${Math.floor(MAX_BYTES_PER_USER / 2 ** 20)} MiB of agent memory; reduce their state or run fewer tasks`;
 
-/** A task, or what will be one. */
+/** A running or launching task that occupies agent memory. */
 export interface MemoryHolder {
   readonly uid: number;
   readonly bufferedBytes: number;
 }
 
+/** Sums the memory that each user's tasks occupy in this agent. */
 export class TaskMemoryQuota {
   private readonly holders = new Set<MemoryHolder>();
 
@@ -24,7 +26,7 @@ export class TaskMemoryQuota {
     this.holders.delete(holder);
   }
 
-  /** How many bytes more a user may have; negative when he has too much. */
+  /** Returns the user's remaining quota in bytes, which is negative if the quota is exceeded. */
   freeBytesFor(uid: number): number {
     let freeBytes = MAX_BYTES_PER_USER;
     for (const holder of this.holders) if (holder.uid === uid) freeBytes -= holder.bufferedBytes;

@@ -1,45 +1,48 @@
-// The messages about tasks between krgrun, the home and the node where one runs, and how a long one travels in
-// chunks (proto/task.proto).
+// The messages about a task between krgrun, the task's home node and the node that runs the task, and the
+// chunking of large messages (proto/task.proto). A task is a JavaScript program that migrates by serializing
+// its state into a signed checkpoint. The comment on each message kind names the TaskMessage fields that the
+// kind uses.
 import { constants } from 'node:os';
 import type { TaskChunk, TaskChunk__Output, TaskStart__Output } from '../../../proto';
 import { appendChunk } from './chunk-buffer';
 import { MEMORY_LIMIT_MESSAGE } from './task-memory';
 
-/** From the home, in the order in which a node receives them. */
+/** Messages from the home node to the node that runs the task, in their usual order. */
 export type HostCommand =
-  | 'prepare' // `start`: whether this node takes it
-  | 'code' // `data`: the bundle, when it was asked for
-  | 'ahead' // `data`: a sealed state from shortly before it will begin; answered by 'ready'
-  // `data`: its sealed state, or what has changed since that (task/delta.ts); none: from the beginning
+  | 'prepare' // `start`: asks the node to accept the task
+  | 'code' // `data`: the program bundle, if the node requested it
+  | 'ahead' // `data`: a recent checkpoint, for pre-copy; the reply is 'ready'
+  // `data`: the checkpoint to start from, or a delta against the pre-copied checkpoint (task/delta.ts); empty
+  // for a new task
   | 'begin'
-  | 'soon' // its state is wanted, and the one of the next 'due' may be what has changed since
-  | 'due' // `stop`: its state is wanted, and whether it stands still after it
-  | 'resume' // which ends that
-  | 'hold' // `stop`: whether its output is read
-  | 'end'; // `signal`: as if by this
+  | 'soon' // requests a checkpoint; the next 'due' may then return a delta
+  | 'due' // requests a checkpoint; `stop`: whether the task pauses afterwards
+  | 'resume' // resumes a paused task
+  | 'hold' // `stop`: whether to stop reading the task's output
+  | 'end'; // `signal`: ends the task as if by this signal
 
-/** From the node of a task to its home, and most of them on to krgrun. */
+/** Messages from the node that runs the task to the home node, which forwards most of them to krgrun. */
 export type TaskEvent =
-  | 'code' // the bundle is not here
-  | 'ready' // for all that was sent before
+  | 'code' // requests the program bundle
+  | 'ready' // acknowledges everything sent so far
   | 'refused' // `refusalKind`, `refusalCode`, `text`
   | 'began'
-  | 'output' // `data`: what it wrote to its standard output
-  | 'log' // `data`: the same of its standard error
-  | 'progress' // `figure`: 0..1
-  | 'late' // `figure`: so many ms ago its state was wanted
-  // `data`, `outputBytes`, `stop`: sealed state, what it had written by then, and whether it stands still; to
-  // krgrun the `data` alone, where it keeps them
+  | 'output' // `data`: standard output
+  | 'log' // `data`: standard error
+  | 'progress' // `value`: a fraction from 0 to 1
+  | 'late' // `value`: milliseconds since the overdue checkpoint was requested
+  // `data`: the signed checkpoint; `outputBytes`: the output written before the checkpoint; `stop`: whether
+  // the task is now paused. A krgrun that saves checkpoints receives only `data`.
   | 'checkpoint'
   | 'figures' // `cpuMs`, `rssBytes`
-  | 'done' // its result was its last output
-  | 'failed' // `figure`, `text`: exit status, and what it has not written itself
-  | 'ended'; // `signal`: as it was asked
+  | 'done' // the task succeeded, and the result was the last output
+  | 'failed' // `value`: the exit status; `text`: an error that the task has not printed
+  | 'ended'; // `signal`: the task ended on request
 
-/** The first ones of krgrun. */
+/** The first messages from krgrun to the home node. */
 export type LaunchMessageKind =
-  | 'state' // `data`: a sealed state to begin from, where there is one
-  | 'launch'; // `start`, and `data`, the bundle
+  | 'state' // `data`: a signed checkpoint to resume from; optional
+  | 'launch'; // `start`: the launch description; `data`: the program bundle
 
 export interface TaskMessage {
   readonly kind: HostCommand | TaskEvent | LaunchMessageKind;
@@ -56,12 +59,14 @@ export interface TaskMessage {
   readonly refusalCode?: string | undefined;
 }
 
-/** Takes a message about a task. False: the receiver is slow, and should get no more output for now. */
+/**
+ * Receives a message about a task. Returning false applies backpressure: the sender should pause the output.
+ */
 export type MessageHandler = (message: TaskMessage) => boolean | void;
 
-const CHUNK_BYTES = 1 << 20; // a fourth of what gRPC takes at once by default
+const CHUNK_BYTES = 1 << 20; // a quarter of gRPC's default message size limit
 
-/** Sends a message, a long one in several chunks; returns what the last `send` returns. */
+/** Sends a message, split into several chunks if necessary. Returns the result of the last `send` call. */
 export function sendInChunks(send: (chunk: TaskChunk) => boolean, message: TaskMessage): boolean {
   const data = message.data ?? Buffer.alloc(0);
   let offset = 0;
@@ -70,20 +75,20 @@ export function sendInChunks(send: (chunk: TaskChunk) => boolean, message: TaskM
   return send({ ...message, data: data.subarray(offset) });
 }
 
-/** Puts the chunks of messages together again. */
+/** Reassembles messages from chunks. */
 export class ChunkReader {
   private parts: Buffer[] = [];
   private isClosed = false;
-  /** Of a message that is not whole yet. */
+  /** The size of the partially received message. */
   bufferedBytes = 0;
 
-  /** `room`: how many bytes more it may take in. */
+  /** @param freeBytes returns how many more bytes the reader may buffer */
   constructor(
     private readonly receive: MessageHandler,
     private readonly freeBytes: () => number,
   ) {}
 
-  /** Throws where there is no room for the chunk; nothing is kept or heard after that. */
+  /** Adds a chunk. If the chunk exceeds the memory quota, closes the reader and throws. */
   push({ more, data, start, kind, ...rest }: TaskChunk__Output): void {
     if (this.isClosed) return;
     if (data.length > this.freeBytes()) {
@@ -104,7 +109,7 @@ export class ChunkReader {
     });
   }
 
-  /** Nobody listens any more, though more may come. */
+  /** Drops the buffered data and ignores all further chunks. */
   close(): void {
     this.isClosed = true;
     [this.parts, this.bufferedBytes] = [[], 0];
@@ -112,7 +117,8 @@ export class ChunkReader {
 }
 
 /**
- * The status of a task by its last message, as krgrun ends that is told the same (cli/standalone/task/task-proxy.ts).
+ * Converts a task's final message to a wait(2) status. The status matches how krgrun exits on the same
+ * message (cli/standalone/task/task-proxy.ts).
  */
 export function waitStatusOf({ kind, value = 0, signal }: TaskMessage): number {
   if (kind === 'ended') return constants.signals[signal as NodeJS.Signals];

@@ -1,9 +1,10 @@
-// The output of one incarnation of a task, at its home: delivered at once, or held until a state has come
-// that lies behind it, so that nothing is delivered that would be written again.
+// Delivers the standard output of one run of a task, on the task's home node. A task is a JavaScript program
+// that can restart from a checkpoint of its state. Output is either delivered immediately, or buffered until
+// a later checkpoint arrives. With buffering, a restart never repeats delivered output.
 
 import { appendChunk } from './chunk-buffer';
 
-/** Hears what is delivered. */
+/** Receives the delivered output. */
 export type Deliver = (output: Buffer) => void;
 
 interface OutputWaiter {
@@ -13,7 +14,10 @@ interface OutputWaiter {
 
 const NO_WAITER: OutputWaiter = { bytes: Infinity, callback: () => undefined };
 
-/** States and output come on different ways, so each state says how many bytes were written before it. */
+/**
+ * The output stream of one run of a task. Checkpoints and output travel separately, so each checkpoint states
+ * how many bytes of output precede it.
+ */
 export class TaskOutput {
   private buffered: Buffer[] = [];
   private receivedBytes = 0;
@@ -25,7 +29,7 @@ export class TaskOutput {
     private readonly deliver: Deliver,
   ) {}
 
-  /** Bytes that wait for a state. */
+  /** The number of bytes that wait for a checkpoint. */
   get bufferedBytes(): number {
     return this.receivedBytes - this.deliveredBytes;
   }
@@ -44,15 +48,15 @@ export class TaskOutput {
   }
 
   /**
-   * Calls back when so many bytes of the incarnation's output are here; at once if they are. The newest call
-   * alone counts: what it waits for may never come.
+   * Calls `callback` once `bytes` bytes of output have been received in total, or immediately if they already
+   * have. A new call replaces the previous waiter, whose output may never arrive.
    */
   whenReceived(bytes: number, callback: () => void): void {
     this.waiter = { bytes, callback };
     if (bytes <= this.receivedBytes) this.notifyWaiter();
   }
 
-  /** Delivers what is here up to so many bytes from its beginning; all, if none are given. */
+  /** Delivers the buffered output up to the stream offset `bytes`, or all buffered output by default. */
   release(bytes = Infinity): void {
     while (this.buffered[0] !== undefined && this.deliveredBytes < bytes) {
       const [first] = this.buffered;
@@ -64,7 +68,7 @@ export class TaskOutput {
     }
   }
 
-  /** Bytes that were delivered behind this point of its output. */
+  /** Returns how many bytes have been delivered beyond the stream offset `bytes`. */
   deliveredAfter(bytes: number): number {
     return Math.max(0, this.deliveredBytes - bytes);
   }

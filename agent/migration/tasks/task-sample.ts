@@ -1,22 +1,23 @@
-// A task as its host shows it: to the scheduler a process like any other, but that what travels is its state.
-// Pure but for the clock.
+// Describes a running task to the scheduler and to krgps, on the node that runs the task. A task is a
+// JavaScript program that migrates by serializing its state. The scheduler treats a task like a process,
+// except that the migration cost depends on the size of the state. No I/O apart from reading the clock.
 import { homeOf, type Process } from '../../../proto';
 import type { ProcessSample } from '../../../scheduler/load/samples';
 import { truncateArguments } from '../../platform/native/proc-memory-reader';
 import type { RunningTask } from './hosted-task';
 import type { Usage } from '../../../scheduler/load/samples';
 
-const OVERDUE_THRESHOLD_MS = 2000; // one that has not come to a checkpoint for so long would only keep a move waiting
+const OVERDUE_THRESHOLD_MS = 2000; // A task whose checkpoint is this overdue would only stall a migration.
 
 interface SampleTimes {
-  /** What a move costs it. */
+  /** The estimated cost of migrating the task. */
   readonly costMs: number;
-  /** Monotonic. */
+  /** The monotonic time. */
   readonly nowMs: number;
   readonly unixMs: number;
 }
 
-/** `usage` is that of the last second. */
+/** Builds the scheduler's sample of a task. `usage` covers the last second. */
 export function taskSample(
   { start, runningSinceMs, overdueSinceMs, usage: used }: RunningTask,
   usage: Usage,
@@ -44,7 +45,7 @@ export function taskSample(
   };
 }
 
-/** A task of another home, as krgps shows it. */
+/** Builds the krgps row of a task whose home is another node. */
 export function guestTaskRow({ start, usage }: RunningTask, selfId: number): Process {
   const { pid, file, args, migrations, uid, startTimeMs, cpuMs } = start;
   return {

@@ -1,9 +1,14 @@
-// The newest state of a task at its home. While the task stands still it comes and goes on as a change of the
-// state before; a whole state is made of it only when somebody needs one.
+// Checkpoint handling on a task's home node: storing the latest state, waiting for a requested checkpoint,
+// and forwarding checkpoints to krgrun. A task is a JavaScript program that migrates by serializing its
+// state.
 import { refuse, type Refusal } from '../../../proto';
 import { applyDelta, isDeltaApplicable, isDelta } from '../../../task/delta';
 import type { MessageHandler } from './task-messages';
 
+/**
+ * The latest checkpoint of a task. During a migration's downtime, the state arrives and is passed on as a
+ * delta against the previous checkpoint. The delta is applied only when a full state is needed.
+ */
 export class TaskState {
   private latest: Buffer | undefined;
   private delta: Buffer | undefined;
@@ -12,7 +17,7 @@ export class TaskState {
     this.latest = initial;
   }
 
-  /** Of the whole, about. */
+  /** The approximate size of the full state. */
   get bytes(): number {
     return this.latest?.length ?? 0;
   }
@@ -21,7 +26,7 @@ export class TaskState {
     return this.bytes + (this.delta?.length ?? 0);
   }
 
-  /** Takes a new one. False: it is what has changed since one that is not here. */
+  /** Stores a new checkpoint or delta. Returns false for a delta that does not apply to the stored state. */
   update(received: Buffer): boolean {
     if (!isDelta(received)) [this.latest, this.delta] = [received, undefined];
     else if (isDeltaApplicable(this.materialize(), received)) this.delta = received;
@@ -29,7 +34,7 @@ export class TaskState {
     return true;
   }
 
-  /** Undefined: there is none yet. */
+  /** Returns the full state, or undefined if there is no checkpoint yet. */
   materialize(): Buffer | undefined {
     if (this.latest !== undefined && this.delta !== undefined)
       this.latest = applyDelta(this.latest, this.delta);
@@ -37,23 +42,29 @@ export class TaskState {
     return this.latest;
   }
 
-  /** What a node needs to have it that was sent `ahead`. */
+  /**
+   * Returns the data that a node still needs after receiving `precopied`: a delta if possible, or else the
+   * full state.
+   */
   payloadAfter(precopied: Buffer | undefined): Buffer | undefined {
     return this.delta !== undefined && precopied === this.latest ? this.delta : this.materialize();
   }
 }
 
-// Waits for a state that was asked for, with a limit.
 
-const CHECKPOINT_TIMEOUT_MS = 60_000; // a task that has not come to a checkpoint by then is left where it is
+const CHECKPOINT_TIMEOUT_MS = 60_000; // after this, the migration is aborted and the task stays
 
+/** Waits for a requested checkpoint, with a timeout. */
 export class StateWait {
   private settle: ((refusal?: Refusal) => void) | undefined;
   private expectsStop = false;
 
   /**
-   * Resolves when one has come after which the task stands still, or one after which it does not; or with why
-   * none will. `ask` asks for it.
+   * Calls `request` and waits for the checkpoint. Resolves with undefined when the checkpoint arrives, or
+   * with a refusal.
+   *
+   * @param expectsStop whether to wait for a checkpoint after which the task pauses, or for one after which
+   *   the task keeps running
    */
   wait(expectsStop: boolean, request: () => void): Promise<Refusal | undefined> {
     return new Promise((resolve) => {
@@ -70,12 +81,12 @@ export class StateWait {
     });
   }
 
-  /** A state has come. False: nobody waits for one of this kind. */
+  /** Reports a received checkpoint. Returns false if no caller is waiting for this kind of checkpoint. */
   onStateReceived(isStopped: boolean): boolean {
     return isStopped === this.expectsStop && this.finish();
   }
 
-  /** False: nobody has waited. */
+  /** Ends the wait, with a refusal if one is given. Returns false if no caller was waiting. */
   finish(refusal?: Refusal): boolean {
     const { settle } = this;
     this.settle = undefined;
@@ -84,9 +95,11 @@ export class StateWait {
   }
 }
 
-// Hands the states of a task to its krgrun, where that keeps them on disk. While krgrun is slow
-// there is one under way, and it gets the newest when it has that.
 
+/**
+ * Forwards a task's checkpoints to a krgrun that saves them to disk. If krgrun is slow, only one checkpoint
+ * is in flight. Checkpoints are skipped until krgrun has caught up.
+ */
 export class StateForwarder {
   private isBusy = false;
 
@@ -100,7 +113,7 @@ export class StateForwarder {
     if (data !== undefined) this.isBusy = this.send({ kind: 'checkpoint', data }) === false;
   }
 
-  /** All that krgrun was told has left. */
+  /** Called when all data queued for krgrun has been sent. */
   onDrain(): void {
     this.isBusy = false;
   }

@@ -1,5 +1,7 @@
-// Capability sets, locks and node sets of processes, kept where the kernel inherits them: in the name of the
-// cgroup a process is in.
+// Stores each process's migration settings: the Kerrighed capability sets (such as CAN_MIGRATE; these are not
+// Linux capabilities), the user's lock against migration, and the allowed and denied nodes. Together these
+// form a record, which is encoded in the name of the process's cgroup. Children therefore inherit the record
+// through the kernel.
 import { EventEmitter } from 'node:events';
 import {
   decodeSets,
@@ -22,7 +24,7 @@ import { refuse } from '../../../proto/errors';
 import { Cgroups } from '../../platform/linux/cgroups';
 import type { NodeProcess } from '../../platform/linux/process-table';
 
-/** The sets as messages name them (proto/common.proto, CapabilityChange). */
+/** Maps the set names in CapabilityChange (proto/common.proto) to property names. */
 const SET_NAMES: ReadonlyMap<string, SetName> = new Map([
   ['effective', 'effective'],
   ['permitted', 'permitted'],
@@ -30,48 +32,49 @@ const SET_NAMES: ReadonlyMap<string, SetName> = new Map([
   ['inheritable_permitted', 'inheritablePermitted'],
 ]);
 
-/** What a record says besides the capability sets and whose they are. */
+/** The fields of a record other than the capability sets and their owner. */
 type RecordFlags = Pick<CapabilityRecord, 'locked' | 'filtered' | 'nodes'>;
 
 const DEFAULT_FLAGS: RecordFlags = { locked: false, filtered: false, nodes: ANYWHERE };
 
-/** What a command line asks for, taken apart. */
+/** The parsed changes of one command line. */
 interface ParsedChanges extends Pick<RecordFlags, 'locked' | 'nodes'> {
   readonly sets: readonly SetChange[];
 }
 
-/** What decides whether a process may move, and where to. */
+/** The settings that decide whether a process may migrate, and to which nodes. */
 export interface MigrationPermissions {
   readonly mayMigrate: boolean;
   readonly locked: boolean;
   readonly nodes: NodeSets;
 }
 
-/** By which rule a process moves by itself, or what keeps it from that. */
+/** Whether a process may migrate automatically, and why. */
 export interface MigrationRule {
   readonly mayMigrate: boolean;
-  /** A sentence without an end. */
+  /** An explanation for the user, without a final period. */
   readonly reason: string;
 }
 
-/** Judges processes that were not given CAN_MIGRATE. */
+/** Decides whether a process without an effective CAN_MIGRATE may still migrate automatically. */
 export interface AutoMigrationPolicy {
   mayMigrate(process: NodeProcess): boolean;
   evaluate(process: NodeProcess): MigrationRule;
 }
 
 interface CapabilityStoreEvents {
-  /** A process was given another record. */
+  /** A process has received a new record. */
   changed: [process: NodeProcess];
 }
 
+/** Reads and changes the capability records of the processes on this node. */
 export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
-  // names of an earlier agent's cgroups must not be made again for other members
+  // Start from the clock, so that the cgroup names of an earlier agent are not reused for other processes.
   private serial = Date.now() % 1_000_000_000;
 
   /**
-   * `nodes`: the ids of all nodes; `isMoving`: whether a process is frozen, or about to be, and its cgroup is
-   * not to be touched.
+   * @param nodes returns the IDs of all nodes
+   * @param isMigrating returns whether a process is frozen or about to be, so that its cgroup must not change
    */
   constructor(
     private readonly cgroups: Cgroups,
@@ -98,12 +101,12 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
     return this.flagsOf(process).locked;
   }
 
-  /** Where this one process may run; a unit may where all its members may. */
+  /** Returns the nodes on which this process may run. A tree may run only where all its processes may run. */
   nodeSets(process: NodeProcess): NodeSets {
     return this.flagsOf(process).nodes;
   }
 
-  /** All of them in one look. */
+  /** Returns all migration settings of a process, reading the cgroup only once. */
   permissions(process: NodeProcess): MigrationPermissions {
     const name = this.recordNameOf(process);
     const sets = effectiveSetsFor(name, process.pid) ?? defaultSets();
@@ -118,7 +121,7 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
     return this.permissions(process).mayMigrate;
   }
 
-  /** The same for people, with the reason. */
+  /** Returns the same decision as mayMigrate(), with an explanation for the user. */
   migrationRule(process: NodeProcess): MigrationRule {
     const { effective, permitted } = this.sets(process);
     if (hasCapability(effective, 'CAN_MIGRATE'))
@@ -128,7 +131,7 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
     return this.autoMigration.evaluate(process);
   }
 
-  /** Applies the changes of one command line together; all or none. */
+  /** Applies the changes of one command line atomically. */
   change(process: NodeProcess, changes: CapabilityRequest__Output['changes']): Result<CapabilitySets> {
     if (changes.length === 0) return ok(this.sets(process));
     const parsed = this.parseChanges(changes, this.flagsOf(process));
@@ -159,8 +162,8 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
   }
 
   /**
-   * Gives a process sets and the rest of a record of its own, what is not named as before; its future
-   * children inherit them by being born into its cgroup.
+   * Moves a process into a new cgroup that encodes `sets` and `flags`. Omitted flags keep their values.
+   * Future children inherit the record by starting in that cgroup.
    */
   private assign(process: NodeProcess, sets: CapabilitySets, flags: Partial<RecordFlags>): void {
     const { locked, filtered, nodes } = { ...this.flagsOf(process), ...flags };
@@ -170,8 +173,10 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
   }
 
   /**
-   * The same for a process that began without an agent, and for its descendants but those with a record of their own.
-   * False: one of them is being moved.
+   * Applies makeMigratable() to a tree that started while no agent was running. Descendants that already have
+   * a different record keep that record.
+   *
+   * @returns false if the tree is empty or one of the processes is migrating
    */
   adopt(
     tree: readonly NodeProcess[],
@@ -189,15 +194,16 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
     return true;
   }
 
-  /** Removes capability cgroups that have no members left, except those whose members come back to them. */
+  /** Removes empty capability cgroups, except for `reservedPaths`, to which frozen processes will return. */
   removeEmptyCgroups(reservedPaths: ReadonlySet<string>): void {
     for (const path of this.cgroups.recordPaths())
       if (!reservedPaths.has(path)) this.cgroups.removeRecordIfEmpty(path);
   }
 
   /**
-   * What krgrun asks for: CAN_MIGRATE, DISTANT_FORK unless it was given up, and `others`, for the
-   * process itself and all its descendants. `filtered`: it has put its filter in force.
+   * Grants the capabilities that krgrun requests to a process and its future descendants: CAN_MIGRATE,
+   * `extraCapabilities`, and DISTANT_FORK if still permitted. `filtered` records that krgrun has installed
+   * its seccomp filter.
    */
   makeMigratable(
     process: NodeProcess,

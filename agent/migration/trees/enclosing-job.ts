@@ -1,16 +1,19 @@
-// A job is saved as one with all that it has started, which it cannot be while some of that runs on another node. So nothing
-// of it is sent away by itself.
+// Finds the job to which a process belongs. A job is a process tree with the SURVIVE capability, which krg
+// checkpoints periodically and restarts after a failure. A job cannot be checkpointed while some of its
+// processes run on another node, so those processes are never sent away separately.
 import { hasCapability } from '../../../proto/capabilities';
 import type { NodeProcess, ProcessTable } from '../../platform/linux/process-table';
 import type { CapabilityStore } from './capability-store';
 
-/** The nearest process above this one that has SURVIVE in force, as the table has them; undefined: none. */
+/**
+ * Returns the nearest ancestor whose effective capabilities include SURVIVE, or undefined if there is none.
+ */
 export function findEnclosingJob(
   table: Pick<ProcessTable, 'byOuterPid'>,
   capabilities: Pick<CapabilityStore, 'sets'>,
   process: NodeProcess,
 ): NodeProcess | undefined {
-  const seen = new Set([process.outerPid]); // a table that is read while PIDs are given out again may have a circle
+  const seen = new Set([process.outerPid]); // PID reuse during the scan can put a cycle into the table
   for (
     let ancestor = table.byOuterPid(process.parentOuterPid);
     ancestor !== undefined;

@@ -1,4 +1,5 @@
-// The end of a member that its home has decided on: its deputy is gone, so it must not live on here.
+// Kills a guest (a migrated process) at the request of its home node. The home node sends the request when
+// the deputy, the guest's stand-in on the home node, has ended. The guest must not outlive its deputy.
 import type { TerminateRequest__Output, Outcome } from '../../../proto';
 import { attempt } from '../../platform/linux/proc/proc';
 import type { NodeProcess } from '../../platform/linux/process-table';
@@ -7,8 +8,10 @@ import type { AgentContext } from '../../context';
 import { enclosingGuestOf } from './nested-trees';
 
 /**
- * Ends one member of a body, if it has not ended already, and with it those of its group that were born here, or all
- * of its user's that were, those included that it has left here when it moved on.
+ * Handles a Terminate request by killing one process of a guest tree, if the process still exists.
+ *
+ * With `group`, also kills the tree's other processes in the same process group. With `job`, kills all of the
+ * tree's processes that belong to `user`, including those left behind here when the tree migrated onward.
  */
 export function endGuestProcess(
   agent: Pick<AgentContext, 'guests' | 'table' | 'cgroups'>,
@@ -24,7 +27,7 @@ export function endGuestProcess(
     return enclosingGuest !== undefined && belongsToTree(enclosingGuest);
   });
   const ended = treeProcesses.find(({ pid }) => pid === processPid);
-  // Its user can have his deputies say anything, so this is about his own processes alone.
+  // Users can make their deputies send anything, so kill only the processes of the deputy's user.
   const shouldKill = ({ uid, stat }: NodeProcess): boolean =>
     (job && (user === 0 || uid === user)) || (group && uid === ended?.uid && stat.pgrp === ended.stat.pgrp);
   for (const process of treeProcesses) if (process === ended || shouldKill(process)) kill(process);

@@ -1,5 +1,6 @@
-// The host's side of a unit from elsewhere: its shim, and the relay to its home. Carries frames between the
-// two.
+// The remote node's side of a migrated process tree. Forwards frames between the shim and the relay. The shim
+// is the tree's parent process on this node and handles the tree's streams and signals. The relay is the TLS
+// connection to the tree's home node.
 import { EventEmitter } from 'node:events';
 import { awakeMs } from '../../platform/daemon/awake-clock';
 import {
@@ -14,16 +15,17 @@ import type { GuestRecord } from '../../platform/daemon/record-store';
 import type { RelaySocket } from '../../cluster/rpc/relay-socket';
 
 interface GuestEvents {
-  /** The shim is gone, or CRIU failed after it was told to let the body run: there is no body any more. */
+  /** The tree is lost, because the shim exited or CRIU failed while resuming the tree. */
   lost: [why: string];
 }
 
+/** A migrated process tree that runs on this node. */
 export class Guest extends EventEmitter<GuestEvents> {
   private relay: RelaySocket | undefined;
   private isClosing = false;
-  /** Since when no relay has joined it to its home; undefined while one does. As awake-clock.ts counts. */
+  /** The awakeMs() time since which no relay has been attached; undefined while a relay is attached. */
   detachedSinceMs: number | undefined = awakeMs();
-  /** It is frozen, and no move is the reason: its home is silent. */
+  /** True if the tree is frozen because its home node is unreachable, and not for a migration. */
   get isSuspended(): boolean {
     return this.record.isSuspended === true;
   }
@@ -42,18 +44,18 @@ export class Guest extends EventEmitter<GuestEvents> {
     });
   }
 
-  /** Joins a relay from the home; an older one is dropped. */
+  /** Attaches a relay from the home node, and drops any previous relay. */
   attach(relay: RelaySocket): void {
     this.detachRelay();
     this.relay = relay;
     this.detachedSinceMs = undefined;
     relay.on('frame', (frame) => {
-      // a slow shim bounds it by its windows
+      // No backpressure is needed, because the channels' flow-control windows limit the queue of a slow shim.
       if (this.relay === relay && isEndToEnd(frame)) this.shim.forward(frame);
     });
     relay.on('drain', () => this.shim.resume());
     relay.on('close', () => this.onRelayClosed(relay));
-    relay.send(FRAME.joined); // both ends may begin
+    relay.send(FRAME.joined); // both ends may now start sending
     this.shim.send(FRAME.link);
   }
 
@@ -76,8 +78,8 @@ export class Guest extends EventEmitter<GuestEvents> {
   }
 
   /**
-   * The body is frozen: stops its streams and returns them as they stand (STATE frames), to go on elsewhere
-   * or here again.
+   * Stops the streams of the frozen tree and returns their state as FRAME.state frames. The streams can then
+   * continue on another node, or on this node after resumeStreams().
    */
   async detachStreams(timeoutMs: number): Promise<Buffer> {
     this.detachRelay();
@@ -92,12 +94,14 @@ export class Guest extends EventEmitter<GuestEvents> {
     return Buffer.concat(frames);
   }
 
-  /** The move failed: the streams go on from here as soon as the home attaches again. */
+  /**
+   * Lets the streams continue on this node after a failed migration, once the home node reattaches the relay.
+   */
   resumeStreams(): void {
     this.shim.send(FRAME.reattach);
   }
 
-  /** Nothing of the body is left here: the shim exits without a word. */
+  /** Tells the shim to exit silently, because no process of the tree is left on this node. */
   dismissShim(): void {
     this.isClosing = true;
     this.detachRelay();

@@ -1,4 +1,9 @@
-// The bodies this node runs for others (and its own that came home): their records, shims and cgroups.
+// The registry of the guests on this node, with their records on disk, their shims and their cgroups. A guest
+// is a process tree that has migrated to this node, including a tree that has returned to its home node. The
+// shim is the guest's parent process. A guest's generation counts the tree's migrations.
+//
+// A guest that migrates onward may leave processes behind, such as a daemon. The record of those processes
+// has the negated generation.
 import { EventEmitter } from 'node:events';
 import { join } from 'node:path';
 import { Guest } from './guest';
@@ -12,18 +17,22 @@ import type { NativeSockets } from '../../platform/native/native-sockets';
 import type { TreeRef } from '../protocol/types';
 import { RecordStore, type GuestRecord } from '../../platform/daemon/record-store';
 
-const EMPTY_POLL_INTERVAL_MS = 100; // after the last process of a body ended, its cgroup and shim go within this
-const PID_SPACE_SIZE = 2 ** 22; // of processes: records of what was left behind have keys above
+const EMPTY_POLL_INTERVAL_MS = 100; // the delay between a guest's last exit and the cleanup
+const PID_SPACE_SIZE = 2 ** 22; // record keys for left-behind processes lie above all PIDs
 
-/** What is known of a process by the cgroup it is in: its body, or one that has left it here. */
+/**
+ * The guest that owns a process's cgroup: either a current guest, or a former guest that left the process
+ * behind.
+ */
 export type EnclosingGuest = Pick<Guest, 'record' | 'isSuspended'> & Partial<Pick<Guest, 'detachedSinceMs'>>;
 
 interface GuestsEvents {
   changed: [];
-  /** All processes of the body of this PID have ended. */
+  /** All processes of the guest with this PID have ended. */
   ended: [pid: number];
 }
 
+/** The guests on this node, by the PID of the tree's root. */
 export class Guests extends EventEmitter<GuestsEvents> {
   private readonly guests = new Map<number, Guest>();
   private readonly leftBehind = new Map<string, EnclosingGuest>();
@@ -41,8 +50,8 @@ export class Guests extends EventEmitter<GuestsEvents> {
   }
 
   /**
-   * Finds the shims of an earlier agent again. One that is gone took its body's streams along: the body is
-   * ended.
+   * Reconnects to the shims that an earlier agent started. A guest whose shim is gone has lost its streams,
+   * and is killed.
    */
   async adopt(
     adoptSandbox: (record: GuestRecord) => Promise<void>,
@@ -51,7 +60,7 @@ export class Guests extends EventEmitter<GuestsEvents> {
   ): Promise<void> {
     for (const record of this.recordStore.readAll()) {
       if (record.generation < 0) {
-        await adoptSandbox(record).catch(() => undefined); // without it they have no files
+        await adoptSandbox(record).catch(() => undefined); // without the sandbox, the processes have no files
         this.trackLeftBehind(record);
         continue;
       }
@@ -75,19 +84,19 @@ export class Guests extends EventEmitter<GuestsEvents> {
   }
 
   /**
-   * The incarnations that have a record here, as `pid.incarnation`: everything else below `bodies/` belongs
-   * to nobody.
+   * Returns the cgroup names (`pid.generation`) of all recorded guests. Any other cgroup below `guests/` is a
+   * leftover.
    */
   recordedNames(): Set<string> {
     return new Set(this.recordStore.readAll().map((record) => `${record.pid}.${record.generation}`));
   }
 
-  /** The data connections of bodies that have a record here. */
+  /** Returns the IDs of the memory-transfer connections of all recorded guests. */
   dataLinkIds(): string[] {
     return this.recordStore.readAll().map(pagesId);
   }
 
-  /** Kills and removes all of one incarnation that was never allowed to run. */
+  /** Kills and removes a restored generation that was never allowed to run. */
   async erase(pid: number, generation: number): Promise<void> {
     if (this.isPopulated({ pid, generation })) await Cgroups.kill(this.cgroupOf({ pid, generation }));
     if (this.guests.get(pid) === undefined && this.recordedNames().has(`${pid}.${generation}`))
@@ -95,12 +104,15 @@ export class Guests extends EventEmitter<GuestsEvents> {
     this.removeCgroup({ pid, generation });
   }
 
-  /** The record of a body that is held, so that a restarted agent finds its shim and asks the home. */
+  /**
+   * Records a guest that is restored but paused, so that a restarted agent finds the shim and asks the home
+   * node for the outcome.
+   */
   writePaused(record: GuestRecord): void {
     this.recordStore.write(record.pid, { ...record, isPaused: true });
   }
 
-  /** Takes a body over from the moment it is allowed to run. Its record is on disk when this returns. */
+  /** Registers a guest that is now allowed to run. The record is on disk when the method returns. */
   add(record: GuestRecord, shim: NativeLink): Guest {
     this.recordStore.write(record.pid, record);
     const guest = new Guest(record, shim);
@@ -108,7 +120,7 @@ export class Guests extends EventEmitter<GuestsEvents> {
     guest.on('lost', (reason) => {
       this.journal.add('error', `${record.pid} (${record.comm}) was killed: ${reason}`);
       this.guests.delete(record.pid);
-      guest.close(); // the home joins again and hears that there is no such body
+      guest.close(); // the home node reconnects and learns that the guest is gone
       this.destroy(record).catch((error: unknown) =>
         this.log.error({ pid: record.pid, error: String(error) }, 'cleanup failed'),
       );
@@ -117,7 +129,7 @@ export class Guests extends EventEmitter<GuestsEvents> {
     return guest;
   }
 
-  /** All memory of a body is here. */
+  /** Records that post-copy has delivered all of a guest's memory. */
   markMemoryComplete(pid: number, generation: number): void {
     const guest = this.guests.get(pid);
     if (guest?.record.generation !== generation || guest.record.postcopySource === undefined) return;
@@ -134,20 +146,20 @@ export class Guests extends EventEmitter<GuestsEvents> {
     return [...this.guests.values()];
   }
 
-  /** What is known of all guest processes, those included that were left behind. */
+  /** Returns all guests, including the groups of processes that former guests left behind. */
   allWithLeftBehind(): EnclosingGuest[] {
     return [...this.guests.values(), ...this.leftBehind.values()];
   }
 
-  /** The body a guest process belongs to, by the name of its cgroup (`bodies/<pid>.<incarnation>/...`). */
+  /** Returns the guest that owns a cgroup, given the cgroup's name (`guests/<pid>.<generation>/...`). */
   ofCgroup(name: string | undefined): EnclosingGuest | undefined {
     const [, guestName = '', pid] = /^guests\/((\d+)\.[^/]*)/.exec(name ?? '') ?? [];
     return this.leftBehind.get(guestName) ?? this.guests.get(Number(pid));
   }
 
   /**
-   * The home for whose answer a process of a guest stands still: it is frozen by this agent, or by its shim, whose lease
-   * is over. Undefined: it does not.
+   * Returns the ID of the home node if the process is frozen because that node is unreachable, and undefined
+   * otherwise. Either this agent froze the guest, or the shim did when the guest's lease expired.
    */
   awaitedHome(outerPid: number): number | undefined {
     const name = this.cgroups.nameOf(outerPid);
@@ -159,8 +171,9 @@ export class Guests extends EventEmitter<GuestsEvents> {
   }
 
   /**
-   * A body has moved on, its `members` alone. What else is in its cgroup they have started here, and are no parents
-   * of any more, such as a daemon: that goes on, as it would have at home.
+   * Keeps the remaining processes of a guest running after `migratedPids` have migrated onward. The remaining
+   * processes, such as a daemon, were started by the guest but are no longer its descendants. They continue
+   * to run, as they would have on the home node.
    */
   leaveBehind(
     { pid, generation }: Pick<GuestRecord, 'pid' | 'generation'>,
@@ -172,11 +185,12 @@ export class Guests extends EventEmitter<GuestsEvents> {
     if (strays.length === 0 || migratedPids.length === 0 || guest === undefined) return;
     const { isSuspended: _isSuspended, postcopySource: _memory, ...record } = guest.record;
     const leftRecord = { ...record, generation: -generation };
-    this.recordStore.write(keyOf(leftRecord), leftRecord); // before anybody is in its cgroup
+    this.recordStore.write(keyOf(leftRecord), leftRecord); // write the record before populating the cgroup
     if (leftRecord.limits !== undefined)
       this.cgroups.enableAccounting(`guests/${pid}.${-generation}`, leftRecord.limits);
     for (const outerPid of strays) {
-      const suffix = this.cgroups.nameOf(outerPid)?.slice(name.length) ?? ''; // by which its capabilities are known
+      // the suffix encodes the process's capabilities
+      const suffix = this.cgroups.nameOf(outerPid)?.slice(name.length) ?? '';
       Cgroups.tryAdd(this.cgroups.make(`guests/${pid}.${-generation}${suffix}`), outerPid);
     }
     if (leftRecord.limits !== undefined)
@@ -184,7 +198,7 @@ export class Guests extends EventEmitter<GuestsEvents> {
     this.trackLeftBehind(leftRecord);
   }
 
-  // Until the last of them has ended.
+  // Polls until the last left-behind process has exited, and then cleans up.
   private trackLeftBehind(record: GuestRecord): void {
     const name = `${record.pid}.${record.generation}`;
     this.leftBehind.set(name, { record, isSuspended: false });
@@ -201,8 +215,10 @@ export class Guests extends EventEmitter<GuestsEvents> {
   }
 
   /**
-   * Nothing of that incarnation is left here: shim, record and cgroup go. `isKept`: it is frozen for its
-   * memory, and the shim stays with it (`leaveShim`).
+   * Removes the shim, the record and the cgroup of a generation that no longer runs on this node.
+   *
+   * @param keepsMemory true if the frozen processes still serve their memory for post-copy; the shim then
+   *   stays until dismissShim()
    */
   forget(pid: number, generation: number, keepsMemory = false): void {
     const guest = this.guests.get(pid);
@@ -215,17 +231,20 @@ export class Guests extends EventEmitter<GuestsEvents> {
     this.emit('changed');
   }
 
-  /** What was kept for its memory is gone. */
+  /** Tells a shim to exit after the frozen processes that served post-copy are gone. */
   async dismissShim(ref: TreeRef): Promise<void> {
-    // it may have been killed
+    // The shim may already have been killed.
     const shim = await this.sockets.open('shim', pagesId(ref), { tries: 1 }).catch(() => undefined);
     if (shim === undefined) return;
     shim.send(FRAME.quit);
-    await waitForClose(shim); // it hears nothing from a connection that is closed by then
+    await waitForClose(shim); // the shim would miss the frame if the connection closed first
     shim.close();
   }
 
-  /** Its home says what it may use by now. False: it does not run here. */
+  /**
+   * Applies new resource limits from the guest's home node. Returns false if that generation does not run
+   * here.
+   */
   setLimits({ pid, generation }: Pick<TreeRef, 'pid' | 'generation'>, limits: CgroupLimits): boolean {
     const guest = this.guests.get(pid);
     if (guest?.record.generation !== generation) return false;
@@ -237,8 +256,8 @@ export class Guests extends EventEmitter<GuestsEvents> {
   }
 
   /**
-   * The root's deputy is gone. Children that outlived the root go on; the rest follows when the last one has
-   * ended.
+   * Handles the end of the guest's root process, as reported by the home node. Surviving children keep
+   * running, and the guest is removed after the last child has exited.
    */
   endWhenEmpty(guest: Guest): void {
     if (this.guests.get(guest.record.pid) !== guest) return;
@@ -253,8 +272,8 @@ export class Guests extends EventEmitter<GuestsEvents> {
   }
 
   /**
-   * Nothing of a body runs any more until `goOn`. Noted before, so that the next agent does not let it run
-   * either.
+   * Freezes a guest until resume() is called. The record is written first, so that a restarted agent also
+   * keeps the guest frozen.
    */
   async suspend(guest: Guest, reason: string): Promise<void> {
     const { pid, comm } = guest.record;
@@ -266,7 +285,7 @@ export class Guests extends EventEmitter<GuestsEvents> {
     await Cgroups.freeze(this.cgroupOf(guest.record));
   }
 
-  /** Its home says that it runs here: ends what `standStill` began, if it did. */
+  /** Thaws a suspended guest, after the home node has confirmed that the guest belongs on this node. */
   resume(guest: Guest): void {
     if (!guest.isSuspended) return;
     const { isSuspended: _isSuspended, ...record } = guest.record;
@@ -276,7 +295,7 @@ export class Guests extends EventEmitter<GuestsEvents> {
     this.journal.add('note', `${record.pid} (${record.comm}) resumed: its home node is reachable again`);
   }
 
-  /** Ends a body that nobody stands for any more: every process of it is killed. */
+  /** Kills all processes of a guest that its home node no longer represents. */
   async kill(guest: Guest, reason: string): Promise<void> {
     this.journal.add('error', `${guest.record.pid} (${guest.record.comm}) was killed: ${reason}`);
     this.guests.delete(guest.record.pid);
@@ -293,12 +312,12 @@ export class Guests extends EventEmitter<GuestsEvents> {
     this.emit('ended', record.pid);
   }
 
-  /** Whether any process of the body is left, children that outlived the root included. */
+  /** Returns whether any process of the guest is left, including children that outlived the root. */
   isPopulated(record: Pick<GuestRecord, 'pid' | 'generation'>): boolean {
     return this.outerPidsOf(record).length > 0;
   }
 
-  /** All its processes, by their PIDs here. */
+  /** Returns the PIDs of all the guest's processes, in the agent's PID namespace. */
   outerPidsOf({ pid, generation }: Pick<GuestRecord, 'pid' | 'generation'>): number[] {
     return this.cgroups.pidsBelow(`guests/${pid}.${generation}`);
   }

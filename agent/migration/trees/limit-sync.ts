@@ -1,5 +1,6 @@
-// Keeps the limits of bodies what the cgroups of their deputies allow at home: `systemctl set-property` tells nobody,
-// so it is looked at.
+// Keeps the cgroup limits of migrated processes equal to the limits of their deputies, the processes that
+// replace them on the home node. `systemctl set-property` sends no notification, so the home node polls the
+// deputies' cgroups.
 import type { SetLimitsRequest__Output, Outcome } from '../../../proto';
 import { refusal } from '../../../proto/errors';
 import { limitLevels, limitTexts, type CgroupLimits } from '../../platform/linux/cgroup-limits';
@@ -8,13 +9,18 @@ import type { AgentContext } from '../../context';
 
 const RPC_TIMEOUT_MS = 2_000;
 
+/** Sends changed limits from the home node, and applies received limits on the remote node. */
 export class LimitSync {
   constructor(private readonly agent: Pick<AgentContext, 'remoteTrees' | 'guests' | 'cgroups' | 'peers'>) {}
 
-  /** Has the bodies of deputies whose cgroups have other limits now follow. A node that cannot be told is told next time. */
+  /**
+   * Sends the new limits for each deputy whose cgroup limits have changed. A failed call is retried by the
+   * next poll.
+   */
   async poll(): Promise<void> {
     const { remoteTrees, cgroups } = this.agent;
-    const limitsByCgroup = new Map<string, CgroupLimits | undefined>(); // many programs of one service are in the same
+    // many processes of one service share a cgroup
+    const limitsByCgroup = new Map<string, CgroupLimits | undefined>();
     const updates = remoteTrees.all().map(async (tree) => {
       const { pid, pids: processes, limits } = tree.record;
       const cgroup = processes.includes(pid) ? cgroups.pathOf(tree.outerPid(pid)) : undefined;
@@ -36,7 +42,7 @@ export class LimitSync {
       remoteTrees.commit({ ...tree.record, limits });
   }
 
-  /** The home of a body that runs here says what its cgroups allow by now. */
+  /** Handles a SetLimits request from the home node of a tree that runs on this node. */
   applyLimits({ tree, limits }: SetLimitsRequest__Output): Outcome {
     const isApplied = tree !== null && this.agent.guests.setLimits(tree, limits ?? {});
     return isApplied ? {} : { refusal: refusal('guest-not-found', { pid: tree?.pid ?? 0 }) };

@@ -1,5 +1,6 @@
-// What the way to each peer carries, measured by what moves send over it, and what moves cost beside that.
-// Forgotten when the agent ends: the next move tells again.
+// Measurements from earlier migrations, which guide later decisions: the bandwidth to each peer, the fixed
+// cost of a migration, memory dirty rates, and cooldowns. The data is kept only in memory, because the next
+// migration measures again.
 import {
   updateBandwidth,
   DEFAULT_BYTES_PER_S,
@@ -8,26 +9,27 @@ import {
 } from '../../../scheduler/load/migration-cost';
 import type { NodeProcess } from '../../platform/linux/process-table';
 
+/** Estimates the bandwidth to each peer and the fixed cost of a migration. */
 export class Bandwidth {
   private readonly means = new Map<number, number>();
-  /** By all finished transfers together. */
+  /** The total of all completed transfers. */
   sentBytes = 0;
-  /** What a unit of this node stands still for when it moves, in ms. */
+  /** The estimated downtime of a migration from this node, apart from the memory transfer. */
   fixedMigrationCostMs = DEFAULT_FIXED_COST_MS;
 
-  /** Notes a finished transfer to a node; small ones say nothing and change nothing. */
+  /** Records a completed transfer to a node. Small transfers do not change the bandwidth estimate. */
   record(node: number, bytes: number, ms: number): void {
     this.sentBytes += bytes;
     const mean = updateBandwidth(this.means.get(node), bytes, ms);
     if (mean !== undefined) this.means.set(node, mean);
   }
 
-  /** Bytes a second that can be expected of the way to a node. */
+  /** Returns the expected bandwidth to a node, in bytes per second. */
   estimateFor(node: number): number {
     return this.means.get(node) ?? DEFAULT_BYTES_PER_S;
   }
 
-  /** Bytes a second that can be expected of the way to a node nobody has chosen yet. */
+  /** The expected bandwidth to a node that is not chosen yet, in bytes per second. */
   get average(): number {
     const means = [...this.means.values()];
     return means.length === 0
@@ -35,16 +37,14 @@ export class Bandwidth {
       : means.reduce((sum, mean) => sum + mean, 0) / means.length;
   }
 
-  /** Notes a move of this node's units: how long it stood still, in ms. */
+  /** Updates the fixed cost estimate with the downtime of a migration from this node. */
   recordMigration(downtimeMs: number): void {
     this.fixedMigrationCostMs = updateFixedCostMs(this.fixedMigrationCostMs, downtimeMs);
   }
 }
 
-// How fast units write to their memory, as the rounds of a pre-copy have shown. Kept for the next move of the
-// same program.
 
-const RATE_TTL_MS = 600_000; // programs have phases: what it did ten minutes ago says little
+const RATE_TTL_MS = 600_000; // programs have phases, so a ten-minute-old rate means little
 
 interface Rate {
   readonly startTicks: number;
@@ -52,6 +52,10 @@ interface Rate {
   readonly atMs: number;
 }
 
+/**
+ * Remembers how fast each process tree dirties its memory, as measured by the pre-copy rounds, for the tree's
+ * next migration.
+ */
 export class DirtyRates {
   private readonly rates = new Map<number, Rate>();
 
@@ -63,7 +67,8 @@ export class DirtyRates {
   }
 
   /**
-   * Bytes a second; undefined: never measured, or too long ago. A PID that begins anew is another program.
+   * Returns the dirty rate in bytes per second. Returns undefined if the rate is unknown or expired, or if
+   * the PID now belongs to another process.
    */
   estimateFor(root: NodeProcess): number | undefined {
     const rate = this.rates.get(root.pid);
@@ -75,19 +80,19 @@ export class DirtyRates {
   }
 }
 
-const COOLDOWN_MS = 300_000; // then it may do something else
+const COOLDOWN_MS = 300_000; // by then the program may behave differently
 
-/** Programs that came home because they waited for their files where they were. */
+/** Tracks the processes that returned to their home node because remote file access was too slow. */
 export class HomeCooldowns {
-  /** Until when, on performance.now()'s clock. */
+  /** The end of each cooldown as a performance.now() time, by PID. */
   private readonly expiresAtMs = new Map<number, number>();
 
-  /** It does not leave again by itself for a while. */
+  /** Starts a cooldown, during which the process does not migrate automatically. */
   start(pid: number, nowMs: number): void {
     this.expiresAtMs.set(pid, nowMs + COOLDOWN_MS);
   }
 
-  /** Why it does not leave by itself, if that is why. */
+  /** Returns an explanation if the process is in a cooldown, and undefined otherwise. */
   reasonFor(pid: number, nowMs: number): string | undefined {
     const expiresAtMs = this.expiresAtMs.get(pid);
     if (expiresAtMs === undefined) return undefined;

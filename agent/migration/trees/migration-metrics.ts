@@ -1,16 +1,18 @@
-// What the moves of this node's own programs came to since the agent started, for who watches it.
+// The results of the migrations that this node coordinates as home node: the result type, the journal line,
+// and the Prometheus metrics. The metrics count from the agent's start.
 import type { Result, Step } from '../../../proto';
 import { Histogram, type Metric } from '../../platform/daemon/prometheus-text';
 
-/** In seconds: from what nobody notices to what everybody does. */
+/** Histogram buckets, from imperceptible to obvious delays. */
 const BUCKET_BOUNDS_S = [0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 30];
 
+/** Counts migrations by result, and collects histograms of their duration and downtime. */
 export class MigrationMetrics {
   private readonly results = new Map<string, number>();
   private readonly totalS = new Histogram(BUCKET_BOUNDS_S);
   private readonly downtimeS = new Histogram(BUCKET_BOUNDS_S);
 
-  /** A move that this node coordinated has ended; one of a process that was there already counts as none. */
+  /** Records a finished migration. Ignores a request for a process that was already on the target. */
   record(outcome: Result<MigrationResult>): void {
     if (outcome.ok && outcome.value.totalMs === 0) return;
     const result = outcome.ok ? 'moved' : outcome.error.kind;
@@ -21,7 +23,7 @@ export class MigrationMetrics {
   }
 
   get metrics(): Metric[] {
-    // a series that is there from the beginning can be alerted on
+    // Export the success series from the start, so that alerts can use the series.
     const results = new Map([['moved', 0], ...this.results]);
     return [
       {
@@ -46,26 +48,29 @@ export class MigrationMetrics {
   }
 }
 
-/** A move that was made: where the unit runs, and for how long nothing of it ran. */
+/** A successful migration: the node that now runs the tree, and the timings. */
 export interface MigrationResult {
   readonly node: number;
   readonly downtimeMs: number;
   readonly totalMs: number;
-  /** It is committed, but something has not been heard of yet. */
+  /** A warning if the migration is committed but a later step is still unconfirmed; otherwise empty. */
   readonly note: string;
-  /** Where totalMs went. */
+  /** The breakdown of `totalMs`. */
   readonly steps: Required<Step>[];
-  /** How its memory went, and why so; empty when it was there already. */
+  /**
+   * The memory transfer mode and the reason for choosing that mode. Both are empty if the tree was already on
+   * the target.
+   */
   readonly mode: string;
   readonly modeReason: string;
 }
 
-/** A process that is where it shall be. */
+/** Returns the result for a process that is already on the requested node. */
 export function alreadyThereResult(node: number): MigrationResult {
   return { node, downtimeMs: 0, totalMs: 0, note: '', steps: [], mode: '', modeReason: '' };
 }
 
-/** The journal's line about a move that was made. */
+/** Formats the journal entry for a successful migration. */
 export function formatJournalLine(
   subject: string,
   target: string,

@@ -1,13 +1,14 @@
-// Children of bodies that were born on this node: this is their home, so each heads a unit of its own, and
-// its deputy stays where it was born, in the guest namespace.
+// Helpers for nested trees. A guest is a process that has migrated to this node, and a child that a guest
+// forks here has this node as its home node. Such a child can migrate separately, as the root of a nested
+// tree. The child's deputy (its stand-in on the home node) then stays in the PID namespace of the guests.
 import { isGuestRangePid } from '../../../proto/pid';
 import type { AgentContext } from '../../context';
 import type { EnclosingGuest } from './guests';
 import type { NodeProcess } from '../../platform/linux/process-table';
 
 /**
- * True for a process that can leave this node by itself though it lives in the guest namespace and is no
- * body's root.
+ * Returns whether a guest forked the process on this node, so that the process can migrate as the root of a
+ * nested tree.
  */
 export function isNestedRoot(
   agent: Pick<AgentContext, 'peers' | 'guests'>,
@@ -20,7 +21,10 @@ export function isNestedRoot(
   );
 }
 
-/** True for a process that can leave this node by itself, with those it has started. */
+/**
+ * Returns whether the process can be the root of a migrating tree: a local process, a guest's root, or the
+ * root of a nested tree.
+ */
 export function isTreeRoot(
   agent: Pick<AgentContext, 'peers' | 'guests'>,
   process: Pick<NodeProcess, 'pid' | 'kind'>,
@@ -29,7 +33,10 @@ export function isTreeRoot(
   return process.kind === 'local' || isRoot || isNestedRoot(agent, process);
 }
 
-/** The body whose cgroup a process is in: its own, or the one it was born in. */
+/**
+ * Returns the guest whose cgroup contains the process. The process either migrated with that guest or was
+ * forked by the guest.
+ */
 export function enclosingGuestOf(
   agent: Pick<AgentContext, 'guests' | 'cgroups'>,
   process: NodeProcess,
@@ -38,8 +45,8 @@ export function enclosingGuestOf(
 }
 
 /**
- * Where the members of a unit are found while their cluster PIDs are not those of the agent's namespace;
- * undefined when they are.
+ * Maps cluster PIDs to PIDs in the agent's namespace, for the processes whose two PIDs differ. Returns
+ * undefined if none differ.
  */
 export function outerPidsOf(
   agent: Pick<AgentContext, 'table'>,

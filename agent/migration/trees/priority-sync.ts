@@ -1,5 +1,6 @@
-// Keeps the priority of bodies what somebody at home has made that of their deputies: renice(1) tells nobody,
-// so it is looked at, about 2 us a deputy. A priority that a program gives itself elsewhere is its own.
+// Propagates renice from deputies to guests. A guest is a migrated process, and its deputy replaces the guest
+// on the home node. renice(1) sends no notification, so the home node polls, at about 2 microseconds per
+// deputy. A priority that a guest sets for itself is left alone.
 import { getPriority, setPriority } from 'node:os';
 import type { Outcome, ReniceRequest__Output } from '../../../proto';
 import { refusal } from '../../../proto/errors';
@@ -12,18 +13,19 @@ type Dependencies = Pick<AgentContext, 'cgroups' | 'guests' | 'peers' | 'remoteT
 
 const RPC_TIMEOUT_MS = 2_000;
 
+/** Sends changed priorities from the home node, and applies received priorities on the remote node. */
 export class PrioritySync {
   private polling = Promise.resolve();
 
   constructor(private readonly agent: Dependencies) {}
 
   /**
-   * Looks at all deputies and has the bodies of those that were changed follow. A node that cannot be told
-   * now is told at the next look.
+   * Checks all deputies and sends each changed priority to the guest's node. A failed call is retried by the
+   * next poll.
    */
   poll(): Promise<void> {
     const poll = this.polling.then(() => this.pollOnce());
-    this.polling = poll.catch(() => undefined); // whoever asked hears of it, and the next look takes place
+    this.polling = poll.catch(() => undefined); // the caller gets the error, and later polls still run
     return poll;
   }
 
@@ -54,7 +56,7 @@ export class PrioritySync {
     return answer.ok && answer.value.refusal === null;
   }
 
-  /** The home of a body that runs here says that its deputy was given this priority. */
+  /** Handles a Renice request from the home node of a guest that runs on this node. */
   applyPriority({ tree, pid: processPid, priority }: ReniceRequest__Output): Outcome {
     const guest = tree === null ? undefined : this.agent.guests.get(tree.pid);
     this.agent.table.refreshChanged();

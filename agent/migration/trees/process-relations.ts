@@ -1,12 +1,15 @@
-// Process group, session and terminal of a process by their PIDs in the cluster. A body that leads neither is
-// in those of its shim, which stand for those of its deputy at home.
+// Reports a process's group, session and terminal in cluster-wide PIDs, for process listings. A guest
+// (migrated process) that leads no group or session belongs to those of its shim, krg's parent process on the
+// remote node. The listing shows the group and session of the guest's deputy on the home node instead.
 import { alias, homeNode, isClusterPid, localPid, type ProcessRelations } from '../../../proto';
 import type { AgentContext } from '../../context';
 import { enclosingGuestOf } from './nested-trees';
 import type { ProcStat } from '../../platform/linux/proc/proc';
 import { isHidden, type NodeProcess } from '../../platform/linux/process-table';
 
-/** The PID under which the cluster sees a process of this node. */
+/**
+ * Returns the cluster-wide PID of a process on this node. A PID outside the cluster's ranges gets an alias.
+ */
 export function clusterVisiblePid(
   agent: Pick<AgentContext, 'peers'>,
   process: Pick<NodeProcess, 'pid' | 'outerPid'>,
@@ -15,8 +18,8 @@ export function clusterVisiblePid(
 }
 
 /**
- * What `ps -o pgid,sid,tty,tpgid` shall say: of a body's group and session what was true at home when it
- * left, with the foreground as it is now.
+ * Returns the values for `ps -o pgid,sid,tty,tpgid`. A guest shows the group and session that the guest had
+ * on the home node before migrating, together with the current foreground group.
  */
 export function processRelationsOf(
   agent: Pick<AgentContext, 'guests' | 'cgroups' | 'table' | 'peers'>,
@@ -42,8 +45,9 @@ export function processRelationsOf(
   };
 }
 
-// Its shim gives the terminal to the body's group while the deputy's has it at home, and else takes it itself
-// (native/shim/terminal.c): then who has it at home is told as it was when the body left.
+// The shim puts the guest's group in the foreground of the local pty while the deputy's group is in the
+// foreground on the home node. Otherwise the shim takes the foreground itself (native/shim/terminal.c), and
+// the result falls back to the foreground group recorded when the guest left home.
 function processRelationsOfGuest(
   agent: Pick<AgentContext, 'table' | 'peers'>,
   { pgrp, session, ttyNr, tpgid }: ProcStat,
@@ -63,13 +67,15 @@ function processRelationsOfGuest(
   };
 }
 
-// By the PID of its leader; undefined: that has ended, or is krg's.
+// Returns the cluster-wide PID of a group or session leader. Returns undefined if the leader has exited or is
+// one of krg's hidden processes.
 function leaderOf(agent: Pick<AgentContext, 'table' | 'peers'>, outerPid: number): number | undefined {
   const leader = agent.table.byOuterPid(outerPid);
   return leader === undefined || isHidden(leader) ? undefined : clusterVisiblePid(agent, leader);
 }
 
-// What krg has started in a node is in a session of krg's.
+// Returns the ID to show when leaderOf() finds no leader. A process that krg started on a node belongs to a
+// session of krg's own, and is shown as its own leader.
 function fallbackLeaderPid(
   agent: Pick<AgentContext, 'table' | 'peers'>,
   outerPid: number,

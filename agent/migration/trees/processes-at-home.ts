@@ -2,7 +2,10 @@
 import type { AgentContext } from '../../context';
 import type { SignalTarget } from '../../platform/native/may-signal';
 
-/** The members of a unit whose home is here, or the deputies that stand for them. */
+/**
+ * Returns the processes of the tree whose root is `pid`, or their deputies (local stand-ins) if the tree has
+ * migrated.
+ */
 export function treeProcessesAtHome(
   { remoteTrees, table }: Pick<AgentContext, 'remoteTrees' | 'table'>,
   pid: number,

@@ -1,5 +1,10 @@
-// The home's side of a unit that runs elsewhere: its deputies, and the relay that joins them to the shim.
-// Carries frames and keeps the path up; looks inside none of them beyond whom they are for.
+// The home node's side of one migrated process tree. Each migrated process (guest) is replaced on the home
+// node by a deputy, which keeps the PID and the descriptors. On the remote node, the guests' parent is the
+// shim. This module maintains the relay, the TLS connection between the two agents, and forwards stream and
+// signal frames between the deputies and the shim. Frames are inspected only for routing and control.
+//
+// The module also detects a dead remote node. For a job, a tree that restarts from a checkpoint after a
+// failure, the module renews the lease without which the remote node freezes the tree.
 import { EventEmitter } from 'node:events';
 import { getPriority } from 'node:os';
 import type { UserCredentials__Output } from '../../../proto';
@@ -36,41 +41,51 @@ import { mayRestart, msUntilRestart, type LeaseView } from '../protocol/lease';
 import { formatMs } from '../../../scheduler/state/format';
 
 const INITIAL_RETRY_DELAY_MS = 100;
-const SILENCE_REPORT_AFTER_MS = 3000; // a connection that is begun anew is no news
-const MAX_RETRY_DELAY_MS = 2000; // a node that is back is found within this; the body waits for us in its pipes
+const SILENCE_REPORT_AFTER_MS = 3000; // a quick reconnection is not worth reporting
+// Bounds the time to notice that a node is back. In the meantime, the guest blocks on its pipes.
+const MAX_RETRY_DELAY_MS = 2000;
 
 interface RemoteTreeEvents {
   /**
-   * A deputy's process is gone: `exit` is the wait status the shim reported for it, undefined when it was
-   * killed here, alone or with its whole process group.
+   * A deputy has exited. `exit` is the guest's wait status from the shim, or undefined if the deputy was
+   * killed on this node. `withGroup` is true if the deputy's whole process group was killed.
    */
   ended: [pid: number, exit: number | undefined, withGroup: boolean];
-  /** A deputy, which is its user's, has spoken for others; that was not passed on. */
+  /**
+   * A deputy sent a frame about another process or channel, and the frame was dropped. Deputies run as the
+   * user and are not trusted.
+   */
   foreign: [pid: number];
-  /** A deputy has kept as much as it can since the last save. */
+  /** A deputy's replay buffer, the input kept since the last checkpoint, is full. */
   full: [];
-  /** The host answers, and has no such body. */
+  /** The guest is gone: the remote node reports no such guest, or has been declared dead. */
   gone: [reason: string];
-  /** From now on the host runs it only as long as this home lets it. */
+  /** The remote node has accepted the lease, and now runs the tree only while this node renews the lease. */
   leased: [];
 }
 
+/** The deputies and the relay of one migrated process tree. */
 export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements RemoteWriter {
-  /** By member: the priority that its body's node knows of; at first the one it left with. */
+  /**
+   * The nice value last sent to the remote node, by PID. Initially the value at the time of the migration.
+   */
   readonly priorities = new Map<number, number>();
   private readonly deputies = new Map<number, NativeLink>();
   private readonly exitStatuses = new Map<number, number>();
-  /** Deputies that were not there in time: looked for briefly from then on. */
+  /** Deputies that did not accept a connection in time. Later attempts try only once. */
   private readonly lateDeputies = new Set<number>();
-  /** By member: the stop of its deputy that its body was told of last. */
+  /** The ID of the deputy's stop that was last forwarded to the guest, by PID. */
   private readonly forwardedStops = new Map<number, number>();
-  /** By member: the stop of its deputy that somebody ended for the body where that is. */
+  /** The ID of the deputy's stop that a SIGCONT on the remote node has ended for the guest, by PID. */
   private readonly continuedStops = new Map<number, number>();
-  /** Deputies that have a witness in their process group, one for each group (native/deputy/group-sentinel.h). */
+  /**
+   * Deputies that run a sentinel, one per process group. A sentinel is a helper process that detects signals
+   * sent to the whole group (native/deputy/group-sentinel.h).
+   */
   private readonly withSentinel = new Set<number>();
-  /** By member: the path of its deputy's cgroup, and its user. */
+  /** The cgroup path and the user ID of each deputy, by PID. */
   readonly deputyCgroups = new Map<number, { readonly cgroup: string; readonly user: number }>();
-  /** Deputies that were killed, and their process groups were not. */
+  /** Deputies that were killed individually, and not with their process group. */
   private readonly killedAlone = new Set<number>();
   private relay: RelaySocket | undefined;
   private joined = false;
@@ -80,15 +95,15 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   private closed = false;
   private disconnectedSinceMs: number | undefined;
   private nodeSeenMs = 0;
-  private leaseRenewedMs = awakeMs(); // an earlier agent may have answered just now
+  private leaseRenewedMs = awakeMs(); // an earlier agent may have just renewed the lease
   private connecting = Promise.resolve();
-  /** A deputy makes the program wait until it is saved again: it can keep no more. */
+  /** True if a deputy's replay buffer is full. The guest then waits for the next checkpoint. */
   isReplayBufferFull = false;
-  /** Members that were killed before the save that is being made. */
+  /** The PIDs that were killed before the checkpoint in progress. */
   killedBeforeCheckpoint: readonly number[] = [];
-  /** Its body is gone; what stands for it here is being ended. */
+  /** True if the guest is gone and the deputies are being killed. */
   isLost = false;
-  /** Its host is dead, and this is what keeps it from being begun again. */
+  /** Why the tree cannot be restarted after its remote node has died. */
   problem: string | undefined;
 
   constructor(
@@ -106,23 +121,29 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     }
   }
 
-  /** PID of a deputy in the agent's namespace. */
+  /** Returns a deputy's PID in the agent's PID namespace. */
   outerPid(pid: number): number {
     return this.record.outerPids?.[pid] ?? pid;
   }
 
-  /** Whose rights it has, by the kernel of this node: those of its deputies. null: root's; undefined: it has ended. */
+  /**
+   * The tree's credentials, read from the deputies on this node. Null for root; undefined if all deputies
+   * have exited.
+   */
   get user(): UserCredentials__Output | null | undefined {
     const statusTexts = this.record.pids.flatMap((pid) => readStatusText(this.outerPid(pid)) ?? []);
     return statusTexts.length === 0 ? undefined : treeUser(statusTexts).user;
   }
 
   /**
-   * Connects to every deputy; one whose process is gone is reported as ended. Closing what the program had
-   * open can take a deputy minutes, before it listens: until then it is looked for with each call.
+   * Connects to every deputy that is not connected yet, and emits `ended` for deputies that no longer exist.
+   * A new deputy may spend minutes closing the program's files before listening, so each call retries the
+   * late deputies.
+   *
+   * @param isOriginal returns whether a process has not yet been turned into a deputy
    */
   connectDeputies(isOriginal: (pid: number) => boolean): Promise<void> {
-    // a second connection would end the first
+    // Serialize the attempts, because a second connection to a deputy would close the first.
     this.connecting = this.connecting.then(() => this.connectMissing(isOriginal));
     return this.connecting;
   }
@@ -146,7 +167,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     if (isChanged) this.assignSentinels();
   }
 
-  // Those that do it already come first: no group gets a second one.
+  // Picks one deputy per process group to run a sentinel. Deputies that already run one are considered first,
+  // so that no group gets two.
   private assignSentinels(): void {
     const withoutSentinel = this.record.pids.filter((pid) => !this.withSentinel.has(pid));
     const processes = [...this.withSentinel, ...withoutSentinel].map((pid) => ({
@@ -156,7 +178,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     for (const { pid } of onePerProcessGroup(processes)) {
       const linkDeputy = this.deputies.get(pid);
       if (linkDeputy === undefined || this.withSentinel.has(pid)) continue;
-      linkDeputy.send(FRAME.watchGroup); // the first does it from its start
+      linkDeputy.send(FRAME.watchGroup); // the first deputy starts its sentinel unasked
       this.withSentinel.add(pid);
     }
   }
@@ -175,13 +197,14 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     linkDeputy.on('close', () => {
       if (this.deputies.get(pid) !== linkDeputy) return;
       this.deputies.delete(pid);
-      // one that is still there is connected to again: no broken link may cost the program its life
+      // If the deputy is still alive, a later call reconnects. A broken connection must not kill the program.
       if (!this.closed && !isDeputy(this.outerPid(pid))) void this.onDeputyExit(pid);
     });
     if (this.joined) this.linkDeputy(linkDeputy);
   }
 
-  // One that has gone back already does not hear it again.
+  // Tells a deputy that the relay is up. After a restart from a checkpoint, the deputy first rewinds its
+  // streams. A deputy that has already rewound ignores the repeated frame.
   private linkDeputy(link: NativeLink): void {
     const { restarted } = this.record;
     if (restarted !== undefined)
@@ -189,13 +212,21 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     link.send(FRAME.link);
   }
 
-  /** Has its deputies keep what goes through their streams from now on, or since it was saved, or no longer. */
+  /**
+   * Controls the deputies' replay buffers, which keep stream data for a restart from a checkpoint:
+   *
+   * - `keep`: a checkpoint is starting, so keep the data from now on
+   * - `hold`: like `keep`, and also withhold the output until a checkpoint covers the output
+   * - `done`: a checkpoint is complete, so keep only the data after the positions in `streams`
+   * - `discard`: stop keeping data
+   */
   setStreamRetention(mode: 'keep' | 'hold' | 'done' | 'discard', streams?: readonly StreamPosition[]): void {
     for (const linkDeputy of this.deputies.values())
       linkDeputy.send(FRAME.checkpoint, encodeSaved(mode, 0, streams));
   }
 
-  // One that was killed alone has left its witness, which answers in its place, and says so.
+  // A deputy that was killed individually leaves its sentinel alive. The sentinel then listens on the
+  // deputy's socket and reports the kill. If the sentinel is gone too, the whole group was killed.
   private async onDeputyExit(pid: number): Promise<void> {
     const status = this.exitStatuses.get(pid);
     const hadSentinel = this.withSentinel.delete(pid);
@@ -218,7 +249,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
       this.isReplayBufferFull = true;
       this.emit('full');
     }
-    // sent again after the next HELLO
+    // Dropping a frame is safe, because the deputy retransmits after the next HELLO.
     if (!isEndToEnd(frame) || this.relay === undefined || !this.joined) return;
     if (!isAllowedFromDeputy(frame, pid, (channel) => this.holderOf(channel) === pid))
       return void this.emit('foreign', pid);
@@ -226,9 +257,11 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   }
 
   /**
-   * A deputy was found stopped, which it cannot say itself: its member stops too. By way of the relay, so
-   * that the SIGCONT which the deputy passes on when it goes on comes after it. One that is not joined is
-   * found again. `stop` tells this stop of the deputy from its others: one that was heard counts once.
+   * Stops a guest whose deputy was found stopped; a stopped deputy cannot report the stop itself. The frame
+   * uses the relay, so that the SIGCONT that the deputy forwards later cannot overtake the stop. Does nothing
+   * while the relay is down, because the next poll finds the stopped deputy again.
+   *
+   * @param stopId distinguishes successive stops of the deputy, so that each stop takes effect once
    */
   forwardStop(pid: number, stopId: number, withGroup: boolean): void {
     if (this.forwardedStops.get(pid) === stopId || !this.joined || this.relay === undefined) return;
@@ -237,10 +270,13 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     this.forwardedStops.set(pid, stopId);
   }
 
-  /** Whether the body goes on all the same, which its deputy, stopped as it is, cannot hear. True once. */
+  /**
+   * Returns whether the guest was continued on the remote node after this stop. The stopped deputy cannot
+   * receive that information. Returns true only once per stop.
+   */
   takeContinued(pid: number, stopId: number): boolean {
     if (this.continuedStops.get(pid) !== stopId) return false;
-    this.forwardedStops.delete(pid); // said again, if its deputy does not go on
+    this.forwardedStops.delete(pid); // forward the stop again if the deputy stays stopped
     return this.continuedStops.delete(pid);
   }
 
@@ -248,7 +284,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     if (payload.length >= 8) this.continuedStops.set(payload.readUInt32LE(0), payload.readUInt32LE(4));
   }
 
-  // The deputy would stop once more when it is continued.
+  // An already stopped deputy must not receive FRAME.stopped, or the deputy would stop again after being
+  // continued.
   private isDeputyStopped({ payload }: ReceivedFrame): boolean {
     const pid = payload.readUInt32LE(0);
     this.continuedStops.delete(pid);
@@ -260,7 +297,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     for (const linkDeputy of this.deputies.values()) linkDeputy.resume();
   }
 
-  /** Cuts the relay while the unit moves; deputies keep what they have read and read no more. */
+  /** Disconnects the relay during a migration. The deputies keep the data already read, and stop reading. */
   suspend(): void {
     this.suspended = true;
     this.disconnectedSinceMs = undefined;
@@ -268,7 +305,9 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     this.dropRelay();
   }
 
-  /** Joins the relay to where the record says the unit is, and keeps trying until `suspend` or `close`. */
+  /**
+   * Connects the relay to the node named in the record, and keeps reconnecting until suspend() or close().
+   */
   resume(): void {
     if (this.closed || !this.suspended) return;
     this.suspended = false;
@@ -277,7 +316,10 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     this.connectRelay();
   }
 
-  /** Its host was given up: it is not joined again before it has another one. */
+  /**
+   * Disconnects from a remote node that was declared dead. The relay stays down until the tree has a new
+   * node.
+   */
   abandonNode(): void {
     clearTimeout(this.retryTimer);
     this.dropRelay();
@@ -293,7 +335,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   }
 
   private connectRelay(): void {
-    if (this.record.fencedGeneration === this.record.generation) return; // it is lost as soon as it stands still for sure
+    // A fenced generation is never reconnected, and counts as lost once the guest is certain to be frozen.
+    if (this.record.fencedGeneration === this.record.generation) return;
     const relay = this.peers.relay(this.record.node, this.record);
     this.relay = relay;
     relay.on('frame', (frame) => this.onRemoteFrame(relay, frame));
@@ -302,7 +345,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   }
 
   private onRelayClosed(relay: RelaySocket): void {
-    if (this.relay !== relay) return; // an older one, dropped on purpose
+    if (this.relay !== relay) return; // an older relay that was dropped deliberately
     if (relay.isMachineReachable) this.nodeSeenMs = awakeMs();
     this.dropRelay();
     if (this.suspended || this.closed) return;
@@ -311,7 +354,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     this.retryMs = Math.min(2 * this.retryMs, MAX_RETRY_DELAY_MS);
   }
 
-  /** A host that has been silent for too long is taken for dead. `nowMs` as awake-clock.ts counts. */
+  /** Emits `gone` if the remote node has been silent for too long. `nowMs` is an awakeMs() time. */
   checkNodeFailure(nowMs: number): void {
     if (this.suspended || this.isLost || this.disconnectedSinceMs === undefined) return;
     const silentMs = nowMs - this.disconnectedSinceMs;
@@ -320,8 +363,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   }
 
   /**
-   * Whether nothing of it runs on its host any more, though that does not say so: its home may end it, or begin it
-   * again elsewhere. Asked nowhere else.
+   * Returns whether the tree has certainly stopped running on the silent remote node, so that this node may
+   * kill the deputies or restart the tree elsewhere. This method is the only place that makes the decision.
    */
   private isNodeDead(nowMs: number, silentMs: number): boolean {
     const view = this.leaseView(nowMs, silentMs);
@@ -331,7 +374,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
       : isRemoteNodeDead(silentMs, view.unreachableMs, timeoutMs);
   }
 
-  // A host that has not taken the lease yet has the program stand still by a limit of its own, which is as long.
+  // A remote node that has not accepted the lease yet freezes the tree only after its own timeout, which is
+  // about as long as this node's. A job therefore waits twice as long.
   private get failureTimeoutMs(): number {
     const timeoutMs = 1000 * this.limits.remote_timeout_s;
     return this.record.checkpoint?.survives === true && !this.isLeased ? 2 * timeoutMs : timeoutMs;
@@ -342,7 +386,10 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     return { leaseRenewedMs: this.leaseRenewedMs, silentMs, unreachableMs };
   }
 
-  /** What one that is to survive its host waits for, which is silent; undefined: it runs, as far as is known here. */
+  /**
+   * Describes what a job is waiting for while its remote node is silent. Returns undefined if the tree is not
+   * a job, or is running as far as this node knows.
+   */
   describeOutage(nowMs = awakeMs()): string | undefined {
     if (this.joined || this.record.checkpoint?.survives !== true) return undefined;
     const silentMs = nowMs - (this.disconnectedSinceMs ?? nowMs);
@@ -353,18 +400,22 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     return `${nodeName} is not responding: the job will restart on another node from its last checkpoint in ${remaining}`;
   }
 
-  /** The host runs it only as long as this home has lately let it. */
+  /** True if the remote node runs the tree only while this node keeps renewing the lease. */
   get isLeased(): boolean {
     return this.record.leasedGeneration === this.record.generation;
   }
 
-  /** Has the host of a unit that is to survive it take a lease, now or as soon as it is joined. */
+  /**
+   * Offers a lease to the remote node if the tree is a job. If the relay is down, the offer is made on
+   * reconnection.
+   */
   offerLease(): void {
     if (this.joined && this.record.checkpoint?.survives === true)
       this.relay?.send(FRAME.lease, Buffer.alloc(8));
   }
 
-  // The question comes back as it is: it says by the host's clock when it was asked.
+  // Echoes the request's timestamp, which is on the remote node's clock. The lease counts from that
+  // timestamp.
   private renewLease({ payload }: ReceivedFrame): void {
     if (payload.length < 9) return;
     this.leaseRenewedMs = awakeMs();
@@ -372,12 +423,12 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     if (payload[8] === 1 && !this.isLeased) this.emit('leased');
   }
 
-  /** A member that no link stands for (it never became a deputy) has ended. */
+  /** Emits `ended` for a process that has no deputy connection, because the process never became a deputy. */
   endUnlinked(pid: number): void {
     if (!this.deputies.has(pid)) this.emit('ended', pid, undefined, false);
   }
 
-  /** Whether the host has the body and the relay is up. */
+  /** True if the relay is up and the remote node has confirmed that the guest exists. */
   get isJoined(): boolean {
     return this.joined;
   }
@@ -391,7 +442,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     if (frame.type === FRAME.continued) return this.recordContinued(frame);
     if (frame.type === FRAME.stopped && this.isDeputyStopped(frame)) return;
     if (frame.type === FRAME.exit) this.recordExit(frame);
-    for (const linkDeputy of this.receivers(frame)) linkDeputy.forward(frame); // a slow deputy bounds it by its windows
+    // No backpressure is needed, because the channels' flow-control windows limit the queue of a slow deputy.
+    for (const linkDeputy of this.receivers(frame)) linkDeputy.forward(frame);
   }
 
   private onRefused(relay: RelaySocket, frame: ReceivedFrame): void {
@@ -400,11 +452,11 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     this.onRelayClosed(relay);
   }
 
-  // The host's shim listens now, so both ends may say HELLO.
+  // The shim is now listening, so the deputies and the shim may exchange HELLO frames.
   private onJoined(): void {
     this.joined = true;
     this.problem = undefined;
-    this.forwardedStops.clear(); // what was said last may not have been heard
+    this.forwardedStops.clear(); // the last stop frames may have been lost
     this.disconnectedSinceMs = undefined;
     this.retryMs = INITIAL_RETRY_DELAY_MS;
     this.relay?.send(FRAME.deputies, packNumbers(this.record.pids));
@@ -432,7 +484,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
         if (channel.key === key) linkDeputy.send(FRAME.keepAppend, Buffer.of(channel.id, 0));
   }
 
-  // A deputy ends when it hears of it, and has to know before whether others still append to its files.
+  // A deputy exits on receiving FRAME.exit and clears the O_APPEND flags that krg set. The deputy must first
+  // learn which files other migrated processes still append to.
   private recordExit(frame: ReceivedFrame): void {
     const { pid, status } = readExit(frame);
     this.exitStatuses.set(pid, status);

@@ -1,5 +1,9 @@
-// The home's knowledge of its own units that are away: the record that is the commit point, their deputies,
-// who is busy.
+// The home node's registry of its migrated process trees. Owns the home records on disk, whose write is the
+// commit point of a migration, and the per-tree locks that serialize migrations. Also reacts when a process
+// ends or a remote node fails.
+//
+// A guest is a migrated process on the remote node. A deputy replaces the guest on the home node, and the
+// relay is the connection between the two nodes; see remote-tree.ts.
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Location } from '../../../proto';
@@ -17,29 +21,42 @@ import { RecordStore, type HomeRecord, type CheckpointRecord } from '../../platf
 
 const END_TIMEOUT_MS = 5000;
 const DISCARD_TIMEOUT_MS = 5000;
-const CGROUP_EMPTY_TIMEOUT_MS = 3000; // from the first of its processes to the last, on a busy machine
+// time between the first and the last exit in a cgroup, on a busy machine
+const CGROUP_EMPTY_TIMEOUT_MS = 3000;
 const POLL_INTERVAL_MS = 100;
 
+/** The migrated trees whose home is this node, by the PID of the tree's root. */
 export class RemoteTrees {
   private readonly recordStore: RecordStore<HomeRecord>;
   private readonly trees = new Map<number, RemoteTree>();
   private readonly lockedPids = new Set<number>();
-  /** Those under way, by PID: seen to run, a program may not have its deputy yet, and whoever wants to move it waits. */
+  /**
+   * The remote launches in progress, by PID. A program can be seen running before its deputy exists, so a
+   * migration must wait for the launch.
+   */
   readonly activeLaunches = new Map<number, Promise<unknown>>();
-  /** Those under way, by PID: whoever wants to move the program waits. None of them rejects. */
+  /**
+   * The checkpoints in progress, by PID. A migration must wait for the checkpoint. These promises never
+   * reject.
+   */
   readonly activeCheckpoints = new Map<number, Promise<unknown>>();
-  /** Of those, by the token of the transfer: what its home notes while the program stands still. */
+  /**
+   * For each checkpoint in progress, by transfer token: the callback that records the state of the tree's
+   * files while the tree is frozen.
+   */
   readonly savepointCallbacks = new Map<
     string,
     (files: Record<'rewritten' | 'variables', readonly string[]>) => Promise<void>
   >();
   readonly appended = new AppendedFiles(() => this.all());
-  /** Has a unit saved now, whose deputies cannot keep more; set by who saves. */
+  /**
+   * Requests an immediate checkpoint of a tree whose replay buffers are full. Set by the checkpoint module.
+   */
   requestCheckpoint: (pid: number) => void = () => undefined;
-  /** Frames in which deputies spoke for others. */
+  /** The number of frames dropped because a deputy sent them on behalf of another process. */
   foreignFrames = 0;
 
-  /** `isOriginal`: whether a member of a committed unit is still frozen, and no deputy yet. */
+  /** @param isOriginal returns whether a process of a committed tree has not yet been turned into a deputy */
   constructor(
     stateDirectory: string,
     private readonly sockets: NativeSockets,
@@ -49,21 +66,22 @@ export class RemoteTrees {
     private readonly limits: { readonly remote_timeout_s: number },
     private readonly journal: Journal,
     private readonly log: Logger,
-    /** Whether a unit that has no body any more is begun again; else what stands for it here ends. */
+    /** Tries to restart a tree whose guest is gone. If the result is false, the deputies are killed. */
     private readonly tryRestart: (tree: RemoteTree, reason: string) => boolean,
   ) {
-    // krgrun has to see whether its program's birth was committed, when the agent is not there to say it.
+    // The records are visible to users, so that krgrun can check whether its launch was committed while the
+    // agent is down.
     this.recordStore = new RecordStore(join(stateDirectory, 'homes'), 'power', true);
   }
 
-  /** Reads the records of an earlier agent: from now on `locate` tells the truth. */
+  /** Reads the records of an earlier agent. locate() is accurate only after this call. */
   load(): void {
     for (const record of this.recordStore.readAll()) this.track(record);
   }
 
   /**
-   * Finds the deputies of an earlier agent again and joins them to their bodies; a commit that nobody heard
-   * of is told.
+   * Reconnects to the deputies of an earlier agent and to their guests. Also repeats the messages after a
+   * commit that the earlier agent may not have sent.
    */
   async adopt(): Promise<void> {
     await Promise.all(
@@ -75,12 +93,15 @@ export class RemoteTrees {
     );
   }
 
-  /** Deputies that came late can be joined now. */
+  /** Connects to the tree's deputies that did not exist at the previous attempt. */
   async connectLateDeputies(pid: number): Promise<void> {
     await this.trees.get(pid)?.connectDeputies(this.isOriginal);
   }
 
-  /** After a commit: deputies and body are joined, which also tells a target to go that has not heard. */
+  /**
+   * Connects the deputies to the guest after a commit. The new relay also resumes a target that missed the
+   * Resume call.
+   */
   async join(tree: RemoteTree): Promise<void> {
     await tree.connectDeputies(this.isOriginal);
     if (this.trees.get(tree.record.pid) === tree) tree.resume();
@@ -94,28 +115,28 @@ export class RemoteTrees {
     return [...this.trees.values()];
   }
 
-  /** The unit with this member, by its PID. */
+  /** Returns the tree that contains the process with this PID. */
   findByProcess(pid: number): RemoteTree | undefined {
     return this.trees.get(pid) ?? this.all().find(({ record }) => record.pids.includes(pid));
   }
 
-  /** Name of the node where the body of this deputy runs. */
+  /** Returns the name of the node that runs the guest of this deputy. */
   nodeNameOf(pid: number): string {
     const tree = this.findByProcess(pid);
     return tree === undefined ? 'another node' : this.peers.name(tree.record.node);
   }
 
-  /** Where the home says a unit is: the last commit, and whether a move is under way. */
+  /** Returns a tree's authoritative location: the last commit, and whether a migration is in progress. */
   locate(pid: number): Required<Location> {
     return locate(this.trees.get(pid)?.record, this.lockedPids.has(pid));
   }
 
-  /** Whether any unit of this home is being moved. */
+  /** True if any tree of this home node is migrating. */
   get hasActiveMigration(): boolean {
     return this.lockedPids.size > 0;
   }
 
-  /** Takes the unit for one move; false when another move has it. */
+  /** Locks the tree for one migration. Returns false if another migration holds the lock. */
   lock(pid: number): boolean {
     if (this.lockedPids.has(pid)) return false;
     this.lockedPids.add(pid);
@@ -127,8 +148,8 @@ export class RemoteTrees {
   }
 
   /**
-   * THE commit point of a move: when this returns, the unit is where the record says, whoever dies from now
-   * on. When it throws, nothing was committed.
+   * The commit point of a migration. After the method returns, the tree belongs on the node in `record`,
+   * whichever agent crashes later. If the method throws, nothing was committed.
    */
   commitMigration(plan: Pick<MigrationPlan, 'before' | 'source'>, record: HomeRecord): RemoteTree {
     if (!mayCommit(this.trees.get(record.pid)?.record, plan))
@@ -136,7 +157,7 @@ export class RemoteTrees {
     return this.commit(record);
   }
 
-  /** Puts what is known of a unit on disk. */
+  /** Writes a tree's record to disk and updates the copy in memory. */
   commit(record: HomeRecord): RemoteTree {
     this.recordStore.write(record.pid, record);
     const tree = this.trees.get(record.pid);
@@ -145,7 +166,10 @@ export class RemoteTrees {
     return tree;
   }
 
-  /** It is about to be saved: its deputies keep what goes through its streams from now on. */
+  /**
+   * Prepares for a checkpoint: the tree's deputies keep all stream data from now on, for replay after a
+   * restart.
+   */
   beginCheckpoint(pid: number): void {
     const tree = this.trees.get(pid);
     if (tree === undefined) return;
@@ -160,9 +184,12 @@ export class RemoteTrees {
   }
 
   /**
-   * From now on it can be begun again from this save. `undefined`: it was not saved, and can be from the one before, if
-   * there is one. But a program does not wait for a save that cannot be made, for deputies that can keep no more: only
-   * where `isHostThere` is false, and nothing runs there.
+   * Records the outcome of a checkpoint. After a success, the tree can restart from `checkpoint`.
+   *
+   * After a failure (`checkpoint` is undefined), the previous checkpoint remains valid, unless the replay
+   * buffers are full. The previous checkpoint is then dropped, so that the program does not wait for a
+   * checkpoint that cannot be taken. If the node is unreachable, a failure changes nothing, because the
+   * program is not running there anyway.
    */
   endCheckpoint(pid: number, checkpoint: CheckpointRecord | undefined, isNodeReachable: boolean): void {
     const tree = this.trees.get(pid);
@@ -182,7 +209,10 @@ export class RemoteTrees {
     tree.offerLease();
   }
 
-  /** The host of these units is given up: nobody hears of them from there, though it may be back a moment later. */
+  /**
+   * Fences these trees after their node was declared dead. The fenced generations are never reconnected, even
+   * if the node returns a moment later.
+   */
   abandonNode(trees: readonly RemoteTree[]): void {
     for (const tree of trees) {
       this.commit({ ...tree.record, fencedGeneration: tree.record.generation });
@@ -211,7 +241,8 @@ export class RemoteTrees {
     return tree;
   }
 
-  // The save that is being made may have helped, and none can be made where nobody answers.
+  // Waits for a checkpoint in progress, which may already free the buffer. No checkpoint is possible while
+  // the relay is down.
   private async checkpointWhenBufferFull(tree: RemoteTree): Promise<void> {
     await this.activeCheckpoints.get(tree.record.pid);
     if (tree.isReplayBufferFull && tree.isJoined) this.requestCheckpoint(tree.record.pid);
@@ -236,7 +267,9 @@ export class RemoteTrees {
     if (isBySignal && remaining.pids.length === 0) await this.endCgroupDescendants(tree, record, pid);
   }
 
-  // What ends a service, a session or a batch job ends all that is in its cgroup; its user could end his own alone.
+  // Stopping a service, a session or a batch job kills everything in its cgroup. If the deputy's cgroup
+  // becomes empty, this method also kills the descendants on other nodes. Only the processes of the deputy's
+  // user are killed, because that user could have triggered the cleanup.
   private async endCgroupDescendants(
     { deputyCgroups }: RemoteTree,
     { visited, pid, generation }: HomeRecord,
@@ -259,12 +292,13 @@ export class RemoteTrees {
       )
         await pause(END_TIMEOUT_MS);
     };
-    // also where it was before: what it has started there goes on
+    // Include the tree's previous nodes, where processes that the tree started may still run.
     await Promise.allSettled([...new Set(visited)].map(notifyNode));
   }
 
-  // A host that cannot be told now is told later, or ends the whole unit when it asks: the record goes with
-  // the last deputy.
+  // Reports ended deputies to the remote node. An unreachable node is notified later. After the last deputy
+  // has ended, the record is removed, and the remote node kills the whole tree when it next queries this
+  // node.
   private async reportExits(tree: RemoteTree): Promise<void> {
     for (const processPid of tree.record.unreportedKills ?? []) {
       const { node, pid, generation, killedGroups } = tree.record;
@@ -285,26 +319,25 @@ export class RemoteTrees {
   }
 
   /**
-   * What time does to units that are away: deputies that came late are joined, hosts that answer again hear
-   * who ended, hosts that do not are given up. Periodic.
+   * Periodic maintenance: declares silent nodes dead, connects to late deputies, and reports pending exits to
+   * nodes that are reachable again.
    */
   async check(nowMs: number): Promise<void> {
     for (const tree of this.all()) {
       tree.checkNodeFailure(nowMs);
-      void tree.connectDeputies(this.isOriginal); // who has become one since it was looked for last
+      void tree.connectDeputies(this.isOriginal); // finds deputies that appeared since the last attempt
       if (tree.isJoined && (tree.record.unreportedKills?.length ?? 0) > 0) await this.reportExits(tree);
     }
   }
 
-  // The node the unit came from may still hold a frozen copy, whose end the earlier agent had no time to
-  // tell.
+  // The previous node may still hold a frozen copy, if the earlier agent died before sending Discard.
   private async resendDiscard({ pid, generation, node, visited }: HomeRecord): Promise<void> {
     const source = previousSourceNode(node, visited);
     if (source === undefined) return;
     await this.peers.call(source, 'Discard', { pid, generation: generation - 1 }, DISCARD_TIMEOUT_MS);
   }
 
-  // The host has no such body (any more): what stood for it here ends as if it had been killed.
+  // Handles the loss of a guest. Unless the tree can be restarted, the deputies are killed with SIGKILL.
   private onGuestGone(tree: RemoteTree, reason: string): void {
     if (tree.isLost || this.tryRestart(tree, reason)) return;
     tree.isLost = true;
@@ -317,7 +350,7 @@ export class RemoteTrees {
       try {
         process.kill(tree.outerPid(pid), 'SIGKILL');
       } catch {
-        // it has ended already
+        // The deputy has already exited.
       }
       tree.endUnlinked(pid);
     }
@@ -336,7 +369,7 @@ export class RemoteTrees {
   }
 }
 
-// `status`: undefined: it was killed here.
+// An undefined `status` means that the deputy was killed on this node.
 function withoutProcess(
   record: HomeRecord,
   pid: number,
@@ -353,7 +386,7 @@ function withoutProcess(
   };
 }
 
-// By a status of wait(2).
+// `status` is a wait(2) status.
 function isSignalExit(status = 0): boolean {
   return (status & 0x7f) !== 0;
 }

@@ -1,13 +1,15 @@
-// Which process of this node a PID of the cluster means where it has to be signalled: at home that is the
-// deputy of one that is away.
+// Resolves cluster-wide PIDs to processes on this node, for sending signals. On the home node, the PID of a
+// migrated process resolves to its deputy, the local stand-in that forwards signals. An outer PID is a PID in
+// the agent's namespace. An alias is the cluster-wide name of a process whose PID lies outside its node's
+// range.
 import { homeNode, isGuestRangePid, parseAlias } from '../../../proto';
 import type { AgentContext } from '../../context';
 import { readInnerGroup, readStat } from '../../platform/linux/proc/proc';
 import { hasHome } from '../../platform/linux/process-table';
 
 /**
- * The node that has to be asked about a PID; undefined when no node of this cluster can have given it out. A
- * plain PID from before krg is this node's.
+ * Returns the ID of the node that assigned a PID, or undefined if no node of this cluster can have assigned
+ * the PID. A low PID from before krg started belongs to this node.
  */
 export function responsibleNodeOf(agent: Pick<AgentContext, 'peers'>, pid: number): number | undefined {
   const { self, members } = agent.peers;
@@ -15,7 +17,7 @@ export function responsibleNodeOf(agent: Pick<AgentContext, 'peers'>, pid: numbe
   return members.some(({ id }) => id === node) && pid > 0 ? node : undefined;
 }
 
-/** PID in the agent's namespace of a process whose home is here; undefined when there is none. */
+/** Returns the outer PID of a process whose home is this node, or undefined if there is no such process. */
 export function outerPidOf(
   agent: Pick<AgentContext, 'remoteTrees' | 'table'>,
   pid: number,
@@ -28,12 +30,14 @@ export function outerPidOf(
   agent.table.refreshChanged();
   if (aliasedPid === undefined) return agent.table.byPid(pid)?.outerPid;
   const process = agent.table.byOuterPid(aliasedPid);
-  return process === undefined || hasHome(process) ? undefined : aliasedPid; // who has a home has no alias
+  // a process with a cluster PID has no alias
+  return process === undefined || hasHome(process) ? undefined : aliasedPid;
 }
 
 /**
- * The same for a process group. What was born in a body, here or elsewhere, has groups that only the guest
- * namespace numbers so.
+ * Returns the outer ID of a process group, or undefined if the group is not found. Groups created by migrated
+ * processes have their cluster-wide ID only inside the guest PID namespace, so those groups are looked up
+ * through a member.
  */
 export function outerGroupOf(
   agent: Pick<AgentContext, 'peers' | 'table'>,

@@ -1,5 +1,6 @@
-// Deputies that SIGSTOP has stopped cannot say so: they are looked at, and their members are stopped elsewhere.
-// Those whose members were continued there go on.
+// Propagates SIGSTOP from deputies to guests, on the home node. A guest is a migrated process, and its deputy
+// replaces the guest on the home node. A deputy cannot catch SIGSTOP, so the agent polls the deputies' state.
+// The agent also continues a deputy whose guest was continued on the remote node.
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { execFile } from '../../platform/linux/child-process';
@@ -9,15 +10,19 @@ import type { RemoteTrees } from './remote-trees';
 
 const SIGNAL_TIMEOUT_MS = 5_000;
 
-/** How a deputy was when the scheduler had counted this for it. */
+/** A deputy's state, valid while /proc/PID/schedstat still equals `schedstat`. */
 interface DeputySample {
   readonly schedstat: string | undefined;
-  /** How often it had been given a CPU when it was stopped, which tells one stop from the next. */
+  /**
+   * The number of times that the deputy had been scheduled when it stopped, which distinguishes successive
+   * stops. Undefined if the deputy is not stopped.
+   */
   readonly stopId: number | undefined;
-  /** Its process group was stopped, a witness there too. */
+  /** True if the whole process group was stopped, judging by the group's sentinel process. */
   readonly withGroup: boolean;
 }
 
+/** Polls all deputies on this node for stops. */
 export class StoppedDeputies {
   private samples: ReadonlyMap<number, DeputySample> = new Map();
 
@@ -27,7 +32,10 @@ export class StoppedDeputies {
     private readonly nativeDirectory: string,
   ) {}
 
-  /** Periodic. About 3 us a deputy: one that was given no CPU since the last look is as it was. */
+  /**
+   * Called periodically. Costs about 3 microseconds per deputy, because a deputy that has not run since the
+   * last poll is unchanged.
+   */
   forwardStops(): void {
     const samples = new Map<number, DeputySample>();
     for (const tree of this.remoteTrees.all()) {
@@ -37,13 +45,15 @@ export class StoppedDeputies {
         samples.set(outerPid, sample);
         if (sample.stopId === undefined) continue;
         if (tree.takeContinued(processPid, sample.stopId)) this.continueDeputy(outerPid);
-        else tree.forwardStop(processPid, sample.stopId, sample.withGroup); // said again, in case it was not heard
+        // repeated, in case the frame was lost
+        else tree.forwardStop(processPid, sample.stopId, sample.withGroup);
       }
     }
     this.samples = samples;
   }
 
-  // As from itself, by which a deputy knows that this SIGCONT is not for its body.
+  // Sends SIGCONT with the deputy's own PID as sender, which tells the deputy not to forward the signal to
+  // the guest.
   private continueDeputy(outerPid: number): void {
     const args = ['kill', 0, 0, outerPid, constants.signals.SIGCONT, outerPid].map(String);
     execFile(join(this.nativeDirectory, 'krg-procctl'), args, { timeout: SIGNAL_TIMEOUT_MS }).catch(

@@ -1,5 +1,6 @@
-// Who has a number that the node which gave it out does not know any more: a thread, or what was born in a guest there and
-// went on with that, such as a group without its leader. Only the node where it runs knows, so all are asked.
+// Resolves IDs that are unknown to the node that assigned them. Such an ID can belong to a thread, or to a
+// process or leaderless process group that a migrated tree created and then took to another node. Only the
+// node that runs the owner knows the ID, so all nodes are queried.
 import { isClusterPid, parseAlias, type ThreadsReply, type ThreadsRequest } from '../../../proto';
 import type { AgentContext } from '../../context';
 import { clusterVisiblePid } from './process-relations';
@@ -7,16 +8,20 @@ import { readInnerGroup, readThreadGroup } from '../../platform/linux/proc/proc'
 
 const RPC_TIMEOUT_MS = 1000;
 
-/** A process, and the node where it runs. */
+/** A process, and the node that runs the process. */
 export interface ThreadOwner {
   readonly pid: number;
   readonly node: number;
 }
 
+/** Finds the process that owns a thread ID, on this node or anywhere in the cluster. */
 export class ThreadResolver {
   constructor(private readonly agent: Pick<AgentContext, 'table' | 'peers' | 'guestNamespace'>) {}
 
-  /** The processes of this node that these are threads of, or guests or their groups here; 0 where there is none. */
+  /**
+   * Resolves each ID on this node. A thread ID yields the PID of its process. The ID of a guest process or of
+   * a guest's process group yields itself. An unknown ID yields 0.
+   */
   resolveLocally({ tids = [] }: ThreadsRequest): ThreadsReply {
     const { table } = this.agent;
     table.refreshChanged();
@@ -26,7 +31,7 @@ export class ThreadResolver {
     return { pids: tids.map((tid) => this.processOf(tid) || groupOf(tid)) };
   }
 
-  /** The same for all nodes that answer; undefined where there is none. */
+  /** Resolves each ID on all reachable nodes, as resolveLocally() does. An unknown ID yields undefined. */
   async resolveInCluster(tids: readonly number[]): Promise<readonly (ThreadOwner | undefined)[]> {
     const { peers } = this.agent;
     const request = { tids: [...tids] };

@@ -1,4 +1,6 @@
-// Where a program has its home's files and network, if this node's own are not those.
+// Looks up the sandbox of a process on this node. A sandbox is the set of namespaces in which a guest (a
+// migrated process) sees its home node's files and network. A guest needs no sandbox if this node's own files
+// and network serve as well.
 import { homeNode, type UserCredentials__Output } from '../../../proto';
 import { readStatusText } from '../../platform/linux/proc/proc';
 import { treeUser, rootHomefsRefusalReason, type FileUser } from '../../platform/linux/proc/credentials';
@@ -9,17 +11,17 @@ import { enclosingGuestOf } from './nested-trees';
 type Dependencies = Pick<AgentContext, 'cgroups' | 'guestNamespace' | 'guests' | 'table'>;
 
 export interface TreeSandbox {
-  /** PID of a process that lives there, in the guest namespace. */
+  /** The PID of the process that keeps the sandbox alive, in the guest PID namespace. */
   readonly sandboxPid: number;
-  /** The cgroup of the program. */
+  /** The path of the guest's cgroup. */
   readonly freezer: string;
-  /** False: only its network is its home's. */
+  /** False if the sandbox provides only the home node's network. */
   readonly hasFiles: boolean;
-  /** For whom it is; null: root. */
+  /** The process's credentials; null for root. */
   readonly user: UserCredentials__Output | null;
 }
 
-/** Undefined: the program has this node's own files and network. */
+/** Returns the process's sandbox, or undefined if the process uses this node's own files and network. */
 export function sandboxOf(
   agent: Pick<AgentContext, 'guests' | 'cgroups'>,
   process: NodeProcess | undefined,
@@ -37,7 +39,7 @@ export function sandboxOf(
       };
 }
 
-/** Whether its home serves this program its files. */
+/** Returns whether the process accesses files through a sandbox. */
 export function hasHomeFiles(
   agent: Pick<AgentContext, 'guests' | 'cgroups'>,
   process: NodeProcess | undefined,
@@ -45,7 +47,10 @@ export function hasHomeFiles(
   return sandboxOf(agent, process)?.hasFiles === true;
 }
 
-/** The room where a program has the files of `home`; undefined: it is in none. */
+/**
+ * Returns the ID of the process's sandbox and the node that serves the sandbox's files. Returns undefined if
+ * the process uses this node's own files.
+ */
 export function sandboxRefOf(
   agent: Pick<AgentContext, 'guests' | 'cgroups'>,
   process: NodeProcess,
@@ -56,7 +61,10 @@ export function sandboxRefOf(
     : undefined;
 }
 
-/** The same of a child that was born there, whose own home has other files; null: it is none, or in no room. */
+/**
+ * Returns the process's sandbox if the files come from a node other than the process's own home node, and
+ * null otherwise. This case arises for a child that a guest forks inside a sandbox.
+ */
 export function foreignSandboxOf(
   agent: Pick<AgentContext, 'guests' | 'cgroups'>,
   process: NodeProcess,
@@ -65,17 +73,24 @@ export function foreignSandboxOf(
   return sandbox === undefined || sandbox.home === homeNode(process.pid) ? null : sandbox;
 }
 
-/** Why processes of root's cannot be served their files elsewhere; empty: they can, or are not root's. */
+/**
+ * Returns why these root processes cannot use a file server from another node. Returns an empty string if
+ * they can, or if `user` is not root (null).
+ */
 export function whyUnserved(outerPids: readonly number[], user: FileUser | null): string {
   const statuses = user === null ? outerPids.flatMap((outerPid) => readStatusText(outerPid) ?? []) : [];
   return rootHomefsRefusalReason(statuses, readStatusText(process.pid) ?? '') ?? '';
 }
 
-/** A process of this node that has the namespaces the program was given, by its PID here. */
+/**
+ * Returns a process with the namespaces that krg gave to `process`, as a PID in the agent's namespace. `self`
+ * stands for the agent.
+ */
 export function namespaceReferenceOf(agent: Dependencies, process: NodeProcess): number | 'self' {
   if (process.kind !== 'guest') return 'self';
   const sandbox = sandboxOf(agent, process)?.sandboxPid;
-  // one that an earlier version of krg has started is no program of this one's
+  // Accept any kind but a local process, because a holder that an earlier krg version started is not
+  // recognized as one of this version's helpers.
   const holder = agent.table.all().find(({ pid, kind }) => pid === sandbox && kind !== 'local');
   return holder?.outerPid ?? agent.guestNamespace.initPid;
 }

@@ -1,4 +1,6 @@
-// What krg.toml may say: text in, values or one sentence out. Reads no file.
+// The schema and parser of krg.toml, the configuration file of the agent (krg's daemon on each node).
+// Converts TOML text to a validated `Config`, or to a refusal: an expected error with a code and a message.
+// Does no I/O. The defaults are in defaults.ts, and docs/reference/configuration.md describes every key.
 import type * as Toml from 'smol-toml' with { 'resolution-mode': 'import' };
 import * as v from 'valibot';
 import { ok, refusal, refuse, refused, type Refusal, type Refused, type Result } from '../../../proto/errors';
@@ -9,7 +11,8 @@ import { parseDuration } from '../../../cli/format/time';
 import { defaultReason, defaults } from './defaults';
 import { keyLines, lineOf } from './key-lines';
 import { type UserEnvironment, userRunDirectory, userDirectory } from '../../../proto/user-directory';
-// The package ships CommonJS too, but its types say ESM only, so that TypeScript refuses a plain import.
+// smol-toml also ships a CommonJS build, but its type declarations are ESM only, so TypeScript rejects a
+// plain import.
 // oxlint-disable-next-line typescript/no-require-imports
 const { parse, stringify, TomlError } = require('smol-toml') as typeof Toml;
 
@@ -30,7 +33,7 @@ const integerBetween = (low: number, high: number): v.GenericSchema<number> => {
   );
 };
 const nodeId = integerBetween(MIN_NODE, MAX_NODE);
-// No digits only: on a command line a number is always an id.
+// A name must not consist of digits only, because the command-line tools treat a number as a node ID.
 const nodeName = v.pipe(text('a name without spaces'), v.regex(/[^\d]/, 'a name that is not only digits'));
 const address = text('a host name or an IP address');
 const port = v.optional(integerBetween(1, 65535), defaults.node.port);
@@ -50,7 +53,8 @@ const durationOr = (keyword: string): v.GenericSchema<string> => {
 
 const configSchema = v.strictObject({
   node: v.strictObject({ id: nodeId, name: nodeName, address, port }),
-  // authority_key: on the node that has the cluster's authority, its key.
+  // authority_key is the private key of the cluster's certificate authority. Only the node that acts as the
+  // authority has this key.
   tls: v.strictObject({ ca: path, cert: path, key: path, authority_key: v.optional(path) }),
   peers: v.optional(
     v.array(v.strictObject({ id: nodeId, name: nodeName, address, port }), 'an array of tables, [[peers]]'),
@@ -68,17 +72,19 @@ const configSchema = v.strictObject({
   balance: v.optional(
     v.strictObject({
       enabled: v.optional(v.boolean('true or false'), defaults.balance.enabled),
-      // So many nodes must have been seen once before processes move by themselves.
+      // Automatic migration starts only after this many nodes have been seen at least once.
       nbmin: v.optional(integerBetween(1, MAX_NODE), defaults.balance.nbmin),
-      // Below 50 ms the agent would mostly measure itself; above an hour nothing is balanced.
+      // Below 50 ms, the agent would mostly measure its own CPU use. Above an hour, no useful balancing
+      // happens.
       interval_ms: v.optional(integerBetween(50, 3_600_000), defaults.balance.interval_ms),
       policy: v.optional(
         v.picklist(POLICY_NAMES, '"balance", "mosix", "round-robin" or "none"'),
         defaults.balance.policy,
       ),
-      // None: measured once (agent/scheduling/balancing/cpu-benchmark.ts).
+      // The relative CPU speed of this node. If absent, the speed is measured once
+      // (agent/scheduling/balancing/cpu-benchmark.ts).
       speed: v.optional(speed),
-      // Whether somebody sits at this node; auto: a terminal was typed on a short while ago.
+      // Whether a person works at this machine. "auto" detects recent terminal input or a desktop session.
       interactive: v.optional(
         v.picklist(['auto', 'yes', 'no'], '"auto", "yes" or "no"'),
         defaults.balance.interactive,
@@ -97,17 +103,21 @@ const configSchema = v.strictObject({
   ),
   limits: v.optional(
     v.strictObject({
-      // Seconds without a word after which the node a unit runs on, or the home of a body, is taken for dead.
+      // Seconds without contact before a node is considered dead. remote_timeout_s applies to a remote node
+      // that runs processes of this node. home_timeout_s applies to the home node of a process that migrated
+      // here.
       remote_timeout_s: v.optional(integerBetween(1, 86_400), defaults.limits.remote_timeout_s),
       home_timeout_s: v.optional(integerBetween(1, 86_400), defaults.limits.home_timeout_s),
-      // Of the node's memory, what may be on its way to it at once; one program alone may always come.
+      // The share of this node's memory that incoming migrations may use together. A single migration is
+      // exempt from the limit.
       incoming_memory_percent: v.optional(integerBetween(1, 100), defaults.limits.incoming_memory_percent),
-      // Of the disk with paths.lib, for each user but root.
+      // The share of the disk that holds paths.lib which the checkpoints of one user may fill. Root is
+      // exempt.
       checkpoint_disk_percent: v.optional(integerBetween(0, 100), defaults.limits.checkpoint_disk_percent),
     }),
     {},
   ),
-  // Programs that are saved while they run, and begun again.
+  // Fault tolerance: programs that are checkpointed periodically and restarted after a failure.
   survive: v.optional(
     v.strictObject({
       after: v.optional(durationOr('never'), defaults.survive.after),
@@ -115,12 +125,13 @@ const configSchema = v.strictObject({
     }),
     {},
   ),
-  // Whether `krgadm discover` finds the cluster while machines may join it; of the first node.
+  // Whether `krgadm discover` can find the cluster while machines may join. Applies only to the cluster's
+  // first node.
   join: v.optional(
     v.strictObject({ announce: v.optional(v.boolean('true or false'), defaults.join.announce) }),
     {},
   ),
-  // What programs that run elsewhere see of the files here.
+  // The access that processes have to this node's files and network after migrating to another node.
   sandbox: v.optional(
     v.strictObject({
       allow_root: v.optional(v.boolean('true or false'), defaults.sandbox.allow_root),
@@ -130,14 +141,14 @@ const configSchema = v.strictObject({
     }),
     {},
   ),
-  // Where Prometheus asks; without this table nobody can.
+  // The Prometheus endpoint. The endpoint is disabled if this table is absent.
   metrics: v.optional(
     v.strictObject({
       address: v.optional(address, defaults.metrics.address),
       port: v.optional(integerBetween(1, 65535), defaults.metrics.port),
     }),
   ),
-  // How memory travels; agent/migration/policy/transfer-mode.ts says what each figure does.
+  // How a migration transfers memory. agent/migration/policy/transfer-mode.ts explains each setting.
   migration: v.optional(
     v.strictObject({
       mode: v.optional(
@@ -155,8 +166,11 @@ const configSchema = v.strictObject({
 export type Config = v.InferOutput<typeof configSchema>;
 
 /**
- * Reads a configuration. `fileName` only appears in sentences. Refuses with `bad-input` and one sentence
- * naming the file, the key (the line for a syntax error) and what is wanted.
+ * Parses and validates the text of a krg.toml, and fills in the defaults. `fileName` is used only in error
+ * messages.
+ *
+ * @returns the configuration, or a refusal for the first problem found. The message names the file, the line,
+ *   the key if there is one, and the expected value.
  */
 export function parseConfig(toml: string, fileName: string): Result<Config> {
   const table = parseToml(toml, fileName);
@@ -168,13 +182,13 @@ export function parseConfig(toml: string, fileName: string): Result<Config> {
   return conflict === undefined ? ok(checked.output) : refused(conflict);
 }
 
-// With the line of the key, or of the table that it is missing from.
+// The location includes the line of the key. For a missing key, the line is that of the enclosing table.
 function locationOf(fileName: string, toml: string, key: string): string {
   const line = lineOf(key, keyLines(toml));
   return line === undefined ? fileName : `${fileName}: line ${line}`;
 }
 
-/** Writes a configuration as TOML that `parseConfig` reads back to the same value. */
+/** Serializes a configuration as TOML that `parseConfig` reads back to the same value. */
 export function renderConfig(config: Config): string {
   return `${stringify(config).trimEnd()}\n`;
 }
@@ -183,13 +197,14 @@ function parseToml(toml: string, fileName: string): Result<unknown> {
   try {
     return ok(parse(toml));
   } catch (error) {
-    // Anything else than a syntax error would be a fault of the parser, not of the file.
+    // Any error other than a syntax error indicates a bug in the parser, not a problem with the file.
     if (!(error instanceof TomlError)) throw error;
     return syntaxError(error, fileName);
   }
 }
 
-// The message's first line says what is wrong; the rest draws the place, which a sentence cannot.
+// Uses only the first line of the parser's message. The remaining lines are a source excerpt, which does not
+// fit in a one-line error.
 function syntaxError(error: Toml.TomlError, fileName: string): Refused {
   const reason = (error.message.split('\n')[0] ?? '').replace(/^Invalid TOML document: /, '');
   return refuse('config-syntax-error', {
@@ -217,7 +232,8 @@ function keyOf(issue: v.BaseIssue<unknown>): string {
   return (v.getDotPath(issue) ?? '').replace(/\.(\d+)/g, '[$1]');
 }
 
-// A strict object complains about a missing key, about an unknown one, and about not being a table.
+// valibot's strict_object issue covers three cases: an unknown key, a missing key, and a value that is not a
+// table.
 function describeTableIssue(issue: v.BaseIssue<unknown>, key: string, location: string): Refusal {
   if (issue.expected === 'never') {
     const suggestion = suggestKey(key);
@@ -234,7 +250,8 @@ function describeTableIssue(issue: v.BaseIssue<unknown>, key: string, location: 
   });
 }
 
-// For those who write keys as other programs have them, and balance.interval_ms as it was called once.
+// Suggests the snake_case spelling of a known key that was written in camelCase or kebab-case. Other programs
+// use those styles, and balance.interval_ms once did too.
 function suggestKey(key: string): string | undefined {
   const snakeCase = key.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`).replace(/-/g, '_');
   return snakeCase === key || defaultReason(snakeCase) === undefined ? undefined : snakeCase;
@@ -247,7 +264,7 @@ function formatValue(input: unknown): string {
   return formatted.length > 60 ? `${formatted.slice(0, 60)}...` : formatted;
 }
 
-// What no single key shows: ids and names must tell all nodes of the cluster apart.
+// Checks a constraint that spans several keys: node IDs and node names must be unique within the cluster.
 function findPeerConflict(config: Config, locate: (key: string) => string): Refusal | undefined {
   const seen = [config.node];
   for (const [index, peer] of config.peers.entries()) {
@@ -265,9 +282,11 @@ function findPeerConflict(config: Config, locate: (key: string) => string): Refu
   return undefined;
 }
 
-// The configuration of an agent without root (krgd --user): its directories are its user's. Pure.
 
-/** The configuration with the user's own places where it names none. */
+/**
+ * Adapts a configuration for the rootless agent (`krgd --user`). Each path that still has its system-wide
+ * default is replaced by a directory of the user.
+ */
 export function withUserPaths(config: Config, environment: UserEnvironment): Config {
   const run = config.paths.run === defaults.paths.run ? userRunDirectory(environment) : config.paths.run;
   const state = config.paths.state === defaults.paths.state ? `${run}/state` : config.paths.state;

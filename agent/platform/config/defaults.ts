@@ -1,9 +1,10 @@
-// Every default of krg.toml and its reason. The schema (config.ts), the file that krgadm writes (template.ts) and
-// `krgadm config show` are made from this table. Units are in the names of the keys.
+// The default value of each key of krg.toml, the agent's configuration file, with the reason for that
+// default. This table feeds the schema (config.ts), the commented file that krgadm writes (template.ts) and
+// `krgadm config show`. Units are part of the key names.
 
 interface Default<Value> {
   readonly value: Value;
-  /** Without full stop, as it follows `default: `. */
+  /** Shown to users after `default: `, so the text has no final period. */
   readonly reason: string;
 }
 
@@ -33,8 +34,9 @@ const DEFAULTS_TABLE = {
   balance: {
     enabled: withReason(true, 'whether processes with the CAN_MIGRATE capability migrate automatically'),
     nbmin: withReason(1, 'number of nodes that must have been seen before automatic migration starts'),
-    // 100 simulated nodes (docs/scheduling.md): against 200 ms a second gives a mean slowdown a seventh higher,
-    // 100 ms one a tenth lower; what that would cost an agent was not measured.
+    // In a simulation of 100 nodes, an interval of 1 s gave a mean slowdown (elapsed time divided by the time
+    // on an idle CPU) one seventh higher than an interval of 200 ms. An interval of 100 ms gave a slowdown
+    // one tenth lower, but its CPU cost to the agent was not measured. See docs/design/scheduler.md.
     interval_ms: withReason(
       250,
       'how often the scheduler samples processes while any process waits for a CPU; otherwise once a second',
@@ -141,7 +143,7 @@ type Values = {
 
 const sections = Object.entries<Readonly<Record<string, Default<unknown>>>>(DEFAULTS_TABLE);
 
-/** The values alone, by table and key as in krg.toml. */
+/** The default values without their reasons, indexed by table and key as in krg.toml. */
 export const defaults = Object.fromEntries(
   sections.map(([section, keys]) => [
     section,
@@ -149,7 +151,10 @@ export const defaults = Object.fromEntries(
   ]),
 ) as Values;
 
-/** Why a default is what it is, by a key such as `balance.policy`; undefined: it has none. */
+/**
+ * Returns the reason for the default of a key such as `balance.policy`, or undefined if the key has no
+ * default.
+ */
 export function defaultReason(key: string): string | undefined {
   const [section = '', name = ''] = key.split('.');
   return sections.find(([sectionName]) => sectionName === section)?.[1][name]?.reason;

@@ -1,25 +1,26 @@
-// What differs between two configurations, and which of it can be put in force while the agent runs. Pure.
+// Compares two agent configurations and determines which changes can take effect without a restart of the
+// agent. live-config.ts uses this module when it reloads krg.toml. Does no I/O.
 import type { Config } from './config';
 
-/** One value, by its key as sentences write it: `node.id`, `peers[1].name`. */
+/** Configuration values indexed by dotted key, such as `node.id` or `peers[1].name`. */
 export type FlatConfig = ReadonlyMap<string, unknown>;
 
 /**
- * Read anew each time they are needed, or put in force by what live-config.ts does. All others are built into
- * something when the agent starts.
+ * The keys that can change while the agent runs, because the agent reads them at each use or because
+ * live-config.ts applies them. The agent reads all other keys only at startup.
  */
 const RELOADABLE_KEYS =
   /^(balance\.(enabled|policy|speed|interactive_factor|max_guests)|limits\..*|migration\..*|join\..*|survive\..*|sandbox\..*)$/;
 
 export interface ConfigChange {
   readonly key: string;
-  /** undefined: not said. */
+  /** Undefined if the key was not set. */
   readonly before: unknown;
   readonly after: unknown;
   readonly isReloadable: boolean;
 }
 
-/** Every value of a configuration; a list of texts is one. */
+/** Flattens a nested configuration into dotted keys. A non-empty list of strings counts as a single value. */
 export function flatten(value: unknown, key = ''): FlatConfig {
   const isStringList =
     Array.isArray(value) && value.every((item) => typeof item === 'string') && value.length > 0;
@@ -30,6 +31,7 @@ export function flatten(value: unknown, key = ''): FlatConfig {
   return new Map(nested.flatMap((map) => [...map]));
 }
 
+/** Lists the keys whose values differ between the running configuration and a newly read configuration. */
 export function changesBetween(running: Config, next: Config): ConfigChange[] {
   const [before, after] = [flatten(running), flatten(next)];
   const keys = [...new Set([...before.keys(), ...after.keys()])];
@@ -43,7 +45,10 @@ export function changesBetween(running: Config, next: Config): ConfigChange[] {
     }));
 }
 
-/** Puts the live ones of the changes into the configuration in force, which everybody reads. */
+/**
+ * Applies the reloadable changes to `config` in place. The whole agent shares that object, so every reader
+ * sees the new values.
+ */
 export function applyReloadable(config: Config, changes: readonly ConfigChange[]): void {
   for (const { key, after, isReloadable } of changes) {
     const [table = '', name = ''] = key.split('.');
@@ -54,7 +59,7 @@ export function applyReloadable(config: Config, changes: readonly ConfigChange[]
   }
 }
 
-/** A sentence for the log about what was changed. */
+/** Describes a change in a log message. */
 export function describeChange({ key, before, after, isReloadable }: ConfigChange): string {
   const summary = `${key} changed from ${formatValue(before)} to ${formatValue(after)}`;
   return isReloadable ? summary : `${summary} (takes effect after krgd restarts)`;

@@ -1,15 +1,19 @@
-// Line numbers of the keys of a TOML file, which the parser does not tell. For what a krg.toml has: tables,
-// lists of tables, dotted and quoted keys; a key inside of braces has the line of what is before them.
+// Finds the line number of each key in a TOML file, for error messages and `krgadm config show`. The TOML
+// parser does not report positions. Supports only the syntax that krg.toml uses: tables, arrays of tables,
+// and dotted or quoted keys. A key inside an inline table is attributed to the line of the key before the
+// braces.
 
 const HEADER = /^\s*(\[\[?)\s*([^\]]+?)\s*\]\]?\s*(?:#.*)?$/;
 const ASSIGNMENT = /^\s*((?:[\w-]+|"[^"]*"|'[^']*')(?:\s*\.\s*(?:[\w-]+|"[^"]*"|'[^']*'))*)\s*=(.*)$/;
 
-/** Lines, counted from 1, by key as sentences write it: `node.id`, `peers[1].name`; tables by their name. */
+/**
+ * Maps each dotted key, such as `node.id` or `peers[1].name`, and each table name to its 1-based line number.
+ */
 export function keyLines(toml: string): ReadonlyMap<string, number> {
   const lineByKey = new Map<string, number>();
   const counts = new Map<string, number>();
   let table = '';
-  let closingQuotes: string | undefined; // what ends the text that goes on over lines
+  let closingQuotes: string | undefined; // set inside a multi-line string
   toml.split(/\r?\n/).forEach((line, index) => {
     if (closingQuotes !== undefined) {
       if (line.includes(closingQuotes)) closingQuotes = undefined;
@@ -31,7 +35,10 @@ export function keyLines(toml: string): ReadonlyMap<string, number> {
   return lineByKey;
 }
 
-/** The line of a key, or of the nearest table around it that stands in the file; undefined: neither does. */
+/**
+ * Returns the line of a key. Falls back to the nearest enclosing table that appears in the file, and then to
+ * undefined.
+ */
 export function lineOf(key: string, lines: ReadonlyMap<string, number>): number | undefined {
   for (let name = key; name !== ''; name = name.replace(/(^|\.)[^.[]+$|\[\d+\]$/, '')) {
     const line = lines.get(name);

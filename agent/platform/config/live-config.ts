@@ -1,5 +1,5 @@
-// The configuration in force: read from its file, read anew on SIGHUP as far as that goes while the agent
-// runs, and shown with where each value came from.
+// The configuration of the running agent. Reads krg.toml at startup, reloads the keys that can change at run
+// time on SIGHUP, and reports the origin of each value for `krgadm config show`.
 import { readFileSync } from 'node:fs';
 import { ok, type ConfigReply, type ConfigValue, type Result } from '../../../proto';
 import { formatRefusal, refusal } from '../../../proto/errors';
@@ -9,22 +9,29 @@ import { keyLines } from './key-lines';
 import { defaultReason } from './defaults';
 import type { Journal } from '../daemon/log';
 
-/** What the parts of a running agent do about changes, and what they have by now that no file says. */
+/**
+ * Callbacks through which the running agent applies configuration changes and reports values that do not come
+ * from the file.
+ */
 export interface ReloadHooks {
   readonly journal: Journal;
-  /** As `krgadm cluster start` and `stop`, on this node. */
+  /** Turns load balancing on or off on this node, like `krgadm cluster start` and `krgadm cluster stop`. */
   setBalance(on: boolean): void;
-  /** The scheduler's settings may have changed. */
+  /** Called when the scheduler's settings may have changed. */
   configure(): void;
-  /** What was set at run time or measured, by key: the value, and by what. */
+  /**
+   * Returns the values that were set or measured at run time, by key. `setBy` describes the origin of a
+   * value.
+   */
   runtimeOverrides(): ReadonlyMap<string, { readonly value: unknown; readonly setBy: string }>;
 }
 
 type ConfigAdapter = (config: Config) => Config;
 
+/** Holds the agent's shared `Config` object, and updates that object in place on a reload. */
 export class LiveConfig {
   private hooks: ReloadHooks | undefined;
-  /** What the file says and is not in force. */
+  /** Changes in the file that take effect only after a restart of the agent. */
   private pendingChanges: readonly ConfigChange[] = [];
 
   private constructor(
@@ -35,8 +42,10 @@ export class LiveConfig {
   ) {}
 
   /**
-   * Refuses with the sentence of parseConfig; throws when the file cannot be read. `adapt` says what other
-   * defaults there are.
+   * Reads and validates the file. `adapt` substitutes different defaults, such as the rootless agent's paths.
+   *
+   * @returns the refusal of `parseConfig` if the file is invalid
+   * @throws if the file cannot be read
    */
   static read(path: string, adapt: ConfigAdapter = (config) => config): Result<LiveConfig> {
     const text = readFileSync(path, 'utf8');
@@ -44,14 +53,14 @@ export class LiveConfig {
     return config.ok ? ok(new LiveConfig(path, adapt(config.value), text, adapt)) : config;
   }
 
-  /** From now on there is a running agent. */
+  /** Connects the running agent. Until this call, `reload` does nothing. */
   attach(hooks: ReloadHooks): void {
     this.hooks = hooks;
   }
 
   /**
-   * Puts in force what can be, and says in the journal what was, and what cannot be. A file that is wrong
-   * changes nothing.
+   * Rereads the file and applies the reloadable changes. Records in the journal which changes were applied
+   * and which need a restart. An invalid or unreadable file changes nothing.
    */
   reload(): void {
     const { hooks } = this;
@@ -90,7 +99,7 @@ export class LiveConfig {
     }
   }
 
-  /** Every value in force, in the order of the configuration. */
+  /** Lists every effective value with its origin, in the order of the configuration. */
   describeAll(): ConfigReply {
     const lines = keyLines(this.text);
     const overrides = this.hooks?.runtimeOverrides() ?? new Map<string, { value: unknown; setBy: string }>();

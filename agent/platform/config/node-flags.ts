@@ -1,10 +1,14 @@
-// How Node.js is to run the agent.
+// The V8 flags with which Node.js runs the agent (krgd).
 
 /**
- * What an agent makes lives for a moment or for good: a small space for what is young keeps it from growing to tens
- * of megabytes before anybody looks, and collecting that needs no helpers, each of which would have to be woken. The
- * limit is far above what an agent ever needed; one that reaches it has a leak, ends, and is started again. Next to
- * nothing in an agent runs so often that optimized code earns what making it costs: V8's own threshold is 15 times lower.
+ * The reasons for the flags:
+ * - The agent's objects are either very short-lived or permanent. A small semi-space keeps the young
+ *   generation from growing to tens of megabytes between collections.
+ * - Collecting such a small heap needs no helper threads, each of which would have to be woken.
+ * - The old-space limit is far above any observed need. An agent that reaches the limit has a leak, so the
+ *   agent should crash and be restarted.
+ * - Almost no code in the agent is hot enough to repay the cost of optimizing compilation, so the interrupt
+ *   budget is 15 times V8's default.
  */
 export const NODE_FLAGS: readonly string[] = [
   '--max-semi-space-size=2',

@@ -1,14 +1,15 @@
-// The krg.toml of a node that has just founded or joined a cluster: what is particular to it, and below,
-// commented out, every default with its reason.
+// Generates the initial krg.toml of a node that has just created or joined a cluster. The file contains the
+// node's own settings, followed by every default as a commented-out line with its reason.
 import type { Config } from './config';
 import { defaultReason, defaults } from './defaults';
 
-// Without [metrics], whose mere presence opens the port.
+// [metrics] is omitted, because the mere presence of that table opens the Prometheus port.
 const SECTIONS = ['paths', 'criu', 'balance', 'limits', 'survive', 'join', 'sandbox', 'migration'] as const;
 
 /**
- * What `parseConfig` reads back as this node in this cluster, everything else as by default; of a node for
- * tasks alone nothing else counts.
+ * Renders a file that `parseConfig` reads back as the given identity and certificates, with defaults for all
+ * other keys. If `isSystemWide` is false, the commented defaults are left out, because those settings do not
+ * apply to a rootless agent.
  */
 export function renderInitialConfig(
   { node, tls }: Pick<Config, 'node' | 'tls'>,

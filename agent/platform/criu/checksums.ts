@@ -1,15 +1,19 @@
-// Whether a save is still what was written: a disk that has lost power may return something else, and a program would go
-// on with that in its memory.
+// Checksums of the files in a checkpoint directory. After a power loss, a disk can return data other than
+// what was written, and a restarted program would then run with corrupt memory. Each directory has its own
+// `checksums` file.
 import { existsSync } from 'node:fs';
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { execFile } from '../linux/child-process';
 
 const CHECKSUM_FILE = 'checksums';
-const FILES_PER_BATCH = 500; // names on one command line
+const FILES_PER_BATCH = 500; // limits the length of a cksum command line
 const CKSUM_TIMEOUT_MS = 600_000;
 
-/** Notes what the files in this directory are, and in those below where that is not noted. Rejects when they cannot be read. */
+/**
+ * Records the checksums of the files in `directory`, and in each subdirectory that has no checksum file yet.
+ * Rejects if a file cannot be read.
+ */
 export async function writeChecksums(directory: string): Promise<void> {
   for (const entry of await readdir(directory, { withFileTypes: true }))
     if (entry.isDirectory() && !existsSync(join(directory, entry.name, CHECKSUM_FILE)))
@@ -19,7 +23,11 @@ export async function writeChecksums(directory: string): Promise<void> {
   });
 }
 
-/** Notes the same of files that are linked from another directory as they are noted there. False: they are not. */
+/**
+ * Copies the recorded checksums of the named files, which the caller has hard-linked from `from` into `to`.
+ *
+ * @returns false if `from` has no checksum for one of the files
+ */
 export async function copyChecksums(from: string, to: string, names: readonly string[]): Promise<boolean> {
   const recorded = await readFile(join(from, CHECKSUM_FILE), 'utf8');
   const lines = recorded.split('\n').filter((line) => names.includes(nameIn(line)));
@@ -27,7 +35,11 @@ export async function copyChecksums(from: string, to: string, names: readonly st
   return lines.length === names.length;
 }
 
-/** The first file that is not what it was, there or in a directory below; undefined: all are, or nothing was noted. */
+/**
+ * Verifies a directory and its subdirectories. A directory without a checksum file counts as intact.
+ *
+ * @returns the relative path of the first damaged or missing file, or undefined if there is none
+ */
 export async function findDamaged(directory: string): Promise<string | undefined> {
   const entries = await readdir(directory, { withFileTypes: true });
   for (const { name } of entries.filter((entry) => entry.isDirectory())) {
@@ -45,12 +57,16 @@ function nameIn(line: string): string {
   return line.split(' ').slice(2).join(' ');
 }
 
-/** Why a program cannot be begun again from there. */
+/**
+ * Returns the error message for a checkpoint that cannot be restarted because `findDamaged` found a damaged
+ * file.
+ */
 export function describeDamage(directory: string, damaged: string): string {
   return `${directory} is damaged: ${damaged} does not match its checksum`;
 }
 
-// Lines of cksum(1), "SUM SIZE NAME": ten times as fast as those that withstand an attacker, who cannot come here.
+// Returns cksum(1) lines of the form "SUM SIZE NAME". A CRC is ten times as fast as a cryptographic hash, and
+// is sufficient because an attacker cannot write to these directories.
 async function computeChecksums(directory: string): Promise<string[]> {
   const entries = await readdir(directory, { withFileTypes: true });
   const files = entries.filter((entry) => entry.isFile() && entry.name !== CHECKSUM_FILE);

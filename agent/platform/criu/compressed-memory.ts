@@ -1,5 +1,6 @@
-// The memory in saves, packed: mostly it takes half of the disk then. Whoever begins the program again gets a copy that
-// is not.
+// Compresses the memory of a checkpoint (CRIU's pages-N.img files) with zstd(1), which typically halves the
+// disk usage. CRIU cannot read the compressed files, so each restart works on a temporary decompressed copy
+// of the checkpoint.
 import { existsSync } from 'node:fs';
 import {
   copyFile,
@@ -22,28 +23,36 @@ const PAGES_FILE = /^pages-\d+\.img$/;
 const SUFFIX = '.zst';
 const MIN_COMPRESS_BYTES = 1 << 20;
 const ZSTD_TIMEOUT_MS = 600_000;
-const MIN_FREE_BYTES = 64 << 20; // left to others on the disk
+const MIN_FREE_BYTES = 64 << 20; // left free for other users of the disk
 const HEAD_BYTES = 14;
 const RESTART_COPY = /^\.v\d+\.restart-/;
-const MAX_COPY_AGE_MS = 24 * 3_600_000; // far above what CRIU reads one for
-const NICE_INCREMENT = '10'; // the save does not count before, so it cannot wait for a CPU that is idle
+const MAX_COPY_AGE_MS = 24 * 3_600_000; // far longer than CRIU needs to read a copy
+// The checkpoint is not valid until compression ends, so zstd cannot wait for an idle CPU.
+const NICE_INCREMENT = '10';
 
-/** What all that are under way may write, by the number of the disk. */
+/** The disk space reserved by running zstd processes, by device number. */
 const reservedBytes = new Map<number, number>();
 
-/** Whether a file of CRIU's images has memory, packed or not. */
+/** Whether the name is that of a CRIU image with memory pages, compressed or not. */
 export function isPagesFile(name: string): boolean {
   return PAGES_FILE.test(name.endsWith(SUFFIX) ? name.slice(0, -SUFFIX.length) : name);
 }
 
-/** What the file with this memory is called there, packed or not. */
+/**
+ * Returns `name` if that pages file exists in the directory `images`, and otherwise the name of the
+ * compressed file.
+ */
 export function pagesFileName(images: string, name: string): string {
   return existsSync(join(images, name)) ? name : `${name}${SUFFIX}`;
 }
 
 /**
- * Packs what is large in these images and no link to an earlier save. What gets no smaller stays as it is, and what
- * consists of holes mostly, which would count when it is unpacked; so does all where there is no zstd(1), or no room.
+ * Compresses the large pages files in an image directory and its subdirectories. A file stays uncompressed
+ * if:
+ * - the file is hard-linked with an earlier checkpoint;
+ * - the file is mostly holes, which would count as used space on decompression;
+ * - compression does not shrink the file;
+ * - zstd(1) is missing or the disk lacks space.
  */
 export async function compressMemory(images: string): Promise<void> {
   for (const entry of await readdir(images, { withFileTypes: true })) {
@@ -66,8 +75,11 @@ async function compress(path: string, size: number): Promise<void> {
 }
 
 /**
- * Copies saved images for one restart, as CRIU reads them, beside the save and below a directory that only root can
- * enter. Throws when the disk refuses.
+ * Creates an uncompressed copy of a checkpoint for one restart. The copy is next to the checkpoint, inside a
+ * directory that only root can enter.
+ *
+ * @returns the image directory of the copy
+ * @throws if decompression or a disk operation fails
  */
 export async function makeDecompressedCopy(checkpoint: string): Promise<string> {
   await removeOldCopies(dirname(checkpoint));
@@ -77,7 +89,7 @@ export async function makeDecompressedCopy(checkpoint: string): Promise<string> 
   return images;
 }
 
-/** Does something with such a copy, which is removed when that fails. */
+/** Runs `act`. If `act` throws, removes the copy that `makeDecompressedCopy` created and rethrows. */
 export async function removeCopyOnError<T>(images: string, act: () => T | Promise<T>): Promise<T> {
   try {
     return await act();
@@ -87,12 +99,15 @@ export async function removeCopyOnError<T>(images: string, act: () => T | Promis
   }
 }
 
-/** Removes such a copy. */
+/** Removes a copy, given the path that `makeDecompressedCopy` returned. */
 export async function removeCopy(images: string): Promise<void> {
   await rm(dirname(images), { recursive: true, force: true });
 }
 
-/** Removes the copies of these saves that nobody reads any more, since their node has lost power, or their agent ended. */
+/**
+ * Removes the decompressed copies in `parent` that a power loss or an agent crash left behind: copies that
+ * predate this boot or are older than a day.
+ */
 export async function removeOldCopies(parent: string): Promise<void> {
   const oldestMs = Math.max(bootTimeMs(), Date.now() - MAX_COPY_AGE_MS);
   for (const name of await readdir(parent).catch(() => [])) {
@@ -103,7 +118,7 @@ export async function removeOldCopies(parent: string): Promise<void> {
   }
 }
 
-// Memory that is not packed is not copied where the file system has links.
+// Uncompressed pages files are hard-linked instead of copied, if the file system supports hard links.
 async function copyDecompressed(from: string, to: string): Promise<void> {
   await mkdir(to, { mode: 0o700 });
   for (const entry of await readdir(from, { withFileTypes: true })) {
@@ -126,7 +141,8 @@ async function decompress(path: string, copy: string): Promise<void> {
   }
 }
 
-// As zstd(1) has noted it at the beginning of what it has packed (RFC 8878, 3.1.1.1), and keeps to.
+// Reads Frame_Content_Size from the zstd frame header (RFC 8878, section 3.1.1.1). zstd(1) does not write
+// more than this size.
 async function decompressedSize(path: string): Promise<number> {
   const head = Buffer.alloc(HEAD_BYTES);
   const file = await open(path);
@@ -136,8 +152,8 @@ async function decompressedSize(path: string): Promise<number> {
   return flags >> 6 === 3 ? Number(head.readBigUInt64LE(at)) : head.readUInt32LE(at);
 }
 
-// Runs a program that writes a file, of so many bytes at most: if the disk has them beside what others were promised,
-// who need not wait for its end.
+// Runs a command that writes at most `bytes` to `file`. Throws unless the disk has that much space beyond the
+// existing reservations. Reservations let several commands run concurrently without overfilling the disk.
 async function runWithReservation(
   file: string,
   bytes: number,

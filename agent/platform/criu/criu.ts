@@ -1,4 +1,6 @@
-// CRIU's requests for a dump and a restore, its version, and its log, of which a failure is one sentence.
+// Builds the RPC requests for CRIU's dump and restore of a process tree, extracts error messages from CRIU's
+// logs, and queries CRIU's version. The agent uses this module for migrations and checkpoints. See
+// docs/design/criu-workarounds.md.
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Refusal } from '../../../proto';
@@ -8,20 +10,22 @@ import { ptraceRefusalReason } from './kernel-settings';
 import { CGROUPS_IGNORED, CRIU_REQUEST, encodeCriuRequest, NO_DESCRIPTOR } from './rpc';
 import type { ChannelPlan } from '../native/channel';
 
-const GHOST_LIMIT_MIB = 256; // deleted-but-open files travel inside the images up to this size
+const GHOST_LIMIT_MIB = 256; // the largest deleted open file that CRIU copies into the images
 const DUMP_LOG = 'dump.log';
-/** In the directory of the images. */
+/** The name of CRIU's restore log, relative to the image directory. */
 export const RESTORE_LOG = 'restore.log';
-// CRIU says this wherever root lacks CAP_SYS_RESOURCE, and goes on
+// CRIU logs this error whenever root lacks CAP_SYS_RESOURCE, and then continues.
 const HARMLESS_ERROR = /RLIMIT_NOFILE for self/;
 const EVENTS_DROPPED = /inotify events will be dropped/;
 const LEVEL_ERRORS = 1;
 const LEVEL_WARNINGS = 2;
-const MAX_QUOTED_CHARACTERS = 300; // of CRIU's error line in a sentence; more does not help a person
+const MAX_QUOTED_CHARACTERS = 300; // a longer CRIU error line would not help the user
 
 /**
- * Why CRIU would not dump an open file whose name was removed; undefined when it takes the file along.
- * `names`: those it has left.
+ * Checks whether CRIU can include a deleted but still open file in the images. `linkCount` is the number of
+ * names that the file still has.
+ *
+ * @returns the refusal, or undefined if CRIU can dump the file
  */
 export function deletedFileReason(
   path: string,
@@ -39,41 +43,50 @@ export function deletedFileReason(
   });
 }
 
-// Connections and who has called a server stay at home (native/netproxy): CRIU makes new sockets for them.
+// TCP connections, including connections that are not yet accepted, stay on the home node and are relayed by
+// the network proxy (native/netproxy). CRIU therefore restores fresh, unconnected sockets in their place.
 const SOCKET_OPTIONS = { tcp_close: true, tcp_skip_in_flight: true } as const;
 
 export interface DumpOptions {
-  /** PID of the root as the namespace sees it in which criu runs. */
+  /** PID of the tree's root process, in the PID namespace in which CRIU runs. */
   readonly pid: number;
   readonly directory: string;
   readonly freezeCgroup: string;
   readonly channels: readonly Pick<ChannelPlan, 'kind' | 'key'>[];
   /**
-   * Files are locked through its descriptors. CRIU refuses those unless it is told to take the locks along.
+   * Whether the tree holds file locks. CRIU refuses to dump such a tree unless its `file_locks` option is
+   * set.
    */
   readonly hasFileLocks: boolean;
-  /** CRIU's names of files that it must not look for among its mounts, and of sockets whose other end it must not look for. */
+  /**
+   * Additional `external` keys for CRIU: files that CRIU must not look up among its mounts, and sockets whose
+   * peer CRIU must not look for.
+   */
   readonly externalKeys?: readonly string[];
   /**
-   * Directory of the last round that sent memory ahead, from `directory`: what was not written since is not
-   * dumped again.
+   * The directory of the last pre-copy round, relative to `directory`. Pages that were not written since that
+   * round are not dumped again.
    */
   readonly parent?: string | undefined;
-  /** CRIU has the rights of a user. */
+  /** Whether CRIU runs with a user's credentials instead of root's. */
   readonly isUnprivileged?: boolean;
 }
 
 export interface RestoreOptions {
   readonly directory: string;
-  /** Memory is missing from the images: krg-pages waits for CRIU in their directory. */
+  /**
+   * True for post-copy: the images lack some memory, which krg-pages supplies later. krg-pages listens for
+   * CRIU in the image directory.
+   */
   readonly isLazy: boolean;
-  /** CRIU has the rights of a user. */
+  /** Whether CRIU runs with a user's credentials instead of root's. */
   readonly isUnprivileged?: boolean;
   readonly inherit: readonly { readonly fd: number; readonly kind: string; readonly key: string }[];
 }
 
 /**
- * The request to dump a unit that a frozen cgroup holds; after it the unit is still frozen by that cgroup.
+ * Encodes the request to dump a process tree that is in a frozen cgroup. The cgroup remains frozen after the
+ * dump.
  */
 export function dumpRequest(options: DumpOptions): Buffer {
   return encodeCriuRequest(CRIU_REQUEST.dump, {
@@ -99,15 +112,17 @@ export function dumpRequest(options: DumpOptions): Buffer {
 }
 
 /**
- * The request to restore, sent by the shim to a worker that is its child: so is the restored root. CRIU asks
- * the shim before anything runs.
+ * Encodes the restore request. The shim (the parent of the tree on the target node) sends the request to a
+ * CRIU worker. The worker is the shim's child, and `rst_sibling` makes the restored root process the shim's
+ * child too. With `notify_scripts`, CRIU waits for the shim's reply before any restored process runs.
  */
 export function restoreRequest(options: RestoreOptions): Buffer {
   return encodeCriuRequest(CRIU_REQUEST.restore, {
     ...NO_DESCRIPTOR,
     images_dir: options.directory,
     ...(options.isUnprivileged === true ? { unprivileged: true } : {}),
-    skip_file_rwx_check: true, // nodes differ in those of devices; of all other files krg compares them
+    // Device permissions differ between nodes. krg itself compares the permissions of all other files.
+    skip_file_rwx_check: true,
     log_file: RESTORE_LOG,
     log_level: LEVEL_ERRORS,
     shell_job: true,
@@ -121,12 +136,15 @@ export function restoreRequest(options: RestoreOptions): Buffer {
   });
 }
 
-// An external Unix socket is named unix[INO] at dump and socket:[INO] at restore.
+// CRIU names an external Unix socket unix[INODE] in a dump request, but socket:[INODE] in a restore request.
 function inheritKey(kind: string, key: string): string {
   return kind === 'sock' ? key.replace(/^unix\[/, 'socket:[') : key;
 }
 
-/** First error line of a CRIU log, without time stamp and source position; undefined when there is none. */
+/**
+ * Returns the first error line of a CRIU log, without its timestamp and source position, or undefined if the
+ * log has no error.
+ */
 export function firstError(log: string): string | undefined {
   const line = log.split('\n').find((text) => /Error \(/.test(text) && !HARMLESS_ERROR.test(text));
   return line
@@ -137,8 +155,10 @@ export function firstError(log: string): string | undefined {
 }
 
 /**
- * Why a dump that succeeded must not be used: CRIU only warns (hence -v2) of what it leaves out. Undefined
- * when it is complete.
+ * Checks whether a successful dump lost state and must not be used. CRIU only warns about dropped inotify
+ * events, which is why the dump log includes warnings.
+ *
+ * @returns the refusal, or undefined if the dump is complete
  */
 export function incompleteDumpRefusal(pid: number, directory: string): Refusal | undefined {
   if (!EVENTS_DROPPED.test(readLog(directory, 'dump'))) return undefined;
@@ -149,11 +169,14 @@ function readLog(directory: string, step: 'dump' | 'restore'): string {
   try {
     return readFileSync(join(directory, step === 'dump' ? DUMP_LOG : RESTORE_LOG), 'latin1');
   } catch {
-    return ''; // criu did not even open its log: the status has to do
+    return ''; // CRIU failed before opening its log
   }
 }
 
-/** What CRIU says went wrong, from the log it left in the images directory; `said`: what it said before it had that. */
+/**
+ * Returns the error message for a failed dump or restore. The message comes from CRIU's log in the image
+ * directory, else from `earlyOutput` (CRIU's output before the log was opened), else from the exit status.
+ */
 export function explainFailure(
   directory: string,
   step: 'dump' | 'restore',
@@ -167,7 +190,7 @@ export function explainFailure(
   );
 }
 
-/** Arguments of `criu check` for one feature; its exit status is the answer. */
+/** Returns the arguments for `criu check` of one feature. CRIU exits with 0 if the feature is supported. */
 export function featureArguments(feature: string): string[] {
   return ['check', '--feature', feature];
 }
@@ -177,8 +200,9 @@ const VERSION_RETRY_MS = 60_000;
 const versions = new Map<string, { readonly version: string | undefined; readonly atMs: number }>();
 
 /**
- * Version of this criu, such as "4.2.1"; undefined when it does not run. Asked once as long as the file does
- * not change; one that did not answer, which a busy machine is reason enough for, is asked again after a minute.
+ * Returns the version of the given CRIU executable, such as "4.2.1", or undefined if CRIU does not run. The
+ * version is cached until the executable changes. A failure is cached for only a minute, because a busy
+ * machine can cause a timeout.
  */
 export function criuVersion(command: string, nowMs = performance.now()): string | undefined {
   const stats = statSync(command, { throwIfNoEntry: false });
@@ -192,7 +216,7 @@ export function criuVersion(command: string, nowMs = performance.now()): string 
   return version;
 }
 
-/** Why CRIU can dump nothing on this node, which the sentence calls "there"; undefined when it can. */
+/** Returns a refusal if CRIU is missing or ptrace is disabled on this node, or undefined if CRIU can dump. */
 export function dumpUnavailableReason(command: string): Refusal | undefined {
   return criuVersion(command) === undefined
     ? refusal('criu-unavailable', { command })
@@ -209,11 +233,14 @@ function queryVersion(command: string): string | undefined {
       }),
     )?.[1];
   } catch {
-    return undefined; // it does not start, which is all there is to know
+    return undefined; // the cause does not matter to the callers
   }
 }
 
-/** Whether images of `there` may mean nothing to the criu `here`: it only promises to read older ones. */
+/**
+ * Whether CRIU `version` is older than `reference`. An older CRIU may be unable to read the images of a newer
+ * CRIU, because CRIU guarantees only backward compatibility.
+ */
 export function isOlderVersion(version: string, reference: string): boolean {
   const numbers = (version: string): number[] =>
     version.split('.').map((part) => Number.parseInt(part, 10) || 0);

@@ -1,24 +1,30 @@
-// What this node's CRIU and kernel can do together, asked of CRIU once when the agent starts. Until it has
-// answered, a feature counts as missing.
+// Detects at agent startup whether this node's kernel and CRIU can track dirty pages. Pre-copy, the transfer
+// of memory while a process still runs, needs such tracking. A feature counts as unsupported until its check
+// has finished.
 import { setTimeout as pause } from 'node:timers/promises';
 import { execFile } from '../linux/child-process';
 import { featureArguments } from './criu';
 import type { Journal } from '../daemon/log';
 
-/** The first CRIU after a boot looks the whole kernel over. One that is cut off is started again after a while. */
+/**
+ * The first CRIU run after a boot probes the whole kernel and can be slow. A check that times out is retried
+ * later.
+ */
 const TIMING = { timeoutMs: 20_000, retryMs: 60_000 };
 
-/** The kernel tells CRIU which pages a process has written to: one of the two things of which pre-copy needs one. */
+/** CRIU's name for soft-dirty page tracking. Pre-copy needs either this feature or `WRITE_TRACKING`. */
 export const DIRTY_TRACKING = 'mem_dirty_track';
-/** The same for krg-precopy. */
+/** Dirty page tracking by krg-precopy, which uses userfaultfd write protection. */
 export const WRITE_TRACKING = 'write protection by userfaultfd';
 
+/** The results of the feature checks. Call `probe` once at startup. */
 export class CriuFeatures {
   private readonly supported = new Set<string>();
   private resolveProbed: () => void = () => undefined;
   /**
-   * Resolves when CRIU has looked the kernel over, and remembers it: in a program's room, with its user's rights, it
-   * could not.
+   * Resolves when CRIU has probed the kernel and cached the results. Later CRIU runs depend on that cache,
+   * because CRIU cannot probe the kernel with a user's credentials inside a sandbox (the namespaces of a
+   * migrated process).
    */
   readonly probed = new Promise<void>((resolve) => (this.resolveProbed = resolve));
 
@@ -33,12 +39,12 @@ export class CriuFeatures {
     return this.supported.has(feature);
   }
 
-  /** Memory can be sent ahead of a move. */
+  /** Whether either kind of dirty page tracking is available. */
   get canPrecopy(): boolean {
     return this.has(DIRTY_TRACKING) || this.has(WRITE_TRACKING);
   }
 
-  /** Asks CRIU and writes into the journal what that means for moves. */
+  /** Runs the checks, and records in the agent's journal whether pre-copy is available. */
   async probe(): Promise<void> {
     let isTracking = await this.checkFeature(DIRTY_TRACKING);
     while (isTracking === undefined) {
@@ -60,7 +66,8 @@ export class CriuFeatures {
     return this.runCheck([...this.command, ...featureArguments(feature)]);
   }
 
-  // Status 0: it can. Undefined: the machine was too busy for an answer. Whatever else happens, it cannot be relied on.
+  // Resolves with true for exit status 0, with undefined for a timeout on a busy machine, and with false for
+  // any other outcome.
   private runCheck([program = '', ...args]: readonly string[]): Promise<boolean | undefined> {
     return execFile(program, args, { timeout: this.timing.timeoutMs }).then(
       () => true,

@@ -1,31 +1,38 @@
-// The container format of CRIU's images: a header, then entries of a 32-bit length and a protobuf message
-// each, some followed by raw bytes. Fields go by their numbers: a few are changed, the rest stays to the byte.
+// Reads and edits the container format of CRIU's image files. The other image-*.ts modules build on this
+// module. An image has a header, followed by entries. An entry is a 32-bit length and a protobuf message,
+// sometimes followed by raw bytes. Fields are addressed by number, without a schema, and an edit preserves
+// all other fields byte for byte.
 import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Reader, Writer } from 'protobufjs/minimal';
 
-const HEADER_BYTES = 8; // two magic numbers
+const HEADER_BYTES = 8; // two 32-bit magic numbers
 const VARINT = 0;
 const LENGTH_DELIMITED = 2;
-const MAX_IMAGE_BYTES = 16 << 20; // as much as nodes tell each other in one message
+const MAX_IMAGE_BYTES = 16 << 20; // the size limit of one message between nodes
 
 /**
- * A file that says what a program is, not one with its memory. Throws for one that is too large: whoever has written it
- * may be anybody, and the agent reads it at once.
+ * Reads a metadata image, as opposed to an image with memory pages.
+ *
+ * @throws if the file exceeds `maxBytes`. The file may come from an untrusted writer, and the agent reads the
+ *   whole file synchronously.
  */
 export function readImage(file: string, maxBytes = MAX_IMAGE_BYTES): Buffer {
   if (statSync(file).size > maxBytes) throw new Error(`${file} exceeds the size limit of ${maxBytes} bytes`);
   return readFileSync(file);
 }
 
-/** One field of a message: its number, its value, and the bytes it stands in, tag included. */
+/** One field of a protobuf message. `raw` is the complete encoding, including the tag. */
 export interface Field {
   readonly number: number;
   readonly value: bigint | Buffer | undefined;
   readonly raw: Buffer;
 }
 
-/** All fields of a message in their order; a value of another type than varint or bytes is left undefined. */
+/**
+ * Parses all fields of a message, in order. The value is undefined for wire types other than varint and
+ * length-delimited.
+ */
 export function fieldsOf(message: Buffer): Field[] {
   const reader = Reader.create(message);
   const fields: Field[] = [];
@@ -45,7 +52,8 @@ function readValue(reader: Reader, type: number): Field['value'] {
   return undefined;
 }
 
-// Most of a program with a thousand connections is none of our business, and is passed over.
+// Skips the other fields without decoding them. The images of a program with a thousand connections consist
+// mostly of fields that krg does not need.
 function valueIn(message: Buffer, fieldNumber: number): Field['value'] {
   const reader = Reader.create(message);
   while (reader.pos < reader.len) {
@@ -56,24 +64,31 @@ function valueIn(message: Buffer, fieldNumber: number): Field['value'] {
   return undefined;
 }
 
-// Not uint32(), which loses its place at a number of six to nine bytes.
+// protobufjs's uint32() cannot be used here, because it loses its position on a varint of six to nine bytes.
 function readVarint(reader: Reader): bigint {
   const { high, low } = reader.uint64();
   return (BigInt(high >>> 0) << 32n) | BigInt(low >>> 0);
 }
 
-/** A varint field of at most 53 bits. */
+/** Returns a varint field, or undefined if the field is absent. The result is exact only up to 53 bits. */
 export function numberIn(message: Buffer, fieldNumber: number): number | undefined {
   const value = valueIn(message, fieldNumber);
   return typeof value === 'bigint' ? Number(value) : undefined;
 }
 
+/**
+ * Returns a length-delimited field (bytes, a string or a nested message), or undefined if the field is
+ * absent.
+ */
 export function bytesIn(message: Buffer, fieldNumber: number): Buffer | undefined {
   const value = valueIn(message, fieldNumber);
   return typeof value === 'object' ? value : undefined;
 }
 
-/** All byte fields that lie below a message at this path of field numbers. */
+/**
+ * Follows a path of field numbers through nested messages, and returns every length-delimited value at the
+ * end of the path.
+ */
 export function messagesAt(message: Buffer, path: readonly number[]): Buffer[] {
   const [field, ...rest] = path;
   if (field === undefined) return [message];
@@ -85,8 +100,8 @@ export function messagesAt(message: Buffer, path: readonly number[]): Buffer[] {
 type NewValue = number | bigint | Buffer | undefined;
 
 /**
- * The message with other values in some of its fields; `undefined` takes the field out. Fields that are
- * missing stay so.
+ * Returns a copy of the message with new values for the given field numbers. The value `undefined` removes a
+ * field. Fields that the message lacks are not added.
  */
 export function withFields(message: Buffer, changes: ReadonlyMap<number, NewValue>): Buffer {
   return Buffer.concat(
@@ -105,8 +120,7 @@ function encode(number: number, value: NewValue): Buffer {
 }
 
 /**
- * The message with what `change` makes of each message in its field `number`; the same buffer when that changes
- * nothing.
+ * Applies `change` to each nested message in field `number`. Returns the original buffer if nothing changed.
  */
 export function changeField(message: Buffer, number: number, change: (inner: Buffer) => Buffer): Buffer {
   if (valueIn(message, number) === undefined) return message;
@@ -119,7 +133,9 @@ export function changeField(message: Buffer, number: number, change: (inner: Buf
   return changed.every((raw, index) => raw === fields[index]?.raw) ? message : Buffer.concat(changed);
 }
 
-/** Messages of an image in their order, each with the `rawBytes(message)` bytes that stand behind it. */
+/**
+ * Splits an image into its entries. `rawBytes` returns the number of raw bytes that follow a given message.
+ */
 export function entriesOf(
   image: Buffer,
   rawBytes: (message: Buffer) => number = () => 0,
@@ -134,7 +150,7 @@ export function entriesOf(
   return entries;
 }
 
-/** An image with the header of `image` and these entries. */
+/** Builds an image from the header of `image` and the given entries. */
 export function imageOf(
   image: Buffer,
   entries: readonly { readonly message: Buffer; readonly raw: Buffer }[],
@@ -147,7 +163,7 @@ export function imageOf(
   return Buffer.concat([image.subarray(0, HEADER_BYTES), ...parts]);
 }
 
-/** An image with what `change` makes of the message of each entry; the same buffer when that changes none. */
+/** Applies `change` to the message of each entry. Returns the original buffer if nothing changed. */
 export function changeEntries(image: Buffer, change: (message: Buffer) => Buffer): Buffer {
   const entries = entriesOf(image);
   const changed = entries.map(({ message, raw }) => ({ message: change(message), raw }));
@@ -156,7 +172,10 @@ export function changeEntries(image: Buffer, change: (message: Buffer) => Buffer
     : imageOf(image, changed);
 }
 
-/** Rewrites one image of a dump, if it is there and `change` returns another buffer. */
+/**
+ * Rewrites one image file of a dump. Does nothing if the file does not exist or `change` returns the same
+ * buffer.
+ */
 export function changeImage(
   directory: string,
   name: string,

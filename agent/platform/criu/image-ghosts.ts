@@ -1,5 +1,6 @@
-// What CRIU calls ghosts: open files and directories that have lost their names. It makes them anew by name, so
-// they get names that nobody knew before: who owns the place of an old one can have put a link there since.
+// Prepares ghost files in CRIU's images for a restore. "Ghost" is CRIU's term for an open file or directory
+// that has been deleted. CRIU recreates a ghost under its old path, where the directory's owner may have
+// placed a symbolic link since. This module therefore gives each ghost an unpredictable new path.
 import { randomBytes } from 'node:crypto';
 import { createReadStream, createWriteStream, existsSync } from 'node:fs';
 import { open, rename, writeFile } from 'node:fs/promises';
@@ -20,7 +21,7 @@ import {
 } from './image-format';
 import { refusal, type Refusal } from '../../../proto/errors';
 
-const REMAPS = 'remap-fpath.img'; // remap_file_path_entry of CRIU's images/
+const REMAPS = 'remap-fpath.img'; // remap_file_path_entry in CRIU's images/
 const REMAP = { file: 1, ghost: 2, type: 3 } as const;
 const IS_GHOST = 1;
 const FILES = 'files.img';
@@ -29,18 +30,21 @@ const REG = { id: 1, name: 6 } as const; // reg_file_entry of images/regfile.pro
 const GHOST = { uid: 1, gid: 2, mode: 3 } as const; // ghost_file_entry of images/ghost-file.proto
 const HEADER_BYTES = 8;
 const ENTRY_OFFSET = 12;
-const HEAD_BYTES = 8192; // the entry has no more than a path; contents follow
+const HEAD_BYTES = 8192; // covers the entry, which holds at most a path
 const S_IFMT = 0o170000;
 const S_IFREG = 0o100000;
 
-// Everybody may make files there and nobody can exchange those of others; what was in memory stays in memory.
+// In a sticky directory, any user can create files but cannot replace the files of other users. A ghost from
+// one of these directories is recreated in the same directory, so a file from /dev/shm stays in memory.
 const STICKY_DIRECTORIES = ['/dev/shm/', '/tmp/', '/var/tmp/'];
 const FALLBACK_DIRECTORY = '/var/tmp/';
 
 /**
- * Prepares the ghosts in images that are about to be restored, with the rights of this user; null: root's.
- * Resolves with why that must not be: the images have contents that the user may not read, for everybody can
- * have any file open (O_PATH).
+ * Renames the ghosts in images that are about to be restored, and makes `user` their owner. `user` is null
+ * for a restore as root.
+ *
+ * @returns a refusal if the user may not read a ghost's contents. An open descriptor does not prove read
+ *   access, because any user can open any file with O_PATH.
  */
 export async function renameGhosts(directory: string, user: FileUser | null): Promise<Refusal | undefined> {
   const remaps = join(directory, REMAPS);
@@ -54,7 +58,10 @@ export async function renameGhosts(directory: string, user: FileUser | null): Pr
   return undefined;
 }
 
-/** The numbers of files in files.img that are ghosts, each with that of its ghost; several may have one. */
+/**
+ * Maps the ID of each deleted file in files.img to the ID of its ghost. Several open files can share one
+ * ghost.
+ */
 export function ghostsIn(remaps: Buffer): Map<number, number> {
   return new Map(
     entriesOf(remaps)
@@ -63,7 +70,7 @@ export function ghostsIn(remaps: Buffer): Map<number, number> {
   );
 }
 
-/** files.img with new names for these ghosts. */
+/** Returns files.img with each ghost renamed to `krg-NONCE-GHOST` in a sticky directory. */
 export function withNewNames(image: Buffer, ghosts: ReadonlyMap<number, number>, nonce: string): Buffer {
   return changeEntries(image, (entry) =>
     changeField(entry, FILE_REG, (file) => {
@@ -77,7 +84,7 @@ export function withNewNames(image: Buffer, ghosts: ReadonlyMap<number, number>,
   );
 }
 
-/** Why a program stays with a removed file that its user may not have. */
+/** The refusal for a process that holds a deleted file which its user may not read. */
 export function unreadableReason(path: string): Refusal {
   return refusal('deleted-file-unreadable', { path });
 }
@@ -92,7 +99,10 @@ function isInGroup({ gid, groups }: FileUser, groupId: number): boolean {
   return groupId === gid || groups.includes(groupId);
 }
 
-/** Whether a removed file may be made anew as this user's: everybody can have any open, if not for reading. */
+/**
+ * Whether a deleted file may be recreated with `user` as its owner. A regular file must be readable by the
+ * user, because any user can hold an O_PATH descriptor of an unreadable file.
+ */
 export function mayOwnGhost(
   user: FileUser,
   { uid, gid, mode }: Pick<FoundFile, 'uid' | 'gid' | 'mode'>,
@@ -101,7 +111,8 @@ export function mayOwnGhost(
   return (mode & S_IFMT) !== S_IFREG || isReadable;
 }
 
-// CRIU can make files of that user alone. False: it has contents that the user may not read.
+// Changes the owner in a ghost image to `user`, because an unprivileged CRIU can create only that user's
+// files. Returns false if the user may not read the contents.
 async function chownGhost(user: FileUser, path: string): Promise<boolean> {
   const head = await readHead(path);
   const entry = head.subarray(ENTRY_OFFSET, ENTRY_OFFSET + head.readUInt32LE(HEADER_BYTES));

@@ -1,4 +1,5 @@
-// Locks on files in images: CRIU takes them again when it restores.
+// Edits the file locks in CRIU's images (filelocks.img). At restore, CRIU takes every lock that the image
+// lists, so the agent removes the locks that must not be retaken and adds the locks that CRIU could not see.
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Writer } from 'protobufjs/minimal';
@@ -14,7 +15,7 @@ const FLAGS: Readonly<Record<string, number>> = { POSIX: 1, FLOCK: 2, OFDLCK: 4 
 const READ = 0;
 const WRITE = 1;
 
-/** A lock, and the descriptor by which it is taken. */
+/** A file lock, and the descriptor through which CRIU takes the lock. */
 export interface ImageLock {
   readonly pid: number;
   readonly fd: number;
@@ -22,11 +23,14 @@ export interface ImageLock {
   readonly kind: string;
   readonly write: boolean;
   readonly start: number;
-  /** 0: to the end of the file. */
+  /** 0 means up to the end of the file. */
   readonly length: number;
 }
 
-/** Of those in the images only the ones that go along stay, by descriptor; `added` CRIU did not see. */
+/**
+ * Rewrites the lock image in `directory`. Keeps only the dumped locks for which `shouldKeep` returns true,
+ * and appends `added`: the locks that CRIU did not see during the dump.
+ */
 export function changeFileLocks(
   directory: string,
   shouldKeep: (pid: number, fd: number) => boolean,
@@ -37,7 +41,10 @@ export function changeFileLocks(
   changeImage(directory, FILE_LOCKS, (before) => withFileLocks(before, shouldKeep, added));
 }
 
-/** The same on the bytes of the image. */
+/**
+ * Returns the contents of filelocks.img with only the locks that `shouldKeep` accepts, followed by the
+ * `added` locks.
+ */
 export function withFileLocks(
   image: Buffer,
   shouldKeep: (pid: number, fd: number) => boolean,
@@ -46,7 +53,8 @@ export function withFileLocks(
   const retained = entriesOf(image).filter(({ message }) =>
     shouldKeep(numberIn(message, LOCK.pid) ?? 0, numberIn(message, LOCK.fd) ?? 0),
   );
-  // Whole files first: an open file's lock on a range goes with the one on the whole.
+  // Whole-file (FLOCK) locks come first, because the range locks of an open file are tied to its whole-file
+  // lock.
   const order = [...added].sort(
     (one, other) => Number(other.kind === 'FLOCK') - Number(one.kind === 'FLOCK'),
   );
@@ -57,8 +65,9 @@ export function withFileLocks(
 }
 
 /**
- * Has open files that are locked come from the krg-homefs that holds the locks for a program on its way home: nobody
- * else can take them meanwhile.
+ * For a process that returns to its home node: makes the restore inherit the locked open files from
+ * krg-homefs, the file server that held the locks while the process ran remotely. The locks are never
+ * released, so no other process can take them in between. `address` is the file server's abstract socket.
  */
 export function inheritLockedFiles(
   directory: string,
@@ -71,7 +80,7 @@ export function inheritLockedFiles(
   );
 }
 
-// Its number in files.img.
+// Returns the ID in files.img of the open file behind a descriptor.
 function fileIdOf(directory: string, { pid, fd }: Pick<ImageLock, 'pid' | 'fd'>): number {
   const read = (name: string): Buffer[] =>
     entriesOf(readImage(join(directory, name))).map(({ message }) => message);

@@ -1,29 +1,33 @@
-// The part of CRIU's images about memory: which pages they hold, and who is to restore them.
+// Reads and edits CRIU's pagemap images, which list the memory pages that a dump contains and mark the pages
+// that may be restored lazily (on demand, after the process has resumed).
 import { readdirSync } from 'node:fs';
 import { changeEntries, changeImage, entriesOf, numberIn, withFields, readImage } from './image-format';
 
 const PAGEMAP = /^pagemap-.*\.img$/;
-// pagemap_head of images/pagemap.proto, and pagemap_entry
+// Field numbers of pagemap_head and pagemap_entry in CRIU's images/pagemap.proto.
 const HEAD_PAGES_ID = 1;
 const ENTRY_FLAGS = 4;
-const LAZY = 2; // PE_LAZY: not restored from the images when criu restores lazily
+const LAZY = 2; // PE_LAZY: a lazy restore does not load the page from the images
 
-/** Name of the file that has the pages of a pagemap. */
+/** Returns the name of the pages-N.img file that belongs to the pagemap image at the given path. */
 export function pagesFileOf(pagemap: string): string {
   const [head] = entriesOf(readImage(pagemap));
   return `pages-${numberIn(head?.message ?? Buffer.alloc(0), HEAD_PAGES_ID)}.img`;
 }
 
 /**
- * Makes criu restore everything that is in the images, also with `--lazy-pages`: dump marks all pages it
- * might serve later as lazy, but what is to come later is not in these images at all.
+ * Makes CRIU restore every page that is in the images, even with `--lazy-pages`. CRIU's dump marks as lazy
+ * all pages that CRIU could serve later. In krg, however, the pages that arrive later are not in the images
+ * at all.
  */
 export function clearLazyFlags(directory: string): void {
   for (const name of readdirSync(directory))
     if (PAGEMAP.test(name)) changeImage(directory, name, withEagerPages, Infinity);
 }
 
-/** A pagemap image without the mark of lazy pages; the same buffer when none has it. */
+/**
+ * Returns a pagemap image with all PE_LAZY flags cleared, or the original buffer if no entry has the flag.
+ */
 export function withEagerPages(image: Buffer): Buffer {
   return changeEntries(image, (entry) => {
     const flags = numberIn(entry, ENTRY_FLAGS) ?? 0;

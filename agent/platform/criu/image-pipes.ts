@@ -1,4 +1,7 @@
-// The part of CRIU's images about pipes: those that the shim replaces go by other names at restore.
+// Edits the pipes and FIFOs in CRIU's images before a restore. A pipe that leads outside the migrating
+// process tree is a "channel". The shim, which is the tree's parent on the target node, replaces each channel
+// with a local pipe and relays the data. CRIU inherits the replacements by name, so the images must use the
+// names that the shim provides.
 import { constants } from 'node:fs';
 import type { ChannelPlan } from '../native/channel';
 import { textOf } from '../../../proto/byte-text';
@@ -28,26 +31,31 @@ const REG_MODE = 10;
 const FIFO_PIPE_ID = 2; // fifo_entry of images/fifo.proto
 const FIFO_REG_ID = 3;
 const FIFO_DATA = 'fifo-data.img';
-const DATA_PIPE_ID = 1; // pipe_data_entry of images/pipe-data.proto; as many raw bytes stand behind it
+const DATA_PIPE_ID = 1; // pipe_data_entry of images/pipe-data.proto; DATA_BYTES raw bytes follow each entry
 const DATA_BYTES = 2;
 const O_WRONLY = 1;
 const O_RDWR = 2;
 const NO_POSITION = 0xffff_ffff_ffff_ffffn;
 
-// CRIU opens anew what it inherits, by a link.
+// CRIU reopens an inherited descriptor through a symbolic link, so O_NOFOLLOW must be cleared.
 const { O_NOFOLLOW } = constants;
-// Marks a pipe that is to be opened anew, for reading and writing (native/preload/read-write-pipes.c).
+// This flag has no effect on a pipe. krg uses it to mark a pipe that native/preload/read-write-pipes.c must
+// reopen for both reading and writing.
 const READ_WRITE_MARKER = constants.O_NOATIME;
 
 type Channel = Pick<ChannelPlan, 'kind' | 'key' | 'restoreKey'>;
 
 /**
- * Marks pipes without a name that are open for reading and writing at once, and prepares those that the shim will
- * replace: a writing end gets the name under which it is inherited, a named pipe may look different there (it becomes
- * an unnamed one), and what is in it stays where it is. So may a file that is a stream there.
+ * Marks the unnamed pipes that are open for both reading and writing, and prepares the pipes that the shim
+ * replaces:
+ * - A write end gets the name under which CRIU inherits that end.
+ * - A FIFO becomes an unnamed pipe, so its recorded size, mode and position are dropped. The same applies to
+ *   a regular file that is relayed as a stream.
+ * - The buffered data of a FIFO is dropped from the images, because the data stays in the original FIFO.
  */
 export function renamePipes(directory: string, channels: readonly Channel[]): void {
-  // A named pipe that is open for both becomes a socket, which has no size.
+  // A FIFO that is open for both reading and writing is replaced by a socket. A socket has no pipe size, so
+  // its entry in fifo-data.img is removed entirely.
   const sockets = channels.filter(({ kind, key }) => kind === 'sock' && key.startsWith('file['));
   const pipes = [...channels.filter(({ kind }) => kind === 'pipe'), ...sockets];
   let emptiedPipes: ReadonlySet<number> = new Set();
@@ -61,7 +69,7 @@ export function renamePipes(directory: string, channels: readonly Channel[]): vo
     changeImage(directory, FIFO_DATA, (image) => withoutContents(image, emptiedPipes, removedPipes));
 }
 
-/** CRIU's numbers of the named pipes in files.img that go by one of these names. */
+/** Returns CRIU's pipe IDs of the FIFOs in files.img whose names are in `keys`. */
 export function namedPipes(image: Buffer, keys: ReadonlySet<string>): Set<number> {
   const messages = entriesOf(image).map((entry) => entry.message);
   const files = new Set(
@@ -80,7 +88,10 @@ function nameOf(file: Buffer): string {
   return textOf(bytesIn(file, REG_NAME) ?? Buffer.alloc(0));
 }
 
-/** files.img with the names that the ends of these pipes have at restore, and those marked that are open both ways. */
+/**
+ * Returns files.img with the restore-time names for the ends of the given pipes, and with `READ_WRITE_MARKER`
+ * set on read-write pipes.
+ */
 export function withRenamedPipes(image: Buffer, pipes: readonly Channel[]): Buffer {
   const channelKeys = new Set(pipes.map((channel) => channel.key));
   const writers = new Map(
@@ -101,7 +112,8 @@ function isWriteOnly(flags: number | undefined): boolean {
   return ((flags ?? 0) & O_WRONLY) !== 0;
 }
 
-// Of a file that was open for both, only output is a stream: who reads it is told so, and gets nothing of his own.
+// For a file that was open for both reading and writing, only the output is relayed. The descriptor becomes
+// write-only, so that a read fails instead of returning the process's own output.
 function streamFlags(flags: number): number {
   const isReadWrite = (flags & O_RDWR) !== 0;
   return (flags & ~O_NOFOLLOW & ~(isReadWrite ? O_RDWR : 0)) | (isReadWrite ? O_WRONLY : 0);
@@ -131,7 +143,7 @@ function renamedFifo(file: Buffer, writers: ReadonlyMap<string, string>): Buffer
   );
 }
 
-/** fifo-data.img without the contents of these pipes, and without those that are `gone`. */
+/** Returns fifo-data.img without the buffered data of `pipes`, and without any entry for `removedPipes`. */
 export function withoutContents(
   image: Buffer,
   pipes: ReadonlySet<number>,

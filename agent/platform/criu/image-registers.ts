@@ -1,10 +1,11 @@
-// The registers of a thread in CRIU's core image (core.proto, core-x86.proto): reads the few that make up a
-// system call, and replaces them.
+// Reads and replaces the system call registers of a thread in CRIU's core image (core.proto, core-x86.proto).
+// The agent uses this module to make a restored thread resume an interrupted system call; see
+// syscall-restart.ts.
 import type { Registers } from './syscall-restart';
 import { changeEntries, changeField, changeImage, fieldsOf, withFields } from './image-format';
 
-const THREAD_INFO = 2; // of core_entry
-const GENERAL_REGISTERS = 2; // of thread_info_x86
+const THREAD_INFO = 2; // field of core_entry
+const GENERAL_REGISTERS = 2; // field of thread_info_x86
 
 /** Field numbers of user_x86_regs_entry. */
 const FIELDS: Readonly<Record<keyof Registers, number>> = {
@@ -18,15 +19,18 @@ const FIELDS: Readonly<Record<keyof Registers, number>> = {
 };
 const NAMES = Object.entries(FIELDS) as [keyof Registers, number][];
 
-/** What is to stand in a thread's registers instead; undefined when they are right. */
+/** Returns the registers to replace, or undefined to leave the thread unchanged. */
 type RegisterPatch = (registers: Registers) => Partial<Registers> | undefined;
 
-/** Changes the registers of one thread in a dump; `tid` as CRIU saw it. Without its image nothing happens. */
+/**
+ * Patches the registers of one thread in a dump. `tid` is the thread ID in CRIU's PID namespace. Does nothing
+ * if the thread has no core image.
+ */
 export function rewriteRegisters(directory: string, tid: number, change: RegisterPatch): void {
   changeImage(directory, `core-${tid}.img`, (image) => withRegisters(image, change));
 }
 
-/** The same on the bytes of the image; the same buffer when nothing changes. */
+/** Returns a core image with its registers patched, or the original buffer if nothing changed. */
 export function withRegisters(image: Buffer, change: RegisterPatch): Buffer {
   return changeEntries(image, (core) =>
     changeField(core, THREAD_INFO, (info) =>

@@ -1,5 +1,6 @@
-// Open files in images that CRIU is handed as descriptors, since it has the rights of a user who may not open them:
-// root opens them, each as the images say it was open.
+// Handles root-opened files in CRIU's images. CRIU restores a user's processes with that user's credentials,
+// and so cannot reopen a file that only root may open. Root opens each such file instead, with the flags and
+// offset from the images, and CRIU inherits the descriptor.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { FoundFile } from '../native/user-files';
@@ -20,35 +21,39 @@ const FILE_REG = 3; // file_entry of images/fdinfo.proto
 const REG = { id: 1, flags: 2, pos: 3, name: 6 } as const; // reg_file_entry of images/regfile.proto
 const REMAPS = 'remap-fpath.img'; // remap_file_path_entry
 const REMAPPED_FILE = 1;
-const OPENED_BY_CRIU = 0; // what a program has opened has O_LARGEFILE
+// Flags of a file that CRIU itself opened for the dump, such as the working directory. A file that the
+// program opened always has O_LARGEFILE.
+const OPENED_BY_CRIU = 0;
 const O_PATH = 0o10000000;
 
 /**
- * A file that a program has open and its user may not open, such as a log: root has opened it for the program, and
- * has to again.
+ * A file that a process has open although its user may not open the file, such as a log. Root originally
+ * opened the file for the process, and must do so again at restore.
  */
 export interface RootOpenedFile extends Pick<
   FoundFile,
   'dev' | 'inode' | 'mode' | 'uid' | 'gid' | 'sizeBytes'
 > {
   readonly path: string;
-  /** FileUse of agent/migration/preflight/. */
+  /** How the process uses the file: a `FileUse` value from agent/migration/preflight/. */
   readonly use: string;
 }
 
-/** The same as one open file. */
+/** One open file description of a root-opened file, which CRIU inherits at restore. */
 export interface InheritedFile extends RootOpenedFile {
-  /** CRIU's name for it: what restore inherits. */
+  /** The name under which CRIU inherits the descriptor. */
   readonly key: string;
   readonly flags: number;
   readonly offset: number;
-  /** It is only gone to. */
+  /** The file is a directory that the process only uses as its working directory. */
   readonly isWorkingDirectory: boolean;
 }
 
 /**
- * Has an open file of the images come from what is opened as `from` (native/lib/root-opened-file.h). Undefined: it is
- * not there.
+ * Makes CRIU inherit the open file with the given ID in files.img, instead of opening the recorded path.
+ * `from` specifies the file that root opens in its place (native/lib/root-opened-file.h).
+ *
+ * @returns undefined if files.img has no such ID
  */
 export function redirectOpenFile(
   directory: string,
@@ -78,7 +83,11 @@ export function redirectOpenFile(
   return inherited;
 }
 
-/** Gives these files names in the images by which CRIU finds what it is handed. */
+/**
+ * Renames the root-opened files in files.img to the keys under which CRIU inherits their descriptors.
+ *
+ * @returns the open files that root must provide
+ */
 export function prepareInheritedFiles(
   directory: string,
   rootOpened: readonly RootOpenedFile[],
@@ -96,8 +105,9 @@ export function prepareInheritedFiles(
 }
 
 /**
- * The same on the bytes of files.img; adds them to `handed`. `removed`: numbers of files that are not there under
- * their names any more; others may be by now.
+ * Returns files.img with the root-opened files renamed to their inherit keys, and appends those files to
+ * `inherited`. Skips the file IDs in `removed`: those files were deleted, and their old paths may now name
+ * other files.
  */
 export function withInheritedFiles(
   image: Buffer,
@@ -112,7 +122,9 @@ export function withInheritedFiles(
       const id = numberIn(message, REG.id) ?? 0;
       const flags = numberIn(message, REG.flags) ?? 0;
       if (file === undefined || removed.has(id)) return message;
-      if (file.use === 'cwd' && flags !== OPENED_BY_CRIU) return message; // on its way in a socket: not compared
+      // A descriptor of the directory that is in transit in a socket. The preflight check did not verify that
+      // descriptor.
+      if (file.use === 'cwd' && flags !== OPENED_BY_CRIU) return message;
       const key = `krg-entrusted-${id}`;
       const isWorkingDirectory = flags === OPENED_BY_CRIU && file.use !== 'mapped';
       inherited.push({
@@ -127,9 +139,12 @@ export function withInheritedFiles(
   );
 }
 
-const FIRST_DESCRIPTOR = 300; // above those of channels
+const FIRST_DESCRIPTOR = 300; // above the descriptors of relayed pipes, sockets and terminals
 
-/** What CRIU is told to inherit for them. */
+/**
+ * Returns the `inherit_fd` entries for CRIU's restore request, with descriptors numbered from
+ * `FIRST_DESCRIPTOR`.
+ */
 export function inheritFdEntries(
   files: readonly InheritedFile[],
 ): { readonly fd: number; readonly kind: string; readonly key: string }[] {
@@ -137,8 +152,9 @@ export function inheritFdEntries(
 }
 
 /**
- * How root opens them under these numbers: arguments of native/lib/root-opened-file.h, and which one is the working
- * directory.
+ * Returns the arguments that tell a native helper to open the files as root, under the descriptor numbers of
+ * `inheritFdEntries`, and which descriptor is the working directory. native/lib/root-opened-file.h defines
+ * the format.
  */
 export function rootOpenArguments(files: readonly InheritedFile[]): string[] {
   const directory = files.findIndex(({ isWorkingDirectory }) => isWorkingDirectory);

@@ -1,17 +1,24 @@
-// Process groups and sessions in images, whose leaders may be outside the unit (pstree_entry of CRIU's images/pstree.proto).
+// Edits the process groups and sessions in CRIU's pstree image before a restore. A group or session leader
+// can be outside the migrating process tree. The field numbers are those of pstree_entry in CRIU's
+// images/pstree.proto.
 import { changeEntries, changeImage, entriesOf, numberIn, withFields } from './image-format';
 
 export const PSTREE_FIELD = { pid: 1, group: 3, session: 4 } as const;
 
 /**
- * Puts a unit into group and session of its shim, as CRIU does by itself. But CRIU refuses where that has the number
- * of a leader at home, which the parent of a program often is.
+ * Moves the tree from its external process group and session into those of the shim, the tree's parent on the
+ * target node. CRIU normally makes this substitution itself, but refuses if the shim has the same PID as the
+ * original leader. That case is common, because the shim stands in for the original parent, which is often
+ * the leader.
  */
 export function joinShimSession(directory: string, shimPid: number): void {
   changeImage(directory, 'pstree.img', (image) => withShimSession(image, shimPid));
 }
 
-/** The same on the bytes of the image. */
+/**
+ * Returns pstree.img with the root process's group and session replaced by `shimPid` in every entry. A group
+ * or session that the root process itself leads is left unchanged.
+ */
 export function withShimSession(image: Buffer, shimPid: number): Buffer {
   const root = entriesOf(image)[0]?.message;
   if (root === undefined) return image;

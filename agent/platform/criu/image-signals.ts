@@ -1,5 +1,5 @@
-// The signals that wait in CRIU's images of a thread (core.proto, siginfo.proto, sa.proto), and what they do to
-// the call it waits in.
+// Reads the pending signals from CRIU's core images (core.proto, siginfo.proto, sa.proto), and determines how
+// the signals affect a system call in which a thread is blocked. syscall-restart.ts uses the result.
 import { existsSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
@@ -9,7 +9,7 @@ const PROCESS = 3; // core_entry.tc
 const THREAD = 5; // core_entry.thread_core
 const SHARED_SIGNALS = [PROCESS, 10, 1, 1]; // signals_s.signals.siginfo
 const THREAD_SIGNALS = [THREAD, 9, 1, 1]; // signals_p.signals.siginfo
-const ACTIONS = [PROCESS, 15]; // of all signals but the two that nobody handles
+const ACTIONS = [PROCESS, 15]; // one entry per signal, except SIGKILL and SIGSTOP
 const UNCATCHABLE_SIGNALS = [9, 19];
 const ACTION_HANDLER = 1;
 const ACTION_FLAGS = 2;
@@ -18,46 +18,58 @@ const TASK_STATE = 1; // core_entry.tc.task_state
 const STOPPED = 3; // COMPEL_TASK_STOPPED
 const { SIGCONT } = constants.signals;
 
-/** What becomes of a call that waits, when a handler has returned: SA_RESTART begins some of them anew. */
+/**
+ * The effect of pending signals on a blocked system call:
+ * - `none`: no signal handler will run.
+ * - `restarts`: a handler with SA_RESTART will run, after which the kernel restarts some kinds of calls.
+ * - `ends`: a handler without SA_RESTART will run, and the call fails with EINTR.
+ */
 export type Interruption = 'none' | 'restarts' | 'ends';
 
-/** A thread in the images. */
+/** A thread in a CRIU dump. */
 export interface ThreadImage {
-  /** The entry of its core image. */
+  /** The core_entry message of the thread's core image. */
   readonly core: Buffer;
-  /** The signals it blocked when it was frozen: in some calls others than before and after. */
+  /**
+   * The signal mask at the time of the freeze. Calls such as ppoll install a temporary mask, so this mask can
+   * differ from the mask in `core`.
+   */
   readonly blocked: bigint;
 }
 
-/** The entry of a core image; `tid` as CRIU saw it. Empty when there is none. */
+/**
+ * Returns the core_entry message of a thread, or an empty buffer if the image is missing. `tid` is the thread
+ * ID in CRIU's PID namespace.
+ */
 export function coreOf(directory: string, tid: number): Buffer {
   const file = join(directory, `core-${tid}.img`);
   return (existsSync(file) ? entriesOf(readImage(file))[0]?.message : undefined) ?? Buffer.alloc(0);
 }
 
-/** Whether a signal had stopped the process whose core this is: CRIU stops what it makes of it. */
+/** Whether the dumped process was stopped by a signal. CRIU stops the restored process in that case. */
 export function isStopped(core: Buffer): boolean {
   return numberIn(bytesIn(core, PROCESS) ?? Buffer.alloc(0), TASK_STATE) === STOPPED;
 }
 
 /**
- * Numbers of the signals that wait for a process as a whole or for its first thread, whose core this is, a
- * number once an instance: real-time signals queue. What came after the dump is not among them, nor a SIGCONT
- * that came during it, which the stop wipes out.
+ * Returns the signals that are pending for a process or for its main thread, given the main thread's core
+ * entry. A queued real-time signal appears once per instance. Signals that arrived after the dump are not
+ * included. For a stopped process, a SIGCONT that arrived during the dump is omitted too, because the stop at
+ * restore discards that signal.
  */
 export function pendingSignals(core: Buffer): number[] {
   const all = [...signalNumbersAt(core, THREAD_SIGNALS), ...signalNumbersAt(core, SHARED_SIGNALS)];
   return isStopped(core) ? all.filter((signal) => signal !== SIGCONT) : all;
 }
 
-// A siginfo begins with the number.
+// si_signo is the first field of a siginfo.
 function signalNumbersAt(core: Buffer, path: readonly number[]): number[] {
   return messagesAt(core, path).map((siginfo) => siginfo.readInt32LE(0));
 }
 
 /**
- * What the signals that wait do to a thread's call. Those for the whole process go to its first thread,
- * `leader`, unless that blocks them.
+ * Determines how the pending signals interrupt the system call of `thread`. Process-wide signals go to the
+ * main thread, `leader`, unless the main thread blocks them.
  */
 export function interruptionOf(thread: ThreadImage, leader: ThreadImage): Interruption {
   const threadSignals = signalNumbersAt(thread.core, THREAD_SIGNALS);
@@ -67,7 +79,7 @@ export function interruptionOf(thread: ThreadImage, leader: ThreadImage): Interr
   const actionOf = (signal: number): Buffer =>
     actions[signal - 1 - UNCATCHABLE_SIGNALS.filter((other) => other < signal).length] ?? Buffer.alloc(0);
   const deliverableShared = shared.filter((signal) => thread === leader || isBlocked(leader, signal));
-  // in the kernel's order: the first one decides
+  // Sort in the kernel's delivery order. The first signal with a handler determines the result.
   const first = [...threadSignals.sort((a, b) => a - b), ...deliverableShared.sort((a, b) => a - b)].find(
     (signal) =>
       !UNCATCHABLE_SIGNALS.includes(signal) &&

@@ -1,5 +1,6 @@
-// Unix sockets in images (sk-unix.proto and sk-opts.proto of CRIU's images/): what a program had set them to, which
-// CRIU does not do to a descriptor it is handed, and names that CRIU must not know.
+// Reads and edits the Unix sockets in CRIU's images (sk-unix.proto and sk-opts.proto in CRIU's images/).
+// Extracts the socket options, which CRIU does not apply to an inherited descriptor, and removes names and
+// peers that CRIU must not act on at restore.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import {
@@ -13,7 +14,7 @@ import {
   readImage,
 } from './image-format';
 
-const UNIX_SOCKET = 16; // of file_entry
+const UNIX_SOCKET = 16; // field of file_entry
 const INODE = 2;
 const TYPE = 3;
 const STATE = 4;
@@ -28,7 +29,7 @@ const DATAGRAM = 2;
 const ESTABLISHED = 1;
 const UNCONNECTED = 7; // TCP_CLOSE
 
-/** Fields of sk_opts_entry, and the options of socket(7) they are, by x86-64's numbers. */
+/** Maps fields of sk_opts_entry to the corresponding socket(7) option numbers on x86-64. */
 const FLAGS_AND_COUNTS: ReadonlyMap<number, number> = new Map([
   [7, 2], // SO_REUSEADDR
   [9, 18], // SO_RCVLOWAT
@@ -39,19 +40,20 @@ const FLAGS_AND_COUNTS: ReadonlyMap<number, number> = new Map([
 ]);
 const SEND_BUFFER = { field: 1, option: 7, lock: 1 };
 const RECEIVE_BUFFER = { field: 2, option: 8, lock: 2 };
-const BUFFER_LOCKS = 25; // which of the buffers were set by the program
+const BUFFER_LOCKS = 25; // bit mask of the buffer sizes that the program set
 const SEND_TIMEOUT = { field: 3, option: 21 };
 const RECEIVE_TIMEOUT = { field: 5, option: 20 };
 
 /**
- * What a server has accepted has the name of the server's socket. CRIU gives it none, but removes the file first, by
- * which others find the server.
+ * Clears the names of accepted sockets. An accepted socket has the name of the listening socket. CRIU does
+ * not bind the accepted socket at restore, but still unlinks that path, which would make the server
+ * unreachable.
  */
 export function clearAcceptedSocketNames(directory: string): void {
   changeImage(directory, 'files.img', withoutAcceptedNames);
 }
 
-/** The same on the bytes of the image. */
+/** Returns files.img without the names of established, connection-oriented Unix sockets. */
 export function withoutAcceptedNames(image: Buffer): Buffer {
   const nameless = new Map([
     [NAME, Buffer.alloc(0)],
@@ -67,14 +69,15 @@ export function withoutAcceptedNames(image: Buffer): Buffer {
 }
 
 /**
- * CRIU makes these sockets, which lead to services of the unit's home, without connecting them. What they had not read is
- * still to come; that the program had closed its half is kept.
+ * Makes CRIU restore the given sockets unconnected. The sockets lead to services on the process's home node,
+ * and krg reconnects them itself. Unread data is delivered later. A shutdown of the sending direction is
+ * preserved.
  */
 export function disconnectServices(directory: string, inodes: ReadonlySet<number>): void {
   if (inodes.size > 0) changeImage(directory, 'files.img', (image) => withoutServices(image, inodes));
 }
 
-/** The same on the bytes of the image. */
+/** Returns files.img with the Unix sockets that have the given inodes marked as unconnected. */
 export function withoutServices(image: Buffer, inodes: ReadonlySet<number>): Buffer {
   return changeEntries(image, (entry) =>
     changeField(entry, UNIX_SOCKET, (socket) => {
@@ -92,13 +95,17 @@ export function withoutServices(image: Buffer, inodes: ReadonlySet<number>): Buf
   );
 }
 
-/** By CRIU's name of it (`unix[INODE]`): what START of docs/native-protocol.md says of it behind the channel. */
+/**
+ * Returns the file flags and socket options of each Unix socket, indexed by CRIU's key `unix[INODE]`. Each
+ * value has the form `FLAGS,OPTION:HEX,...`, which follows a channel in the START frame to the shim
+ * (docs/reference/native-protocol.md).
+ */
 export function socketSettings(directory: string): Map<string, string> {
   const file = join(directory, 'files.img');
   return existsSync(file) ? settingsOfSockets(readImage(file)) : new Map<string, string>();
 }
 
-/** The same on the bytes of the image. */
+/** Extracts the result of `socketSettings` from the contents of files.img. */
 export function settingsOfSockets(image: Buffer): Map<string, string> {
   const settings = new Map<string, string>();
   for (const { message } of entriesOf(image)) {
@@ -116,7 +123,7 @@ function optionsOf(entry: Buffer): string[] {
   return [
     ...[SEND_BUFFER, RECEIVE_BUFFER]
       .filter(({ lock }) => (locks & lock) !== 0)
-      // the kernel doubles what it is told
+      // The kernel doubles a buffer size in setsockopt, so halve the dumped size.
       .map(({ field, option }) => `${option}:${encodeIntHex((numberIn(entry, field) ?? 0) / 2)}`),
     ...[SEND_TIMEOUT, RECEIVE_TIMEOUT].map(
       ({ field, option }) =>

@@ -1,30 +1,33 @@
-// Timers in CRIU's images: descriptors (fdinfo.proto, timerfd.proto) and those that send signals (timer.proto).
+// Works around CRIU's handling of timers by editing the images. Covers timerfds (fdinfo.proto, timerfd.proto)
+// and timers that send signals (timer.proto).
 import { constants } from 'node:os';
 import { changeEntries, changeField, changeImage, messagesAt, numberIn, withFields } from './image-format';
 
 const FILES = 'files.img';
-const TIMER = 12; // of file_entry
-const FLAGS = 6; // of timerfd_entry: those given to timerfd_settime
+const TIMER = 12; // field of file_entry
+const FLAGS = 6; // field of timerfd_entry: the flags of timerfd_settime
 const TFD_TIMER_ABSTIME = 1;
 
 const PROCESS = 3; // core_entry.tc
-const TIMERS = 7; // of task_core_entry
-const ALARM = 1; // of task_timers_entry: ITIMER_REAL
+const TIMERS = 7; // field of task_core_entry
+const ALARM = 1; // field of task_timers_entry: ITIMER_REAL
 const ALARM_REMAINING = [3, 4]; // seconds and microseconds
 const POSIX = 4;
 const POSIX_SIGNAL = 3;
 const POSIX_REMAINING = [9, 10]; // seconds and nanoseconds
 
 /**
- * Makes the absolute timers of a dump relative: they are due after the same time. CRIU restores an absolute one up to
- * a second too early: as what is left of its time after the full second.
+ * Converts the absolute timerfds of a dump to relative timers with the same remaining time. CRIU restores an
+ * absolute timer up to one second early, because it adds the remaining time to the current time rounded down
+ * to a full second.
  */
 export function makeTimersRelative(directory: string): void {
   changeImage(directory, FILES, withRelativeTimers);
 }
 
 /**
- * The same on the bytes of the image. One that is to be cancelled when the date is set has to stay absolute.
+ * Returns files.img with TFD_TIMER_ABSTIME cleared. A timer that also has TFD_TIMER_CANCEL_ON_SET must stay
+ * absolute.
  */
 export function withRelativeTimers(image: Buffer): Buffer {
   return changeEntries(image, (file) =>
@@ -34,21 +37,26 @@ export function withRelativeTimers(image: Buffer): Buffer {
   );
 }
 
-/** Whether a process has timers that may send their signal to one thread. */
+/** Whether a process has POSIX timers, which can direct their signal at a single thread. */
 export function hasPosixTimers(core: Buffer): boolean {
   return messagesAt(core, [PROCESS, TIMERS, POSIX]).length > 0;
 }
 
 /**
- * Has timers of a process go off at once that did so while CRIU was at it: after it had looked at the signals that
- * wait, and before it looked at the timers. The program would never hear of them. `late`: the signals that wait now
- * and are not in the images, signal 1 lowest. `tid` as CRIU saw it.
+ * Rearms the timers that expired during the dump, so that they fire immediately after the restore. CRIU reads
+ * the pending signals before the timers, and an expiry between those two steps would otherwise be lost.
+ *
+ * `lateSignals` is the mask of signals that are pending now but absent from the images, with signal 1 as bit
+ * 0. `tid` is the thread ID in CRIU's PID namespace.
  */
 export function rearmTimers(directory: string, tid: number, lateSignals: bigint): void {
   changeImage(directory, `core-${tid}.img`, (image) => withDueTimers(image, lateSignals));
 }
 
-/** The same on the bytes of the image. Of several timers with one signal a single one goes off. */
+/**
+ * Returns a core image in which the expired timers for `lateSignals` are due immediately. If several timers
+ * use the same signal, only one is rearmed.
+ */
 export function withDueTimers(image: Buffer, lateSignals: bigint): Buffer {
   let unmatched = lateSignals;
   const makeDue = (timer: Buffer, signal: number, parts: readonly number[]): Buffer => {
@@ -62,7 +70,7 @@ export function withDueTimers(image: Buffer, lateSignals: bigint): Buffer {
       changeField(timers, POSIX, (timer) =>
         makeDue(timer, numberIn(timer, POSIX_SIGNAL) ?? 1, POSIX_REMAINING),
       ),
-      ALARM, // which every process has, used or not
+      ALARM, // last, because every process has this timer, even if unused
       (timer) => makeDue(timer, constants.signals.SIGALRM, ALARM_REMAINING),
     );
   return changeEntries(image, (entry) =>

@@ -1,5 +1,6 @@
-// What CRIU's images say of terminals, locks and files: read where the agent must know it,
-// changed where it names things of the node the images came from.
+// Reads and edits the terminals and regular files in CRIU's images. The agent reads the facts that it needs
+// for migrations and checkpoints, and removes or replaces values that are valid only on the node where the
+// dump was made.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { bytesOf, textOf } from '../../../proto/byte-text';
@@ -24,28 +25,32 @@ const REG_NAME = 6;
 const REG_SIZE = 8;
 const REG_EXTERNAL = 9;
 const REG_MODE = 10;
-const REMAPS = 'remap-fpath.img'; // of files that had no name any more
+const REMAPS = 'remap-fpath.img'; // lists the deleted open files
 const REMAPPED = 1;
 const O_ACCMODE = 3;
 const O_RDWR = 2;
 const O_APPEND = 0o2000;
 const FIELD_SID = 6; // tty_info_entry of CRIU's images/tty.proto
 const FIELD_PGRP = 7;
-const FIELD_WINSIZE = 11; // ws_row, ws_col, ws_xpixel, ws_ypixel: 1 to 4
-const FIELD_PTY = 12; // index: 1
+const FIELD_WINSIZE = 11; // fields 1 to 4: ws_row, ws_col, ws_xpixel, ws_ypixel
+const FIELD_PTY = 12; // field 1: the pty index
 const FIELD_UID = 14;
 const FIELD_GID = 15;
 
 /**
- * A terminal's session belongs to its leader. When that is no member (the shell that started the unit, or the
- * shim), CRIU would look for it among the restored tasks and give up; without a session it takes the one the
- * shim is in.
+ * Clears the session of each terminal whose session leader is not in `pids`. Such a leader is outside the
+ * process tree: the user's shell, or the shim that was the tree's parent on a remote node. CRIU would fail to
+ * find the leader among the restored processes. For a terminal without a session, CRIU uses the session of
+ * the new parent.
  */
 export function clearForeignSessions(directory: string, pids: readonly number[]): void {
   changeImage(directory, TTY_INFO, (image) => withoutForeignSessions(image, new Set(pids)));
 }
 
-/** The same on the bytes of the image. */
+/**
+ * Returns tty-info.img with the session and process group cleared for each terminal whose session leader is
+ * not in `pids`.
+ */
 export function withoutForeignSessions(image: Buffer, pids: ReadonlySet<number>): Buffer {
   const cleared = new Map([
     [FIELD_SID, 0],
@@ -56,7 +61,10 @@ export function withoutForeignSessions(image: Buffer, pids: ReadonlySet<number>)
   );
 }
 
-/** Whose terminals were: a user's CRIU cannot give them to others, and those that it gets are his. */
+/**
+ * Removes the recorded owners of terminals. An unprivileged CRIU cannot give a terminal to another user, and
+ * the terminals that CRIU receives already belong to its user.
+ */
 export function clearTerminalOwners(directory: string): void {
   const cleared = new Map([
     [FIELD_UID, undefined],
@@ -67,13 +75,13 @@ export function clearTerminalOwners(directory: string): void {
   );
 }
 
-/** Sizes of the unit's own terminals, by index: "rows:cols:xpixel:ypixel". */
+/** Returns the window sizes of the dumped pseudo-terminals, by pty index, as "rows:cols:xpixel:ypixel". */
 export function terminalSizes(directory: string): Map<number, string> {
   const file = join(directory, TTY_INFO);
   return existsSync(file) ? sizesOfTerminals(readImage(file)) : new Map<number, string>();
 }
 
-/** The same on the bytes of the image. A terminal that was hung up has none. */
+/** Extracts the window sizes from the contents of tty-info.img. A terminal that was hung up has no size. */
 export function sizesOfTerminals(image: Buffer): Map<number, string> {
   const sizes = entriesOf(image).flatMap(({ message }): [number, string][] => {
     const [pty, size] = [bytesIn(message, FIELD_PTY), bytesIn(message, FIELD_WINSIZE)];
@@ -84,12 +92,14 @@ export function sizesOfTerminals(image: Buffer): Map<number, string> {
   return new Map(sizes);
 }
 
-/** Files that are appended to, and where the last write to each has ended. */
+/** Maps the path of each file that is open for appending to the offset at which the last write ended. */
 export function appendedFiles(directory: string): Map<string, number> {
   return appendedEnds(readImage(join(directory, FILES)));
 }
 
-/** The same on the bytes of the image. */
+/**
+ * Extracts the paths and end offsets of the files that are open for appending from the contents of files.img.
+ */
 export function appendedEnds(image: Buffer): Map<string, number> {
   const ends = new Map<string, number>();
   for (const { message } of entriesOf(image)) {
@@ -101,25 +111,28 @@ export function appendedEnds(image: Buffer): Map<string, number> {
   return ends;
 }
 
-/** Whether a file is open to be appended to. */
+/** Whether the open flags include both write access and O_APPEND. */
 export function isAppendMode(flags: number): boolean {
   return (flags & O_APPEND) !== 0 && (flags & O_ACCMODE) !== 0;
 }
 
-/** A file that is open to write to. */
+/** A file that is open for writing. */
 export interface WrittenFile {
   readonly path: string;
   readonly mode: number;
-  /** It was at least so long. */
+  /** A lower bound of the file's size: the largest offset of any descriptor. */
   readonly sizeBytes: number;
 }
 
-/** All that have a name, each once. */
+/** Lists each file that is open for writing once. Deleted files are excluded. */
 export function writtenFiles(directory: string): WrittenFile[] {
   return filesOpenFor(directory, (flags) => (flags & O_ACCMODE) !== 0);
 }
 
-/** Those of them in which it can read what it has written over. */
+/**
+ * Lists the files that are open read-write without O_APPEND. In those files, a program can read back data
+ * that it has overwritten.
+ */
 export function readWriteFiles(directory: string): WrittenFile[] {
   return filesOpenFor(directory, (flags) => (flags & O_ACCMODE) === O_RDWR && !isAppendMode(flags));
 }
@@ -151,12 +164,18 @@ function asWritten(file: Buffer, matches: (flags: number) => boolean): WrittenFi
     : undefined;
 }
 
-/** Files that CRIU was told to leave to others are opened by these paths after all. */
+/**
+ * Makes CRIU reopen files by path although they were dumped as external. `paths` maps each external key to
+ * the file's path.
+ */
 export function nameExternalFiles(directory: string, paths: ReadonlyMap<string, string>): void {
   if (paths.size > 0) changeImage(directory, FILES, (image) => withNamedFiles(image, paths));
 }
 
-/** The same on the bytes of the image. */
+/**
+ * Returns files.img with each external key in `paths` replaced by its path, and with the file's external flag
+ * removed.
+ */
 export function withNamedFiles(image: Buffer, paths: ReadonlyMap<string, string>): Buffer {
   return changeEntries(image, (entry) =>
     changeField(entry, FILE_REG, (file) => {
@@ -174,14 +193,18 @@ export function withNamedFiles(image: Buffer, paths: ReadonlyMap<string, string>
 }
 
 /**
- * Files that a program writes others may write as well: CRIU is not to insist on their sizes. What it only reads, or
- * runs, has to be as it was, unless it is the very file there (`areSame`).
+ * Disables CRIU's file size check for writable files, because other processes may write to those files too.
+ * Read-only and executed files must keep their size, unless the restore opens the very same files as the dump
+ * (`areSameFiles`).
  */
 export function clearFileSizes(directory: string, areSameFiles: boolean): void {
   changeImage(directory, FILES, (image) => withoutSizes(image, areSameFiles));
 }
 
-/** The same on the bytes of the image. */
+/**
+ * Returns files.img without the recorded sizes of writable files, or without any sizes if `areSameFiles` is
+ * true.
+ */
 export function withoutSizes(image: Buffer, areSameFiles: boolean): Buffer {
   return changeEntries(image, (entry) =>
     changeField(entry, FILE_REG, (file) =>

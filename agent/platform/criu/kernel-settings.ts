@@ -1,14 +1,16 @@
-// What the kernel of this node is set to forbid CRIU. Read when it is asked: it can change at any time.
+// Checks the kernel settings of this node that can prevent a CRIU dump or restore. The settings are read on
+// each call, because an administrator can change them at any time.
 import { existsSync, readFileSync } from 'node:fs';
 import { readMaxDescriptors } from '../linux/proc/machine';
 import { attempt } from '../linux/proc/proc';
 import { refusal, type Refusal } from '../../../proto/errors';
 
-const USERFAULTFD_DEVICE = '/dev/userfaultfd'; // Linux 6.1; containers often have none
-// of Yama, a security module: from 2 on only who has CAP_SYS_PTRACE may trace, from 3 on nobody
+const USERFAULTFD_DEVICE = '/dev/userfaultfd'; // since Linux 6.1; often missing in containers
+// Values of ptrace_scope in the Yama security module. With 2, tracing requires CAP_SYS_PTRACE. With 3,
+// tracing is disabled entirely.
 const PTRACE_SCOPE_ADMIN_ONLY = 2;
 const PTRACE_SCOPE_DISABLED = 3;
-const CRIU_DESCRIPTORS = 32; // of CRIU
+const CRIU_DESCRIPTORS = 32; // descriptors that CRIU needs for itself
 const FD_TABLE_STEP = 128;
 
 function readSysctl(name: string): number {
@@ -16,8 +18,8 @@ function readSysctl(name: string): number {
 }
 
 /**
- * Why no unit, or none whose CRIU has the rights of a user, can be moved, in a sentence that calls this node
- * "there"; undefined when it can.
+ * Returns a refusal if Yama forbids the ptrace calls that CRIU needs, and otherwise undefined.
+ * `isUnprivileged` means that CRIU runs with a user's credentials.
  */
 export function ptraceRefusalReason(
   isUnprivileged: boolean,
@@ -30,8 +32,9 @@ export function ptraceRefusalReason(
 }
 
 /**
- * Why CRIU cannot restore a unit that has this descriptor open, in such a sentence: it needs some above all others of
- * the unit, and the table of descriptors grows by whole pieces.
+ * Returns a refusal if CRIU cannot restore a process tree whose highest descriptor number is `highest`. CRIU
+ * places its own descriptors above those of the tree, and the descriptor table grows only in steps of
+ * `FD_TABLE_STEP`.
  */
 export function descriptorLimitReason(
   highest: number,
@@ -42,7 +45,11 @@ export function descriptorLimitReason(
     : undefined;
 }
 
-/** Why memory cannot come after the images of a unit on the node `name`; empty when it can. */
+/**
+ * Returns the reason why this node, called `name` in the message, cannot be the target of a post-copy
+ * migration, or an empty string if it can. Post-copy fetches memory after the process has resumed, and needs
+ * userfaultfd.
+ */
 export function postcopyUnavailableReason(
   name: string,
   isUnprivileged: boolean,

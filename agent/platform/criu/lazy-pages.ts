@@ -1,22 +1,29 @@
-// Which memory of a unit need not be in CRIU's images, because krg-pages carries it: the large private
-// mappings that no file backs.
+// Selects the "lazy" memory ranges of a process tree: large private anonymous mappings. The preloaded library
+// krg-skip.so hides these ranges from CRIU's dump, and krg-pages transfers them directly to the target node.
+// See docs/design/memory-transfer.md.
 import { readMapsText } from '../linux/proc/proc';
 
-/** A range of addresses. They stay below 2^47, so that numbers hold them exactly. */
+/** A range of virtual addresses. User addresses are below 2^47, so a JavaScript number holds them exactly. */
 export interface Range {
   readonly start: number;
   readonly end: number;
 }
 
-/** Smaller ones are cheaper in the images: each costs CRIU and krg-pages bookkeeping and faults. */
+/**
+ * Smaller mappings are cheaper to transfer in CRIU's images, because each lazy range costs bookkeeping and
+ * page faults in CRIU and krg-pages.
+ */
 export const MIN_RANGE_BYTES = 1 << 20;
 
 const MAPPING = /^([0-9a-f]+)-([0-9a-f]+) (\S+) \S+ \S+ (\d+) *(.*)$/;
 const ANONYMOUS_NAMES = /^(\[heap\]|\[anon:.*\])?$/;
-// huge pages, locked, devices: CRIU does not restore those lazily
+// VmFlags of huge pages, locked memory and device memory, which CRIU does not restore lazily.
 const INELIGIBLE_FLAGS = new Set(['ht', 'lo', 'io', 'pf']);
 
-/** The ranges of a maps or smaps file; of the first the caller knows that nothing is locked. */
+/**
+ * Selects the lazy ranges from the text of /proc/PID/maps or smaps. maps has no VmFlags, so pass maps only
+ * for a process that is known to have no locked memory.
+ */
 export function pickLazyRanges(text: string): Range[] {
   const ranges: Range[] = [];
   let last: Range | undefined;
@@ -41,20 +48,23 @@ function eligibleRange([, start = '', end = '', permissions = '', inode = '', na
   return isPrivateAnonymous && range.end - range.start >= MIN_RANGE_BYTES ? range : undefined;
 }
 
-/** The ranges of one process, by its PID in the images. */
+/** The lazy ranges of one process. `pid` is the PID in CRIU's images. */
 export interface LazyProcess {
   readonly pid: number;
   readonly ranges: readonly Range[];
 }
 
-/** KRG_SKIP of krg-skip.so: a line a range. */
+/** Renders the file that krg-skip.so finds through KRG_SKIP, with one "PID START-END" line per range. */
 export function renderSkipFile(processes: readonly LazyProcess[]): string {
   return rangesOf(processes)
     .map(([pid, range]) => `${pid} ${range}\n`)
     .join('');
 }
 
-/** `range=` of EXPECT. */
+/**
+ * Returns the `range=` entries of the EXPECT frame, which tells krg-pages on the target node which memory is
+ * missing.
+ */
 export function expectedRanges(processes: readonly LazyProcess[]): string[] {
   return rangesOf(processes).map(([pid, range]) => `range=${pid}:${range}`);
 }
@@ -66,8 +76,8 @@ function rangesOf(processes: readonly LazyProcess[]): [number, string][] {
 }
 
 /**
- * The members of a frozen unit that have such ranges. `hasLocked`: only then the kernel has to count every
- * page for the flags.
+ * Returns the lazy ranges of each process of a frozen tree, omitting processes that have none. Reads smaps
+ * only if `hasLockedMemory` is true, because the kernel walks every page to produce smaps.
  */
 export function readLazyProcesses(
   processes: readonly { readonly pid: number; readonly outerPid: number }[],

@@ -1,19 +1,20 @@
-// Directories of the memory that was sent ahead, on source and target alike: one a round, named by its number,
-// inside that of the unit and linked to the round before it as CRIU wants it.
+// Manages the image directories of pre-copy rounds, on both the source and the target of a migration.
+// Pre-copy transfers memory in rounds while the process tree still runs. Each round has a numbered
+// subdirectory in the tree's image directory, with a `parent` symbolic link to the previous round, as CRIU
+// expects.
 import { mkdirSync, readdirSync, rmSync, symlinkSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** CRIU's name for the directory that holds what an image leaves out. */
+/** The name of CRIU's link to the previous images, which hold the pages that the current images omit. */
 export const PARENT = 'parent';
 const ROUND = /^[1-9]\d?$/;
 const PAGES = /^pages-\d+\.img$/;
 
-/** Directory of a round. */
 export function roundDirectory(treeDirectory: string, round: number): string {
   return join(treeDirectory, String(round));
 }
 
-/** Those that are in the directory of a unit, the first one first. */
+/** Returns the numbers of the rounds in a tree's image directory, in ascending order. */
 export function roundsIn(treeDirectory: string): number[] {
   return readdirSync(treeDirectory)
     .filter((name) => ROUND.test(name))
@@ -22,14 +23,18 @@ export function roundsIn(treeDirectory: string): number[] {
 }
 
 /**
- * The round before it, as CRIU at the source wants it: from the round's own directory. Undefined for the
- * first.
+ * Returns the path of the previous round, relative to the directory of `round`, as CRIU's `parent_img` option
+ * expects. Returns undefined for the first round.
  */
 export function previousRound(round: number): string | undefined {
   return round > 1 ? `../${round - 1}` : undefined;
 }
 
-/** Makes the directory of a round that arrives, and returns it. Throws for a number that no round has. */
+/**
+ * Creates an empty directory for an incoming round and returns its path.
+ *
+ * @throws if `round` is not an integer from 1 to 99
+ */
 export function createRoundDirectory(treeDirectory: string, round: number): string {
   if (!ROUND.test(String(round))) throw new Error(`invalid pre-copy round ${round}`);
   const directory = roundDirectory(treeDirectory, round);
@@ -41,8 +46,8 @@ export function createRoundDirectory(treeDirectory: string, round: number): stri
 }
 
 /**
- * Makes the directory for the images of the frozen unit, which build on the last of `ahead` rounds. With 0
- * the rounds were in vain and go.
+ * Prepares the directory for the final dump of the frozen tree, with a parent link to round number
+ * `precopyRounds`. If `precopyRounds` is 0, the final dump does not use the rounds, and they are removed.
  */
 export function createFinalDirectory(treeDirectory: string, precopyRounds: number): string {
   mkdirSync(treeDirectory, { recursive: true, mode: 0o700 });
@@ -52,15 +57,15 @@ export function createFinalDirectory(treeDirectory: string, precopyRounds: numbe
   return treeDirectory;
 }
 
-/** Removes what was sent ahead. */
+/** Removes the directories of all rounds. */
 export function removeRounds(treeDirectory: string): void {
   for (const round of roundsIn(treeDirectory))
     rmSync(roundDirectory(treeDirectory, round), { recursive: true, force: true });
 }
 
 /**
- * At the source, once the target has a round: the next one only asks which pages were in it, so their
- * contents need not lie there twice.
+ * Frees the page contents of a round on the source, once the target has received the round. The next round
+ * needs only the list of pages, so the contents need not be stored on both nodes.
  */
 export function truncatePages(directory: string): void {
   for (const name of readdirSync(directory)) if (PAGES.test(name)) truncateSync(join(directory, name), 0);

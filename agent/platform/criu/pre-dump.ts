@@ -1,4 +1,6 @@
-// CRIU's pre-dump, a round of memory that is sent ahead: the request, and what CRIU says it did.
+// Builds the request for CRIU's pre-dump and reads the results. A pre-dump is one round of pre-copy: CRIU
+// copies the memory of a process tree that continues to run, to shorten the downtime of the migration. See
+// docs/design/memory-transfer.md.
 import { existsSync, readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { CGROUPS_IGNORED, CRIU_REQUEST, encodeCriuRequest, NO_DESCRIPTOR, PRE_DUMP_MODE_READ } from './rpc';
@@ -6,30 +8,33 @@ import { bytesIn, entriesOf, numberIn } from './image-format';
 
 const PREDUMP_LOG = 'pre-dump.log';
 const PAGE_BYTES = 4096;
-// A thread that cannot be stopped keeps all the others stopped for as long as CRIU waits for it.
+// While CRIU waits for a thread that cannot be stopped, all other threads stay stopped. This timeout bounds
+// the wait.
 const STOP_TIMEOUT_S = 2;
 const LEVEL_ERRORS = 1;
 const STATS = 'stats-dump';
-// stats.proto of CRIU's images/: stats_entry.dump is 1; of dump_stats_entry:
+// Field numbers from CRIU's images/stats.proto: stats_entry.dump, and then two fields of dump_stats_entry.
 const DUMP = 1;
 const PAGES_WRITTEN = 7;
 const SHARED_PAGES_WRITTEN = 14;
 const PAGEMAP = /^pagemap-\d+\.img$/;
 
 export interface PreDumpOptions {
-  /** PID of the root as the namespace sees it in which criu runs. */
+  /** PID of the tree's root process, in the PID namespace in which CRIU runs. */
   readonly pid: number;
   readonly directory: string;
   readonly freezeCgroup: string;
-  /** Directory of the round before, from this one; undefined in the first round. */
+  /** The directory of the previous round, relative to `directory`. Undefined in the first round. */
   readonly previous: string | undefined;
 }
 
 /**
- * The request for a round on a unit that a frozen cgroup holds; after it the unit is still frozen by that
- * cgroup. Memory is read after CRIU has let go of the unit: what the unit writes meanwhile counts for the
- * next round. Without track_mem CRIU aborts in the middle on a kernel that does not track; with it, it
- * refuses before it touches anything.
+ * Encodes the request for one round on a tree that is in a frozen cgroup. CRIU leaves the cgroup frozen. CRIU
+ * reads the memory after detaching from the processes, and pages that are written meanwhile belong to the
+ * next round.
+ *
+ * With `track_mem`, CRIU fails before touching the processes if the kernel cannot track dirty pages. Without
+ * the option, CRIU would abort midway.
  */
 export function preDumpRequest({ pid, directory, freezeCgroup, previous }: PreDumpOptions): Buffer {
   return encodeCriuRequest(CRIU_REQUEST.singlePreDump, {
@@ -48,27 +53,30 @@ export function preDumpRequest({ pid, directory, freezeCgroup, previous }: PreDu
   });
 }
 
-/** What CRIU wrote of a round's log; empty when it did not even open it. */
+/** Returns CRIU's log of a round, or an empty string if CRIU did not create the log. */
 export function preDumpLog(directory: string): string {
   const file = join(directory, PREDUMP_LOG);
   return existsSync(file) ? readFileSync(file, 'latin1') : '';
 }
 
 /**
- * Whether CRIU has let go of the processes: it opens their memory's images right after that, and reads on
- * while they may run.
+ * Whether CRIU has detached from the processes, so that they may run while CRIU reads their memory. CRIU
+ * creates the pagemap images immediately after detaching.
  */
 export function hasReleasedProcesses(directory: string): boolean {
   return readdirSync(directory).some((name) => PAGEMAP.test(name));
 }
 
-/** Bytes of memory that CRIU says it wrote into this directory; undefined when it says nothing. */
+/**
+ * Returns the bytes of memory that CRIU wrote into the directory, according to CRIU's statistics. Returns
+ * undefined if there are no statistics.
+ */
 export function readDumpedBytes(directory: string): number | undefined {
   const file = join(directory, STATS);
   return existsSync(file) ? dumpedBytesOf(readFileSync(file)) : undefined;
 }
 
-/** The same on the bytes of the image. */
+/** Returns the bytes of private and shared memory written, given the contents of CRIU's stats-dump image. */
 export function dumpedBytesOf(image: Buffer): number | undefined {
   const dump = entriesOf(image).map(({ message }) => bytesIn(message, DUMP))[0];
   return dump === undefined

@@ -1,30 +1,44 @@
-// krg-precopy at work (docs/native-protocol.md): copies the memory of processes into CRIU's images while they run, so
-// that CRIU finds little left to write when they are frozen.
+// The agent's client for the helper krg-precopy (native/precopy/main.c). The helper copies the memory of
+// running processes into CRIU images in rounds, so that CRIU has little left to dump while the processes are
+// frozen. Migrations and checkpoints both use the helper. See docs/design/memory-transfer.md.
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { startProgram, type Program } from '../linux/child-process';
 
-const REPLY_TIMEOUT_MS = 600_000; // a disk may be slow, and they run meanwhile
+const REPLY_TIMEOUT_MS = 600_000; // generous: the disk may be slow, and the processes keep running
 
-/** A process, and the thread of it that is borrowed to watch its memory; undefined: that is not worth it. */
+/**
+ * A process whose memory is pre-copied. krg-precopy briefly borrows `thread` to set up write tracking.
+ * `thread` is undefined if tracking is not worthwhile.
+ */
 export interface PrecopyProcess {
-  /** Its PID in the images. */
+  /** The PID in CRIU's images. `outerPid` is the PID in the agent's namespace. */
   readonly pid: number;
   readonly outerPid: number;
   readonly thread?: { readonly tid: number; readonly asleepMs: number } | undefined;
 }
 
-/** Where rounds go, one in each directory below `directory`, and the file that krg-skip.so will read. */
+/**
+ * The output of krg-precopy. Each round gets a subdirectory of `directory`. `skipFile` lists the ranges that
+ * the preloaded library krg-skip.so hides from CRIU's dump.
+ */
 export interface PrecopyOutput {
   readonly directory: string;
   readonly skipFile: string;
-  /** Number of the directory there that has an earlier save: what is as in that is not written again. */
+  /**
+   * The number of the subdirectory that holds an earlier checkpoint. Pages that are unchanged since that
+   * checkpoint are not written again.
+   */
   readonly previousCheckpoint?: number;
 }
 
-/** Nothing was done to the processes that would not end with krg-precopy. */
+/**
+ * A failure of krg-precopy. The processes are unharmed, because all effects on them end when the helper
+ * exits.
+ */
 export class PrecopyHelperError extends Error {}
 
+/** One running krg-precopy. The helper handles one command at a time. */
 export class PrecopyHelper {
   private unparsed = '';
   private isBusy = false;
@@ -38,10 +52,14 @@ export class PrecopyHelper {
   ) {
     const closed = new Promise((resolve) => program.stdout.once('close', resolve));
     program.stdout.on('error', () => undefined).on('data', (chunk: Buffer) => this.receive(chunk.toString()));
-    this.ended = closed.then(() => 'failed krg-precopy exited'); // behind its last words
+    this.ended = closed.then(() => 'failed krg-precopy exited'); // after all output has been read
   }
 
-  /** Begins to watch these processes. Rejects with a MemoryFailure where the kernel cannot do that. */
+  /**
+   * Starts krg-precopy and begins to track the writes of the given processes.
+   *
+   * @throws {PrecopyHelperError} if tracking cannot be set up, for example because the kernel lacks support
+   */
   static async start(
     { nativeDirectory }: { readonly nativeDirectory: string },
     processes: readonly PrecopyProcess[],
@@ -62,40 +80,56 @@ export class PrecopyHelper {
     }
   }
 
-  /** Copies what was written since the last round. Resolves with the number of bytes. */
+  /** Copies the pages written since the last round. Resolves with the number of bytes copied. */
   copyRound(): Promise<number> {
     return this.request('round');
   }
 
-  /** They are about to be frozen. */
+  /**
+   * Call just before the freeze. Takes a copy of each process's smaps, so that the kernel need not generate
+   * that file during the downtime.
+   */
   async prepareFreeze(): Promise<void> {
     await this.request('smaps');
   }
 
   /**
-   * They are frozen: from here on CRIU is spared what was copied and is still so, that many bytes. `wipes`: and what only
-   * one copy of a program may have, which will be empty.
+   * Call once the processes are frozen. Hides the copied pages that are still unchanged from CRIU's dump. If
+   * `wipes` is true, MADV_WIPEONFORK memory is hidden too and is restored as zeros, because only one copy of
+   * a program may have its contents.
+   *
+   * @returns the number of pre-copied bytes that CRIU need not dump
    */
   notifyFrozen({ wipes }: { readonly wipes: boolean }): Promise<number> {
     return this.request(wipes ? 'frozen wipe' : 'frozen');
   }
 
-  /** CRIU has written its images: has them refer to the rounds, the last of which is their parent. */
+  /**
+   * Call after CRIU's dump. Makes the images refer to the rounds for the pre-copied pages, with the last
+   * round as their parent.
+   */
   async linkToRounds(): Promise<void> {
     await this.request('link-parents');
   }
 
   /**
-   * The same, but takes all that they lack out of the rounds, which are of no use then. `isApart`: a large first one may
-   * stay as the first part. Resolves with how many bytes are there or in the earlier save, which is to be their parent.
+   * The alternative to `linkToRounds`: merges the pre-copied pages into CRIU's images and deletes the rounds.
+   * If `allowSeparateBase` is true, a large first round may be kept as the parent of the images.
+   *
+   * @returns the number of bytes that the images leave to their parent: the kept round or the earlier
+   *   checkpoint
    */
   complete({ isApart }: { readonly isApart: boolean }): Promise<number> {
     return this.request(isApart ? 'complete separate-base' : 'complete');
   }
 
-  /** It is not needed any more, whatever has come of it: nothing is watched soon, and CRIU is spared nothing. */
+  /**
+   * Ends the helper, after success or failure. Tracking ends shortly afterward. The skip files are removed,
+   * so a later dump contains all memory.
+   */
   stop(): void {
-    this.program.stdin.end(); // it lets go of the processes in parts, so that they need not stand still for it
+    // At end of input, the helper ends the tracking piece by piece, so that the processes do not stall.
+    this.program.stdin.end();
     if (this.isBusy) this.program.kill('SIGKILL');
     for (const file of [this.skipFile, ...this.processes.map(({ pid }) => `${this.skipFile}.${pid}`)])
       rmSync(file, { force: true });

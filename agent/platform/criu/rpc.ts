@@ -1,21 +1,21 @@
-// What is said to CRIU's worker (`criu swrk`) and what it answers: criu_req and criu_resp of its
-// images/rpc.proto, as far as they are used here.
+// Encodes requests for CRIU's RPC worker (`criu swrk`) and decodes the responses. Covers the parts of
+// criu_req and criu_resp, from CRIU's images/rpc.proto, that krg uses.
 import { Reader, Writer } from 'protobufjs/minimal';
 import { bytesOf } from '../../../proto/byte-text';
 
 export const CRIU_REQUEST = { dump: 1, restore: 2, singlePreDump: 13 } as const;
-/** criu_cg_mode: CRIU is to leave cgroups alone. */
+/** The criu_cg_mode value that makes CRIU ignore cgroups. */
 export const CGROUPS_IGNORED = 0;
-/** criu_pre_dump_mode: memory is read when the processes run again. */
+/** The criu_pre_dump_mode value that makes CRIU read memory after the processes have resumed. */
 export const PRE_DUMP_MODE_READ = 2;
-/** images_dir_fd: no descriptor of a directory. CRIU insists on the field and then takes images_dir. */
+/** CRIU requires the field `images_dir_fd`. With the value -1, CRIU uses the path in `images_dir` instead. */
 export const NO_DESCRIPTOR = { images_dir_fd: -1 };
 
 const REQUEST = { type: 1, opts: 2 };
 const RESPONSE = { type: 1, success: 2 };
 const INHERIT = { key: 1, fd: 2 };
 
-/** Fields of criu_opts by name. */
+/** The field numbers of criu_opts. */
 const OPTIONS = {
   images_dir_fd: 1,
   pid: 2,
@@ -45,7 +45,7 @@ const OPTIONS = {
 
 type Value = number | boolean | string | readonly string[] | readonly Inherited[];
 
-/** One descriptor of the worker, and which of the images it stands for. */
+/** An `inherit_fd` entry: the worker's descriptor `fd` replaces the file that the images call `key`. */
 export interface Inherited {
   readonly key: string;
   readonly fd: number;
@@ -53,7 +53,7 @@ export interface Inherited {
 
 export type CriuOptions = Partial<Record<keyof typeof OPTIONS, Value>>;
 
-/** A request with these options. Numbers may be negative, as in "no descriptor". */
+/** Encodes a criu_req. Numeric options are encoded as int32 and may be negative. */
 export function encodeCriuRequest(type: number, options: CriuOptions): Buffer {
   const fields = Writer.create();
   for (const [name, number] of Object.entries(OPTIONS))
@@ -88,7 +88,9 @@ function encodeInherited({ key, fd }: Inherited): Uint8Array {
     .finish();
 }
 
-/** What kind of request was answered, and whether it was done. Throws when these bytes are no answer. */
+/**
+ * Decodes the request type and the success flag of a criu_resp. Throws if the bytes are not valid protobuf.
+ */
 export function decodeCriuResponse(message: Buffer): { type: number; success: boolean } {
   const reader = Reader.create(message);
   const response = { type: 0, success: false };

@@ -1,8 +1,10 @@
-// System calls that a thread was waiting in when it was frozen. The kernel would restart them when it is thawed;
-// CRIU cannot carry what that takes and lets them fail with EINTR. Here is how each has to go on instead.
+// Computes how a thread resumes the system call in which it was blocked when it was frozen for a CRIU dump.
+// After a plain thaw, the kernel restarts such a call. CRIU cannot preserve the kernel's restart state, so
+// timed waits fail with EINTR instead. The agent uses these pure functions to reissue the call, either in the
+// restored thread or in the original thread if that continues to run. x86-64 only.
 import type { Interruption } from './image-signals';
 
-/** The registers of a thread that a system call on x86-64 is made of, as unsigned 64-bit numbers. */
+/** The registers that make up a system call on x86-64, as unsigned 64-bit numbers. */
 export interface Registers {
   readonly ax: bigint;
   readonly origAx: bigint;
@@ -14,17 +16,25 @@ export interface Registers {
 }
 
 export interface FrozenThread {
-  /** How long it had been waiting at least, in ms; 0 when that is not known. */
+  /** A lower bound of the time that the thread had already waited, or 0 if unknown. */
   readonly asleepMs: number;
-  /** Where it is in its program, behind the call it is in; undefined when it is in none. */
+  /**
+   * The instruction pointer, just after the syscall instruction. Undefined if the thread is not in a system
+   * call.
+   */
   readonly ip: bigint | undefined;
-  /** What the relative sleep it is in was to last, in ms; undefined when it is in none. */
+  /**
+   * The requested duration of the thread's relative sleep. Undefined if the thread is not in such a sleep.
+   */
   readonly sleepMs: number | undefined;
-  /** Number of the call that it goes on with by restart_syscall; undefined: by none, or nobody knows which. */
+  /**
+   * The number of the original call, if the thread is in restart_syscall. Undefined otherwise, or if the
+   * original call is unknown.
+   */
   readonly restartedSyscall: number | undefined;
 }
 
-/** Numbers of arch/x86/entry/syscalls/syscall_64.tbl. */
+/** System call numbers from the kernel's arch/x86/entry/syscalls/syscall_64.tbl. */
 const SYSCALL = {
   read: 0n,
   write: 1n,
@@ -75,23 +85,23 @@ const SYSCALL = {
   sendmmsg: 307n,
   epollPwait2: 441n,
 } as const;
-const EINTR = (1n << 64n) - 4n; // -EINTR
-const INSTRUCTION_BYTES = 2n; // syscall
+const EINTR = (1n << 64n) - 4n; // -EINTR as an unsigned register value
+const INSTRUCTION_BYTES = 2n; // length of the syscall instruction
 const TIMER_ABSTIME = 1n;
 const MAX_INT = 0x7fffffff;
-const FUTEX_TIMEOUT_ARG = 3; // which of its arguments
-const FUTEX_COMMAND = 0x7fn; // without its flags
-const FUTEX_WAIT_BITSET = 9n; // its time out is a point in time
+const FUTEX_TIMEOUT_ARG = 3; // index of the timeout argument
+const FUTEX_COMMAND = 0x7fn; // masks out the flags of a futex operation
+const FUTEX_WAIT_BITSET = 9n; // takes an absolute timeout
 
-/** A call and its first arguments. */
+/** A system call number and its first arguments. */
 interface Syscall {
   readonly number: number;
   readonly args: readonly bigint[];
 }
 
 /**
- * Calls for which the kernel keeps in the task how to go on: CRIU, when it leaves a program that goes on,
- * ends them with EINTR.
+ * Calls whose restart state the kernel keeps in the thread's restart block. These calls fail with EINTR after
+ * CRIU detaches from a process that continues to run.
  */
 const RESTART_BLOCK_SYSCALLS: ReadonlySet<bigint> = new Set([
   SYSCALL.poll,
@@ -100,7 +110,7 @@ const RESTART_BLOCK_SYSCALLS: ReadonlySet<bigint> = new Set([
   SYSCALL.restartSyscall,
 ]);
 
-/** Calls that CRIU itself sets back and that every handler ends (ERESTARTNOHAND). */
+/** Calls that CRIU itself rewinds for a restart, and that any signal handler interrupts (ERESTARTNOHAND). */
 const ERESTARTNOHAND_SYSCALLS: ReadonlySet<bigint> = new Set([
   SYSCALL.pause,
   SYSCALL.select,
@@ -113,8 +123,9 @@ const ERESTARTNOHAND_SYSCALLS: ReadonlySet<bigint> = new Set([
 ]);
 
 /**
- * Calls that CRIU itself sets back and that a handler without SA_RESTART ends (ERESTARTSYS), signal(7). Not
- * fork and its like, which signals never end (ERESTARTNOINTR).
+ * Calls that CRIU itself rewinds for a restart, and that only a handler without SA_RESTART interrupts
+ * (ERESTARTSYS); see signal(7). fork and similar calls are absent, because signals never interrupt them
+ * (ERESTARTNOINTR).
  */
 const ERESTARTSYS_SYSCALLS: ReadonlySet<bigint> = new Set([
   ...[
@@ -149,7 +160,7 @@ const ERESTARTSYS_SYSCALLS: ReadonlySet<bigint> = new Set([
   ...[SYSCALL.wait4, SYSCALL.waitid, SYSCALL.futex, SYSCALL.flock, SYSCALL.fcntl],
 ]);
 
-/** Calls that take their time out by address, and in which register. */
+/** Calls that take a pointer to their timeout, and the register that holds the pointer. */
 const TIMEOUT_POINTER_REGISTERS: Readonly<Record<string, 'dx' | 'r10'>> = {
   [String(SYSCALL.sigtimedwait)]: 'dx',
   [String(SYSCALL.semtimedop)]: 'r10',
@@ -157,8 +168,8 @@ const TIMEOUT_POINTER_REGISTERS: Readonly<Record<string, 'dx' | 'r10'>> = {
 };
 
 /**
- * Whether the call that a frozen main thread is in would fail after CRIU has been in its process. Undefined:
- * it is in none.
+ * Whether the system call of a frozen main thread would fail with EINTR after CRIU has dumped the process.
+ * `call` is undefined if the thread is not in a system call.
  */
 export function wouldFailWithEintr(call: Syscall | undefined): boolean {
   if (call === undefined) return false;
@@ -169,8 +180,8 @@ export function wouldFailWithEintr(call: Syscall | undefined): boolean {
 }
 
 /**
- * With which call, and which first arguments, a thread that CRIU has left with EINTR in `call` goes on where
- * it is. Undefined: with none.
+ * Returns the system call and the first four arguments with which an original thread continues a wait that
+ * CRIU's dump ended with EINTR. Returns undefined if the call cannot be reissued.
  */
 export function syscallToReissue(
   { number, args }: Syscall,
@@ -189,8 +200,12 @@ export function syscallToReissue(
 }
 
 /**
- * The registers to restore instead; undefined when those of the image are right. `interruption`: by the
- * signals that wait there.
+ * Returns the register changes with which a restored thread resumes its system call, or undefined if the
+ * registers in the image are already correct. `interruption` is the effect of the signals that are pending in
+ * the images.
+ *
+ * There are two corrections. A call that CRIU has rewound gets EINTR if a pending signal would have
+ * interrupted the call. A call that failed with EINTR only because of the dump is rewound.
  */
 export function registersToResumeSyscall(
   image: Registers,
@@ -212,15 +227,16 @@ export function registersToResumeSyscall(
     : { ax: registers.origAx, ip: registers.ip - INSTRUCTION_BYTES, ...changes };
 }
 
-// As they were before the thread was frozen for the first time: the kernel changes the number of the call alone.
+// Replaces restart_syscall by the call from before the thread's first freeze. The kernel changes only the
+// call number, so the arguments are still those of the original call.
 function withOriginalSyscall(registers: Registers, { restartedSyscall }: FrozenThread): Registers {
   return registers.origAx === SYSCALL.restartSyscall && restartedSyscall !== undefined
     ? { ...registers, origAx: BigInt(restartedSyscall) }
     : registers;
 }
 
-// The arguments of the call with which the wait goes on. A time out that is in memory would begin anew: there
-// EINTR is the lesser evil.
+// Returns the argument changes with which a wait continues, or undefined to leave the EINTR. A timeout that
+// is stored in memory would start again from the beginning, so EINTR is the lesser evil for such a call.
 function remainingWaitArguments(registers: Registers, thread: FrozenThread): Partial<Registers> | undefined {
   const { origAx, si, dx, r10 } = registers;
   const timePointer = TIMEOUT_POINTER_REGISTERS[String(origAx)];
@@ -242,8 +258,9 @@ function remainingWaitArguments(registers: Registers, thread: FrozenThread): Par
   }
 }
 
-// The kernel writes what is left of an interrupted relative sleep to where the caller wants it. A caller
-// without such a place sleeps on in poll, which waits as long, needs no memory and answers alike.
+// The kernel writes the remaining time of an interrupted relative sleep to the caller's remainder buffer,
+// which then serves as the new request. Without such a buffer, the sleep continues as poll(NULL, 0, ms),
+// which waits equally long, needs no memory and also returns 0.
 function remainingSleepArguments(
   remainderPointer: bigint,
   remainderArguments: Partial<Registers>,
@@ -255,7 +272,7 @@ function remainingSleepArguments(
   return remainingMs > MAX_INT ? {} : { ax: SYSCALL.poll, di: 0n, si: 0n, dx: BigInt(remainingMs) };
 }
 
-// A C int in a 64-bit register; negative: for ever.
+// The timeout is a C int in a 64-bit register, in milliseconds. A negative value means no timeout.
 function remainingTimeout(register: bigint, asleepMs: number): bigint {
   const timeoutMs = Number(BigInt.asIntN(32, register));
   return timeoutMs < 0 ? register : BigInt(Math.ceil(Math.max(0, timeoutMs - asleepMs)));

@@ -1,4 +1,7 @@
-// A CRIU that restores with the rights of the program's user: what it is told, and its images.
+// Supports running CRIU with the credentials of the process's user instead of root's, so that the kernel
+// checks that user's permissions. Edits the images to remove settings that only root can apply, builds the
+// arguments with which root applies those settings, and manages the directories that the unprivileged CRIU
+// uses. See docs/design/criu-workarounds.md.
 import {
   chmodSync,
   copyFileSync,
@@ -32,9 +35,11 @@ import {
 import { RESTORE_LOG } from './criu';
 import { clearTerminalOwners } from './images';
 
-const KERNEL_CACHE_FILE = 'criu.kdat'; // what root's CRIU has found out about the kernel, which takes some 25 ms
+// Root's CRIU caches its kernel probe results in this file. Probing takes about 25 ms.
+const KERNEL_CACHE_FILE = 'criu.kdat';
 
-// One image for each thread: core_entry of CRIU's images/core.proto, creds_entry of images/creds.proto.
+// Each thread has one core image. The field numbers below are from core_entry in CRIU's images/core.proto and
+// creds_entry in images/creds.proto.
 const CORE = /^core-(\d+)\.img$/;
 const PROCESS = { in: 3, oomScore: 14 } as const;
 const THREAD = {
@@ -47,21 +52,23 @@ const THREAD = {
   seccompFilter: 12,
 } as const;
 const CREDS = { bounding: 12, group: 14 } as const;
-const ALL_BITS = 0xffffffff; // of each half
+const ALL_BITS = 0xffffffff; // for each 32-bit half of a capability set
 const REAL_TIME = new Set([1, 2]); // SCHED_FIFO, SCHED_RR
 const POLICY_FLAGS = 0x40000000; // SCHED_RESET_ON_FORK
 
-/** An argument for such a CRIU: a file with settings could be the user's own. */
+/** Stops an unprivileged CRIU from reading configuration files, which the user could control. */
 export const NO_CONFIG_ARGUMENT = '--no-default-config';
 
-/** As native programs read it (native/lib/user-credentials.h). */
+/** Formats credentials for the native helpers (native/lib/user-credentials.h). */
 export function formatCredentials({ uid, gid, groups, bounding }: UserCredentials__Output): string {
   return `${uid}:${gid}:${bounding.toString(16)}:${groups.join(',')}`;
 }
 
 /**
- * Whose rights it takes, how far the program's clocks are from the kernel's, and whether its record says that it has
- * krgrun's filter: lines of PLAN.
+ * Returns entries of the PLAN frame for the shim, the helper that starts CRIU on the target node. The entries
+ * give the user's credentials, the offsets of the process's clocks from the kernel's clocks, and whether the
+ * process has krgrun's seccomp filter. `record` is the process's encoded set of krg capabilities, which notes
+ * the filter.
  */
 export function userPlanLines(
   user: UserCredentials__Output,
@@ -76,9 +83,12 @@ export function userPlanLines(
 }
 
 /**
- * Makes images their user's. They lie below a directory that is closed to him, and CRIU stands in theirs before it
- * becomes him; but he can come to what CRIU has. So directories stay root's: what is read and removed by name there
- * he cannot exchange.
+ * Edits the images for a restore by the given user, and makes the user the owner of the image files.
+ *
+ * The image directory is below a directory that the user cannot enter, and CRIU changes into the image
+ * directory before dropping privileges. The user can still reach the directory through the CRIU process,
+ * however. All directories therefore remain root's, so that the user cannot swap a path that root later reads
+ * or removes.
  */
 export function prepareImagesForUser(
   directory: string,
@@ -93,7 +103,7 @@ export function prepareImagesForUser(
     );
   const kernelCache = join('/run', KERNEL_CACHE_FILE);
   if (existsSync(kernelCache)) copyFileSync(kernelCache, join(directory, KERNEL_CACHE_FILE));
-  writeFileSync(join(directory, RESTORE_LOG), ''); // CRIU can make none
+  writeFileSync(join(directory, RESTORE_LOG), ''); // the unprivileged CRIU cannot create files here
   for (const name of ['.', ...readdirSync(directory, { recursive: true, encoding: 'utf8' })]) {
     const path = join(directory, name);
     if (lstatSync(path).isDirectory()) chmodSync(path, 0o755);
@@ -101,7 +111,10 @@ export function prepareImagesForUser(
   }
 }
 
-/** The image of a thread without its seccomp filter, which is krgrun's: root has given that to CRIU. */
+/**
+ * Returns a thread's core image without its seccomp filter. The filter is krgrun's. Root installs that filter
+ * on CRIU, and the restored processes inherit the filter.
+ */
 export function withoutSeccompFilter(image: Buffer): Buffer {
   return changeEntries(image, (core) =>
     changeField(core, THREAD.in, (thread) =>
@@ -115,7 +128,10 @@ export function withoutSeccompFilter(image: Buffer): Buffer {
   );
 }
 
-/** The image of a thread that has its whole bounding set: CRIU cannot take away from it, and root has before. */
+/**
+ * Returns a thread's core image with a full capability bounding set. An unprivileged CRIU cannot drop
+ * capabilities from the set, so root reduces the set before starting CRIU.
+ */
 export function withFullBoundingSet(image: Buffer): Buffer {
   return changeEntries(image, (core) =>
     changeField(core, THREAD.in, (thread) =>
@@ -124,7 +140,10 @@ export function withFullBoundingSet(image: Buffer): Buffer {
   );
 }
 
-/** The image of a thread without the groups that its user has left since: a user's CRIU can change none. */
+/**
+ * Returns a thread's core image without the supplementary groups that the user has left since the dump. An
+ * unprivileged CRIU cannot change groups.
+ */
 export function withGroups(image: Buffer, groups: readonly number[]): Buffer {
   const isStaleGroup = ({ number, value }: Field): boolean =>
     number === CREDS.group && !groups.includes(Number(value));
@@ -141,7 +160,8 @@ export function withGroups(image: Buffer, groups: readonly number[]): Buffer {
 }
 
 /**
- * Priorities in these images that a user's CRIU cannot give: lines of START, "rank=TID:NICE:POLICY:PRIORITY:OOM"
+ * Returns one entry "sched=TID:NICE:POLICY:PRIORITY:OOM" for each thread whose scheduling attributes an
+ * unprivileged CRIU cannot set. The entries go into the START frame, and root applies the attributes
  * (native/lib/user-credentials.h).
  */
 export function schedulingAttributeLines(directory: string): string[] {
@@ -153,14 +173,17 @@ export function schedulingAttributeLines(directory: string): string[] {
   });
 }
 
-/** The same for one image, without the thread; undefined when a user can give it. */
+/**
+ * Returns "NICE:POLICY:PRIORITY:OOM" for a thread's core image, or undefined if those values need no
+ * privilege.
+ */
 export function privilegedSchedulingIn(image: Buffer): string | undefined {
   const core = entriesOf(image)[0]?.message ?? Buffer.alloc(0);
   const thread = bytesIn(core, THREAD.in) ?? Buffer.alloc(0);
   const [nice = 0, policy = 0, priority = 0] = [THREAD.nice, THREAD.policy, THREAD.priority].map((field) =>
     numberIn(thread, field),
   );
-  const signedNice = nice % 2 === 0 ? nice / 2 : -(nice + 1) / 2; // sint32
+  const signedNice = nice % 2 === 0 ? nice / 2 : -(nice + 1) / 2; // sint32, zigzag encoded
   const oomScore = oomScoreIn(core);
   const needsNoPrivilege = signedNice >= 0 && !REAL_TIME.has(policy & ~POLICY_FLAGS) && oomScore >= 0;
   return needsNoPrivilege ? undefined : [signedNice, policy, priority, oomScore].join(':');
@@ -172,7 +195,10 @@ function oomScoreIn(core: Buffer): number {
   return typeof value === 'bigint' ? Number(BigInt.asIntN(32, value)) : 0;
 }
 
-/** Makes the directory where CRIU writes its images in a room; the one above it is closed to their user (null: root). */
+/**
+ * Creates the directory into which CRIU dumps when it runs as `user` (null for root) or inside a sandbox (the
+ * namespaces of a migrated process). The user owns the directory but cannot enter its parent.
+ */
 export function createDumpDirectory(dumpDirectory: string, user: UserCredentials__Output | null): void {
   const { uid, gid } = user ?? { uid: 0, gid: 0 };
   removeDumpDirectory(dumpDirectory);
@@ -185,7 +211,8 @@ export function createDumpDirectory(dumpDirectory: string, user: UserCredentials
   lchownSync(dumpDirectory, uid, gid);
 }
 
-// From the top on: its user, who may stand in there, can exchange no name any more that root finds.
+// Returns a directory tree to root, from the top down. The user may still have a process inside the tree, but
+// can no longer swap an entry that root is about to visit.
 function reclaimDirectory(directory: string): void {
   lchownSync(directory, 0, 0);
   chmodSync(directory, 0o700);
@@ -193,7 +220,10 @@ function reclaimDirectory(directory: string): void {
     if (entry.isDirectory()) reclaimDirectory(join(directory, entry.name));
 }
 
-/** The same directory when nobody needs it any more, with all that CRIU has left there; if it is there. */
+/**
+ * Removes a directory that `createDumpDirectory` created, with all its contents. Does nothing if the
+ * directory does not exist.
+ */
 export function removeDumpDirectory(dumpDirectory: string): void {
   if (!existsSync(dumpDirectory)) return;
   reclaimDirectory(dumpDirectory);
@@ -201,8 +231,8 @@ export function removeDumpDirectory(dumpDirectory: string): void {
 }
 
 /**
- * Puts what CRIU has written there among root's own images, and removes the rest: files alone, for a name could lead
- * elsewhere.
+ * Moves the images from the user's dump directory into root's image directory, and removes the dump
+ * directory. Only regular files are moved, because a symbolic link could point anywhere.
  */
 export async function collectImages(dumpDirectory: string, directory: string): Promise<void> {
   reclaimDirectory(dumpDirectory);
@@ -215,7 +245,7 @@ export async function collectImages(dumpDirectory: string, directory: string): P
   rmSync(dumpDirectory, { recursive: true });
 }
 
-// A checkpoint may be kept on another disk.
+// Falls back to copying, because a checkpoint can be stored on another file system.
 async function moveFile(from: string, to: string): Promise<void> {
   try {
     renameSync(from, to);

@@ -1,5 +1,5 @@
-// The CRIUs that are started at the source when a move is asked about, so that none has to be started while
-// the unit is frozen.
+// Starts CRIU dump workers ahead of time on the source node of a migration. A worker is started during the
+// preflight check, so that CRIU's startup does not add to the time for which the process tree is frozen.
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import type { Config } from '../config/config';
@@ -10,9 +10,11 @@ import type { GuestNamespace } from '../linux/guest-namespace';
 import { listPids, readArgs, readStatus } from '../linux/proc/proc';
 import { renderSkipFile, type LazyProcess } from './lazy-pages';
 
-const IDLE_TIMEOUT_MS = 10_000; // whoever asked does not go on: a refusal elsewhere, or its home is gone
+// An unused worker is stopped after this time. The migration may have been refused elsewhere, or the
+// coordinating home node may have failed.
+const IDLE_TIMEOUT_MS = 10_000;
 
-/** What it takes to start a CRIU on this machine. */
+/** The parts of the agent that are needed to start CRIU on this node. */
 export interface CriuContext {
   readonly config: Config;
   readonly failpoints: Failpoints;
@@ -26,16 +28,23 @@ interface WarmWorker {
   readonly timer: NodeJS.Timeout;
 }
 
+/** The prestarted CRIU workers, indexed by the PID of the root process of the tree to dump. */
 export class WarmWorkers {
   private readonly warm = new Map<number, WarmWorker>();
 
-  /** `insideOf`: where a guest has its files, if not on this node. */
+  /**
+   * `sandboxOf` returns the dump options for a guest (a process that migrated here) that sees its home node's
+   * files through a sandbox. The callback returns undefined for a guest that uses this node's files.
+   */
   constructor(
     private readonly context: CriuContext,
     private readonly sandboxOf: (pid: number) => Omit<SandboxDumpOptions, 'place'> | undefined,
   ) {}
 
-  /** The unit will probably be dumped soon. `guest`: it lives in the guest namespace. */
+  /**
+   * Starts a worker for a tree that will probably be dumped soon. `isGuest` means that the tree is in the
+   * guest PID namespace.
+   */
   prewarm(pid: number, isGuest: boolean): void {
     this.drop(pid);
     if (this.context.failpoints.isOverridden('criu-dump')) return;
@@ -43,7 +52,10 @@ export class WarmWorkers {
     this.warm.set(pid, { worker: this.start(pid, isGuest), isGuest, timer });
   }
 
-  /** A worker for this unit, which is the caller's from now on. */
+  /**
+   * Returns the prestarted worker for the tree, or a new worker if none is usable. The caller owns the worker
+   * from now on.
+   */
   take(pid: number, isGuest: boolean): CriuWorker {
     const warm = this.warm.get(pid);
     const isReusable =
@@ -57,13 +69,16 @@ export class WarmWorkers {
     return warm.worker;
   }
 
-  /** The same with these rights, for a unit with files that root may not look at. */
+  /**
+   * Starts a worker with the given credentials and sandbox, for a tree with files that root may not access.
+   * Discards any prestarted worker.
+   */
   takeUnprivileged(pid: number, isGuest: boolean, sandbox: Omit<SandboxDumpOptions, 'place'>): CriuWorker {
     this.drop(pid);
     return this.start(pid, isGuest, sandbox);
   }
 
-  /** The unit is not dumped after all. */
+  /** Stops the prestarted worker of a tree that will not be dumped after all. */
   drop(pid: number): void {
     const warm = this.warm.get(pid);
     if (warm === undefined) return;
@@ -73,7 +88,10 @@ export class WarmWorkers {
     if (warm.worker.sandbox !== undefined) removeDumpDirectory(warm.worker.sandbox.place);
   }
 
-  /** Does what `dump` does while CRIU does not see this memory: krg-pages carries it. */
+  /**
+   * Runs `dump` while the `lazy` memory ranges are hidden from CRIU. krg-pages transfers those ranges
+   * instead.
+   */
   async withSkippedRanges<T>(pid: number, lazy: readonly LazyProcess[], dump: () => Promise<T>): Promise<T> {
     const file = skipFileOf(this.context.config.paths.run, pid);
     try {
@@ -84,7 +102,10 @@ export class WarmWorkers {
     }
   }
 
-  /** The file that says what CRIU does not see of this unit, for whoever writes it. */
+  /**
+   * Returns the path of the skip file, which lists the memory ranges that krg-skip.so hides from the dump of
+   * the tree. For callers that write the file themselves.
+   */
   skipFilePath(pid: number): string {
     return skipFileOf(this.context.config.paths.run, pid);
   }
@@ -97,7 +118,7 @@ export class WarmWorkers {
     const { nativeDirectory, failpoints, config } = this.context;
     const file = skipFileOf(config.paths.run, pid);
     mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
-    removeSkipFiles(file); // of a dump whose agent was killed
+    removeSkipFiles(file); // left over if an agent was killed during a dump
     const environment = [`LD_PRELOAD=${join(nativeDirectory, 'krg-skip.so')}`, skipVariable(file)];
     const place = join(config.paths.run, 'images', `${pid}.dump`);
     if (sandbox !== undefined) createDumpDirectory(place, sandbox.user);
@@ -112,20 +133,21 @@ export class WarmWorkers {
   }
 }
 
-// With the copies of smaps beside it (native/preload/smaps.c).
+// Also removes the copies of smaps that are stored next to the skip file (native/preload/smaps.c).
 function removeSkipFiles(file: string): void {
   const name = basename(file);
   for (const other of readdirSync(dirname(file)))
     if (other === name || other.startsWith(`${name}.`)) rmSync(join(dirname(file), other), { force: true });
 }
 
-/** Whether a CRIU works on this unit, which an earlier agent may have started. `run`: the agent's run directory. */
+/** Whether a CRIU dump worker for the tree exists. A previous agent may have started the worker. */
 export function isBeingDumped(runDirectory: string, pid: number): boolean {
   const variable = skipVariable(skipFileOf(runDirectory, pid));
   return listPids().some((worker) => readStatus(worker)?.uid === 0 && readArgs(worker).includes(variable));
 }
 
-// The worker is told the name before anybody knows what will stand there.
+// The path depends only on the PID, because the worker receives the path before the file's contents are
+// known.
 function skipFileOf(runDirectory: string, pid: number): string {
   return join(runDirectory, 'images', `${pid}.skip`);
 }

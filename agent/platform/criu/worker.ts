@@ -1,4 +1,6 @@
-// One CRIU at the source that is started before it is needed (native/krg-criu-worker), and its one request.
+// The agent's handle on one CRIU dump process, which runs under krg-criu-worker (native/criu-worker/main.c).
+// The worker starts before the process tree is frozen, to keep CRIU's startup out of the downtime, and serves
+// a single request.
 import { join } from 'node:path';
 import type { UserCredentials__Output } from '../../../proto';
 import { startProgram, type Program } from '../linux/child-process';
@@ -11,30 +13,42 @@ const FAILED = 1;
 
 export interface WorkerOptions {
   readonly nativeDirectory: string;
-  /** What to put in front so that it runs where the unit is. */
+  /** A command prefix that runs the worker in the namespaces of the tree. */
   readonly commandPrefix: readonly string[];
-  /** The command line that is CRIU. */
+  /** The command line that starts CRIU. */
   readonly command: readonly string[];
-  /** Variables for CRIU, NAME=VALUE. */
+  /** Environment variables for CRIU, as NAME=VALUE. */
   readonly environment?: readonly string[];
-  /** A process whose clocks CRIU is to have: it takes others for those of a container. */
+  /**
+   * A process whose time namespace CRIU joins. CRIU would treat a tree in a different time namespace as a
+   * container.
+   */
   readonly timeNamespacePid?: number | undefined;
-  /** Undefined: the program sees this node's own files. */
+  /** Undefined if CRIU can dump as root, with this node's own files. */
   readonly sandbox?: SandboxDumpOptions | undefined;
 }
 
-/** What a CRIU needs that dumps a program where that sees its home's files. */
+/**
+ * Options for a dump with a user's credentials or inside a sandbox. A sandbox is the set of namespaces in
+ * which a migrated process sees the files of its home node.
+ */
 export interface SandboxDumpOptions {
-  /** PID of a process that lives there; undefined: the program has this node's own files, some for its user alone. */
+  /**
+   * The PID of a process in the sandbox. Undefined if the tree uses this node's own files, some of which only
+   * its user can access.
+   */
   readonly sandboxPid?: number;
-  /** Whose rights CRIU takes, for the room is open to nobody else; null: root's. */
+  /**
+   * The credentials that CRIU assumes, because only that user can access the sandbox's files. Null for root.
+   */
   readonly user: UserCredentials__Output | null;
-  /** The cgroup in which the unit is frozen. */
+  /** The cgroup in which the tree is frozen. */
   readonly freezer: string;
-  /** Where it writes the images: its user's, below a directory that is closed to him. */
+  /** The directory for the images. The user owns the directory but cannot enter its parent. */
   readonly place: string;
 }
 
+/** One CRIU process, which the constructor starts. */
 export class CriuWorker {
   private readonly program: Promise<Program>;
   private readonly ended: Promise<number | null>;
@@ -69,21 +83,23 @@ export class CriuWorker {
         const closed = new Promise((resolve) => stdout.once('close', resolve));
         stdout.on('error', () => undefined).on('data', (chunk: Buffer) => this.receive(chunk));
         const { code } = await ended;
-        await closed; // its answer may come behind its end
+        await closed; // the reply can arrive after the exit notification
         return code;
       })
       .catch(() => null)
       .finally(() => (this.hasEnded = true));
   }
 
-  /** Whether it can still be asked. */
+  /** Whether the worker is still running and can take a request. */
   get isUsable(): boolean {
     return !this.hasEnded;
   }
 
   /**
-   * Sends its one request. Resolves with 0 when it was done, else with the exit status of CRIU; null: it was
-   * killed, or there is none.
+   * Sends the worker's only request, and kills CRIU after `timeoutMs`.
+   *
+   * @returns 0 on success, 1 if CRIU reports a failure, or the exit status if CRIU exits without a reply.
+   *   Null means that the worker was killed, did not start, or exited with 0 without reporting success.
    */
   async request(encoded: Buffer, timeoutMs: number): Promise<number | null> {
     const reply = new Promise<number>((resolve) => (this.resolveReply = resolve));
@@ -108,22 +124,26 @@ export class CriuWorker {
     this.resolveReply(this.hasSucceeded ? DONE : FAILED);
   }
 
-  // One that did not come up is known by its end.
+  // A failure to start is ignored here, because `ended` reports that failure.
   private write(bytes: Buffer): void {
     this.program.then(({ stdin }) => stdin.write(bytes)).catch(() => undefined);
   }
 
-  /** Ends it, whatever it does. */
+  /** Kills CRIU, even during a request. krg-criu-worker treats a request of length 0 as the kill command. */
   stop(): void {
     this.write(Buffer.alloc(LENGTH_BYTES));
     this.program.then(({ stdin }) => stdin.end()).catch(() => undefined);
   }
 }
 
-// To read build IDs a user's CRIU would open files anew, also those that root has opened for him.
+// Validates files by size. To read build IDs, an unprivileged CRIU would reopen each file, including files
+// that only root can open.
 const VALIDATE_BY_SIZE = ['--file-validation', 'filesize'];
 
-/** How CRIU finds that cgroup in a room (native/criu-worker/main.c). */
+/**
+ * The path under which CRIU reaches the freezer cgroup from inside a sandbox. native/criu-worker/main.c opens
+ * the cgroup as this descriptor.
+ */
 export const SANDBOX_FREEZER_PATH = '/proc/self/fd/3000';
 
 function sandboxArguments({ user, place, sandboxPid, freezer }: SandboxDumpOptions): string[] {

@@ -1,11 +1,12 @@
-// The number of this run of the agent: larger at each start, whatever the clock does, so that what it says
-// replaces what it said before.
+// The agent's epoch: a number that increases with every start of the agent, even if the system clock is set
+// back. Other nodes use the epoch to let the reports of a restarted agent supersede its earlier reports.
 import { join } from 'node:path';
 import { RecordStore } from './record-store';
 
 /**
- * Seconds since 1970, or one more than last time where the clock was set back or two starts fall into one
- * second. Fits 32 bits until 2106.
+ * Computes and stores the epoch for this start. The epoch is the Unix time in seconds, or the previous epoch
+ * plus one if the clock was set back or two starts fall in the same second. The value fits in 32 bits until
+ * 2106.
  */
 export function nextEpoch(stateDirectory: string, nowS: number): number {
   const recordStore = new RecordStore<number>(join(stateDirectory, 'epoch'), 'agent');

@@ -1,5 +1,7 @@
-// Named points of a move at which a test can hold, fail or kill the agent. Every build carries them; they are
-// deaf unless the agent was started with KRG_FAILPOINTS=1, and then armed by files in <run>/failpoints.
+// Failpoints: named steps of a migration, remote launch or checkpoint at which a test can pause, fail or kill
+// the agent. Every build contains the failpoints, but they are inactive unless the agent starts with
+// KRG_FAILPOINTS=1. A test arms a failpoint by creating a file of that name in the `failpoints` subdirectory
+// of the agent's run directory.
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -36,15 +38,16 @@ export type Failpoint =
   | 'target-running'
   | 'checkpoint-arrived';
 
-/** Programs whose environment, or who themselves, can be exchanged. */
+/** The external programs that a test can replace, or run with additional environment variables. */
 export type ReplaceableProgram = 'criu-check' | 'criu-predump' | 'criu-dump' | 'criu-restore' | 'krg-inject';
 
 const REPLACEMENT = /^KRG_(CRIU|INJECT)_COMMAND=/;
 
+/** Reads the failpoint files and performs the actions that they request. */
 export class Failpoints {
   private readonly directory: string;
 
-  /** `enabled` is read once, from the environment of the agent. */
+  /** `enabled` defaults to the agent's KRG_FAILPOINTS variable, which is read only once. */
   constructor(
     runDirectory: string,
     private readonly enabled = process.env.KRG_FAILPOINTS === '1',
@@ -54,8 +57,10 @@ export class Failpoints {
   }
 
   /**
-   * Does what the file `name` says: `pause` until the file is gone, `fail` by an error, `exit` as by kill -9.
-   * Without a file, nothing.
+   * Performs the action that the failpoint's file contains. Does nothing if there is no such file.
+   * - `pause` creates NAME.reached and waits until the failpoint's file is removed.
+   * - `fail` throws an error.
+   * - `exit` kills the agent with SIGKILL.
    */
   async trigger(name: Failpoint): Promise<void> {
     const action = this.read(name);
@@ -66,8 +71,9 @@ export class Failpoints {
   }
 
   /**
-   * The command line that starts `program`: with the environment of the file `name` before it, or another
-   * program instead of it.
+   * Returns the command line that starts `program`. The failpoint file `name` can contain NAME=VALUE pairs,
+   * which are added to the environment. KRG_CRIU_COMMAND or KRG_INJECT_COMMAND in that file replaces the
+   * program.
    */
   command(name: ReplaceableProgram, program: string): string[] {
     const tokens = (this.read(name) ?? '').split(/\s+/).filter((token) => token !== '');
@@ -77,8 +83,8 @@ export class Failpoints {
   }
 
   /**
-   * Whether `command` would say anything but the program itself: then it is started when it is needed, not
-   * before.
+   * Whether a test has overridden the program's command line. An overridden program must be started on demand
+   * instead of ahead of time.
    */
   isOverridden(name: ReplaceableProgram): boolean {
     return this.read(name) !== undefined;
@@ -102,6 +108,6 @@ export class Failpoints {
 
   private async die(): Promise<never> {
     process.kill(process.pid, 'SIGKILL');
-    return new Promise<never>(() => undefined); // nothing more is done while the signal is on its way
+    return new Promise<never>(() => undefined); // never continue while the signal is being delivered
   }
 }

@@ -1,16 +1,16 @@
-// What must not be done twice at once for the same process: each waits for the one before it.
+// An asynchronous mutex per PID. The agent uses the mutex to serialize operations on the same process.
 
 export class KeyedMutex {
   private readonly tails = new Map<number, Promise<unknown>>();
 
-  /** Whether something is being done, or waits for it. */
+  /** Whether any operation is running or queued, for any PID. */
   get isBusy(): boolean {
     return this.tails.size > 0;
   }
 
   /**
-   * Does `act` when everything begun earlier for this PID has ended, well or not; resolves or rejects as it
-   * does.
+   * Runs `act` after all earlier operations for this PID have succeeded or failed. Resolves or rejects with
+   * the result of `act`.
    */
   async runExclusive<T>(pid: number, act: () => Promise<T>): Promise<T> {
     const result = (this.tails.get(pid) ?? Promise.resolve()).then(act);

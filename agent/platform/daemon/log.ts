@@ -1,4 +1,5 @@
-// The agent's log on stderr, for the person at 3 a.m., and the journal of events that `krgadm log` shows.
+// The agent's two logs: a structured log on stderr for troubleshooting, and the journal, an in-memory list of
+// recent events that `krgadm log` shows.
 import { pino, destination, type Logger } from 'pino';
 import type { LoggedMigration } from '../../../proto';
 
@@ -11,23 +12,24 @@ export interface JournalEntry {
   readonly text: string;
   readonly migration?: LoggedMigration;
   readonly pid?: number;
-  /** Of the attempt to move it. */
+  /** The ID of the migration attempt, from `formatMigrationId`. */
   readonly id?: string;
 }
 
-/** Whom a line is about, in which attempt to move it. */
+/** The process, and optionally the migration attempt, that a journal entry concerns. */
 export interface LogSubject {
   readonly pid: number;
   readonly migrationId?: number;
 }
 
-// about a day of a busy node; the journal is a window, the log on stderr is the archive
+// About one day of events on a busy node. The journal holds only recent events; the log on stderr is the
+// permanent record.
 const MAX_ENTRIES = 2000;
-const MAX_TEXT_LENGTH = 1000; // users have a say in some of it: names, reasons
+const MAX_TEXT_LENGTH = 1000; // users control parts of the text, such as names and reasons
 
 /**
- * Creates the agent's logger; level from KRG_LOG (default info). Synchronous, so that the last line before a
- * crash is there.
+ * Creates the agent's logger. KRG_LOG sets the level, which defaults to info. Writes are synchronous, so that
+ * the last line before a crash is not lost.
  */
 export function createLogger(nodeName: string): Logger {
   return pino(
@@ -36,11 +38,11 @@ export function createLogger(nodeName: string): Logger {
   );
 }
 
-/** Keeps the newest events of this node in memory and writes each to the log as well. */
+/** Keeps the newest events of this node in memory, and also writes each event to the log. */
 export class Journal {
   private readonly entries: JournalEntry[] = [];
   private readonly counts = new Map<JournalEntry['kind'], number>();
-  /** How many have been written, those included that are forgotten. */
+  /** The number of entries ever added, including evicted entries. */
   totalWritten = 0;
 
   constructor(
@@ -48,7 +50,10 @@ export class Journal {
     private readonly log: Logger,
   ) {}
 
-  /** `move` are the figures behind the text of a migration, for programs that draw it. */
+  /**
+   * Adds an event. `migration` holds the measurements of a migration in structured form, for tools that
+   * visualize migrations.
+   */
   add(kind: JournalEntry['kind'], fullText: string, subject?: LogSubject, migration?: LoggedMigration): void {
     const text = fullText.slice(0, MAX_TEXT_LENGTH);
     const subjectFields =
@@ -76,8 +81,8 @@ export class Journal {
     );
   }
 
-  // The oldest of the kind that has most: who has much of one written, as by moves that are refused, does not
-  // drive out what else he did.
+  // Evicts the oldest entry of the most common kind. A user who causes many events of one kind, such as
+  // refused migrations, therefore cannot push the record of other actions out of the journal.
   private evictOne(): void {
     const [commonestKind, count] = [...this.counts].reduce((one, other) => (other[1] > one[1] ? other : one));
     this.entries.splice(
@@ -87,13 +92,15 @@ export class Journal {
     this.counts.set(commonestKind, count - 1);
   }
 
-  /** The newest `count` entries in order of time; 0 = all that are kept. */
+  /** Returns the newest `count` entries in chronological order. A count of 0 returns all retained entries. */
   last(count: number): JournalEntry[] {
     return count > 0 ? this.entries.slice(-count) : [...this.entries];
   }
 }
 
-/** How the id of an attempt to move is written; empty for what belongs to none. */
+/**
+ * Formats the ID of a migration attempt for logs. Returns an empty string for 0, which means no migration.
+ */
 export function formatMigrationId(migrationId: number): string {
   return migrationId > 0 ? `m${migrationId.toString(36)}` : '';
 }

@@ -1,33 +1,38 @@
-// Directories that are the agent's own, in places where nobody but root can exchange a name.
+// Creates and removes the agent's private directories, and checks their free disk space. The paths must be in
+// locations where only root can replace a path component.
 import { chmodSync, existsSync, mkdirSync, rmSync, statfsSync } from 'node:fs';
 import { join } from 'node:path';
 import { formatBytes } from '../../../scheduler/state/format';
 import { replaceFile } from './replace-file';
 
-const BYTES_PER_PROGRAM = 1 << 20; // the records and images of most, without their memory
+const BYTES_PER_PROGRAM = 1 << 20; // enough for most programs' records and CRIU images, excluding memory
 const MIN_FREE_BYTES = 64 << 20;
 const MIN_FREE_DIVISOR = 16;
 const RESERVE_FILE = 'reserve';
-const RESERVE_BYTES = 256 << 10; // an agent writes some KiB when it begins
+const RESERVE_BYTES = 256 << 10; // a starting agent writes a few KiB
 
-/** Makes it, with what is missing above it; nobody else can enter it. */
+/** Creates a directory and any missing parents, accessible only to the owner. */
 export function makePrivateDirectory(path: string): void {
   mkdirSync(path, { recursive: true, mode: 0o700 });
 }
 
-/** Whoever can come to it, or has it open, may go there; what is in it he cannot see. */
+/**
+ * Lets any user who can reach the directory, or has it open, enter the directory but not list its contents.
+ */
 export function makeTraversable(path: string): void {
   chmodSync(path, 0o711);
 }
 
-/** Removes it with all that is in it, if it is there. */
+/** Removes a directory and its contents, if the directory exists. */
 export function removePrivateDirectory(path: string): void {
   rmSync(path, { recursive: true, force: true });
 }
 
 /**
- * Why a node has no room for what must be written down of one more program, in a sentence that follows its name;
- * undefined: it has. `memoryBytes`: what of its memory lies there for a while.
+ * Checks that the run and state directories have space for the records and images of one more program.
+ * `memoryBytes` is the part of the program's memory that is temporarily stored there too.
+ *
+ * @returns the reason, worded to follow the node's name, or undefined if there is enough space
  */
 export function diskFullReason(
   { run, state }: { readonly run: string; readonly state: string },
@@ -42,20 +47,26 @@ export function diskFullReason(
   return undefined;
 }
 
-/** Whether others have some of its disk left: images that arrive may be anybody's (as in native/pages/images.c). */
+/**
+ * Whether the file system still has a safety margin of free space. Incoming CRIU images can come from any
+ * user and must not fill the disk. native/pages/images.c applies the same rule.
+ */
 export function hasFreeSpaceMargin(directory: string): boolean {
   const { bavail, blocks, bsize } = statfsSync(directory);
   return bavail * bsize >= Math.min((blocks * bsize) / MIN_FREE_DIVISOR, MIN_FREE_BYTES);
 }
 
-/** Keeps some room of a disk for an agent that begins when it is full, as far as there is room. */
+/**
+ * Creates a reserve file if there is space for it. An agent that starts on a full disk deletes the file to
+ * get space for its own state.
+ */
 export function ensureReserveFile(directory: string): void {
   const file = join(directory, RESERVE_FILE);
   if (existsSync(file) || freeBytesIn(directory) < BYTES_PER_PROGRAM) return;
-  replaceFile(file, '0'.repeat(RESERVE_BYTES)); // a file with holes would take none
+  replaceFile(file, '0'.repeat(RESERVE_BYTES)); // a sparse file would reserve no space
 }
 
-/** Gives that room to an agent that begins, if it needs it. */
+/** Deletes the reserve file if the disk is almost full. Called at agent startup. */
 export function releaseReserveIfFull(directory: string): void {
   if (freeBytesIn(directory) < RESERVE_BYTES) rmSync(join(directory, RESERVE_FILE), { force: true });
 }

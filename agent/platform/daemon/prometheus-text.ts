@@ -1,9 +1,10 @@
-// Prometheus' text format (version 0.0.4), and the histograms in it. Pure.
+// Histograms, and rendering of metrics in the Prometheus text format (version 0.0.4), for the agent's metrics
+// endpoint. Does no I/O.
 
 export interface Sample {
   readonly labels?: Readonly<Record<string, string>>;
   readonly value: number;
-  /** Behind the name of the metric: _bucket, _sum, _count of a histogram. */
+  /** Appended to the metric's name: _bucket, _sum or _count for a histogram. */
   readonly suffix?: string;
 }
 
@@ -14,7 +15,9 @@ export interface Metric {
   readonly samples: readonly Sample[];
 }
 
-/** Counts values by upper bounds, which are in ascending order. */
+/**
+ * A Prometheus histogram with cumulative buckets. `bounds` are the buckets' upper bounds, in ascending order.
+ */
 export class Histogram {
   private readonly counts: number[];
   private sum = 0;
@@ -47,6 +50,7 @@ export class Histogram {
   }
 }
 
+/** Renders the body of a scrape response, with HELP and TYPE lines for each metric. */
 export function renderMetrics(metrics: readonly Metric[]): string {
   return metrics
     .map(({ name, help, type, samples }) =>

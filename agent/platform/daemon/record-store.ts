@@ -1,5 +1,10 @@
-// Durable records of the agent, one JSON file each under its state directory: what a restarted agent must
-// know.
+// Persistent records from which a restarted agent recovers its state. Each record is one JSON file below the
+// agent's state directory.
+//
+// This file also defines the record types for migrated process trees. A tree's "home" is the node where the
+// tree started. A tree that runs on a remote node is a "guest" there, and each of its original processes is
+// replaced at home by a "deputy", a small relay with the same PID. A "shim" is the guest's parent on the
+// remote node. See docs/design/migration-protocol.md.
 import {
   chmodSync,
   closeSync,
@@ -15,14 +20,16 @@ import { replaceFile } from './replace-file';
 import type { CgroupLimits__Output, ProcessRelations } from '../../../proto';
 
 /**
- * A record survives the death of the agent at any instant: it is written aside and renamed. One that must
- * survive a loss of power is fsynced with its directory; what speaks of processes of this node alone ends
- * with them.
+ * A directory of records with numeric keys. Each write goes to a temporary file that is then renamed, so a
+ * crash of the agent never leaves a partial record.
+ *
+ * With durability 'power', the file and the directory are also fsynced, and the record survives a power loss.
+ * Durability 'agent' suffices for records about this node's processes, which a power loss ends anyway.
  */
 export class RecordStore<T> {
   /**
-   * `visible`: who knows a key may see whether there is a record of it, but not what it says; otherwise
-   * nobody but root knows anything.
+   * If `isTraversable` is true, any user who knows a key can check whether its record exists, but cannot read
+   * the record. Otherwise only root can access the directory.
    */
   constructor(
     private readonly directory: string,
@@ -33,7 +40,7 @@ export class RecordStore<T> {
     chmodSync(directory, isTraversable ? 0o711 : 0o700);
   }
 
-  /** Returns only when the record would survive what it has to. Throws when the disk refuses. */
+  /** Returns only after the record has the store's durability. Throws if the write fails. */
   write(key: number, value: T): void {
     const file = join(this.directory, `${key}.json`);
     replaceFile(file, JSON.stringify(value), { sync: this.durability === 'power' });
@@ -45,7 +52,7 @@ export class RecordStore<T> {
     this.syncDirectory();
   }
 
-  /** All records; a half-written file aside is ignored, as its rename never happened. */
+  /** Reads all records. Ignores the temporary file of an interrupted write. */
   readAll(): T[] {
     return readdirSync(this.directory)
       .filter((name) => name.endsWith('.json'))
@@ -53,7 +60,8 @@ export class RecordStore<T> {
       .filter((record) => record !== undefined);
   }
 
-  // Without a sync a loss of power can leave the name and take what is in it.
+  // Without fsync, a power loss can leave a file that exists but has lost its contents. Such a record is
+  // skipped.
   private read(name: string): T | undefined {
     try {
       return JSON.parse(readFileSync(join(this.directory, name), 'utf8')) as T;
@@ -63,8 +71,9 @@ export class RecordStore<T> {
     }
   }
 
-  // After the rename every reader finds the new record, so a failure here must not look as if it had not been
-  // written. Only a power loss could undo the rename, and that ends everything the record speaks of.
+  // Ignores errors. After the rename, every reader sees the new record, so a failure here must not suggest
+  // that the write failed. Only a power loss could undo the rename, and a power loss also ends the processes
+  // that the record describes.
   private syncDirectory(): void {
     if (this.durability === 'agent') return;
     try {
@@ -72,12 +81,15 @@ export class RecordStore<T> {
       fsyncSync(descriptor);
       closeSync(descriptor);
     } catch {
-      // see above
+      // The rename has already taken effect, so the write must not be reported as failed.
     }
   }
 }
 
-/** A channel as the records keep it; see proto/peer.proto. */
+/**
+ * The stored form of a channel: a pipe, socket, terminal or file that the deputy and the shim relay.
+ * proto/peer.proto describes the fields.
+ */
 export interface ChannelRecord {
   readonly id: number;
   readonly kind: string;
@@ -89,44 +101,56 @@ export interface ChannelRecord {
   readonly shared: boolean;
 }
 
-/** What a program has of the node that it runs on, not of its home: settled when it begins. */
+/**
+ * Whether a program uses the resources of the node where it runs instead of those of its home node. The
+ * choice is fixed at launch.
+ */
 export interface NodeLocalResources {
-  /** As a remote shell; then it has the node's network as well, and moves only where its files are the same. */
+  /**
+   * The program sees the remote node's files, as under a remote shell. This implies that node's network too,
+   * and the program can migrate only to nodes with the same files.
+   */
   readonly nodeFiles: boolean;
   readonly nodeNetwork: boolean;
 }
 
-/** Where a stream of a unit stood when that was saved. */
+/** The position of one of a tree's streams at the time of a checkpoint. */
 export interface StreamPosition {
   readonly channel: number;
-  /** Bytes that it was given, and that it had said, until then. */
+  /** The bytes that the tree had received and written until the checkpoint. */
   readonly inputBytes: number;
   readonly outputBytes: number;
 }
 
-/** The last save of a unit that is away, from which it can be begun again. */
+/** The latest checkpoint of a remote tree, from which the tree can be restarted. */
 export interface CheckpointRecord {
   readonly directory: string;
   readonly version: number;
-  /** It is to be begun again when its host dies. */
+  /** Whether the tree is restarted automatically if the remote node fails. */
   readonly survives: boolean;
   readonly streams: readonly StreamPosition[];
-  /** Where it has had its files since, in that order. */
+  /** The savepoints of the file servers that the tree has used since the checkpoint, in order of use. */
   readonly savepoints: readonly FileServerSavepoint[];
 }
 
-/** A server of this home's files, and which changes there came later (FileServers.mark). */
+/**
+ * A position in the undo log of one of the home node's file servers (krg-homefs). A restart rolls back the
+ * file changes after this position.
+ */
 export interface FileServerSavepoint {
   readonly server: number;
   readonly savepoint: number;
 }
 
-/** What the home knows of a unit of its own that is or was away. Written at every commit. */
+/**
+ * The home node's record of a tree that runs or ran remotely. Writing this record is the commit of a
+ * migration.
+ */
 export interface HomeRecord extends Partial<NodeLocalResources> {
   readonly pid: number;
   readonly comm: string;
   readonly generation: number;
-  /** Number of the attempt that left its deputies here. */
+  /** The ID of the migration attempt that created the tree's deputies. */
   readonly migrationId: number;
   readonly node: number;
   readonly nmigs: number;
@@ -135,68 +159,94 @@ export interface HomeRecord extends Partial<NodeLocalResources> {
   readonly channels: readonly ChannelRecord[];
   readonly visited: readonly number[];
   /**
-   * PIDs of its deputies in the agent's namespace, where they differ: deputies of children born in the guest
-   * namespace.
+   * The PIDs of deputies in the agent's PID namespace, where those differ from the cluster PIDs. This applies
+   * to processes that were forked inside the guest PID namespace.
    */
   readonly outerPids?: Readonly<Record<number, number>>;
-  /** Members whose deputy is gone, which the host has not been told yet. */
+  /** Processes whose deputy has died, and about which the remote node has not been notified yet. */
   readonly unreportedKills?: readonly number[];
-  /** Those of them that were killed with their whole process groups. */
+  /** The subset of `unreportedKills` that were killed together with their whole process group. */
   readonly killedGroups?: readonly number[];
-  /** Of its cgroups here, as the node where it runs knows them; undefined: there are none. */
+  /**
+   * The tree's cgroup limits at home, as last reported to the remote node. Undefined if there are no limits.
+   */
   readonly limits?: Partial<CgroupLimits__Output> | undefined;
-  /** Number of the server from which it has its files; undefined: where it runs they are the node's own. */
+  /**
+   * The ID of the file server that serves the tree's files. Undefined if the tree uses the remote node's own
+   * files.
+   */
   readonly fileServer?: number;
   readonly checkpoint?: CheckpointRecord;
-  /** The incarnation whose host runs it only as long as this home lets it (agent/migration/protocol/lease.ts). */
+  /**
+   * The generation (the count of the tree's migrations) that may run only while the home node renews its
+   * lease. See agent/migration/protocol/lease.ts.
+   */
   readonly leasedGeneration?: number;
-  /** The incarnation whose files are served no more, for its host was given up: whatever it says is not heard. */
+  /**
+   * The generation that is fenced off because its remote node was declared dead. The home node no longer
+   * serves files to that generation, and ignores its messages.
+   */
   readonly fencedGeneration?: number;
-  /** Members that were killed here since: begun again from there they end at once. */
+  /**
+   * Processes that were killed at home since the last checkpoint. After a restart from that checkpoint, these
+   * processes are killed immediately.
+   */
   readonly killed?: readonly number[];
-  /** The incarnation that was begun again, and where its streams stood then. */
+  /** The generation that was restarted from a checkpoint, and the stream positions of that checkpoint. */
   readonly restarted?: { readonly generation: number; readonly streams: readonly StreamPosition[] };
 }
 
-/** The room where a program has its home's files and network. */
+/** A sandbox: the namespaces in which a guest sees the files and network of its home node. */
 export interface SandboxRecord {
   readonly id: string;
-  /** A process that does nothing but live in it, by its PID in the guest namespace. */
+  /** An idle process that keeps the namespaces alive. The PID is in the guest PID namespace. */
   readonly holderPid: number;
-  /** False: it has this node's own. */
+  /** False if the guest uses this node's own files. */
   readonly hasFiles: boolean;
   readonly hasNetwork: boolean;
 }
 
-/** What a node knows of a body that it runs. */
+/** A node's record of a guest that it runs. */
 export interface GuestRecord {
   readonly pid: number;
   readonly comm: string;
-  /** Negative: it has moved on, and these are the processes that it has left here (Bodies.leaveBehind). */
+  /**
+   * Negative if the tree has migrated onward. The record then describes the processes that stayed here, such
+   * as daemons (`Guests.leaveBehind`).
+   */
   readonly generation: number;
   readonly home: number;
   readonly nmigs: number;
   readonly ppid: number;
-  /** Process group, session and terminal its root has at home; those of a shim stand for them here. */
+  /**
+   * The process group, session and terminal of the root process at home. On this node, those of the shim
+   * stand in for them.
+   */
   readonly kinship?: ProcessRelations;
-  /** Number of the attempt that brought it here. */
+  /** The ID of the migration attempt that brought the guest here. */
   readonly migrationId: number;
-  /** Restored and held, not yet allowed to run: only its home knows whether it ever will be. */
+  /**
+   * The guest is restored but not yet allowed to run. Only the home node knows whether the migration was
+   * committed.
+   */
   readonly isPaused: boolean;
-  /** Frozen until its home answers. */
+  /** The guest is frozen until its home node responds again. */
   readonly isSuspended?: boolean;
-  /** Its root has ended and its home has forgotten it: what is left are children that nobody waits for. */
+  /** The root process has exited and the home node has forgotten the tree. Only orphaned children remain. */
   readonly rootEnded?: boolean;
-  /** Undefined: the node's own files are its home's. */
+  /** Undefined if the guest needs no sandbox, because this node has the same files as the home node. */
   readonly sandbox?: SandboxRecord;
-  /** Node whose files it has; undefined: its home's. */
+  /** The node that serves the guest's files. Undefined for the home node. */
   readonly filesNode?: number;
-  /** Node that has memory of it which is not here yet. */
+  /** The node that still holds part of the guest's memory during a post-copy migration. */
   readonly postcopySource?: number;
-  /** Instructions that it relied on when it came, and where it had mapped code then. */
+  /**
+   * The CPU features that the guest relied on at arrival. `codeAddresses` lists its code mappings at that
+   * time.
+   */
   readonly cpuFeatures?: readonly string[];
   readonly codeAddresses?: readonly number[];
-  /** Of its cgroups at home. */
+  /** The limits of the tree's cgroups at home. */
   readonly limits?: Partial<CgroupLimits__Output>;
   readonly cpuMsBefore: number;
   readonly startTimeMs: number;

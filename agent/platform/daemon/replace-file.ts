@@ -1,14 +1,22 @@
-// Files that are there whole or not at all, whenever the agent dies: written aside, then renamed.
+// Atomic file replacement. The text goes to a temporary file that is then renamed, so a crash of the agent
+// never leaves a partial file.
 import { dirname } from 'node:path';
 import { closeSync, fsyncSync, openSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 
 interface ReplaceOptions {
-  /** Also after a loss of power, but for the name, which needs its directory to be synced. */
+  /**
+   * Whether to fsync the contents. To make the rename survive a power loss too, the caller must fsync the
+   * directory.
+   */
   readonly sync?: boolean;
   readonly mode?: number;
 }
 
-/** Puts `text` in the place of a file, or makes it. Throws when the disk refuses: then it is as before. */
+/**
+ * Atomically creates or replaces a file.
+ *
+ * @throws if the write fails, in which case the file is unchanged
+ */
 export function replaceFile(
   file: string,
   text: string,
@@ -18,7 +26,9 @@ export function replaceFile(
   try {
     const descriptor = openSync(temporaryFile, 'w', mode);
     try {
-      writeFileSync(descriptor, text); // writes on after a part: a full disk must not leave half of it
+      // Unlike writeSync, this call continues after a short write, so a full disk causes an error instead of
+      // a truncated file.
+      writeFileSync(descriptor, text);
       if (sync) fsyncSync(descriptor);
     } finally {
       closeSync(descriptor);
@@ -32,7 +42,7 @@ export function replaceFile(
   }
 }
 
-/** What `replaceFile` has put there; undefined where there is nothing. */
+/** Returns the text of a file, or undefined if the file is missing or unreadable. */
 export function tryReadFile(file: string): string | undefined {
   try {
     return readFileSync(file, 'utf8');

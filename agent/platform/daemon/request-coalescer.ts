@@ -1,8 +1,8 @@
-// One answer for many who ask the same at once.
+// Lets concurrent identical requests to the agent share one computation.
 
 interface InFlight<T> {
   readonly current: Promise<T>;
-  /** For all who came after it had begun. */
+  /** The follow-up computation, shared by all callers that arrived after `current` started. */
   next: Promise<T> | undefined;
 }
 
@@ -10,8 +10,9 @@ export class RequestCoalescer<T> {
   private readonly inFlight = new Map<string, InFlight<T>>();
 
   /**
-   * Works an answer out, or shares one with others. None is of before the question: who comes while one is worked
-   * out gets the next. Resolves or rejects as `workOut` does.
+   * Runs `compute`, or shares a run with other callers that use the same key. A result is never older than
+   * the request: a caller that arrives during a run waits for the next run. Resolves or rejects with the
+   * result of `compute`.
    */
   run(key: string, compute: () => Promise<T>): Promise<T> {
     const entry = this.inFlight.get(key);

@@ -1,8 +1,11 @@
-// Measures the steps of a move, one after another: each ends where the next begins, so that together they are
-// the whole.
+// Measures the consecutive steps of a migration, for the timing report. Each step starts when the previous
+// step ends, so the steps add up to the total duration.
 import type { Step } from '../../../proto';
 
-/** How long the steps took that came before the one of this name; all of them when there is none. */
+/**
+ * Returns the elapsed time of the steps before the step called `name`, or of all steps if no step has that
+ * name.
+ */
 export function msBefore(name: string, steps: readonly Required<Step>[]): number {
   const at = steps.findIndex((step) => step.name === name);
   return steps
@@ -10,6 +13,7 @@ export function msBefore(name: string, steps: readonly Required<Step>[]): number
     .reduce((sum, step) => sum + Number(step.ms) - Number(step.overlapMs), 0);
 }
 
+/** Collects the steps of one migration on one node. The first step starts at construction. */
 export class StepTimer {
   readonly steps: Required<Step>[] = [];
   private sinceMs: number;
@@ -21,7 +25,10 @@ export class StepTimer {
     this.sinceMs = now();
   }
 
-  /** The step that ends now began when the one before it ended. `node`: who took it, this one by default. */
+  /**
+   * Records a step that lasted from the end of the previous step until now. `node` is the node that performed
+   * the step, by default this node.
+   */
   end(name: string, node = this.node): void {
     const nowMs = this.now();
     this.steps.push({ name, node, ms: nowMs - this.sinceMs, overlapMs: 0 });
@@ -29,8 +36,8 @@ export class StepTimer {
   }
 
   /**
-   * What another node measured itself; what else passed meanwhile, the way there and back, belongs to no
-   * step.
+   * Appends steps that another node measured. The remaining time since the previous step, such as the network
+   * round trip, is not attributed to any step.
    */
   addRemoteSteps(steps: readonly Required<Step>[]): void {
     this.steps.push(...steps);
@@ -38,8 +45,8 @@ export class StepTimer {
   }
 
   /**
-   * Two steps that began together when the one before them ended, with their milliseconds: the second is
-   * counted where it takes longer.
+   * Records two steps that started concurrently at the end of the previous step. The second step adds to the
+   * total only the time by which it outlasted the first.
    */
   endConcurrent(
     first: { name: string; node: number; ms: number },

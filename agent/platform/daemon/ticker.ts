@@ -1,10 +1,10 @@
-// Periodic work by one timer for all loops of the agent, at a moment of the second that each node draws by
-// chance. Waking up costs more than most of the work, and nodes do not fire together.
+// Runs all periodic tasks of the agent from a single timer, because a wakeup costs more than most of the
+// tasks do. Each agent picks a random phase within the second, so that the nodes do not fire simultaneously.
 import type { Logger } from './log';
 
 const IDLE_INTERVAL_MS = 1000;
 const PHASE_MS = Math.random() * IDLE_INTERVAL_MS;
-const TIMER_SLACK_MS = 1; // by which a timer may fire
+const TIMER_SLACK_MS = 1; // how early a timer may fire
 
 interface Loop {
   dueMs: number;
@@ -16,8 +16,8 @@ const loops = new Set<Loop>();
 let timer: NodeJS.Timeout | undefined;
 
 /**
- * Milliseconds until the next tick of this period. A timer may fire a little early or late: half a period at
- * least passes between two ticks.
+ * Returns the delay until the next tick of the given interval and phase. A timer can fire slightly early or
+ * late, so the delay is at least half an interval, which prevents a double tick.
  */
 export function msUntilNextTick(nowMs: number, intervalMs: number, phaseMs: number): number {
   const passedMs = (nowMs - phaseMs) % intervalMs;
@@ -26,8 +26,11 @@ export function msUntilNextTick(nowMs: number, intervalMs: number, phaseMs: numb
 }
 
 /**
- * Does `work` every `intervalMs`, never twice at once; what it throws is logged. While it is not `needed` it is
- * done once a second, or as seldom as it ever is, and notices when it is needed again. Returns what stops it.
+ * Runs `work` every `intervalMs`, skips a tick while the previous run is unfinished, and logs exceptions.
+ * While `isActive` returns false, the task runs at most once a second, which is enough to notice renewed
+ * activity.
+ *
+ * @returns a function that stops the task
  */
 export function every(
   intervalMs: number,
@@ -80,14 +83,14 @@ function runDueLoops(): void {
   for (const { tick } of due) void tick();
 }
 
-// Letting the event loop turn before something is done that would hold it up.
 
-// one writes a reply, one reads it where caller and called are one agent, two more send what it calls next
+// Event loop iterations until a message is sent: one writes a reply, one reads the reply if this agent called
+// itself, and two more send the follow-up call.
 const ROUNDS_TO_SEND = 4;
 
 /**
- * Resolves when what has just been called or answered is on its way: for work that holds the event loop up
- * for milliseconds, as starting a program does.
+ * Yields to the event loop until the RPC calls and replies that were just issued have been sent. Call this
+ * function before work that blocks the event loop for milliseconds, such as starting a program.
  */
 export async function yieldToSend(): Promise<void> {
   for (let round = 0; round < ROUNDS_TO_SEND; round++) await new Promise((resolve) => setImmediate(resolve));

@@ -1,8 +1,11 @@
-// Long work on the agent's only thread, cut into pieces.
+// Cooperative time slicing, so that long computations do not block the agent's only thread.
 
 const SLICE_MS = 5;
 
-/** A piece of work that lets others run every few milliseconds: `await turn.pause()` wherever it can be cut. */
+/**
+ * Lets a long computation yield to the event loop every few milliseconds. Call `await slice.yieldIfExpired()`
+ * wherever the computation can be interrupted.
+ */
 export class TimeSlice {
   private startedMs = performance.now();
 

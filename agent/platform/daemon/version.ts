@@ -1,11 +1,11 @@
-// Which version of krg this agent is, for the other nodes and the people who look at them: while a cluster is
-// upgraded there are several.
+// The krg version of this agent, which is reported to other nodes and shown to administrators. A cluster runs
+// several versions during an upgrade.
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 /**
- * The version in the package.json above this file, which lies one folder deeper once it is compiled into
- * dist/.
+ * Returns the version from krg's package.json, or "unknown". Two locations are tried, because this file is
+ * one directory deeper after compilation into dist/.
  */
 export function agentVersion(): string {
   const file = ['../../..', '../../../..']

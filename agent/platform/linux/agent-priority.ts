@@ -1,5 +1,6 @@
-// The agent's own precedence on its node, which krg saturates on purpose: an agent that starves looks dead to
-// the others. child-process.ts starts programs without it.
+// Raises the agent's CPU priority and protects its memory. krg deliberately saturates the nodes, and a
+// starved agent would look dead to the other nodes. child-process.ts ensures that the agent's children do not
+// inherit these privileges.
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,38 +9,43 @@ import type { Logger } from '../daemon/log';
 import { findCgroup2Mount, readCgroupPath } from './proc/proc';
 
 const AGENT_CGROUP = 'krgd';
-const HIGHEST_WEIGHT = '10000'; // of 1 to 10000; everybody else has 100
-const PROTECTED_BYTES = 128 << 20; // what it has resident at most, and half as much again
+const HIGHEST_WEIGHT = '10000'; // cpu.weight ranges from 1 to 10000; the default is 100
+const PROTECTED_BYTES = 128 << 20; // 1.5 times the agent's peak resident size
 const OOM_SCORE_EXEMPT = '-1000';
 const OOM_FILE = '/proc/self/oom_score_adj';
 const CHRT_TIMEOUT_MS = 2000;
 
-/** Runs what begins a process. */
+/** Wraps a function that starts a child process. */
 type Starter = <T>(start: () => T) => T;
 
 let runWithOriginalOomScore: Starter = (start) => start();
 let originalProcsFile: string | undefined;
 
-/** cgroup.procs of where the agent was started; undefined while it is still there. */
+/**
+ * Returns the cgroup.procs file of the cgroup in which the agent started, or undefined if the agent has not
+ * left that cgroup.
+ */
 export function originalCgroupProcsFile(): string | undefined {
   return originalProcsFile;
 }
 
 /**
- * Runs `start`, which begins a process, while the agent is as likely to be killed for want of memory as it
- * was when it started.
+ * Runs `start` with the agent's original oom_score_adj, so that a child process does not inherit the
+ * exemption from the OOM killer.
  */
 export function withOriginalOomScore<T>(start: () => T): T {
   return runWithOriginalOomScore(start);
 }
 
 /**
- * Makes `file`, an oom_score_adj, say that it is never killed, and returns what runs something as it was
- * before. Throws when that is not allowed (CAP_SYS_RESOURCE).
+ * Writes -1000 to `file`, an oom_score_adj file, which exempts the process from the OOM killer.
+ *
+ * @returns a wrapper that restores the original value while a function runs
+ * @throws if the process lacks CAP_SYS_RESOURCE
  */
 export function exemptFromOomKiller(file: string): Starter {
   const before = readFileSync(file, 'latin1').trim();
-  // a service manager may have given it to the agent alone
+  // A service manager may already have set the exemption, which is meant only for the agent.
   const ordinary = before === OOM_SCORE_EXEMPT ? '0' : before;
   writeFileSync(file, OOM_SCORE_EXEMPT);
   return (start) => {
@@ -53,15 +59,17 @@ export function exemptFromOomKiller(file: string): Starter {
 }
 
 /**
- * Whether systemd looks after this cgroup: a service's weight and protection are its unit's
- * (systemd/krgd.service), and leaving it would hide the agent from systemctl.
+ * Whether the cgroup belongs to a systemd service. The agent stays in such a cgroup: the unit file
+ * (systemd/krgd.service) sets the CPU weight and memory protection, and leaving would hide the agent from
+ * systemctl.
  */
 export function isSystemdServiceCgroup(cgroup: string): boolean {
   return /\.service(\/|$)/.test(cgroup);
 }
 
 /**
- * To be called once, before anything is started. What the machine does not allow is logged and done without.
+ * Gives the agent a dedicated cgroup, real-time priority and an exemption from the OOM killer. Call once,
+ * before starting any child process. A step that the system forbids is logged and skipped.
  */
 export function raiseAgentPriority(log: Logger): void {
   const attempt = (feature: string, act: () => void): void => {
@@ -89,9 +97,12 @@ export function raiseAgentPriority(log: Logger): void {
 }
 
 /**
- * Makes the agent's group beside all others and enters it, where the hierarchy at `mount` hands out CPU or
- * memory; returns the cgroup.procs of `from`, where it was, or undefined when there is nothing to gain. Which
- * controllers are handed out is not ours to change: it would concern every process.
+ * Moves the agent into a new top-level cgroup with the highest CPU weight and protected memory. Uses only the
+ * controllers that are already enabled at `mount`, because enabling a controller there would affect every
+ * process.
+ *
+ * @returns the cgroup.procs file of `from`, the agent's previous cgroup, or undefined if neither the cpu nor
+ *   the memory controller is enabled
  */
 export function enterAgentCgroup(mount: string, from: string): string | undefined {
   const controllers = readFileSync(join(mount, 'cgroup.subtree_control'), 'latin1').trim().split(' ');
@@ -108,8 +119,9 @@ export function enterAgentCgroup(mount: string, from: string): string | undefine
   return join(from, 'cgroup.procs');
 }
 
-// A weight does nothing without the cpu controller, and autogroup weighs each session alike. A real-time
-// policy comes first, leaves others a part of each second (sched_rt_runtime_us), and is not inherited.
+// A CPU weight has no effect without the cpu controller, and autogroup scheduling weighs all sessions
+// equally. A real-time policy always takes precedence, and sched_rt_runtime_us still leaves part of each
+// second to other processes. --reset-on-fork keeps children from inheriting the policy.
 function useRealtimePolicy(): void {
   execFileSync('chrt', ['--reset-on-fork', '--rr', '--pid', '1', String(process.pid)], {
     timeout: CHRT_TIMEOUT_MS,

@@ -1,5 +1,10 @@
-// The only file that knows cgroups (v2): makes, fills, freezes, kills and removes the agent's own ones, below
-// <mount>/krg and, those with capability records, below the cgroups where programs are.
+// The agent's interface to cgroup v2. Creates, populates, limits, freezes, kills and removes the agent's
+// cgroups, most of which are below MOUNT/krg.
+//
+// Each guest, a process tree that migrated to this node, has the cgroup `guests/PID.GENERATION`. A
+// "capability record" is a cgroup whose name encodes the krg capabilities of its processes, such as
+// CAN_MIGRATE. Record cgroups are also created outside MOUNT/krg, below the cgroup that a process is already
+// in.
 import {
   chownSync,
   existsSync,
@@ -26,26 +31,33 @@ import {
 } from './cgroup-limits';
 import { attempt, findCgroup2Mount, readCgroupPath } from './proc/proc';
 
-// a task in uninterruptible sleep can hold a freeze up; longer than this and the move is given up
+// A thread in uninterruptible sleep can delay a freeze. After this timeout, the migration is aborted.
 const FREEZE_TIMEOUT_MS = 5000;
 
-// begins the name of one for all bodies here of one cgroup at home, whose limits they use together
+// The name prefix of a shared level: an intermediate cgroup below `guests` that mirrors one cgroup of a home
+// node. All guests from that cgroup are placed in the shared level, so that they share its limits.
 const SHARED_PREFIX = '@';
 const SHARED_LEVELS_PATTERN = /(?<=\/)@[^/]*\//g;
 
-/** The cgroups of one agent. Names are relative to the agent's root `krg`; paths are absolute directories. */
+/**
+ * The cgroups of one agent. A `name` is relative to MOUNT/krg and omits shared levels. A `path` is an
+ * absolute directory.
+ */
 export class Cgroups {
   private readonly mount: string;
-  /** Those with capability records below others' cgroups, as far as somebody was seen in them. */
+  /**
+   * The known capability record cgroups outside MOUNT/krg. A path is added when the agent creates the cgroup
+   * or sees a process in it.
+   */
   private readonly externalRecordPaths = new Set<string>();
-  /** Of `bodies/<pid>.<incarnation>`: the cgroups between these two. */
+  /** For each `guests/PID.GENERATION`, the shared levels between `guests` and the guest's own cgroup. */
   private readonly sharedLevelsByGuest = new Map<string, string>();
-  /** What bodies bring along that are counted and not limited yet, in bytes. */
+  /** The expected memory of each incoming guest whose limits are not applied yet. */
   private readonly incomingBytes = new Map<string, number>();
-  /** What the memory was limited to where that was raised for them, by path. */
+  /** The original memory.max of each shared level whose limit was raised for incoming guests, by path. */
   private readonly originalMemoryLimits = new Map<string, number>();
 
-  /** Throws when the machine has no cgroup v2: nothing of krg works then. */
+  /** Throws if cgroup v2 is not mounted, because krg cannot work without it. */
   constructor() {
     const mount = findCgroup2Mount();
     if (mount === undefined)
@@ -72,20 +84,24 @@ export class Cgroups {
     return path;
   }
 
-  /** Directory of the cgroup a process is in now, or undefined when the process is gone. */
+  /** Returns the directory of a process's current cgroup, or undefined if the process has exited. */
   pathOf(pid: number): string | undefined {
     const path = readCgroupPath(pid);
-    return path === undefined ? undefined : resolve(join(this.mount, path)); // the root's has no slash behind
+    // resolve() removes the root cgroup's trailing slash
+    return path === undefined ? undefined : resolve(join(this.mount, path));
   }
 
-  /** The nearest one around a process that every program can be told, or undefined when the process is gone. */
+  /**
+   * Returns the nearest enclosing cgroup of a process whose path is valid UTF-8, and can thus be passed to
+   * any program. Returns undefined if the process has exited.
+   */
   plainPathOf(pid: number): string | undefined {
     let path = this.pathOf(pid);
     while (path !== undefined && !isValidUtf8(path)) path = dirname(path);
     return path;
   }
 
-  /** Name below `krg` of the cgroup a process is in, or undefined when it is in somebody else's. */
+  /** Returns the name of a process's cgroup, or undefined if the process is outside MOUNT/krg. */
   nameOf(pid: number): string | undefined {
     const path = readCgroupPath(pid);
     return path?.startsWith('/krg/')
@@ -94,8 +110,8 @@ export class Cgroups {
   }
 
   /**
-   * The capability record in the name of a cgroup, by its directory; empty when there is none. Only root's
-   * count: a user can have a part of the hierarchy, where he names what he makes as he likes.
+   * Returns the capability record in the name of a cgroup, or an empty string if there is none. Only cgroups
+   * that root owns count, because a user with a delegated subtree can choose any names there.
    */
   recordAt(path: string | undefined): string {
     const name = basename(path ?? '');
@@ -106,14 +122,15 @@ export class Cgroups {
     return name;
   }
 
-  /** The directories of all cgroups with capability records that are not of bodies. */
+  /** Returns the directories of all capability record cgroups, except those of guests. */
   recordPaths(): string[] {
     return [...this.childNames('cap').map((name) => this.path(`cap/${name}`)), ...this.externalRecordPaths];
   }
 
   /**
-   * Gives a process a capability record, below the cgroup it is in: what limits or ends that holds for it as
-   * before. Where that is refused (EBUSY, EOPNOTSUPP, a user's own limits) it is below the next one above.
+   * Moves a process into the capability record cgroup `name`. The record is created below the process's
+   * current cgroup, so that the process is still limited and killed with that cgroup. If the kernel refuses
+   * (EBUSY, EOPNOTSUPP, or limits that a user has set), the next ancestor is tried.
    */
   assignRecord(name: string, pid: number): void {
     const guest = /^guests\/[^/]+/.exec(this.nameOf(pid) ?? '')?.[0];
@@ -121,11 +138,15 @@ export class Cgroups {
     if (entered !== undefined) return void this.externalRecordPaths.add(join(entered, name));
     const path = this.make(`${guest ?? 'cap'}/${name}`);
     const previousPath = this.pathOf(pid);
-    if (guest !== undefined && previousPath !== undefined) Cgroups.copyFreezeState(path, previousPath); // by its shim: native/shim/lease.c
+    // The guest's parent process may have frozen the previous cgroup (native/shim/lease.c).
+    if (guest !== undefined && previousPath !== undefined) Cgroups.copyFreezeState(path, previousPath);
     Cgroups.add(path, pid);
   }
 
-  /** Makes one with a capability record for a program to come, below that of a process (undefined: of nobody's). */
+  /**
+   * Creates a capability record cgroup for a program that has not started yet, and returns its path. The
+   * cgroup is created below the cgroup of process `pid` if possible, and otherwise below MOUNT/krg/cap.
+   */
   createRecordCgroup(name: string, pid?: number): string {
     const parent =
       pid === undefined
@@ -139,8 +160,12 @@ export class Cgroups {
   }
 
   /**
-   * Name of the nearest cgroup around a process below which it can be frozen, so that what limits or ends that
-   * holds on, and it does not look empty; undefined when that is ours. From below a user's own he could take it.
+   * Chooses the parent for the cgroup in which a process is frozen: the nearest enclosing cgroup that root
+   * owns and that can have populated children. That cgroup's limits and kills then still apply, and the
+   * cgroup does not appear empty. A user's cgroup is unsuitable, because the user could move the process out
+   * of the freezer.
+   *
+   * @returns the name relative to MOUNT/krg, or undefined if there is no such cgroup outside MOUNT/krg
    */
   freezerParentOf(pid: number): string | undefined {
     const found = this.foreignAncestorsOf(pid).find(
@@ -150,8 +175,9 @@ export class Cgroups {
   }
 
   /**
-   * Whether nothing runs any more in the cgroup of others that a process was in, such as a batch job's, by the path
-   * that it had: then whoever ends such a one has.
+   * Whether a cgroup that krg does not own, such as that of a batch job, has become empty. An empty cgroup
+   * indicates that the job's manager has killed the job. `path` is the last cgroup of a process, as shown in
+   * /proc/PID/cgroup.
    */
   isJobCgroupEmpty(path: string): boolean {
     const last = resolve(join(this.mount, path));
@@ -163,7 +189,9 @@ export class Cgroups {
     );
   }
 
-  /** What a cgroup and those above it let a process use; undefined: nothing is limited. */
+  /**
+   * Returns the combined limits of a cgroup directory and its ancestors, or undefined if nothing is limited.
+   */
   limitsAt(cgroup = ''): CgroupLimits | undefined {
     const found: (LimitTexts & { path: string })[] = [];
     const read = (path: string, controller: Controller): string | undefined =>
@@ -174,9 +202,11 @@ export class Cgroups {
   }
 
   /**
-   * Has what will be in a body's cgroup counted, so that it can be limited: memory that a process has already is not.
-   * As far as the machine hands out the controllers for that. A new one is put together with those that share limits
-   * with it, who must not be killed for the `bytes` that it brings along.
+   * Enables the controllers that `limits` needs for a guest's cgroup, if the system provides them. Call
+   * before the restore, because memory that a process already has is not charged to a cgroup later.
+   *
+   * A new guest is placed below its shared levels. Their memory limits are raised by up to `bytes`, the
+   * guest's expected memory, so that the arrival does not get other guests OOM-killed.
    */
   enableAccounting(name: string, limits: CgroupLimits, bytes = 0): void {
     if (!existsSync(this.path(name))) {
@@ -193,7 +223,7 @@ export class Cgroups {
   }
 
   private raiseMemoryLimit(path: string): void {
-    const currentLimit = Number(readLimit(path, 'memory.max') ?? NaN); // NaN: as much as there is
+    const currentLimit = Number(readLimit(path, 'memory.max') ?? NaN); // NaN means unlimited
     const wanted = memoryUsedIn(path) + this.incomingBytesUnder(path);
     if (!(currentLimit < wanted)) return;
     if (!this.originalMemoryLimits.has(path)) this.originalMemoryLimits.set(path, currentLimit);
@@ -206,8 +236,8 @@ export class Cgroups {
   }
 
   /**
-   * Limits a body in which all was counted, to these alone, and with those that share them. `bytes`: of its memory that
-   * follow.
+   * Sets the limits of a guest's cgroup and of its shared levels, replacing any previous limits. Requires
+   * `enableAccounting`. `bytes` is the guest's memory that has yet to arrive through post-copy.
    */
   applyLimits(name: string, limits: CgroupLimits, bytes = 0): void {
     const levels = limitLevels(limits);
@@ -224,11 +254,11 @@ export class Cgroups {
         path,
         levels.find(({ cgroup }) => path.endsWith(`.${cgroup}`)),
       );
-      this.raiseMemoryLimit(path); // for those who still come
+      this.raiseMemoryLimit(path); // for other guests that are still arriving
     }
   }
 
-  // Where it is together with others, from the innermost on.
+  // Returns the shared levels above a guest's cgroup, innermost first.
   private sharedAncestorsOf(name: string): string[] {
     const found: string[] = [];
     for (let path = dirname(this.path(name)); basename(path).startsWith(SHARED_PREFIX); path = dirname(path))
@@ -236,36 +266,38 @@ export class Cgroups {
     return found;
   }
 
-  // To what is below one of ours. What the machine hands out to all of krg is not ours to change.
+  // Enables a controller for the children of `path`, and for each ancestor up to MOUNT/krg. The controllers
+  // that the system enables for MOUNT/krg itself are left unchanged.
   private enableController(path: string, controller: string): void {
     if (path !== this.path('')) this.enableController(dirname(path), controller);
     writeLimit(path, 'cgroup.subtree_control', `+${controller}`);
   }
 
-  /** Whether somebody has frozen the one a process is in. */
+  /** Whether the cgroup of a process is frozen. */
   isFrozen(pid: number): boolean {
     const events = attempt(() => readFileSync(cgroupFile(this.pathOf(pid) ?? '', 'cgroup.events'), 'latin1'));
     return events?.includes('frozen 1') === true;
   }
 
-  /** Whether somebody has frozen this one, or one above it. */
+  /** Whether a freeze was requested for the cgroup or for any ancestor. */
   isFrozenOrUnderFrozen(path: string): boolean {
     if (!path.startsWith(`${this.mount}/`)) return false;
     return Cgroups.isFrozenItself(path) || this.isFrozenOrUnderFrozen(dirname(path));
   }
 
-  /** Whether this very one is to be frozen. */
+  /** Whether a freeze was requested for this cgroup itself, regardless of its ancestors. */
   static isFrozenItself(path: string): boolean {
     return attempt(() => readFileSync(cgroupFile(path, 'cgroup.freeze'), 'latin1')) === '1\n';
   }
 
-  /** Whether one belongs to a user or is below one that does, who can freeze it. */
+  /** Whether a non-root user owns the cgroup or an ancestor, and can therefore freeze the cgroup. */
   isUserControlled(path: string): boolean {
     if (!path.startsWith(`${this.mount}/`)) return false;
     return (attempt(() => statSync(cgroupFile(path)).uid) ?? 0) !== 0 || this.isUserControlled(dirname(path));
   }
 
-  // The cgroups of others that a process is in, from the innermost on, without the root.
+  // Returns the cgroups that contain a process, innermost first, without the root cgroup and any capability
+  // record. The result is empty for a process below MOUNT/krg.
   private foreignAncestorsOf(pid: number): string[] {
     const current = this.pathOf(pid);
     if (current === undefined || this.nameOf(pid) !== undefined) return [];
@@ -275,7 +307,7 @@ export class Cgroups {
     return found;
   }
 
-  /** Removes one with a record when nobody is in it any more. */
+  /** Removes a capability record cgroup if it contains no process. */
   removeRecordIfEmpty(path: string): void {
     if (Cgroups.pidsIn(path).length === 0 && (Cgroups.remove(path) || !existsSync(cgroupFile(path))))
       this.externalRecordPaths.delete(path);
@@ -286,8 +318,9 @@ export class Cgroups {
   }
 
   /**
-   * Makes sure that a cgroup is there which may have been removed as empty meanwhile: by us, by systemd, or by
-   * the user whose part of the hierarchy it is in. What is in his is his: its name must not count as root's.
+   * Recreates a cgroup that may have been removed while empty, by the agent, by systemd or by the user who
+   * owns the subtree. In a user's subtree, the new cgroup is given to that user, so that its name is not
+   * trusted as a capability record.
    */
   static ensure(path: string): void {
     if (existsSync(cgroupFile(path))) return;
@@ -301,7 +334,7 @@ export class Cgroups {
     writeFileSync(cgroupFile(path, 'cgroup.procs'), String(pid));
   }
 
-  /** The same for a process that may have ended meanwhile; false when it has. */
+  /** Moves a process into a cgroup. Returns false if the process has exited. */
   static tryAdd(path: string, pid: number): boolean {
     try {
       Cgroups.add(path, pid);
@@ -319,24 +352,24 @@ export class Cgroups {
         .filter((line) => line !== '')
         .map(Number);
     } catch {
-      return []; // removed meanwhile
+      return []; // the cgroup was removed
     }
   }
 
-  /** Members of a cgroup of ours and of those right below it. */
+  /** Returns the processes in the named cgroup and in its direct children. */
   pidsBelow(name: string): number[] {
     return [name, ...this.childNames(name).map((child) => `${name}/${child}`)].flatMap((cgroup) =>
       Cgroups.pidsIn(this.path(cgroup)),
     );
   }
 
-  /** Kills whatever is in it and removes it with those right below. */
+  /** Kills all processes in the named cgroup, and removes the cgroup and its direct children. */
   async killAndRemove(name: string): Promise<void> {
     if (this.pidsBelow(name).length > 0) await Cgroups.kill(this.path(name));
     this.removeWithChildren(name);
   }
 
-  /** Removes an empty one with those right below. */
+  /** Removes an empty cgroup, its direct children, and any shared levels that become empty. */
   removeWithChildren(name: string): void {
     for (const child of this.childNames(name)) Cgroups.remove(this.path(`${name}/${child}`));
     const ancestors = this.sharedAncestorsOf(name);
@@ -351,27 +384,30 @@ export class Cgroups {
           path,
           'memory.max',
           String(Math.max(memoryUsedIn(path), originalLimit + this.incomingBytesUnder(path))),
-        ); // others are in it
+        ); // Other guests remain in this shared level, so lower its raised limit again.
     }
   }
 
-  /** Freezes all members and resolves when the kernel says that they are; rejects after 5 s. */
+  /** Freezes a cgroup and resolves when the kernel reports it as frozen. Rejects after 5 s. */
   static async freeze(path: string): Promise<void> {
     await writeAndAwaitEvent(path, 'cgroup.freeze', 'frozen 1');
   }
 
-  /** Has one be frozen, or not, as another one of ours is that may have gone. */
+  /** Gives `path` the freeze state of the cgroup `other`. Does nothing if `other` no longer exists. */
   static copyFreezeState(path: string, other: string): void {
     const state = attempt(() => readFileSync(cgroupFile(other, 'cgroup.freeze'), 'latin1'));
     if (state !== undefined) writeFileSync(cgroupFile(path, 'cgroup.freeze'), state);
   }
 
-  /** Lets a user see to it that his own program is frozen, or (0) root alone. */
+  /**
+   * Gives cgroup.freeze to a user, so that a CRIU with that user's credentials can use the freezer. A `uid`
+   * of 0 returns the file to root.
+   */
   static chownFreezer(path: string, uid: number): void {
     chownSync(cgroupFile(path, 'cgroup.freeze'), uid, -1);
   }
 
-  /** Lets all members run again. A cgroup that is gone has none: what was in it was killed. */
+  /** Thaws a cgroup. A missing cgroup is not an error, because its processes were killed. */
   static thaw(path: string): void {
     try {
       writeFileSync(cgroupFile(path, 'cgroup.freeze'), '0');
@@ -380,20 +416,20 @@ export class Cgroups {
     }
   }
 
-  /** SIGKILLs every member, frozen or not, and resolves when none is left, as in a cgroup that is gone. */
+  /** Sends SIGKILL to every process in a cgroup, frozen or not. Resolves when the cgroup is empty or gone. */
   static async kill(path: string): Promise<void> {
     await writeAndAwaitEvent(path, 'cgroup.kill', 'populated 0').catch((error: unknown) => {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
     });
   }
 
-  /** Removes an empty cgroup; one that is not empty or already gone stays as it is. */
+  /** Removes an empty cgroup. Returns false if the cgroup is populated or already gone. */
   static remove(path: string): boolean {
     try {
       rmdirSync(cgroupFile(path));
       return true;
     } catch {
-      return false; // still populated: the collector tries again later
+      return false; // still populated; the periodic cleanup retries later
     }
   }
 }
@@ -402,9 +438,11 @@ function cgroupFile(path: string, file = ''): Buffer {
   return bytesOf(join(path, file));
 }
 
-// What is right below a directory, and in its place what is in those for several bodies together.
+// Lists the child cgroups of a directory. A shared level is replaced by the cgroups inside it, as relative
+// paths.
 function listLeafCgroups(directory: string): string[] {
-  const entries = attempt(() => readdirSync(directory, { withFileTypes: true })) ?? []; // never made yet
+  // the directory may not exist yet
+  const entries = attempt(() => readdirSync(directory, { withFileTypes: true })) ?? [];
   return entries
     .filter((entry) => entry.isDirectory())
     .flatMap(({ name }) =>
@@ -418,7 +456,7 @@ function readLimit(path: string, file: string): string | undefined {
   return attempt(() => readFileSync(cgroupFile(path, file), 'latin1'));
 }
 
-// A controller that the machine does not hand out has no files.
+// Ignores errors, because a controller that the system has not enabled has no files.
 function writeLimit(path: string, file: string, text: string): void {
   attempt(() => writeFileSync(cgroupFile(path, file), text));
 }
@@ -427,12 +465,12 @@ function memoryUsedIn(path: string): number {
   return Number(readLimit(path, 'memory.current') ?? 0);
 }
 
-// What is below it can have processes of its own.
+// Only the children of a cgroup of type "domain" can contain whole processes.
 function isDomain(path: string): boolean {
   return attempt(() => readFileSync(cgroupFile(path, 'cgroup.type'), 'latin1')) === 'domain\n';
 }
 
-// The process ends up in it, or nothing has changed.
+// Creates a cgroup and moves the process into it. On failure, removes the cgroup again and returns false.
 function createAndEnter(path: string, pid: number): boolean {
   try {
     mkdirSync(cgroupFile(path));
@@ -445,8 +483,9 @@ function createAndEnter(path: string, pid: number): boolean {
 }
 
 /**
- * Switches something on for a cgroup, and resolves when its events say so. When the cgroup vanishes both
- * parts fail, and one that nobody waits for ends the agent.
+ * Writes 1 to a control file, and resolves when `line` appears in cgroup.events. If the cgroup vanishes, both
+ * the write and the wait fail. Promise.all handles both rejections, because an unhandled rejection would
+ * crash the agent.
  */
 async function writeAndAwaitEvent(path: string, file: string, line: string): Promise<void> {
   await Promise.all([
@@ -457,7 +496,7 @@ async function writeAndAwaitEvent(path: string, file: string, line: string): Pro
   ]);
 }
 
-/** Resolves when cgroup.events contains the line; the kernel reports changes of that file to inotify. */
+/** Resolves when cgroup.events contains the line. The kernel reports changes to that file through inotify. */
 function waitForEvent(path: string, line: string, timeoutMs: number): Promise<void> {
   const file = join(path, 'cgroup.events');
   const hasEvent = (): boolean => readFileSync(cgroupFile(file), 'latin1').split('\n').includes(line);
@@ -481,7 +520,7 @@ function waitForEvent(path: string, line: string, timeoutMs: number): Promise<vo
       () => finish(new Error(`cgroup ${path} did not reach "${line}" within ${timeoutMs} ms`)),
       timeoutMs,
     );
-    // an event between the write and the watch's start would be lost otherwise
+    // Also poll, because an event between the write and the start of the watch would be missed.
     const poll = setInterval(check, 20);
     setImmediate(check);
   });

@@ -1,15 +1,15 @@
-// Starts programs without the agent's own precedence (precedence.ts): what they become, or restore, is the
-// users'.
+// Starts the agent's child processes. The children do not inherit the agent's privileged cgroup or its
+// exemption from the OOM killer (agent-priority.ts), because they often execute or restore users' programs.
 import * as plain from 'node:child_process';
 import { once } from 'node:events';
 import type { Readable, Writable } from 'node:stream';
 import { originalCgroupProcsFile, withOriginalOomScore } from './agent-priority';
 
-// The shell puts itself where the agent was started, and becomes the program: from outside it could only be
-// done when it has children already.
+// A shell moves itself into the agent's original cgroup and then executes the program. If the agent moved the
+// child after the spawn, the child might already have forked.
 const ENTER_CGROUP_AND_EXEC = 'echo 0 >"$0" && exec "$@"';
 
-/** As node:child_process has it. */
+/** `spawn` from node:child_process, but the child gets the agent's original cgroup and OOM score. */
 export const spawn = ((program: string, args: readonly string[], options: plain.SpawnOptions) => {
   const group = originalCgroupProcsFile();
   const [command, ...rest] =
@@ -19,7 +19,7 @@ export const spawn = ((program: string, args: readonly string[], options: plain.
   return withOriginalOomScore(() => plain.spawn(command ?? program, rest, options));
 }) as typeof plain.spawn;
 
-/** Listens to the stderr of a child; the function returned gives what it has said so far. */
+/** Collects the stderr of a child. The returned function gives the output so far. */
 export function captureStderr(child: plain.ChildProcess): () => string {
   let output = '';
   child.stderr?.setEncoding('utf8').on('data', (text: string) => (output += text));
@@ -28,32 +28,34 @@ export function captureStderr(child: plain.ChildProcess): () => string {
 
 export type StreamName = 'stdin' | 'stdout' | 'stderr';
 
-/** What a program is to have beside its arguments. */
+/** Options for starting a program. */
 export interface ProgramOptions {
-  /** The streams that are wanted; the others lead nowhere. */
+  /** The standard streams to connect to pipes. The other streams are connected to /dev/null. */
   readonly streams?: readonly StreamName[];
-  /** Added to the agent's own variables. */
+  /** Variables to add to the agent's own environment. */
   readonly environment?: NodeJS.ProcessEnv;
   readonly ownSession?: boolean;
 }
 
-/** One of the two is null. */
+/** How a program ended. Exactly one of the two fields is null. */
 export interface ProgramExit {
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
 }
 
-/** A program that was started. It has the streams that were wanted. */
+/** A started program. Only the streams that `ProgramOptions.streams` requested may be used. */
 export interface Program {
   readonly stdin: Writable;
   readonly stdout: Readable;
   readonly stderr: Readable;
   readonly ended: Promise<ProgramExit>;
-  /** Does nothing once it has ended. */
+  /** Does nothing after the program has exited. */
   readonly kill: (signal: NodeJS.Signals) => void;
 }
 
-/** Rejects with an error whose `code` says why there is no such program, such as ENOENT. */
+/**
+ * Starts a program. If the start fails, rejects with an error whose `code` is the errno name, such as ENOENT.
+ */
 export type StartProgram = (
   program: string,
   args: readonly string[],
@@ -62,7 +64,7 @@ export type StartProgram = (
 
 export const STREAM_NAMES: readonly StreamName[] = ['stdin', 'stdout', 'stderr'];
 
-/** Starts a program by a fork of this process. */
+/** Starts a program by forking the agent. */
 export const startByFork: StartProgram = async (program, args, options) => {
   const { streams = [], environment, ownSession } = options;
   const child = spawn(program, args, {
@@ -80,22 +82,28 @@ export const startByFork: StartProgram = async (program, args, options) => {
 
 let starter = startByFork;
 
-/** To be called once, when there is a cheaper way than a fork of the agent (native/spawner.ts). */
+/**
+ * Replaces the implementation behind `startProgram`. Called once, when a faster method than forking the agent
+ * is available (agent/platform/native/spawner.ts).
+ */
 export function setProgramStarter(replacement: StartProgram): void {
   starter = replacement;
 }
 
-/** Starts a program; what is wrong with its stdin is told by its end alone. */
+/** Starts a program. Write errors on its stdin are ignored, because the exit status reports any failure. */
 export const startProgram: StartProgram = async (program, args, options) => {
   const started = await starter(program, args, options);
   if (options.streams?.includes('stdin') === true) started.stdin.on('error', () => undefined);
   return started;
 };
 
-const MAX_OUTPUT_BYTES = 1 << 20; // that are kept of what a program writes
-const OUTPUT_DRAIN_TIMEOUT_MS = 500; // something that it started may keep its streams open
+const MAX_OUTPUT_BYTES = 1 << 20; // captured per stream
+const OUTPUT_DRAIN_TIMEOUT_MS = 500; // a descendant of the program may keep the streams open
 
-/** Keeps what comes; the function returned gives it. `tooMuch` is called when that is more than `most` bytes. */
+/**
+ * Buffers up to `maxBytes` of a stream, and calls `onOverflow` for each chunk beyond that limit. The returned
+ * function gives the buffered text.
+ */
 function collect(stream: Readable, maxBytes: number, onOverflow: () => void): () => string {
   const chunks: Buffer[] = [];
   let size = 0;
@@ -108,12 +116,12 @@ function collect(stream: Readable, maxBytes: number, onOverflow: () => void): ()
   return () => Buffer.concat(chunks).toString('utf8');
 }
 
-/** Resolves when all that a program wrote before it ended has come. */
+/** Waits until the output of an exited program has been read, for at most `OUTPUT_DRAIN_TIMEOUT_MS`. */
 async function drainOutput(streams: readonly Readable[]): Promise<void> {
   const open = streams.filter((stream) => !stream.readableEnded && !stream.destroyed);
   const all = Promise.all(open.map((stream) => once(stream, 'close')));
   let timer: NodeJS.Timeout | undefined;
-  // An agent that was busy for so long reads first.
+  // setImmediate lets an agent that was blocked for the whole timeout read the pending output first.
   const timeout = new Promise(
     (resolve) => (timer = setTimeout(() => setImmediate(resolve), OUTPUT_DRAIN_TIMEOUT_MS)),
   );
@@ -122,8 +130,8 @@ async function drainOutput(streams: readonly Readable[]): Promise<void> {
 }
 
 /**
- * Starts a program that goes into the background once it is ready, where it outlives the agent. Rejects with
- * what it wrote to stderr when it does not come up. `name`: what errors call it.
+ * Starts a program that daemonizes once it is ready, and that outlives the agent. Rejects with the program's
+ * stderr if the startup fails. `name` identifies the program in error messages.
  */
 export async function startDaemon(
   name: string,
@@ -142,18 +150,21 @@ export async function startDaemon(
   if (code !== 0) throw new Error(readStderr().trim() || `${name} exited with status ${code ?? signal}`);
 }
 
-/** As node:child_process has it; for what ends soon and leaves nothing behind. */
+/**
+ * `execFileSync` from node:child_process, with the agent's original OOM score. The child stays in the agent's
+ * cgroup, so use this function only for short commands that leave no process behind.
+ */
 export const execFileSync = ((...args: Parameters<typeof plain.execFileSync>) =>
   withOriginalOomScore(() => plain.execFileSync(...args))) as typeof plain.execFileSync;
 
-/** A program did not end with 0. */
+/** A program did not exit with status 0, or exceeded a limit of `execFile`. */
 export class ProgramFailure extends Error {
   constructor(
     command: string,
-    /** Its exit status; null: a signal has ended it. */
+    /** The exit status, or null if a signal killed the program. */
     readonly code: number | null,
     readonly stderr: string,
-    /** It took too long or wrote too much. */
+    /** The program was killed because it timed out or wrote too much output. */
     readonly killed: boolean,
   ) {
     super(`Command failed: ${command}\n${stderr}`);
@@ -161,8 +172,10 @@ export class ProgramFailure extends Error {
 }
 
 /**
- * Runs a program to its end. Resolves with what it wrote; rejects with a ProgramFailure, or as startProgram does.
- * `timeout`: ms until it is ended by `killSignal`, as for one that writes more than `maxBuffer` bytes.
+ * Runs a program to completion and resolves with its output. The program gets `killSignal` after `timeout`
+ * milliseconds, or when it writes more than `maxBuffer` bytes to a stream.
+ *
+ * @throws {ProgramFailure} if the program fails or is killed. A failure to start rejects like `startProgram`.
  */
 export async function execFile(
   program: string,

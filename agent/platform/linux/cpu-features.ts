@@ -1,10 +1,11 @@
-// Which of the flags of /proc/cpuinfo a program can notice: instructions it may have chosen when it started.
-// Pure.
+// Selects and compares the /proc/cpuinfo flags that user programs can depend on. A program may choose its
+// instructions at startup, so it can migrate only to a node whose CPU has the same features.
 
 import { readCpuFeatures } from './proc/machine';
 
-// Names as in arch/x86/include/asm/cpufeatures.h. What only concerns the kernel is left out (errata,
-// virtualization, power, performance counters): it differs between equal CPUs by version and settings.
+// The names are from the kernel's arch/x86/include/asm/cpufeatures.h. Flags that concern only the kernel
+// (errata, virtualization, power management, performance counters) are omitted, because they differ between
+// identical CPUs with the kernel's version and settings.
 const USER_VISIBLE_FLAGS = new RegExp(
   `^(${[
     'fpu',
@@ -89,14 +90,17 @@ const USER_VISIBLE_FLAGS = new RegExp(
   ].join('|')})$`,
 );
 
-/** Those flags that a program needs once it has seen them. */
+/** Filters cpuinfo flags down to the features that a running program may have come to depend on. */
 export function userVisibleFeatures(flags: readonly string[]): string[] {
   return flags.filter((flag) => USER_VISIBLE_FLAGS.test(flag));
 }
 
-const MAX_LISTED = 5; // of the missing ones; more does not help a person
+const MAX_LISTED = 5; // a longer list of missing features would not help the user
 
-/** That a CPU has not all that is needed, in words that follow "its"; undefined: it has. */
+/**
+ * Returns a message fragment that starts with "CPU" and lists the missing features, or undefined if all
+ * needed features are present.
+ */
 export function describeMissingFeatures(
   needed: readonly string[],
   present: readonly string[],
@@ -106,11 +110,11 @@ export function describeMissingFeatures(
   return missing.length > 0 ? `CPU lacks ${missing.slice(0, MAX_LISTED).join(', ')}` : undefined;
 }
 
-// The instructions of this machine's CPU. They do not change while the agent runs, so they are read once.
+// CPU features do not change while the agent runs, so they are read only once.
 
 let cachedFeatures: string[] | undefined;
 
-/** What programs here may have come to rely on. */
+/** Returns the features of this node's CPU that programs may depend on. */
 export function localCpuFeatures(): string[] {
   return (cachedFeatures ??= userVisibleFeatures(readCpuFeatures()));
 }

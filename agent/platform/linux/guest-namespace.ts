@@ -1,5 +1,6 @@
-// The guest namespace: one PID and mount namespace per node in which all bodies live, under krg-init. It
-// outlives the agent. The only file that knows namespaces.
+// Starts or finds the guest namespace: one PID and mount namespace per node, in which all guests run. A guest
+// is a process that migrated to this node. krg-init is PID 1 of the namespace, and the namespace outlives the
+// agent.
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -7,18 +8,22 @@ import { guestRange, pidMax } from '../../../proto/pid';
 import { spawn } from './child-process';
 import { readProcLink, readStat } from './proc/proc';
 
-const START_TRIES = 250; // x 20 ms = 5 s: the first start of unshare on a loaded machine takes up to a second
+// 5 s in steps of 20 ms. On a loaded machine, the first start of unshare takes up to a second.
+const START_TRIES = 250;
 
 export interface GuestNamespace {
-  /** PID of its init as the agent sees it. */
+  /** The PID of krg-init in the agent's namespace. */
   readonly initPid: number;
-  /** Link text of ns/pid, by which members are recognised. */
+  /** The link target of /proc/PID/ns/pid, which identifies the processes in the namespace. */
   readonly pidNamespace: string;
-  /** What to put in front of a command line so that it runs inside. */
+  /** A command prefix that runs a command inside the namespace. */
   readonly commandPrefix: readonly string[];
 }
 
-/** Finds the running guest namespace or starts one. Rejects with what went wrong when it does not come up. */
+/**
+ * Finds the running guest namespace, or starts a new namespace. Rejects if krg-init does not start within 5
+ * s.
+ */
 export async function openGuestNamespace(
   runDirectory: string,
   nativeDirectory: string,
@@ -39,7 +44,8 @@ export async function openGuestNamespace(
 
 function startInit(pidFile: string, init: string, node: number): void {
   const range = guestRange(node);
-  // Programs that were here before the last boot come back with threads that were born here then.
+  // Start at a random PID to make collisions unlikely. A program that ran here before the last reboot can
+  // return with threads whose IDs came from this same range.
   const first = range.low + Math.floor((Math.random() * (range.high - range.low)) / 4);
   const unshare = ['--pid', '--mount', '--propagation', 'slave', '--fork', '--'];
   const options = [
@@ -53,7 +59,7 @@ function startInit(pidFile: string, init: string, node: number): void {
     '--pid-file',
     pidFile,
   ];
-  // Detached and without our streams: it must outlive this agent.
+  // The namespace must outlive this agent, so krg-init is detached and shares no streams with the agent.
   spawn('unshare', [...unshare, init, ...options], { detached: true, stdio: 'ignore', cwd: '/' }).unref();
 }
 
@@ -67,7 +73,7 @@ function readPid(file: string): number {
 
 function inspectNamespace(initPid: number, nativeDirectory: string): GuestNamespace | undefined {
   if (!(initPid > 0) || readStat(initPid)?.state === 'Z') return undefined;
-  // the number was given to somebody else
+  // The PID may have been reused by another process.
   if (!/\/krg-init/.test(readProcLink(initPid, 'exe') ?? '')) return undefined;
   const pidNamespace = readProcLink(initPid, 'ns/pid');
   if (pidNamespace === undefined || pidNamespace === readProcLink('self', 'ns/pid')) return undefined;

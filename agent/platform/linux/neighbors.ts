@@ -1,10 +1,14 @@
-// The kernel's table of who is in the same network.
+// Looks up MAC addresses in the kernel's ARP table. The agent uses the address to identify a machine that
+// asks to join the cluster.
 import { readFileSync } from 'node:fs';
 import { attempt } from './proc/proc';
 
-const ATF_COMPLETE = 2; // the flag of an entry that was answered
+const ATF_COMPLETE = 2; // ATF_COM: the entry is resolved
 
-/** The MAC address behind an IPv4 address, as the kernel last heard it; empty: it is not in a network of this machine. */
+/**
+ * Returns the MAC address for an IPv4 address, or an empty string if the address is not on a directly
+ * attached network.
+ */
 export function macOf(address: string): string {
   const lines = attempt(() => readFileSync('/proc/net/arp', 'latin1'))?.split('\n') ?? [];
   const [, , flags, mac = ''] = lines.find((line) => line.startsWith(`${address} `))?.split(/ +/) ?? [];

@@ -1,31 +1,35 @@
-// Keeps the kernel's PID cursor inside this node's native range, so that every PID tells its home. The faster
-// PIDs are used, the sooner it looks again.
+// Keeps the kernel's PID cursor (ns_last_pid) inside the PID range of this node. Each node has its own range,
+// so a PID is unique in the cluster and identifies the home node, where the process started. The cursor is
+// polled more often as the fork rate rises. See docs/design/pids-and-proc.md.
 import { release } from 'node:os';
 import type { PidRange } from '../../../proto';
 import type { Logger } from '../daemon/log';
 import { every } from '../daemon/ticker';
 import { readLastPid, readPidMax, writeLastPid, writePidMax } from './proc/machine';
 
-const IDLE_INTERVAL_MS = 1000; // in step with all loops of the agent
+const IDLE_INTERVAL_MS = 1000; // shares a wakeup with the agent's other periodic tasks
 const MIN_INTERVAL_MS = 5;
-const SAFETY_FACTOR = 4; // PIDs may be used this many times faster than between the last two looks
+const SAFETY_FACTOR = 4; // tolerated increase of the fork rate between polls
 
-/** The cursor at one look, and when that was (monotonic). */
+/** The cursor's value at one poll, and the monotonic time of the poll. */
 export interface CursorSample {
   readonly cursor: number;
   readonly atMs: number;
 }
 
-/** What a look leads to: the cursor to set, if any, and when to look again. */
+/** The result of a poll: the new cursor value, if any, and the delay until the next poll. */
 export interface CursorDecision {
   readonly newCursor: number | undefined;
   readonly waitMs: number;
 }
 
 /**
- * Half the range is kept free for a storm that begins just after a look: 16,000 PIDs within a second (one
- * processor that does nothing else can use 38,000; behind the end is the fence). Once one is seen, the cursor
- * cannot reach the end before the next look even at four times its pace.
+ * Decides whether to reset the cursor and when to poll again. The cursor is reset whenever it leaves the
+ * lower half of the range. That keeps about 16,000 PIDs free for a fork storm that starts just after a poll.
+ * One CPU can consume 38,000 PIDs per second, so pid_max is the last defense (see `wantedPidMax`).
+ *
+ * Once a storm is seen, the delay is short enough that the cursor cannot reach the end of the range, even at
+ * four times the measured rate.
  */
 export function decideCursor(
   previous: CursorSample | undefined,
@@ -43,8 +47,9 @@ export function decideCursor(
 }
 
 /**
- * Whether pid_max belongs to each PID namespace; before, it is the machine's, bodies of all nodes need it at
- * its highest, and it is its owner's to set.
+ * Whether the kernel release has a separate pid_max for each PID namespace (Linux 6.14). On older kernels,
+ * pid_max is global and is left to the administrator. The global value must stay at its maximum, so that
+ * processes from any node can be restored here.
  */
 export function hasPerNamespacePidMax(kernel: string): boolean {
   const [major = 0, minor = 0] = kernel.split('.').map(Number);
@@ -52,15 +57,18 @@ export function hasPerNamespacePidMax(kernel: string): boolean {
 }
 
 /**
- * What pid_max has to be set to, or undefined when it may stay. Where it is the node's own it is the fence:
- * what runs past it before anybody looks gets low PIDs, which are nobody else's, cannot move, and are shown
- * under aliases.
+ * Returns the value to write to pid_max, or undefined if no change is needed. A per-namespace pid_max is set
+ * to the end of the range, so that an overflow between polls wraps to low PIDs instead of entering another
+ * range. Processes with such low PIDs cannot migrate, and the cluster shows them under alias PIDs.
  */
 export function wantedPidMax(range: PidRange, isPerNamespace: boolean, current: number): number | undefined {
   return isPerNamespace && current !== range.high + 1 ? range.high + 1 : undefined;
 }
 
-/** The longest part of the range without any of these PIDs; the range where that leaves hardly any. */
+/**
+ * Returns the longest subrange that contains none of the `taken` PIDs. Returns the whole range if that
+ * subrange is shorter than one eighth of the range.
+ */
 export function largestFreeRange(range: PidRange, taken: readonly number[]): PidRange {
   const boundaries = [
     range.low - 1,
@@ -76,11 +84,12 @@ export function largestFreeRange(range: PidRange, taken: readonly number[]): Pid
   return longest.high - longest.low >= (range.high - range.low) / 8 ? longest : range;
 }
 
+/** Polls and resets the cursor of the agent's PID namespace. */
 export class PidCursor {
   private previous: CursorSample | undefined;
   private avoided: readonly number[] = [];
   private activeRange: PidRange;
-  private timer: NodeJS.Timeout | undefined; // while PIDs go fast
+  private timer: NodeJS.Timeout | undefined; // extra polls while the fork rate is high
 
   constructor(
     private readonly range: PidRange,
@@ -89,7 +98,7 @@ export class PidCursor {
     this.activeRange = range;
   }
 
-  /** Sets the cursor now and looks after it from then on. */
+  /** Sets pid_max and the cursor, and starts polling. */
   start(): void {
     try {
       const limit = wantedPidMax(this.range, hasPerNamespacePidMax(release()), readPidMax());
@@ -101,7 +110,7 @@ export class PidCursor {
     every(IDLE_INTERVAL_MS, this.log, () => this.poll());
   }
 
-  /** From now on none of these is given out, as long as the rest of the range is of any use. */
+  /** Keeps the kernel from assigning the given PIDs, provided that a large enough subrange remains. */
   avoid(pids: readonly number[]): void {
     if (pids.length === 0) return;
     this.avoided = [...this.avoided, ...pids];
@@ -109,7 +118,7 @@ export class PidCursor {
     this.poll();
   }
 
-  /** These are good again. */
+  /** Allows PIDs that were passed to `avoid` to be assigned again. */
   release(pids: readonly number[]): void {
     const released = new Set(pids);
     this.avoided = this.avoided.filter((pid) => !released.has(pid));

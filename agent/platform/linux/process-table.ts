@@ -1,15 +1,24 @@
-// The node's processes under their cluster PIDs: which are native, which live in the guest namespace, which
-// are krg's own. What cannot change of one is read once.
+// The agent's cached table of all processes on this node. Classifies each process and maps it to its
+// cluster-wide PID. The agent refreshes the table frequently, so unchanging facts are read only once, and
+// idle processes are not reread.
 import { isClusterPid, localPid } from '../../../proto/pid';
 import { attempt, listPids, readProcLink, readStat, readStatus, type ProcStat } from './proc/proc';
 import { SchedstatReader } from './proc/schedstat';
 import { readLastPid } from './proc/machine';
 
-/** `task`: a task computes in it; the cluster sees the krgrun that stands for that at home. */
+/**
+ * The role of a process:
+ * - `local`: an ordinary process that started on this node.
+ * - `guest`: a process in the guest PID namespace, where migrated processes run.
+ * - `deputy`: the relay that replaces a process which has migrated away.
+ * - `krg`: one of krg's own helpers.
+ * - `task`: a Node.js child of the agent that runs a task (a JavaScript program that migrates without CRIU).
+ *   The cluster instead shows the krgrun process that represents the task on its home node.
+ */
 export type ProcessKind = 'local' | 'guest' | 'deputy' | 'krg' | 'task';
 
 /**
- * A process of this node. `hostPid` is its PID in the agent's namespace, `pid` the one it has in the cluster.
+ * A process on this node. `pid` is the cluster-wide PID, and `outerPid` is the PID in the agent's namespace.
  */
 export interface NodeProcess {
   readonly pid: number;
@@ -18,13 +27,13 @@ export interface NodeProcess {
   readonly kind: ProcessKind;
   readonly uid: number;
   readonly stat: ProcStat;
-  /** What the scheduler had counted for its first thread just before `stat` was read (schedstat). */
+  /** The text of /proc/PID/schedstat, read just before `stat`. */
   readonly schedstat: string;
 }
 
 interface ProcessFacts {
   readonly startTicks: number;
-  /** On performance.now()'s clock. */
+  /** When the process was first seen under its current name, from performance.now(). */
   readonly sinceMs: number;
   readonly pid: number;
   readonly uid: number;
@@ -33,28 +42,37 @@ interface ProcessFacts {
   kind: ProcessKind;
 }
 
-// All but the two that people call by other names, such as migrate and krgps.
+// Matches krg's helper programs. Excludes krg-command and krg-proc-view, which users run under names such as
+// migrate and krgps.
 const KRG_PROGRAM_PATTERN = /\/(krg-(?!command|proc-view)[a-z-]+)( \(deleted\))?$/;
 
-/** Where the same programs are for who has his home's files, which root alone can mount there (native/homefs). */
+/**
+ * The location of krg's programs inside a sandbox, where a guest sees its home node's files. Only root can
+ * mount this directory (native/homefs).
+ */
 export const SANDBOX_PROGRAM_DIRECTORY = '/run/krg-programs';
 
-// They stand for a program that is their child, and belong to it.
+// These helpers represent a user's program, which is their child, so they count as the user's processes.
 const USER_OWNED_HELPERS: ReadonlySet<string> = new Set(['krg-restart', 'krg-parent']);
 
 const CRIU = /\/criu( \(deleted\))?$/;
 
-// who begins as root and becomes another user does so soon, often under the same name
+// A new process is reread for this long. A process that starts as root and switches to another user does so
+// early, often without changing its name.
 const RECHECK_PERIOD_MS = 5000;
 const MAX_HELPER_DEPTH = 16;
-const MAX_SKIPPED_LISTINGS = 5; // looks without a listing
+const MAX_SKIPPED_LISTINGS = 5; // refreshes between listings of /proc, at most
 
-// what a program is called that is held before it begins (native/shim/launch.c): already a body
+// The name of a remotely launched process that is paused before its execve (native/shim/launch.c). Such a
+// process already counts as a guest.
 const PAUSED_LAUNCH_COMM = 'krg-launching';
-/** What a deputy's second process is called (native/deputy/group-sentinel.c). */
+/**
+ * The name of a deputy's helper that detects signals to the process group (native/deputy/group-sentinel.c).
+ */
 export const SENTINEL_COMM = 'krg-sentinel';
 const DEPUTY_HELPER_COMMS: ReadonlySet<string> = new Set([SENTINEL_COMM, 'krg-locks']); // native/deputy/locks.c
 
+/** A snapshot of the node's processes, which `refresh` and `refreshChanged` update. */
 export class ProcessTable {
   private factsByPid = new Map<number, ProcessFacts>();
   private processes = new Map<number, NodeProcess>();
@@ -66,41 +84,46 @@ export class ProcessTable {
   private skippedListings = 0;
   private memoryHolders: ReadonlySet<number> = new Set();
 
-  /** `nativeDirectory`: krg's own programs; what is called like them elsewhere is a user's. `node`: this one. */
+  /**
+   * `nativeDirectory` contains krg's helper programs. A program with the same name elsewhere counts as a
+   * user's program. `node` is the ID of this node.
+   */
   constructor(
     private readonly nativeDirectory: string,
     private readonly node: number,
   ) {}
 
-  /** Tells the table which PID namespace the bodies live in (link text of ns/pid). */
+  /** Sets the PID namespace in which guests run, as the link target of /proc/PID/ns/pid. */
   setGuestNamespace(namespace: string): void {
     this.guestNamespace = namespace;
     this.factsByPid.clear();
   }
 
   /**
-   * Processes that only keep memory for a unit that runs elsewhere, by their PIDs here: nobody's business
-   * from now on.
+   * Sets the frozen processes that only keep the memory of a migrated tree available during post-copy. These
+   * processes get the kind 'krg', which hides them from users.
    */
   setMemoryHolders(outerPids: ReadonlySet<number>): void {
-    // it will not run, so it would not be read anew
+    // A holder never runs, so its entry must be dropped to force a reread.
     for (const outerPid of outerPids) if (!this.memoryHolders.has(outerPid)) this.processes.delete(outerPid);
     this.memoryHolders = outerPids;
   }
 
   /**
-   * Reads all processes anew. About 20 us a process; what cannot change for a (PID, start time) is
-   * remembered.
+   * Rereads all processes, at about 20 µs each. Facts that cannot change for a given PID and start time stay
+   * cached.
    */
   refresh(): void {
     this.read(this.list(), () => false);
   }
 
   /**
-   * The same at about 3 us for a process that has not run since it was read last, which stays the very same
-   * object, so that what was read of it can be kept with it. Of such a process everything stands that it
-   * would have to run for, and its parent while that is there. Others can change its priority and which group
-   * is in the foreground of its terminal, the kernel what is resident of it: who shows those reads all anew.
+   * Rereads only the processes that have run since the last refresh. An idle process costs about 3 µs and
+   * keeps the identical `NodeProcess` object, so callers can cache data by object identity.
+   *
+   * An idle entry is correct in every field that only the process itself can change, and in its parent. The
+   * priority, the terminal's foreground group and the resident size can be stale, because other processes or
+   * the kernel change them. Use `refresh` before displaying those fields.
    */
   refreshChanged(): void {
     const listed = this.listIfChanged();
@@ -119,8 +142,8 @@ export class ProcessTable {
     return listed === this.listed || listed.every((outerPid) => factsByPid.has(outerPid));
   }
 
-  // Most have slept, and stay where they are in the table. False: one has ended or was given another parent, and
-  // who is below it has to be looked at as well.
+  // The fast path: rereads the active processes in place, and leaves the sleeping majority untouched. Returns
+  // false if a process has exited or was reparented, because its descendants must then be checked too.
   private rereadActive(): boolean {
     for (const old of this.processes.values()) {
       if (this.hasNotRun(old)) continue;
@@ -134,13 +157,14 @@ export class ProcessTable {
   }
 
   private list(): readonly number[] {
-    this.lastPid = attempt(readLastPid); // before the listing: who is born meanwhile is seen by the next
+    // Read before the listing, so that the next refresh notices a process that is forked in between.
+    this.lastPid = attempt(readLastPid);
     this.skippedListings = 0;
     return listPids();
   }
 
-  // No number was given away, so nobody was born. CRIU can have numbers given without the kernel's counting,
-  // hence the bound.
+  // Reuses the previous listing if the kernel has assigned no new PID. The reuse is bounded, because CRIU can
+  // create processes with chosen PIDs without changing ns_last_pid.
   private listIfChanged(): readonly number[] {
     const isQuiet =
       this.lastPid !== undefined &&
@@ -155,7 +179,7 @@ export class ProcessTable {
     this.factsByPid = new Map();
     this.processes = new Map();
     this.children = undefined;
-    // Parents first: a child is given another when its own has ended.
+    // Visit parents first, because a child is reparented when its parent exits.
     const visit = (outerPid: number): NodeProcess | undefined => {
       if (!pids.delete(outerPid)) return this.processes.get(outerPid);
       const old = before.processes.get(outerPid);
@@ -220,7 +244,8 @@ export class ProcessTable {
     };
   }
 
-  // By what it executes alone: for its arguments the kernel would wait until its memory can be read.
+  // Classifies by the executable, not by the arguments, because reading cmdline blocks while the process's
+  // memory is locked.
   private classify(outerPid: number, inGuest: boolean, { comm, ppid }: ProcStat): ProcessKind {
     if (inGuest && comm === PAUSED_LAUNCH_COMM) return 'guest';
     const exe = readProcLink(outerPid, 'exe') ?? '';
@@ -238,7 +263,9 @@ export class ProcessTable {
     return isKrgProgram ? KRG_PROGRAM_PATTERN.exec(exe)?.[1] : undefined;
   }
 
-  // CRIU's helpers are its own children. Users can call theirs the same, one below the other without end.
+  // Whether a process is a krg helper, or a CRIU process that descends from a krg helper. CRIU forks copies
+  // of itself, hence the recursion. The depth is limited because a user can build an endless chain of
+  // processes named criu.
   private isCriuLauncher(outerPid: number, maxDepth = MAX_HELPER_DEPTH): boolean {
     const exe = readProcLink(outerPid, 'exe') ?? '';
     return (
@@ -248,16 +275,16 @@ export class ProcessTable {
   }
 
   /**
-   * What is remembered of a process is wrong from now on: it was made a deputy, with the same PID, name and
-   * start time.
+   * Drops the cached facts of a process. Call when a process has become a deputy, because its PID, name and
+   * start time stay the same.
    */
   invalidate(outerPid: number): void {
-    this.factsByPid.delete(outerPid); // without it nothing is kept of the process either
+    this.factsByPid.delete(outerPid); // also forces a reread of the process's entry
   }
 
   /**
-   * What the scheduler has counted for the first thread of a process by now; it changes whenever that is
-   * given a CPU. Undefined: it has ended.
+   * Returns the current schedstat text of a process, which changes whenever the main thread is scheduled.
+   * Returns undefined if the process has exited.
    */
   schedstatOf(outerPid: number): string | undefined {
     return this.schedstats.read(outerPid);
@@ -272,8 +299,8 @@ export class ProcessTable {
   }
 
   /**
-   * The process that runs here under this cluster PID. Next to a body that has come home there may still be
-   * its frozen original, which has not become a deputy yet: the body is meant.
+   * Finds the local process or guest with the given cluster-wide PID. A guest takes precedence, because a
+   * guest that has returned home can coexist with its frozen original, which has not become a deputy yet.
    */
   byPid(pid: number): NodeProcess | undefined {
     const found = this.all().filter(
@@ -282,14 +309,14 @@ export class ProcessTable {
     return found.find((process) => process.kind === 'guest') ?? found[0];
   }
 
-  /** Whether anything at all, a zombie or a deputy included, bears this PID in the guest namespace. */
+  /** Whether any process in the guest namespace has this PID, including zombies and deputies. */
   isGuestPidTaken(pid: number): boolean {
     return [...this.factsByPid.values()].some((facts) => facts.inGuest && facts.pid === pid);
   }
 
   /**
-   * A process and all its descendants of the same namespace, parents before children; those that have ended
-   * are CRIU's business.
+   * Returns a process and its descendants of the same kind, with parents before children. Zombies are
+   * omitted, because CRIU handles them.
    */
   treeOf(root: NodeProcess): NodeProcess[] {
     const tree = [root];
@@ -307,7 +334,10 @@ export class ProcessTable {
     return this.children.get(outerPid) ?? [];
   }
 
-  /** Children of a unit's members that are deputies: processes of the unit that run elsewhere now. */
+  /**
+   * Returns the deputies whose parents are in `tree`. They represent children that have migrated to other
+   * nodes.
+   */
   deputiesBelow(tree: readonly NodeProcess[]): NodeProcess[] {
     const outerPids = new Set(tree.map((member) => member.outerPid));
     return this.all().filter((process) => process.kind === 'deputy' && outerPids.has(process.parentOuterPid));
@@ -328,14 +358,14 @@ function byParent(processes: Iterable<NodeProcess>): Map<number, NodeProcess[]> 
   return children;
 }
 
-// The file tells only of the first thread. One that was running may have done anything since, uncounted up to
-// the next tick; one that was asleep must be given a CPU first, which is counted at once.
+// Whether an unchanged schedstat proves that the process has not run. The file covers only the main thread. A
+// running thread may have done anything, because its counters can lag until the next tick. A sleeping thread
+// must first be scheduled, which is counted immediately.
 function hasReliableSchedstat({ stat, schedstat }: NodeProcess): boolean {
   return stat.threads === 1 && stat.state !== 'R' && stat.state !== 'Z' && schedstat !== '';
 }
 
-// The agent itself and the first processes of namespaces run every second and are nobody's business but that
-// they are there.
+// The agent and krg-init run every second, but only their existence matters, so they are not reread.
 function isPermanentKrgProcess({ outerPid, kind, stat }: NodeProcess): boolean {
   return outerPid === process.pid || (kind === 'krg' && stat.comm === 'krg-init');
 }
@@ -352,12 +382,15 @@ function isStillAlive(before: NodeProcess | undefined, now: NodeProcess | undefi
   return before !== undefined && before.stat.startTicks === now?.stat.startTicks && now.stat.state !== 'Z';
 }
 
-/** Whether it is there for krg, and shown to nobody as a process. */
+/** Whether a process is internal to krg and is omitted from process listings. */
 export function isHidden({ kind }: Pick<NodeProcess, 'kind'>): boolean {
   return kind === 'krg' || kind === 'task';
 }
 
-/** True when this PID tells its home, that is when the process can take part in migration at all. */
+/**
+ * Whether the PID lies in a node's PID range and thus identifies the home node. Only such a process can
+ * migrate.
+ */
 export function hasHome(process: NodeProcess): boolean {
   return isClusterPid(process.pid);
 }

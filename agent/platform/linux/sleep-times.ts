@@ -1,27 +1,36 @@
-// Since when threads have been asleep, which the kernel does not tell: each is looked at once a second. A
-// start is known too late by a second at most, and never too early.
+// Estimates how long each thread has been asleep, which the kernel does not report. The agent needs that time
+// to resume a timed wait with the remaining timeout after a migration
+// (agent/platform/criu/syscall-restart.ts). Threads are sampled once a second, so the estimated start of a
+// sleep is at most one second late and never early.
 import type { ThreadSyscall, ThreadTimes } from './proc/threads';
 
 const RESTART_SYSCALL = 219;
 
 interface Sleep {
-  /** How often it had been given a CPU. */
+  /** The number of times that the thread had been scheduled. */
   readonly runs: number;
   readonly sinceMs: number;
 }
 
-/** A call that a thread waited in when it was frozen, and goes on with. */
+/** A system call that a freeze interrupted, and that the thread resumed after the thaw. */
 export interface InterruptedCall {
   readonly call: ThreadSyscall;
   readonly startMs: number;
 }
 
+/**
+ * The sleep start times of threads. In each sampling round, call `record` for every process and then
+ * `endRound`.
+ */
 export class SleepTimes {
   private threads = new Map<number, Sleep>();
   private seen = new Map<number, Sleep>();
   private readonly interrupted = new Map<number, InterruptedCall>();
 
-  /** One look at one process, on performance.now()'s clock. Thread ids as the agent sees them. */
+  /**
+   * Records a sample of one process's threads. `nowMs` is from performance.now(), and the thread IDs are in
+   * the agent's namespace.
+   */
   record(threads: readonly ThreadTimes[], nowMs: number): void {
     for (const { tid, runs } of threads) {
       const before = this.threads.get(tid);
@@ -29,21 +38,25 @@ export class SleepTimes {
     }
   }
 
-  /** The look at all processes is over; who was not seen is forgotten. */
+  /** Ends a sampling round, and forgets the threads that were not recorded in the round. */
   endRound(): void {
     for (const tid of this.interrupted.keys()) if (!this.seen.has(tid)) this.interrupted.delete(tid);
     this.threads = this.seen;
     this.seen = new Map();
   }
 
-  /** A frozen thread is let go on with its call. */
+  /**
+   * Remembers the call that a frozen thread is about to resume. From then on, the kernel reports only
+   * restart_syscall for that call.
+   */
   recordInterrupted(tid: number, interrupted: InterruptedCall): void {
     this.interrupted.set(tid, interrupted);
   }
 
   /**
-   * The call of a thread that is frozen once more, if the kernel calls it restart_syscall: all else of it is as it
-   * was. Undefined: it is another one, or nobody has seen what it was.
+   * Returns the original call of a thread that is frozen again in restart_syscall. The arguments must match
+   * the recorded call, because the kernel changes only the call number. Returns undefined for any other call,
+   * or if no call was recorded.
    */
   interruptedCall(tid: number, { number, args }: ThreadSyscall): InterruptedCall | undefined {
     const earlier = this.interrupted.get(tid);
@@ -53,8 +66,8 @@ export class SleepTimes {
   }
 
   /**
-   * For a thread that has just been frozen while it slept, which made it run once: how long it had slept at
-   * least.
+   * Returns a lower bound of the time for which a just-frozen thread had slept, or 0 if unknown. The freeze
+   * itself schedules the thread once, so `runs` must be exactly one more than in the last sample.
    */
   asleepMs(tid: number, runs: number, nowMs: number): number {
     const sleep = this.threads.get(tid);

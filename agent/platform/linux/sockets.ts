@@ -1,5 +1,5 @@
-// Names every socket of the network namespace: which cannot move and what they are, and who the peers of Unix
-// sockets are.
+// Parses and classifies the sockets of a network namespace for the checks before a migration. Determines the
+// peers of Unix sockets, identifies sockets that cannot migrate, and describes sockets for error messages.
 import { readSocketTable, type InternetSocket, type NetworkSocket, type SocketFamily } from './proc/proc';
 
 const INODE_COLUMN: Readonly<Record<SocketFamily, number>> = {
@@ -10,7 +10,10 @@ const INODE_COLUMN: Readonly<Record<SocketFamily, number>> = {
   packet: 8,
   netlink: 9,
 };
-/** What is at the other end of such a connection, in a sentence. */
+/**
+ * Describes a Unix socket connection to a service on the process's home node, the node where the process
+ * started.
+ */
 export const SERVICE_DESCRIPTION = 'a connection to a service on the home node';
 const PING_DESCRIPTION = 'a ping socket';
 export const NETLINK_DESCRIPTION = 'a netlink socket';
@@ -19,7 +22,10 @@ const PACKET_TYPES = new Map([
   ['5', 'seqpacket'],
 ]); // SOCK_DGRAM, SOCK_SEQPACKET
 
-/** "10.77.0.1:80" of the hex address in /proc/net/icmp: 32-bit groups in the machine's byte order. */
+/**
+ * Converts a hexadecimal address from /proc/net/icmp or icmp6 to a form such as "10.77.0.1:80". The input
+ * consists of 32-bit groups in host byte order.
+ */
 export function formatAddress(hex: string): string {
   const [address = '', port = '0'] = hex.split(':');
   const bytes = Buffer.from(address, 'hex').swap32();
@@ -28,12 +34,12 @@ export function formatAddress(hex: string): string {
   return `${text}:${Number.parseInt(port, 16)}`;
 }
 
-/** Whether it leads to a service by a Unix socket. */
+/** Whether the socket is a Unix socket connection to a service, rather than an internet socket. */
 export function isServiceConnection({ local }: Pick<NetworkSocket, 'local'>): boolean {
   return local === '';
 }
 
-/** Names one in a sentence. */
+/** Describes a socket as a noun phrase for error messages. */
 export function describeSocket({ local, remote, state }: Record<keyof NetworkSocket, string>): string {
   if (isServiceConnection({ local })) return SERVICE_DESCRIPTION;
   if (state === 'ping') return PING_DESCRIPTION;
@@ -41,13 +47,14 @@ export function describeSocket({ local, remote, state }: Record<keyof NetworkSoc
 }
 
 const LISTENING = '10';
-// By the kernel's numbers: SYN_SENT; FIN_WAIT1, FIN_WAIT2, LAST_ACK, CLOSING.
+// The keys are the kernel's TCP states: 2 is SYN_SENT; 4, 5, 9 and 11 are FIN_WAIT1, FIN_WAIT2, LAST_ACK and
+// CLOSING.
 const STATES = new Map<string, NetworkSocket['state']>([
   ['2', 'connecting'],
   ...['4', '5', '9', '11'].map((state) => [state, 'closed'] as const),
 ]);
 
-/** Of the words by which krg-user-files tells of one: its protocol, its state and its addresses. */
+/** Parses the fields with which the helper krg-user-files reports a TCP or UDP socket. */
 export function parseInternetSocket([
   protocol,
   state = '',
@@ -64,14 +71,14 @@ export function parseInternetSocket([
   };
 }
 
-/** Sockets of a network namespace that are neither Unix sockets nor of TCP or UDP, by inode. */
+/** The raw, ping, packet and netlink sockets of a network namespace, by inode. */
 export interface OtherSockets {
-  /** What each is, in a sentence. */
+  /** A noun phrase for each socket, for error messages. */
   readonly descriptions: ReadonlyMap<number, string>;
   readonly pings: ReadonlyMap<number, NetworkSocket>;
 }
 
-/** Of the network that this process has. */
+/** Reads the raw, ping, packet and netlink sockets in the network namespace of process `pid`. */
 export function readOtherSockets(pid: number): OtherSockets {
   const descriptions = new Map<number, string>();
   const pings = new Map<number, NetworkSocket>();
@@ -93,27 +100,29 @@ export function readOtherSockets(pid: number): OtherSockets {
   return { descriptions, pings };
 }
 
-/** A Unix socket. */
 export interface UnixSocket {
   readonly inode: number;
-  /** Inode of who it is connected with; 0: nobody. */
+  /** The inode of the peer socket, or 0 if there is no peer. */
   readonly peer: number;
   readonly isListening: boolean;
-  /** How many have connected to it and are not accepted yet. */
+  /** The number of connections that wait to be accepted. */
   readonly pendingConnections: number;
   /**
-   * "datagram" or "seqpacket": messages, which a stream of bytes between nodes cannot carry; undefined for
-   * streams.
+   * "datagram" or "seqpacket", or undefined for a stream socket. krg relays byte streams between nodes, and
+   * cannot preserve message boundaries.
    */
   readonly packetType: string | undefined;
-  /** Empty, or as it was bound; an abstract one begins with "@". */
+  /** The bound address, or empty if the socket is unbound. An abstract address starts with "@". */
   readonly path: string;
 }
 
-/** By inode. */
+/** Unix sockets by inode. */
 export type UnixSockets = ReadonlyMap<number, UnixSocket>;
 
-/** Reads what krg-user-files says of them: names are in hexadecimal digits, for they may have line breaks. */
+/**
+ * Parses the reply to the `unix` query of krg-user-files. Addresses are hex encoded, because they can contain
+ * newlines.
+ */
 export function parseUnixSockets(records: readonly string[]): UnixSockets {
   return new Map(
     records.map((record) => {
@@ -133,7 +142,10 @@ export function parseUnixSockets(records: readonly string[]): UnixSockets {
   );
 }
 
-/** Why it cannot move: others reach it by its name, on this machine only. */
+/**
+ * Describes a Unix socket that cannot migrate because other processes on this machine reach the socket by its
+ * address. Returns undefined for any other socket.
+ */
 export function describeUnmigratableUnixSocket({
   isListening,
   packetType,
@@ -143,17 +155,22 @@ export function describeUnmigratableUnixSocket({
   return packetType === 'datagram' && path !== '' ? `a Unix datagram socket (${path})` : undefined;
 }
 
-// krg-netproxy hears in a room's /run by names that begin there, and where programs come with their connections.
+// The addresses of krg-netproxy, the relay that connects a migrated process to its home node's network and
+// services. The proxy binds relative paths in the /run of the process's sandbox, and one abstract address for
+// the connections that arriving processes bring along.
 const NETPROXY_SOCKET_PATTERN = /^(?![@/]).|^@krg-netproxy$/;
 
-/** Whether krg-netproxy stands there for a service of the room's home, as this name says of the other end. */
+/** Whether a peer address belongs to krg-netproxy, which stands in for a service on the home node. */
 export function isNetproxySocket(path: string): boolean {
   return NETPROXY_SOCKET_PATTERN.test(path);
 }
 
 const SYSLOG_PATHS = new Set(['/dev/log', '/run/systemd/journal/dev-log']);
 
-/** Whether programs write to the system's log by it. In a room it is krg-netproxy that hears there, out of sight. */
+/**
+ * Whether a socket is connected to syslog. Inside a sandbox (the namespaces of a migrated process),
+ * krg-netproxy receives the log messages on a socket that does not appear in `all`.
+ */
 export function isLogSocket({ packetType, peer }: UnixSocket, all: UnixSockets, inSandbox: boolean): boolean {
   const other = all.get(peer);
   return (
@@ -163,10 +180,10 @@ export function isLogSocket({ packetType, peer }: UnixSocket, all: UnixSockets, 
   );
 }
 
-// Those of X and Wayland, and of ssh -X, which passes them on.
+// The addresses of X11 and Wayland servers, and the TCP ports of X11 forwarding by ssh -X.
 const DISPLAY_SERVER_PATTERN = /^@?\/tmp\/\.X11-unix\/|\/wayland-\d+$|^(127\.0\.0\.1|\[::1\]):60\d\d$/;
 
-/** Whether whoever is connected to this path or address shows something on a screen. */
+/** Whether a peer's path or address belongs to a display server, which indicates a graphical program. */
 export function isDisplayServer(peer: string): boolean {
   return DISPLAY_SERVER_PATTERN.test(peer);
 }

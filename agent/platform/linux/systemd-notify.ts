@@ -1,17 +1,18 @@
-// What the agent tells the service manager that started it, if any (sd_notify(3)). krg-notify says it, for
-// Node.js has no Unix datagrams.
+// Reports the agent's state and watchdog keepalives to systemd (sd_notify(3)), if systemd started the agent.
+// The helper krg-notify sends the messages, because Node.js has no Unix datagram sockets.
 import { type ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
 import { spawn } from './child-process';
 
 /**
- * What systemd puts into the environment of a service; the agent's own is cleared of it, so that nothing it
- * starts speaks in its name.
+ * The notification settings that systemd passes in environment variables. The agent removes the variables, so
+ * that its children cannot send notifications in its name.
  */
 export interface ServiceEnvironment {
   readonly socket: string | undefined;
   /**
-   * How soon the manager ends an agent that says nothing, in ms; undefined: it does not watch this process.
+   * The time after which systemd kills an agent that sends no keepalive. Undefined if the watchdog is off for
+   * this process.
    */
   readonly watchdogMs: number | undefined;
 }
@@ -28,6 +29,7 @@ export function takeServiceEnvironment(environment: NodeJS.ProcessEnv, pid: numb
   };
 }
 
+/** Sends the notifications. Does nothing if there is no notification socket. */
 export class SystemdNotify {
   private notifier: ChildProcess | undefined;
   private timer: NodeJS.Timeout | undefined;
@@ -38,7 +40,8 @@ export class SystemdNotify {
   ) {}
 
   /**
-   * The agent serves; from now on the manager hears three times within its limit that the event loop turns.
+   * Reports that the agent is ready. From then on, sends three keepalives per watchdog period to show that
+   * the event loop is running.
    */
   ready(status: string): void {
     this.notify(`READY=1\tSTATUS=${oneLine(status)}`);
@@ -48,7 +51,8 @@ export class SystemdNotify {
   }
 
   /**
-   * `nowUs`: of CLOCK_MONOTONIC, by which a Type=notify-reload unit tells this reload from the one before.
+   * Reports the start of a reload. `nowUs` is from CLOCK_MONOTONIC. A Type=notify-reload unit uses the
+   * timestamp to distinguish this reload from the previous reload.
    */
   reloading(nowUs: bigint): void {
     this.notify(`RELOADING=1\tMONOTONIC_USEC=${nowUs}`);
@@ -56,7 +60,8 @@ export class SystemdNotify {
 
   stopping(): void {
     clearInterval(this.timer);
-    // krg-notify ends after us: of one that is gone the manager would not know whose word it was
+    // krg-notify exits only after the agent does. systemd could not attribute a message whose sender has
+    // already exited.
     this.notify('STOPPING=1');
   }
 
@@ -67,13 +72,13 @@ export class SystemdNotify {
     this.notifier.stdin?.write(`${message}\n`);
   }
 
-  // It must not keep the agent from ending.
+  // The child and its pipe are unreferenced, so that they do not keep the agent from exiting.
   private startNotifier(socket: string): ChildProcess {
     const notifier = spawn(join(this.nativeDirectory, 'krg-notify'), [], {
       stdio: ['pipe', 'ignore', 'inherit'],
       env: { ...process.env, NOTIFY_SOCKET: socket },
     });
-    notifier.on('error', () => undefined); // the manager ends an agent that does not speak, and starts the next
+    notifier.on('error', () => undefined); // If notifications stop, systemd kills and restarts the agent.
     notifier.stdin?.on('error', () => undefined);
     notifier.unref();
     (notifier.stdin as unknown as { unref?: () => void } | null)?.unref?.();

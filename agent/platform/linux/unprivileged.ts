@@ -1,10 +1,10 @@
-// The command line before a program of the distribution that is to have hardly any rights.
+// Builds the setpriv(1) command prefix with which the agent runs a system program with minimal privileges.
 
 const NOBODY = '65534';
 
 /**
- * Words that become the command after them: as `user`, a name or a number, without groups and without any capability but
- * those that are `kept`.
+ * Returns a prefix that runs the following command as `user` (a name or a UID), without supplementary groups,
+ * and with only the Linux capabilities in `keptCapabilities`.
  */
 export function dropPrivilegesPrefix(user = NOBODY, keptCapabilities: readonly string[] = []): string[] {
   const capabilities = ['-all', ...keptCapabilities.map((name) => `+${name}`)].join(',');

@@ -1,21 +1,24 @@
-// Who a number is on this machine. The first user of every new one has the number 1000, whoever that is.
+// Maps between user IDs and user names on this machine. A migrated process keeps its UID, but the same UID
+// can belong to different people on different nodes: the first user of every new machine gets 1000. The agent
+// therefore compares user names between nodes.
 import { readFileSync, statSync } from 'node:fs';
 import { parsePasswd } from '../../../cli/format/name-resolver';
 import { execFile } from './child-process';
 import { refusal, type Refusal } from '../../../proto/errors';
 
-const PASSWD = '/etc/passwd'; // what a directory service adds is the same on all its machines
-/** What a number is called that nobody has. */
+// Only local accounts are compared, because a directory service gives the same answers on all its machines.
+const PASSWD = '/etc/passwd';
+/** The name that is reported for a UID without an account. */
 export const UNKNOWN_USER_NAME = '-';
 const FIRST_LOGIN_UID = 1000;
 const NOBODY = 65_534;
 const MAX_REPORTED_USERS = 100;
 const GETENT_TIMEOUT_MS = 2000;
-const GETENT_NOT_FOUND = 2; // getent(1)
+const GETENT_NOT_FOUND = 2; // exit status of getent(1)
 
 let cache: { readonly changedMs: number; readonly names: ReadonlyMap<number, string> } | undefined;
 
-/** The names of this machine's own users, by their numbers. */
+/** Returns the names in /etc/passwd by UID. The result is cached until the file changes. */
 export function userNames(): ReadonlyMap<number, string> {
   const changedMs = statSync(PASSWD, { throwIfNoEntry: false })?.mtimeMs ?? 0;
   if (cache?.changedMs !== changedMs)
@@ -23,7 +26,10 @@ export function userNames(): ReadonlyMap<number, string> {
   return cache.names;
 }
 
-/** The home directory that this machine has for a user; undefined: none, or it does not know him. */
+/**
+ * Returns the home directory of a user on this machine, or undefined if the user is unknown. Rejects if the
+ * lookup fails.
+ */
 export async function homeDirectory(uid: number): Promise<string | undefined> {
   const findHome = (text: string): string | undefined => {
     const fields = text.split('\n').map((line) => line.split(':'));
@@ -31,7 +37,8 @@ export async function homeDirectory(uid: number): Promise<string | undefined> {
   };
   const localHome = findHome(readFileSync(PASSWD, 'utf8'));
   if (localHome !== undefined) return localHome;
-  // A directory service may know him. Without getent there is none.
+  // A directory service such as LDAP may know the user. If getent is missing, assume that there is no such
+  // service.
   const lookup = execFile('getent', ['passwd', String(uid)], { timeout: GETENT_TIMEOUT_MS });
   return findHome(
     await lookup.then(
@@ -45,8 +52,10 @@ export async function homeDirectory(uid: number): Promise<string | undefined> {
 }
 
 /**
- * The number of a user or group by its name, or by itself; undefined: nobody here has that name. Rejects when
- * nobody can say.
+ * Resolves a user or group name to its ID. A numeric name is returned as a number.
+ *
+ * @returns undefined if there is no such account
+ * @throws if getent fails or times out
  */
 export async function lookUpAccountId(kind: 'user' | 'group', name: string): Promise<number | undefined> {
   if (/^\d+$/.test(name)) return Number(name);
@@ -62,7 +71,7 @@ export async function lookUpAccountId(kind: 'user' | 'group', name: string): Pro
   return line === '' ? undefined : Number(line.split(':')[2]);
 }
 
-/** Those that people log in as, at most 100: what distributions give away from 1000 on. */
+/** Returns the first 100 local login accounts. Distributions assign those accounts UIDs from 1000 upward. */
 export function loginUsers(): { uid: number; name: string }[] {
   return [...userNames()]
     .map(([uid, name]) => ({ uid, name }))
@@ -71,14 +80,18 @@ export function loginUsers(): { uid: number; name: string }[] {
     .slice(0, MAX_REPORTED_USERS);
 }
 
-/** Who a number is here, for other machines to compare. */
+/**
+ * Returns the local name of a UID, or "-" if there is none, for other nodes to compare with their own
+ * accounts.
+ */
 export function reportedUserName(uid: number): string {
   return userNames().get(uid) ?? UNKNOWN_USER_NAME;
 }
 
 /**
- * Why what belongs to this number elsewhere must not run here: it is somebody else's; undefined: it is the same
- * user's, or nobody's. `told`: who it is at its home; empty: that was not said.
+ * Returns a refusal if `uid` belongs to a different user here than on the process's home node, where the
+ * process started. Returns undefined if the names match, if the UID has no local account, or if `nameAtHome`
+ * is empty because the home node sent no name.
  */
 export function userMismatchReason(
   uid: number,

@@ -1,27 +1,29 @@
-// Whether somebody sits at this machine: has logged in and typed a short while ago, as `w` tells it, or is
-// logged in on its screen. Terminals of moved programs do not count.
+// Detects whether a person is working at this machine, so that the scheduler can avoid sending load here. A
+// person is present if a login terminal had recent input, as `w` would show, or if a graphical session is
+// active. The terminals of migrated programs do not count.
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { attempt } from './proc/proc';
 
-/** Who has not typed for so long, in ms, has gone for a coffee: what `w` shows as idle for minutes. */
+/** A user who has not typed for this long counts as absent. */
 const IDLE_THRESHOLD_MS = 5 * 60_000;
-/** How often it is looked, in ms: nobody sits down and notices the work of others within the second. */
+/** Polling can be slow, because a person who sits down does not notice background load within seconds. */
 const POLL_INTERVAL_MS = 10_000;
 
-const RECORD_BYTES = 384; // struct utmp of 64-bit Linux, utmp(5)
+const RECORD_BYTES = 384; // size of struct utmp on 64-bit Linux; see utmp(5)
 const LINE_OFFSET = 8;
 const LINE_BYTES = 32;
 const USER_PROCESS = 7;
 const UTMP = '/run/utmp';
 const SESSIONS = '/run/systemd/sessions';
 
+/** Caches the detection result. `setting` is the value of balance.interactive in krg.toml. */
 export class UserPresence {
   private lastPollMs = -Infinity;
   private present = false;
 
   constructor(private readonly setting: 'auto' | 'yes' | 'no') {}
 
-  /** `nowMs` is monotonic. */
+  /** `nowMs` is a monotonic time. */
   isPresent(nowMs: number): boolean {
     if (this.setting !== 'auto') return this.setting === 'yes';
     if (nowMs - this.lastPollMs < POLL_INTERVAL_MS) return this.present;
@@ -47,7 +49,7 @@ function detectActiveUser(unixMs: number): boolean {
   );
 }
 
-/** The terminals people have logged in on, such as `tty1` and `pts/3`; `utmp` is the file of that name. */
+/** Returns the terminals of login sessions, such as `tty1` and `pts/3`, from the contents of /run/utmp. */
 export function loginTerminals(utmp: Buffer): string[] {
   const records = Array.from({ length: Math.floor(utmp.length / RECORD_BYTES) }, (_, index) =>
     utmp.subarray(index * RECORD_BYTES, (index + 1) * RECORD_BYTES),
@@ -58,8 +60,8 @@ export function loginTerminals(utmp: Buffer): string[] {
 }
 
 /**
- * What systemd-logind's file of a session says: its terminal, if any, and whether somebody is at the screen
- * with it.
+ * Parses a session file of systemd-logind. Returns the session's terminal (empty if none), and whether the
+ * session is a user's graphical session that is active, unlocked and not idle.
  */
 export function readSession(text: string): { readonly terminal: string; readonly isActiveDesktop: boolean } {
   const values = new Map(

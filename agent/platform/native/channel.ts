@@ -1,8 +1,10 @@
-// What of a unit is joined to the outside: the words of docs/native-protocol.md for it.
+// Types that describe channels. A channel is a pipe, socket, terminal or shared file that connects a
+// migrating process tree to the outside, and that krg relays between the tree's home node and the remote
+// node. See docs/design/streams-and-signals.md and docs/reference/native-protocol.md.
 
 import type { ProcFd } from '../linux/proc/proc';
 
-/** A descriptor of one member. `pid` is the member's cluster PID. */
+/** A descriptor of one process of the tree. `pid` is the cluster-wide PID. */
 export interface ProcessFd {
   readonly pid: number;
   readonly fd: ProcFd;
@@ -13,8 +15,8 @@ export type ChannelKind = 'pipe' | 'sock' | 'tty' | 'file';
 export type Direction = 'in' | 'out' | 'io';
 
 /**
- * One thing joined to the outside; `key` is CRIU's name of it (`pipe:[1]`, `unix[2]`, `tty[8803:1a]`,
- * `file[1f:2b]`) when it is dumped.
+ * One channel. `key` is CRIU's name for the underlying object in the dump, such as `pipe:[1]`, `unix[2]`,
+ * `tty[8803:1a]` or `file[1f:2b]`.
  */
 export interface ChannelPlan {
   readonly id: number;
@@ -24,14 +26,14 @@ export interface ChannelPlan {
   readonly pid: number;
   readonly key: string;
   /**
-   * CRIU's name of it at restore: where both ends of one pipe are channels, the images give the writing end
-   * another.
+   * CRIU's name for the object at restore. Differs from `key` only if both ends of one pipe are channels, in
+   * which case the write end is renamed in the images.
    */
   readonly restoreKey: string;
   readonly path: string;
   /**
-   * Processes outside the unit hold the same end: what is read here is missing there, what is written mixes
-   * with theirs.
+   * Whether processes outside the tree hold the same end. Input that the tree reads is then lost to those
+   * processes, and the tree's output interleaves with theirs.
    */
   readonly shared: boolean;
 }

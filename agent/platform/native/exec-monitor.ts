@@ -1,5 +1,8 @@
-// The agent's end of krg-exec-watch: starts it and reads its lines (docs/native-protocol.md). When krg-exec-watch ends,
-// with the agent, when told to, or by its own guard, every program that waits for it goes on where it is.
+// The agent's client for krg-exec-watch, the helper that intercepts each execve so that the agent can start
+// the program on another node instead (docs/design/remote-exec.md). The two exchange text lines.
+//
+// The helper exits with the agent, on request, or when its watchdog fires. Every intercepted execve then
+// continues locally.
 import { EventEmitter } from 'node:events';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -9,24 +12,28 @@ const READY_TIMEOUT_MS = 2_000;
 
 interface ExecMonitorEvents {
   /**
-   * A program of that name is about to run as process `pid`: where? One that has not ended yet has computed
-   * for `workMs`. `id` names the question.
+   * Process `pid` is about to execute the program `name`, and waits for a placement. Pass `id` to `answer`.
+   * `workMs` is the CPU time so far of an instance of the program that is still running.
    */
   query: [id: number, pid: number, name: string, workMs: number];
-  /** A program has ended that computed for so long, with the children it waited for. */
+  /** A program exited after `workMs` of CPU time, including the children that it waited for. */
   exited: [pid: number, name: string, workMs: number];
-  /** A program has ended of which that is not known. */
+  /** A program exited, and its CPU time is unknown. */
   untracked: [pid: number];
-  /** A program was born elsewhere, so many ms after it was asked about. */
+  /** A program started on another node, `costMs` after the placement query. */
   launched: [pid: number, costMs: number];
-  /** A program that was to go runs here after all. */
+  /** A program that was placed on another node runs locally after all, for the given reason. */
   stayed: [pid: number, sentence: string];
-  /** It has ended; `wasReady`: after it had begun to watch. */
+  /** The helper has exited. `wasReady` is true if the helper had started to intercept. */
   close: [sentence: string, wasReady: boolean];
 }
 
+/** One running krg-exec-watch, which the constructor starts. */
 export class ExecMonitor extends EventEmitter<ExecMonitorEvents> {
-  /** Resolves when it watches the node; also when it cannot, and then it is closed. */
+  /**
+   * Resolves when the helper intercepts execve, when the helper has failed (with a 'close' event), or after a
+   * timeout.
+   */
   readonly ready: Promise<void>;
   private readonly child;
   private isReady = false;
@@ -36,7 +43,7 @@ export class ExecMonitor extends EventEmitter<ExecMonitorEvents> {
     this.child = spawn(join(nativeDirectory, 'krg-exec-watch'), [join(nativeDirectory, 'krgrun')], {
       stdio: ['pipe', 'pipe', 'pipe'],
     });
-    this.child.stdin.on('error', () => undefined); // its end is heard of by `exit`
+    this.child.stdin.on('error', () => undefined); // the `exit` event reports the failure
     const readStderr = captureStderr(this.child);
     this.ready = new Promise((resolve) => {
       setTimeout(resolve, READY_TIMEOUT_MS).unref();
@@ -81,12 +88,15 @@ export class ExecMonitor extends EventEmitter<ExecMonitorEvents> {
     this.child.stdin.write(`${shouldRunRemotely ? 'go' : 'stay'} ${id}\n`);
   }
 
-  /** From now on it asks about programs of this name, or does not. */
+  /**
+   * Sets whether the helper queries the agent about programs with this name, or lets them run locally without
+   * a query.
+   */
   setQueryForName(name: string, shouldQuery: boolean): void {
     this.child.stdin.write(`name ${name} ${shouldQuery ? 'ask' : 'keep'}\n`);
   }
 
-  /** From now on it asks about every name again. */
+  /** Makes the helper query the agent about every program name again. */
   resetNames(): void {
     this.child.stdin.write('forget\n');
   }

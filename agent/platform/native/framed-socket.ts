@@ -1,12 +1,13 @@
-// Frames in and out of one socket, without copying what is only carried.
+// Sends and receives the frames of frames.ts on a socket. The agent relays much stream data, so frames are
+// forwarded without copying.
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { encodeFrame, FrameReader, type ReceivedFrame } from './frames';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
-// A sender is asked to wait above this. Far above a socket's own mark, so that it is not stopped and started
-// for every frame.
+// `send` signals backpressure above this many buffered bytes. The value is far above the socket's own
+// high-water mark, so that a sender is not paused and resumed for every frame.
 const HIGH_WATER_BYTES = 1 << 18;
 
 interface FramedEvents {
@@ -15,6 +16,7 @@ interface FramedEvents {
   drain: [];
 }
 
+/** A socket that emits a 'frame' event for each complete frame. */
 export class FramedSocket extends EventEmitter<FramedEvents> {
   private readonly reader = new FrameReader();
 
@@ -23,7 +25,7 @@ export class FramedSocket extends EventEmitter<FramedEvents> {
     socket.on('data', (chunk) => this.receive(chunk));
     socket.on('close', () => this.emit('close'));
     socket.on('drain', () => this.emit('drain'));
-    socket.on('error', () => socket.destroy()); // 'close' follows and is what owners act on
+    socket.on('error', () => socket.destroy()); // owners act on the 'close' event that follows
   }
 
   protected receive(chunk: Buffer): void {
@@ -31,27 +33,30 @@ export class FramedSocket extends EventEmitter<FramedEvents> {
     try {
       for (const frame of this.reader.push(chunk)) this.emit('frame', frame);
     } catch (error) {
-      this.socket.destroy(error as Error); // out of step: a fresh connection starts clean
+      this.socket.destroy(error as Error); // the framing is lost; a new connection starts clean
     }
   }
 
-  /** Sends a frame; false means that the other side is slow and the caller should wait for 'drain'. */
+  /** Sends a frame. Returns false if the peer is slow, in which case the caller should wait for 'drain'. */
   send(type: number, payload?: Buffer): boolean {
     return this.sendEncoded(encodeFrame(type, payload));
   }
 
-  /** Passes a frame on as it came; answers as `send` does. */
+  /** Sends a received frame unchanged. Returns false if the caller should wait for 'drain'. */
   forward(frame: ReceivedFrame): boolean {
     if (frame.pieces.length === 1) return this.sendEncoded(frame.pieces[0] as Buffer);
-    this.socket.cork(); // one system call for all its pieces
+    this.socket.cork(); // one system call for all pieces
     for (const piece of frame.pieces) this.sendEncoded(piece);
     this.socket.uncork();
     return this.isBelowHighWater;
   }
 
-  /** Sends frames that are encoded already, as `Body.detach` returns them. */
+  /**
+   * Sends already encoded frames, such as the result of `Guest.detachStreams`. Returns false if the
+   * caller should wait for 'drain'.
+   */
   sendEncoded(frames: Buffer): boolean {
-    if (!this.socket.writable) return true; // no drain would ever come of a closed one
+    if (!this.socket.writable) return true; // a closed socket would never emit 'drain'
     this.socket.write(frames);
     return this.isBelowHighWater;
   }
@@ -76,18 +81,18 @@ export class FramedSocket extends EventEmitter<FramedEvents> {
     this.socket.destroy();
   }
 
-  /** Closes when everything sent has gone out. */
+  /** Closes the socket after all buffered data has been written. */
   finish(): void {
     this.socket.destroySoon();
   }
 }
 
-// Garbage collection for bytes that only pass through.
 
 type CollectGarbage = (options: { type: 'minor' }) => void;
 
-// When buffers since the last collection reach a limit (tens of MiB) V8 marks the whole heap, several times a
-// second for bytes that pass through. They are all young, and to collect those takes a millisecond.
+// Forwarded data arrives in fresh buffers. When the buffers allocated since the last collection reach tens of
+// MiB, V8 marks the whole heap, which happens several times a second during heavy forwarding. The buffers are
+// all in the young generation, so an earlier minor collection frees them in about a millisecond.
 const GC_INTERVAL_BYTES = 12 << 20;
 
 let bytesSinceGc = 0;
@@ -98,7 +103,10 @@ function exposeGc(): CollectGarbage {
   return runInNewContext('gc') as CollectGarbage;
 }
 
-/** Tells of bytes that were received in buffers of their own and have been passed on. */
+/**
+ * Counts bytes that were received in newly allocated buffers, and forces a minor garbage collection every
+ * `GC_INTERVAL_BYTES`.
+ */
 export function countForwardedBytes(bytes: number): void {
   bytesSinceGc += bytes;
   if (bytesSinceGc < GC_INTERVAL_BYTES) return;

@@ -1,5 +1,10 @@
-// The frames that deputies, shims, krg-pages and krg-homefs speak (docs/native-protocol.md): encoding, decoding,
-// and where a frame belongs. Knows the bytes; opens no socket.
+// Encodes, decodes and routes the frames that the agent exchanges with krg's C helpers and relays between
+// nodes. Does no I/O. docs/reference/native-protocol.md describes each frame type, and native/lib/frames.h
+// must define the same numbers.
+//
+// The relayed frames travel between the deputies, which replace migrated processes on their home node, and
+// the shim, which is the parent of those processes on the remote node. A channel is one relayed pipe, socket
+// or terminal.
 
 export const FRAME = {
   hello: 1,
@@ -73,10 +78,13 @@ export const FRAME = {
   rollback: 94,
 } as const;
 
-/** First field of a STATE frame that is followed by another one: the state was too long for one frame. */
+/**
+ * The first field of a STATE frame that is followed by another STATE frame, because the state exceeds the
+ * maximum frame size.
+ */
 export const STATE_CONTINUES = 0xffffffff;
 
-// What a deputy says of a channel, and of its process.
+// The frame types that a deputy may send about one of its channels, and about its process.
 const DEPUTY_CHANNEL_FRAMES: ReadonlySet<number> = new Set([
   FRAME.data,
   FRAME.ack,
@@ -88,10 +96,10 @@ const DEPUTY_PROCESS_FRAMES: ReadonlySet<number> = new Set([FRAME.signal, FRAME.
 
 const FIRST_AGENT_FRAME = 32;
 const HEADER_BYTES = 5;
-const ROUTING_PREFIX_BYTES = 10; // a DATA frame's channel and offset, the longest there is before the bytes themselves
-const HELLO_HEAD_BYTES = 5; // version, no PIDs, how many channels
+const ROUTING_PREFIX_BYTES = 10; // a DATA frame's channel and offset, the longest such prefix
+const HELLO_HEAD_BYTES = 5; // version, PID count (always 0) and channel count
 const HELLO_CHANNEL_BYTES = 11;
-/** The protocol's bound; a longer one means that the stream is out of step. */
+/** The protocol's maximum frame length. A larger length means that the stream is out of sync. */
 export const MAX_FRAME_BYTES = 1 << 20;
 
 export interface Frame {
@@ -104,6 +112,10 @@ export interface JoinTarget {
   readonly generation: number;
 }
 
+/**
+ * Encodes a frame as a little-endian u32 length, a u8 type and the payload. The length counts the type and
+ * the payload.
+ */
 export function encodeFrame(type: number, payload: Buffer = Buffer.alloc(0)): Buffer {
   const head = Buffer.alloc(5);
   head.writeUInt32LE(payload.length + 1, 0);
@@ -111,7 +123,10 @@ export function encodeFrame(type: number, payload: Buffer = Buffer.alloc(0)): Bu
   return Buffer.concat([head, payload]);
 }
 
-/** A frame as it came: the pieces of the chunks it was in, so that it goes on without having been copied. */
+/**
+ * A received frame, including its header, as slices of the socket's chunks. The frame can thus be forwarded
+ * without copying.
+ */
 export class ReceivedFrame implements Frame {
   constructor(
     readonly type: number,
@@ -123,7 +138,7 @@ export class ReceivedFrame implements Frame {
     return (this.pieces.length === 1 ? first : Buffer.concat(this.pieces)).subarray(HEADER_BYTES);
   }
 
-  /** Enough of it to see whom it is for. */
+  /** A view with enough of the payload to route the frame. Avoids concatenating the pieces where possible. */
   get routingPrefix(): Frame {
     const [first] = this.pieces;
     return first === undefined || first.length < HEADER_BYTES + ROUTING_PREFIX_BYTES
@@ -132,7 +147,7 @@ export class ReceivedFrame implements Frame {
   }
 }
 
-// Header and payload; throws when the length is impossible.
+// Returns the total size of the header and the payload. Throws if the length is invalid.
 function readFrameLength(header: Buffer, offset: number): number {
   const length = header.readUInt32LE(offset);
   const type = header.readUInt8(offset + 4);
@@ -141,11 +156,14 @@ function readFrameLength(header: Buffer, offset: number): number {
   return 4 + length;
 }
 
-/** Cuts a byte stream into frames; `push` returns the complete ones. Throws when a length is impossible. */
+/**
+ * Splits a byte stream into frames. `push` returns the frames that a chunk completes, and throws on an
+ * invalid length.
+ */
 export class FrameReader {
   private pieces: Buffer[] = [];
   private bufferedBytes = 0;
-  private frameLength: number | undefined; // of the frame that has begun; undefined until its header is whole
+  private frameLength: number | undefined; // of the current frame; undefined until its header is complete
 
   push(chunk: Buffer): ReceivedFrame[] {
     const frames: ReceivedFrame[] = [];
@@ -178,16 +196,18 @@ export class FrameReader {
   }
 }
 
-/** True for frames between deputy and shim, which agents only carry. */
+/** Whether a frame travels between a deputy and a shim, so that the agents only forward the frame. */
 export function isEndToEnd(frame: Frame): boolean {
   return frame.type < FIRST_AGENT_FRAME;
 }
 
 /**
- * Which deputy a frame of a shim is for: the one that holds this channel, the one of this PID, or every one.
+ * The recipient of a frame from a shim: the deputy that holds a channel, the deputy with a PID, or all
+ * deputies.
  */
 export type Route = { readonly channel: number } | { readonly pid: number } | 'all';
 
+/** Determines which deputy must receive a frame from a shim. */
 export function routeOf(frame: Frame): Route {
   switch (frame.type) {
     case FRAME.data:
@@ -209,8 +229,9 @@ export function routeOf(frame: Frame): Route {
 }
 
 /**
- * Whether a deputy may say this: of its own process and its own channels alone, for its user can have it say
- * anything, and the unit may have programs of others.
+ * Whether the deputy of process `pid` may send this frame. A deputy may refer only to its own process and
+ * channels. The deputy's user can make the deputy send anything, and the process tree can contain processes
+ * of other users.
  */
 export function isAllowedFromDeputy(
   frame: ReceivedFrame,
@@ -224,7 +245,7 @@ export function isAllowedFromDeputy(
   return DEPUTY_PROCESS_FRAMES.has(frame.type) && payload.length >= 8 && payload.readUInt32LE(4) === pid;
 }
 
-// The channels that a HELLO names; undefined when it is none of a deputy.
+// Returns the channels in a deputy's HELLO, or undefined if the payload is not a valid HELLO from a deputy.
 function helloChannels(payload: Buffer): number[] | undefined {
   if (payload.length < HELLO_HEAD_BYTES || payload.readUInt16LE(1) !== 0) return undefined;
   const count = payload.readUInt16LE(3);
@@ -234,7 +255,10 @@ function helloChannels(payload: Buffer): number[] | undefined {
   );
 }
 
-/** A JOIN frame: which body a home wants to be joined to. */
+/**
+ * Encodes the payload of a JOIN frame, with which a home node selects the migrated process tree that a relay
+ * connection is for.
+ */
 export function encodeJoin(target: JoinTarget): Buffer {
   const payload = Buffer.alloc(8);
   payload.writeUInt32LE(target.pid, 0);
@@ -242,25 +266,30 @@ export function encodeJoin(target: JoinTarget): Buffer {
   return payload;
 }
 
+/** Decodes a JOIN frame. */
 export function readJoin(frame: Frame): JoinTarget {
   return { pid: frame.payload.readUInt32LE(0), generation: frame.payload.readUInt32LE(4) };
 }
 
-/** A REFUSED frame: whether the body is gone for good, and a sentence. */
+/**
+ * Encodes the payload of REFUSED, the negative reply to JOIN. `permanent` means that the process tree is gone
+ * and a retry is pointless.
+ */
 export function encodeRefused(permanent: boolean, message: string): Buffer {
   return Buffer.concat([Buffer.from([permanent ? 1 : 0]), Buffer.from(message)]);
 }
 
+/** Decodes a REFUSED frame. */
 export function readRefused(frame: Frame): { permanent: boolean; message: string } {
   return { permanent: frame.payload.readUInt8(0) !== 0, message: frame.payload.subarray(1).toString() };
 }
 
-/** PID and wait status of an EXIT or STATUS frame. */
+/** Decodes the PID and wait status of an EXIT or STATUS frame. */
 export function readExit(frame: Frame): { pid: number; status: number } {
   return { pid: frame.payload.readUInt32LE(0), status: frame.payload.readUInt32LE(4) };
 }
 
-/** "exit status 3" or "signal 9", of a status as waitpid(2) gives it. */
+/** Formats a waitpid(2) status as "exit status 3" or "signal 9". */
 export function describeStatus(status: number): string {
   const signal = status & 0x7f;
   return signal === 0 ? `exit status ${(status >> 8) & 0xff}` : `signal ${signal}`;

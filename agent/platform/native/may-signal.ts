@@ -1,4 +1,6 @@
-// Who may do something to a process of this node: whom the kernel would let signal it, for it is asked.
+// Authorizes a user's request to act on processes of this node. A user may act on a process if the kernel
+// would let that user signal the process. The helper krg-procctl tests this by sending signal 0 with the
+// user's credentials.
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import type { Actor__Output, Refusal } from '../../../proto';
@@ -10,18 +12,20 @@ const { EPERM } = constants.errno;
 const NO_SIGNAL = '0';
 const NO_SENDER = '0';
 
-/** A process by its PID in the cluster and the one it has here. */
+/** A process, by its cluster-wide PID and its PID in the agent's namespace. */
 export interface SignalTarget {
   readonly pid: number;
   readonly outerPid: number;
 }
 
-/** Krg itself: what it does of its own accord. */
+/** The actor for operations that krg starts itself, such as load balancing. */
 export const SYSTEM_ACTOR: Actor__Output = { uid: 0, gid: 0, pid: 0 };
 
 /**
- * Why this user may not do anything to one of these processes; undefined: he may. One that has ended forbids
- * nothing.
+ * Checks that `actor` may signal all the given processes. Processes that have exited are ignored.
+ *
+ * @returns undefined if permitted, or a refusal if permission is denied, the actor is missing or the check
+ *   fails
  */
 export async function checkSignalPermission(
   { nativeDirectory }: { readonly nativeDirectory: string },

@@ -1,14 +1,22 @@
-// One connection to a deputy, shim or krg-pages: frames in, frames out. Reconnecting is the owner's business.
+// The agent's connection to one of krg's long-lived C helpers, such as a deputy, a shim or krg-pages
+// (docs/reference/native-protocol.md). The owner of a link is responsible for reconnecting.
 import { FramedSocket } from './framed-socket';
 import type { Frame } from './frames';
 
+/** A framed socket on which a caller can wait for a particular frame. */
 export class NativeLink extends FramedSocket {
-  /** Resolves with the first frame of one of the types; rejects when the link closes or the time is over. */
+  /**
+   * Resolves with the next frame that has one of the given types. Rejects if the link closes or the timeout
+   * expires.
+   */
   expect(types: readonly number[], timeoutMs: number): Promise<Frame> {
     return this.until((frame) => types.includes(frame.type), timeoutMs);
   }
 
-  /** Shows every frame to `isLast` until it says yes; resolves with that one. Rejects as `expect` does. */
+  /**
+   * Passes each incoming frame to `isLast`, and resolves with the first frame for which `isLast` returns
+   * true. Rejects if the link closes or the timeout expires.
+   */
   until(isLast: (frame: Frame) => boolean, timeoutMs: number): Promise<Frame> {
     if (this.closed) return Promise.reject(new Error('the connection closed'));
     return new Promise((resolve, reject) => {
@@ -32,12 +40,15 @@ export class NativeLink extends FramedSocket {
 
 const EXIT_TIMEOUT_MS = 2000;
 
-/** Resolves when a shim that was told to end has done so, or is given up. */
+/** Waits up to 2 s for a helper that was told to exit to close its link. Never rejects. */
 export async function waitForClose(link: NativeLink): Promise<void> {
   if (!link.closed) await link.until(() => false, EXIT_TIMEOUT_MS).catch(() => undefined);
 }
 
-/** Name of the data connection of one attempt to move a unit, on both sides. */
+/**
+ * Returns the ID of the krg-pages connection, which carries the images and memory of one migration attempt.
+ * The source and the target use the same ID.
+ */
 export function pagesId(ref: {
   readonly pid: number;
   readonly generation: number;

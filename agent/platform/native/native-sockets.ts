@@ -1,5 +1,7 @@
-// Where the native programs of this node listen, and the way to them: addresses that nobody can guess, and
-// krg-listener, which asks the kernel who answers there.
+// Computes the addresses of the abstract Unix sockets on which krg's C helpers listen, and connects the agent
+// to the helpers. The addresses are unguessable, so other users cannot bind them first. Connections are made
+// through the helper krg-listener, which reports the peer's SO_PEERCRED credentials because Node.js cannot
+// query them.
 import type { ChildProcess } from 'node:child_process';
 import { createHmac, randomBytes } from 'node:crypto';
 import { Socket } from 'node:net';
@@ -12,12 +14,14 @@ import { NativeLink } from './native-link';
 import type { Caller } from './peer-credentials';
 
 const KEY_BYTES = 16;
-const NAME_BYTES = 107; // a full abstract name reads the same to every version of Node
-// an exec'd deputy binds within a millisecond, a shim before its parent exits
+// Versions of Node.js pad shorter abstract names differently, so every name has the full length.
+const NAME_BYTES = 107;
+// A deputy binds its socket within a millisecond of its execve, and a shim binds before its parent exits, so
+// few retries are normally needed.
 const CONNECT_TRIES = 100;
 const MAX_RETRY_DELAY_MS = 20;
 
-/** The native programs that are spoken to. */
+/** The kinds of helper sockets. docs/design/overview.md describes the helpers. */
 export type NativeKind =
   | 'deputy'
   | 'shim'
@@ -31,29 +35,36 @@ export type NativeKind =
   | 'netproxy-sockets'
   | 'netproxy-leaving';
 
-/** Of the deputy of a process, for its address. `move`: number of the attempt that made it one. */
+/**
+ * Returns the ID in the address of a deputy, the relay that replaces a migrated process. `migrationId`
+ * identifies the migration attempt that created the deputy.
+ */
 export function deputyId(pid: number, migrationId: number): string {
   return `${pid}.${migrationId}`;
 }
 
 interface ConnectOptions {
   readonly tries?: number;
-  /** Whose process a deputy is, in the agent's namespace. All others are root's. */
+  /**
+   * For a deputy, which runs as a user: the PID that the peer must have, in the agent's namespace. If
+   * omitted, the peer must be root.
+   */
   readonly outerPid?: number;
 }
 
 interface ConnectResult {
   readonly peer: Caller;
-  /** Undefined when nobody listens there. */
+  /** Undefined if no process listens at the address. */
   readonly socket: Socket | undefined;
 }
 
+/** Derives helper addresses from a secret key, and opens authenticated connections to the helpers. */
 export class NativeSockets {
   private readonly key: Buffer;
   private connector: ChildProcess | undefined;
   private queue: Promise<unknown> = Promise.resolve();
 
-  /** The key is kept in `stateDirectory`, so that the next agent finds the same programs. */
+  /** The key is stored in `stateDirectory`, so that a restarted agent finds the running helpers. */
   constructor(
     private readonly nativeDirectory: string,
     stateDirectory: string,
@@ -65,15 +76,18 @@ export class NativeSockets {
   }
 
   /**
-   * Where a program listens: KRG_ADDRESS of its environment. Everybody sees an address that is in use, so an
-   * `id` must not come again.
+   * Returns the address that a helper receives in KRG_ADDRESS. Never reuse an `id`, because any user can see
+   * an address while it is bound, and could bind that address later.
    */
   address(kind: NativeKind, id: string): string {
     const secret = createHmac('sha256', this.key).update(`${kind}-${id}`).digest('hex');
     return `krg-${kind}-${secret.slice(0, 2 * KEY_BYTES)}`.padEnd(NAME_BYTES, '.');
   }
 
-  /** Connects, trying for up to two seconds; rejects when the program does not listen by then. */
+  /**
+   * Connects to a helper, retrying for about two seconds by default. Rejects if the expected peer is not
+   * listening by then.
+   */
   async open(
     kind: NativeKind,
     id: string,
@@ -81,7 +95,8 @@ export class NativeSockets {
   ): Promise<NativeLink> {
     const isExpectedPeer = ({ uid, pid }: Caller): boolean =>
       outerPid === undefined ? uid === 0 : pid === outerPid;
-    const network = outerPid === undefined ? undefined : readProcLink(outerPid, 'ns/net'); // undefined: it has ended
+    // undefined if the process has exited
+    const network = outerPid === undefined ? undefined : readProcLink(outerPid, 'ns/net');
     const isOtherNamespace = network !== undefined && network !== readProcLink('self', 'ns/net');
     const namespacePrefix = isOtherNamespace ? `${outerPid} ` : '';
     for (
@@ -98,7 +113,7 @@ export class NativeSockets {
 
   private connect(address: string, isExpectedPeer: (peer: Caller) => boolean): Promise<Socket | undefined> {
     const attempt = this.queue.then(async () => {
-      // one krg-listener that was killed says nothing about who listens
+      // Retry if krg-listener was killed, because its death says nothing about the helper.
       for (
         let attemptsLeft = CONNECT_TRIES;
         attemptsLeft > 0;
@@ -111,11 +126,11 @@ export class NativeSockets {
       }
       throw new Error('krg-listener is not responding');
     });
-    this.queue = attempt.catch(() => undefined); // it answers one question at a time
+    this.queue = attempt.catch(() => undefined); // krg-listener handles one request at a time
     return attempt;
   }
 
-  // Resolves with undefined when krg-listener ends before it answers.
+  // Resolves with undefined if krg-listener exits before replying.
   private requestConnection(address: string): Promise<ConnectResult | undefined> {
     const connector = (this.connector ??= this.startConnector());
     return new Promise((resolve) => {
@@ -125,7 +140,7 @@ export class NativeSockets {
       };
       const onExit = (): void => finish();
       const onMessage = (peer: unknown, socket: unknown): void => {
-        // whoever is there may go at any moment
+        // The peer can disconnect at any moment, and an unhandled 'error' event would crash the agent.
         if (socket instanceof Socket) socket.on('error', () => socket.destroy());
         finish({ peer: peer as Caller, socket: socket instanceof Socket ? socket : undefined });
       };
@@ -140,14 +155,15 @@ export class NativeSockets {
       cwd: '/',
     });
     const clearConnector = (): void => {
-      if (this.connector === connector) this.connector = undefined; // the next question starts another
+      // the next request starts a new krg-listener
+      if (this.connector === connector) this.connector = undefined;
     };
     connector.on('exit', clearConnector).on('error', clearConnector).unref();
     connector.channel?.unref();
     return connector;
   }
 
-  /** The connections that there are go on. */
+  /** Stops the krg-listener child. Established connections stay open. */
   close(): void {
     if (this.connector?.connected === true) this.connector.disconnect();
   }

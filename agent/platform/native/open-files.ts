@@ -1,17 +1,21 @@
-// Facts about open files that only system calls tell, asked through krg-user-files: which descriptors of several
-// processes are one open file, and whether all who write through one write at the end of the file.
+// Handles open files that a migrating process tree shares with other processes, using the helper
+// krg-user-files. Finds the descriptors that refer to the same open file description, and sets O_APPEND on
+// shared output files while the tree runs on another node.
 import { join } from 'node:path';
 import { captureStderr, spawn } from '../linux/child-process';
 import type { ChannelPlan } from './channel';
 import type { UserFiles } from './user-files';
 
-/** A descriptor of a process, by its PID as the agent sees it. */
+/** A descriptor of a process. `outerPid` is the PID in the agent's namespace. */
 export interface DescriptorRef {
   readonly outerPid: number;
   readonly fd: number;
 }
 
-/** Of each group, for every holder, the index of the first holder with the same open file. */
+/**
+ * For each descriptor in each group, returns the index of the first descriptor in that group with the same
+ * open file description.
+ */
 export function compareOpenFiles(
   files: UserFiles,
   groups: readonly (readonly DescriptorRef[])[],
@@ -21,7 +25,10 @@ export function compareOpenFiles(
   );
 }
 
-/** A file that the unit writes and others at home have open as well; `key` is CRIU's name of it. */
+/**
+ * A descriptor that may be an output file shared with other processes on this node. `key` is CRIU's name for
+ * the file.
+ */
 type Writer = Pick<ChannelPlan, 'kind' | 'shared' | 'pid' | 'fd' | 'key'>;
 
 interface FrozenChannels {
@@ -29,17 +36,23 @@ interface FrozenChannels {
   readonly channels: readonly Writer[];
 }
 
-/** A unit that is away, by the files that it and others at home have open: `key` is CRIU's name of one. */
+/**
+ * A process tree from this node that now runs remotely, and that may share output files with local processes.
+ * `key` is CRIU's name for such a file.
+ */
 export interface RemoteWriter {
-  /** Whether a member that has not ended writes to it. */
+  /** Whether a live process of the tree writes to the file. */
   appends(key: string): boolean;
-  /** Deputies whose members have ended leave it as it is. */
+  /**
+   * Tells the deputies (the local relays) of the tree's exited processes not to clear O_APPEND on the file.
+   */
   leaveAppended(key: string): void;
 }
 
 /**
- * Counts for whom files are appended to: where a program that is away writes to the same open file as others
- * at home, what each writes goes to its end. The last one to end takes the flag away.
+ * Tracks which shared files must have O_APPEND. A remote process can no longer share a file offset with local
+ * processes, so all writers append instead of overwriting each other. The last remote writer to exit clears
+ * the flag.
  */
 export class AppendedFiles {
   private readonly referenceCounts = new Map<string, number>();
@@ -52,8 +65,9 @@ export class AppendedFiles {
   }
 
   /**
-   * What others at home and the unit write to one file from now on goes to its end; the dump takes that along.
-   * `ends` gets what to call when a deputy is there, or nobody needs it. Rejects when it cannot be.
+   * Sets O_APPEND on the shared output files of a frozen tree, so that the dump records the flag too. Adds
+   * callbacks to `releases`. The caller must run them once the tree's deputies have taken over, or the
+   * migration has failed. Rejects if the flag cannot be set.
    */
   async acquire(nativeDirectory: string, tree: FrozenChannels, releases: (() => void)[]): Promise<void> {
     for (const { kind, shared, pid, fd, key } of tree.channels) {
@@ -61,7 +75,7 @@ export class AppendedFiles {
       if (kind !== 'file' || !shared || outerPid === undefined) continue;
       this.referenceCounts.set(key, (this.referenceCounts.get(key) ?? 0) + 1);
       releases.push(() => this.referenceCounts.set(key, (this.referenceCounts.get(key) ?? 0) - 1));
-      // whoever is about to take the flag away must not do so after this one
+      // Prevent a race in which another writer's cleanup clears the flag after this call has set it.
       for (const tree of this.remoteWriters()) tree.leaveAppended(key);
       await Promise.all(this.pendingReleases);
       const end = await enableAppend(nativeDirectory, { outerPid, fd });
@@ -73,8 +87,8 @@ export class AppendedFiles {
   }
 }
 
-// Resolves when writes through this open file go to its end, with what says whether that is over and resolves
-// when it is done.
+// Sets O_APPEND through a krg-user-files child, and resolves once the flag is set. The resulting function
+// ends the child, optionally clearing the flag, and resolves when the child has exited.
 function enableAppend(
   nativeDirectory: string,
   descriptor: DescriptorRef,

@@ -1,5 +1,6 @@
-// One side of a move's data connection: starts krg-pages or finds it again, and keeps what it said
-// (docs/native-protocol.md).
+// The agent's client for krg-pages, the helper that transfers the CRIU images and memory of one migration.
+// The helper runs in the role `serve` on the source node and `fetch` on the target node, and outlives the
+// agent. See docs/design/memory-transfer.md and docs/reference/native-protocol.md.
 import { bytesOf } from '../../../proto/byte-text';
 import { EventEmitter } from 'node:events';
 import { join } from 'node:path';
@@ -9,23 +10,23 @@ import type { NativeLink } from './native-link';
 import type { NativeSockets } from './native-sockets';
 
 const PAGE_BYTES = 4096;
-const FRAME_BYTES = 512 << 10; // of a list that is sent in several frames; the limit is twice that
+const FRAME_BYTES = 512 << 10; // where a long list is split; half the maximum frame size
 
-/** How a transfer of memory ended, as COMPLETE tells it. */
+/** The result of a memory transfer, from the COMPLETE frame. */
 export interface Completion {
-  /** The processes that wanted the memory have ended, so the rest was not sent. */
+  /** The processes that needed the memory have exited, so the remaining pages were not sent. */
   readonly isAbandoned: boolean;
-  /** Of the pages that were present, on the source; on the target what was filled. */
+  /** On the source, the size of the pages that were present. On the target, the bytes that were installed. */
   readonly bytes: number;
   readonly ms: number;
 }
 
 interface PagesEvents {
-  /** Something of what it keeps is different now. */
+  /** One of the link's public state fields may have changed. */
   changed: [];
 }
 
-/** What krg-pages is started and found with. */
+/** The parts of the agent that are needed to start or find krg-pages. */
 interface PagesContext {
   readonly nativeDirectory: string;
   readonly nativeSockets: NativeSockets;
@@ -33,6 +34,9 @@ interface PagesContext {
 
 export type PagesRole = 'serve' | 'fetch';
 
+/**
+ * A connection to one krg-pages process. The public fields mirror the state that the process has reported.
+ */
 export class PagesLink extends EventEmitter<PagesEvents> {
   port: number | undefined;
   isLinked = false;
@@ -40,7 +44,7 @@ export class PagesLink extends EventEmitter<PagesEvents> {
   isOpened = false;
   completion: Completion | undefined;
   missingBytes: number | undefined;
-  /** Why it gave up; its process is gone then, or ends. */
+  /** The reason why the transfer failed. Once this field is set, krg-pages has exited or is about to exit. */
   failure: string | undefined;
 
   private constructor(private readonly link: NativeLink) {
@@ -53,7 +57,9 @@ export class PagesLink extends EventEmitter<PagesEvents> {
       });
   }
 
-  /** Starts a side; it outlives this agent. Rejects with what it said when it does not come up. */
+  /**
+   * Starts krg-pages as a daemon and connects. Rejects with the helper's error output if the startup fails.
+   */
   static async start(
     { nativeDirectory, nativeSockets }: PagesContext,
     role: PagesRole,
@@ -65,7 +71,9 @@ export class PagesLink extends EventEmitter<PagesEvents> {
     return new PagesLink(await nativeSockets.open(kind, id));
   }
 
-  /** One that an earlier agent started; undefined when it is gone. */
+  /**
+   * Reconnects to a krg-pages that a previous agent started. Resolves with undefined if the process is gone.
+   */
   static async find(
     { nativeSockets }: Pick<PagesContext, 'nativeSockets'>,
     role: PagesRole,
@@ -89,12 +97,12 @@ export class PagesLink extends EventEmitter<PagesEvents> {
     this.emit('changed');
   }
 
-  /** Sends a frame of strings. */
+  /** Sends a frame whose payload is a list of NUL-terminated strings. */
   send(type: number, strings: readonly string[] = []): void {
     this.link.send(type, bytesOf(strings.map((text) => `${text}\0`).join('')));
   }
 
-  /** Sends a list that may be too long for one frame, and `last` in the last one. */
+  /** Sends a list of strings in as many frames as needed, and appends `last` to the final frame. */
   sendList(type: number, strings: readonly string[], last: readonly string[]): void {
     let frame: string[] = [];
     let size = 0;
@@ -109,7 +117,7 @@ export class PagesLink extends EventEmitter<PagesEvents> {
     this.send(type, [...frame, ...last]);
   }
 
-  /** Resolves when it is as wanted; rejects when krg-pages gives up or the time is over. */
+  /** Resolves when `condition` becomes true. Rejects if krg-pages fails or the timeout expires. */
   async until(condition: () => boolean, timeoutMs: number, timeoutMessage: string): Promise<void> {
     const deadlineMs = performance.now() + timeoutMs;
     while (!condition()) {
@@ -121,8 +129,10 @@ export class PagesLink extends EventEmitter<PagesEvents> {
   }
 
   /**
-   * Calls `act` once with why it gave up, when it does or has; never after the function that is returned was
-   * called.
+   * Calls `act` once with the reason when krg-pages fails, or immediately if the failure has already
+   * happened.
+   *
+   * @returns a function that cancels the subscription
    */
   onFailure(act: (reason: string) => void): () => void {
     const stop = (): void => void this.off('changed', check);
@@ -153,26 +163,26 @@ export class PagesLink extends EventEmitter<PagesEvents> {
   }
 
   /**
-   * It is not needed any more, or must give up: it exits. A fetch that still misses memory ends the body
-   * first.
+   * Tells krg-pages to exit, after success or to abort. If memory is still missing, the `fetch` side first
+   * kills the restored processes.
    */
   end(): void {
-    this.failure ??= 'the page transfer was aborted'; // whoever still waits for something of it need not
+    this.failure ??= 'the page transfer was aborted'; // makes pending `until` calls reject
     this.emit('changed');
     this.removeAllListeners('changed');
     this.link.send(FRAME.shutdown);
     this.link.finish();
   }
 
-  /** The agent goes; krg-pages does not. */
+  /** Closes the connection and leaves krg-pages running, for when the agent shuts down. */
   detach(): void {
     this.removeAllListeners('changed');
     this.link.close();
   }
 }
 
-// Of serve: bytes asked for, bytes sent, pages absent, repeated, literal, milliseconds. Of fetch: faults,
-// bytes filled.
+// The payload is an outcome byte, followed by u64 counters. `serve` sends bytes requested, bytes sent, absent
+// pages, duplicate pages, literal pages and milliseconds. `fetch` sends page faults and bytes installed.
 function readCompletion(payload: Buffer): Completion {
   const number = (index: number): number => Number(payload.readBigUInt64LE(1 + 8 * index));
   const isServe = payload.length > 1 + 8 * 2;

@@ -1,9 +1,9 @@
-// Who has a connection to this agent from its own node, and how many each user may have at a time. Pure but
-// for its count.
+// The identity of a local client of the agent, and the limit on concurrent connections per user.
+// socket-listener.ts applies the limit. Does no I/O.
 
 /**
- * Whoever made a connection, as the kernel says (SO_PEERCRED): effective user and group, and the PID in the
- * agent's namespace (0: not in it).
+ * The credentials of a connection's peer, from SO_PEERCRED: the effective user and group, and the PID in the
+ * agent's namespace. The PID is 0 for a peer outside that namespace.
  */
 export interface Caller {
   readonly uid: number;
@@ -11,17 +11,23 @@ export interface Caller {
   readonly pid: number;
 }
 
-// krgrun holds one while its program is born; more at once is a mistake, or ill will
+// krgrun holds one connection while its program is being launched. More concurrent connections than this
+// indicate a bug or abuse.
 export const MAX_CONNECTIONS_PER_USER = 64;
-export const MAX_ROOT_CONNECTIONS = 1024; // a script of the administrator's that starts hundreds of programs at once
-const MAX_EXPLAINED_REJECTIONS = 16; // connections above it that are answered why; more are closed without a word
+export const MAX_ROOT_CONNECTIONS = 1024; // an administrator's script may launch hundreds of programs at once
+// This many connections beyond the limit get an error message. Further connections are closed silently.
+const MAX_EXPLAINED_REJECTIONS = 16;
 
 export type Admission = 'accept' | 'reject' | 'drop';
 
+/** Counts the open connections of each user. */
 export class ConnectionCounter {
   private readonly counts = new Map<number, number>();
 
-  /** Counts a connection in, whatever the answer: it has to leave again. */
+  /**
+   * Counts a new connection and decides whether to admit it. Call `release` when the connection closes, even
+   * if it was rejected or dropped.
+   */
   acquire({ uid }: Pick<Caller, 'uid'>): Admission {
     const count = (this.counts.get(uid) ?? 0) + 1;
     const limit = connectionLimitOf(uid);
@@ -36,7 +42,7 @@ export class ConnectionCounter {
     else this.counts.delete(uid);
   }
 
-  /** What whoever has too many is told. */
+  /** Returns the error message for a rejected connection. */
   static limitMessage({ uid }: Pick<Caller, 'uid'>): string {
     return `user ${uid} has ${connectionLimitOf(uid)} connections to this node's agent, which is the limit per user`;
   }

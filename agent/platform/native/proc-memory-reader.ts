@@ -1,10 +1,15 @@
-// What the kernel reads in the memory of a process: its arguments, environment and mappings. Whoever shares that
-// memory can keep it locked, and whoever reads then waits without an end. So krg-user-files reads, and is ended.
+// Reads the /proc files that the kernel generates from a process's memory, such as cmdline, environ and maps.
+// Any process that shares the memory can hold the memory lock indefinitely and block the reader. The agent
+// therefore delegates these reads to the helper krg-user-files, which is killed on a timeout.
 
-/** Files of /proc/PID for which the kernel waits for the process's memory. `shared`: mappings others may have too. */
+/**
+ * The files in /proc/PID whose reads can block on the process. `shared` is not a real file; it selects the
+ * mappings that other processes may share.
+ */
 export type MemoryFile = 'cmdline' | 'environ' | 'io' | 'maps' | 'shared';
 
-const BACKOFF_MS = 10_000; // a user who let somebody wait is not asked about for so long
+// After a read times out, all processes of the same user are skipped for this long.
+const BACKOFF_MS = 10_000;
 const MAX_ARGUMENT_BYTES = 4096;
 const MIN_ARGUMENT_BYTES = 128;
 const MAX_TOTAL_BYTES = 4 << 20;
@@ -14,17 +19,21 @@ interface OwnedProcess {
   readonly uid: number;
 }
 
-/** Asks krg-user-files; rejects when it does not answer. */
+/** Sends a query to krg-user-files. Rejects on a timeout. */
 type HelperQuery = (args: readonly string[]) => Promise<readonly string[]>;
 
+/**
+ * Reads such files in batches. If a batch times out, each user's processes are retried separately, so that
+ * one user cannot block the results for other users.
+ */
 export class ProcMemoryReader {
   private readonly backoffUntilMs = new Map<number, number>();
 
   constructor(private readonly query: HelperQuery) {}
 
   /**
-   * The first `most` bytes of a file of each of these processes, in this order. Undefined: its user lets whoever
-   * reads wait. Who has ended has none.
+   * Returns the first `maxBytes` of the file for each process, in order. An entry is undefined if a process
+   * of the same user has blocked a read, and empty if the process has exited.
    */
   async read(
     file: MemoryFile,
@@ -68,7 +77,10 @@ export class ProcMemoryReader {
     return processes.map(({ outerPid }, at) => [outerPid, Buffer.from((texts[at] ?? '').slice(1), 'hex')]);
   }
 
-  /** The arguments of each, in this order; of very long ones the beginning. None: they cannot be told. */
+  /**
+   * Returns the command line of each process, in order. Long command lines are truncated, and unavailable
+   * command lines are empty.
+   */
   async arguments(processes: readonly OwnedProcess[]): Promise<string[][]> {
     const texts = await this.read('cmdline', processes, argumentBytesLimit(processes.length));
     return texts.map((text) =>
@@ -77,7 +89,10 @@ export class ProcMemoryReader {
   }
 }
 
-/** How many bytes of its arguments are told of each of so many processes, so that one message has room for all. */
+/**
+ * Returns the limit on the command line bytes per process, such that the command lines of `count` processes
+ * fit in one message.
+ */
 export function argumentBytesLimit(count: number): number {
   return Math.max(
     MIN_ARGUMENT_BYTES,
@@ -85,7 +100,7 @@ export function argumentBytesLimit(count: number): number {
   );
 }
 
-/** The same of arguments that are here. */
+/** Truncates a command line that the caller already has to the maximum length per process. */
 export function truncateArguments(args: readonly string[]): string[] {
   return args.join('\0').slice(0, MAX_ARGUMENT_BYTES).split('\0');
 }

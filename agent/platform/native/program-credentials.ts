@@ -1,5 +1,7 @@
-// The rights of a program that begins on another node, as the kernel tells them of the krgrun that becomes
-// it. Of krgrun's own text only what gives nobody anything is believed. Pure.
+// Builds the credentials and limits for remote exec, in which the launcher krgrun asks the agent to start a
+// program on another node (docs/design/remote-exec.md). krgrun sends a launch specification of `key=value`
+// strings, which is later forwarded in PROGRAM frames. krgrun runs as the user and is not trusted. The agent
+// keeps only the keys that grant no privilege, and takes all other values from /proc. Does no I/O.
 import { ok, refuse, refusal, refused, type Refusal, type Result } from '../../../proto/errors';
 import type { Caller } from './peer-credentials';
 import { bytesOf } from '../../../proto/byte-text';
@@ -7,8 +9,8 @@ import { HARMLESS_CAPABILITIES } from '../linux/proc/credentials';
 import type { ProcessSnapshot } from '../linux/proc/process-snapshot';
 
 /**
- * Keys of PROGRAM that a process may say of itself. Descriptors it may not: they are opened elsewhere by
- * root.
+ * The keys that any process may report about itself. Descriptors are excluded, because root opens them on the
+ * target node.
  */
 const SELF_REPORTED_KEYS = new Set([
   'arg',
@@ -23,13 +25,20 @@ const SELF_REPORTED_KEYS = new Set([
   'leads',
   'background',
 ]);
-/** And these, if it is root's: in more words than /proc has, and nothing that root could not do by itself. */
+/**
+ * The keys that a root caller may report. krgrun's values are more detailed than those in /proc, and root
+ * could set any of them anyway.
+ */
 const ROOT_REPORTED_KEYS = new Set([...SELF_REPORTED_KEYS, 'cwd', 'limit', 'nice', 'schedule', 'oom']);
 const CAN_SET_SECUREBITS = 1n << 8n; // CAP_SETPCAP
 const UNLIMITED = '18446744073709551615';
-const FIELD = { nice: 19, priority: 40, policy: 41 } as const; // proc(5), stat
+const FIELD = { nice: 19, priority: 40, policy: 41 } as const; // field numbers of /proc/PID/stat; see proc(5)
 
-/** The text as the home answers for it, or why this process must not be born elsewhere as it is now. */
+/**
+ * Returns the launch specification `text` with all untrusted keys replaced by the kernel's values, or a
+ * refusal if the credentials cannot be verified. /proc does not show securebits, so only a caller with
+ * CAP_SETPCAP may claim any.
+ */
 export function withKernelCredentials(
   text: Buffer,
   snapshot: ProcessSnapshot,
@@ -51,8 +60,8 @@ export function withKernelCredentials(
 }
 
 /**
- * Users, groups and capabilities of a process, as PROGRAM has them; refused where whoever made its connection
- * does not speak for it.
+ * Returns the users, groups and capabilities of a process as entries of a launch specification. Returns a
+ * refusal if the process has more privileges than `caller`, the peer that opened the connection.
  */
 export function kernelCredentials(
   { status }: ProcessSnapshot,
@@ -63,8 +72,8 @@ export function kernelCredentials(
   return mismatch === undefined ? ok(credentialLines(status, secure)) : refused(mismatch);
 }
 
-// A program that has another user's or group's rights, or capabilities, was executed since: whoever still
-// holds the connection may not speak for it.
+// Different IDs or additional capabilities mean that the process has executed a privileged program since
+// connecting. The holder of the connection must not act with those privileges.
 function callerMismatchReason(status: string, { uid, gid }: Caller): Refusal | undefined {
   if (uid === 0) return undefined;
   if (
@@ -98,7 +107,10 @@ function credentialLines(status: string, secure: number): string[] {
   ];
 }
 
-/** What limits and ranks a process, as PROGRAM has it. */
+/**
+ * Returns the resource limits, scheduling attributes and OOM score of a process as entries of a launch
+ * specification.
+ */
 export function kernelLimits({ stat, limits, oomScoreAdj }: ProcessSnapshot): string[] {
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   const field = (number: number): string => fields[number - 3] ?? '0';
@@ -106,7 +118,7 @@ export function kernelLimits({ stat, limits, oomScoreAdj }: ProcessSnapshot): st
     .split('\n')
     .slice(1)
     .map((row) => /^.{25} *(\S+) +(\S+)/.exec(row))
-    .filter((row) => row !== null); // in the order of their numbers
+    .filter((row) => row !== null); // the rows are in the order of the RLIMIT_* numbers
   const value = (token = ''): string => (token === 'unlimited' ? UNLIMITED : token);
   return [
     ...rows.map(([, soft, hard], number) => `limit=${number}:${value(soft)}:${value(hard)}`),

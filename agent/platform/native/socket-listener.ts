@@ -1,5 +1,6 @@
-// The way in for everybody on this node: krg-listener listens, asks the kernel who made each connection, and
-// hands it over. Counts connections of a user.
+// Accepts connections from local users to the agent's public sockets in /run/krg. The helper krg-listener
+// does the listening, and passes each connection to the agent with the peer's SO_PEERCRED credentials, which
+// Node.js cannot query. This module enforces the connection limit per user.
 import type { ChildProcess } from 'node:child_process';
 import { Socket } from 'node:net';
 import { join } from 'node:path';
@@ -8,27 +9,34 @@ import { captureStderr, spawn } from '../linux/child-process';
 import type { Logger } from '../daemon/log';
 
 const READY_TIMEOUT_MS = 10_000;
-const RESTART_DELAY_MS = 1000; // after it ended by itself
+const RESTART_DELAY_MS = 1000; // after an unexpected exit of krg-listener
 
-/** What stands behind a socket. */
+/** The handler for the connections to one socket. */
 export interface SocketService {
   serve(socket: Socket, caller: Caller): void;
-  /** For one connection too many: says so in the words of the service, and closes it. */
+  /**
+   * Rejects a connection that exceeds the user's limit: sends `message` in the service's protocol, and closes
+   * the socket.
+   */
   refuse(socket: Socket, message: string): void;
 }
 
-/** Where a service is to be reached. */
+/** A socket path and the service behind that path. */
 interface Endpoint {
   readonly path: string;
   readonly service: SocketService;
 }
 
-/** What krg-listener says: that it listens, or of whom the connection is that comes with the message. */
+/**
+ * An IPC message from krg-listener. The message either reports readiness, or accompanies a connection with
+ * the peer's credentials and the index of the endpoint in `socket`.
+ */
 interface ListenerMessage extends Caller {
   readonly ready?: boolean;
   readonly socket: number;
 }
 
+/** Runs krg-listener, restarts the helper if it exits, and dispatches connections to the services. */
 export class SocketListener {
   private child: ChildProcess | undefined;
   private readonly connections = new ConnectionCounter();
@@ -40,7 +48,9 @@ export class SocketListener {
     private readonly log: Logger,
   ) {}
 
-  /** Resolves when everybody may come in; rejects when nobody can. */
+  /**
+   * Starts krg-listener. Resolves when all sockets are listening, and rejects if the helper fails to start.
+   */
   open(): Promise<void> {
     const child = spawn(
       join(this.nativeDirectory, 'krg-listener'),
@@ -86,16 +96,17 @@ export class SocketListener {
     const caller = { uid, gid, pid };
     const service = this.endpoints[number]?.service;
     const admission = this.connections.acquire(caller);
-    // whoever asked has ended
+    // A socket error means that the client has gone away.
     socket.on('error', () => socket.destroy()).once('close', () => this.connections.release(caller));
     if (service === undefined || admission === 'drop') socket.destroy();
     else if (admission === 'reject') service.refuse(socket, ConnectionCounter.limitMessage(caller));
     else service.serve(socket, caller);
   }
 
-  /** Nobody comes in any more. */
+  /** Stops accepting connections. */
   close(): void {
     this.isClosed = true;
-    if (this.child?.connected === true) this.child.disconnect(); // which it takes for the agent's end
+    // krg-listener exits when the IPC channel closes
+    if (this.child?.connected === true) this.child.disconnect();
   }
 }

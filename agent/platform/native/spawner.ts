@@ -1,4 +1,5 @@
-// Has krg-spawn start programs (native/spawn/main.c): to fork an agent takes 3 to 5 ms, in which it does nothing else.
+// Starts the agent's child programs through the small helper krg-spawn (native/spawn/main.c). Forking the
+// agent itself would block the event loop for 3 to 5 ms each time.
 import { constants as files, openSync } from 'node:fs';
 import type { ChildProcess } from 'node:child_process';
 import { Socket } from 'node:net';
@@ -12,36 +13,39 @@ import { readStat } from '../linux/proc/proc';
 import { FramedSocket } from './framed-socket';
 import { FRAME, MAX_FRAME_BYTES, readExit, type Frame } from './frames';
 
-const CHANNEL = 3; // its descriptor in krg-spawn
-const OWN_SESSION = 1 << STREAM_NAMES.length; // among the flags of SPAWN, above the streams
+const CHANNEL = 3; // krg-spawn's descriptor for the connection to the agent
+const OWN_SESSION = 1 << STREAM_NAMES.length; // SPAWN flag, above the bits for the streams
 const NUL = Buffer.alloc(1);
 const HEAD_BYTES = 9;
 const MAX_ARGUMENTS = 0xffff;
 const POLL_INTERVAL_MS = 50;
-const SPAWN_TIMEOUT_MS = 20_000; // a program comes from a disk, which may be busy
+const SPAWN_TIMEOUT_MS = 20_000; // the executable may be on a busy disk
 
-/** What a SPAWNED says: `error` is an errno(3), `ends` are descriptors of krg-spawn, -1 for none. */
+/**
+ * The contents of a SPAWNED frame. `error` is an errno. `streamFds` are krg-spawn's descriptors for the
+ * program's stdin, stdout and stderr, or -1 for a stream that was not requested.
+ */
 interface Spawned {
   readonly pid: number;
   readonly error: number;
   readonly streamFds: readonly number[];
 }
 
-/** A program that was asked for, until it has ended. */
+/** A program from its spawn request until its exit. `pid` is 0 until the program has started. */
 interface PendingSpawn {
   readonly spawned: (spawned: Spawned | undefined) => void;
   readonly ended: (end: ProgramExit) => void;
   pid: number;
 }
 
-/** krg-spawn, which is started again when it has been killed. */
+/** The client of krg-spawn. If the helper dies, the next request starts a new helper. */
 export class Spawner {
   private link: FramedSocket | undefined;
   private server: ChildProcess | undefined;
   private readonly pending = new Map<number, PendingSpawn>();
   private lastId = 0;
 
-  /** `silentMs`: how long it may take to begin one program. */
+  /** `spawnTimeoutMs` limits the time that krg-spawn may take to start one program. */
   constructor(
     private readonly nativeDirectory: string,
     private readonly spawnTimeoutMs = SPAWN_TIMEOUT_MS,
@@ -52,7 +56,8 @@ export class Spawner {
   private open(): FramedSocket | undefined {
     const program = join(this.nativeDirectory, 'krg-spawn');
     const child = spawn(program, [], { stdio: ['ignore', 'ignore', 'ignore', 'pipe'] });
-    const channel = child.stdio?.[CHANNEL] as Socket | undefined; // none where descriptors are used up
+    // undefined if the agent is out of descriptors
+    const channel = child.stdio?.[CHANNEL] as Socket | undefined;
     if (channel === undefined) return void child.on('error', () => undefined);
     const link = new FramedSocket(channel);
     this.server = child;
@@ -63,7 +68,10 @@ export class Spawner {
     return link;
   }
 
-  /** By a fork of this process where there is no krg-spawn, or too much to tell it, as a user's command line can be. */
+  /**
+   * Starts a program. Falls back to forking the agent if krg-spawn is unavailable or the request does not fit
+   * in a frame, which can happen with a user's command line.
+   */
   readonly start: StartProgram = async (program, args, options) => {
     const link = (this.link ??= this.open());
     const id = (this.lastId = (this.lastId + 1) % 2 ** 32);
@@ -71,7 +79,8 @@ export class Spawner {
     if (link === undefined || request === undefined) return startByFork(program, args, options);
     let ended: (end: ProgramExit) => void = () => undefined;
     const end = new Promise<ProgramExit>((resolve) => (ended = resolve));
-    // An agent that was held up itself hears first.
+    // setImmediate lets an agent that was itself stalled read a pending reply before the timeout takes
+    // effect.
     const timer = setTimeout(() => setImmediate(() => this.killStuckServer(id)), this.spawnTimeoutMs);
     const spawned = await new Promise<Spawned | undefined>((resolve) => {
       this.pending.set(id, { spawned: resolve, ended, pid: 0 });
@@ -87,7 +96,7 @@ export class Spawner {
       for (const [stream, fd] of spawned.streamFds.entries()) ends.push(this.openStream(fd, stream === 0));
     } catch (error) {
       for (const stream of ends) stream?.destroy();
-      kill('SIGKILL'); // without its words it would seem to have said nothing
+      kill('SIGKILL'); // without its streams, the program would appear to produce no output
       throw error;
     } finally {
       link.send(FRAME.opened, encodeUint32s(id));
@@ -96,7 +105,8 @@ export class Spawner {
     return { stdin, stdout, stderr, ended: end, kill } as Program;
   };
 
-  // It waits for each program until that has begun, which on a disk that does not answer is never.
+  // krg-spawn blocks until each program has started, which never happens on an unresponsive disk. Fails the
+  // request with ETIMEDOUT and kills the helper.
   private killStuckServer(id: number): void {
     const pending = this.pending.get(id);
     if (pending?.pid !== 0) return;
@@ -105,7 +115,8 @@ export class Spawner {
     this.server?.kill('SIGKILL');
   }
 
-  // Who has ended already is nobody to write to, and may have left something to read.
+  // Opens krg-spawn's end of a pipe through /proc. If the program has already exited, its stdin has no reader
+  // (ENXIO) and a closed socket is returned. Its output can still be read.
   private openStream(fd: number, isInput: boolean): Socket | undefined {
     if (fd < 0) return undefined;
     const access = isInput ? files.O_WRONLY : files.O_RDONLY;
@@ -132,7 +143,8 @@ export class Spawner {
     }
   }
 
-  // Programs go on without krg-spawn; nobody can say any more how they end, but when.
+  // Programs keep running after krg-spawn dies, but their exit status is lost. Polls for each exit and
+  // reports SIGKILL.
   private handleDisconnect(link: FramedSocket): void {
     if (this.link === link) this.link = undefined;
     for (const { pid, spawned, ended } of this.pending.values())
@@ -141,13 +153,14 @@ export class Spawner {
     this.pending.clear();
   }
 
-  /** What was started goes on. */
+  /** Disconnects from krg-spawn. Programs that were already started keep running. */
   close(): void {
     this.link?.close();
   }
 }
 
-// Undefined: that cannot be told, or is none of a program's words (a NUL would make two of one).
+// Returns undefined if the request is too large, or if a string contains a NUL, which would split the string
+// in two.
 function encodeSpawn(
   id: number,
   program: string,
@@ -186,7 +199,7 @@ function startError(program: string, errno: number): Error {
 
 const SIGNALS = new Map(Object.entries(constants.signals).map(([name, number]) => [number, name]));
 
-// Of a status as waitpid(2) gives it.
+// Decodes a waitpid(2) status.
 function exitOf(status: number): ProgramExit {
   const signal = status & 0x7f;
   if (signal === 0) return { code: (status >> 8) & 0xff, signal: null };

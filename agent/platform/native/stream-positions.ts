@@ -1,18 +1,27 @@
-// Where the streams of a body stood when it was saved, as its shim's STATE says, and what its deputies are told of
-// that (SAVED).
+// Handles the stream offsets of a checkpoint of a process tree that runs on a remote node. The offsets come
+// from the STATE frames of the shim, the tree's parent on that node. The home node forwards the offsets in
+// CHECKPOINT frames to the deputies, the relays that replay the streams after a restart. See
+// docs/design/fault-tolerance.md.
 import type { StreamPosition } from '../daemon/record-store';
 import { FRAME, FrameReader, STATE_CONTINUES } from './frames';
 
 /**
- * What a SAVED is about: it is about to be saved, it was, it was begun again from there; nothing has to be kept; it is about
- * to be saved, and its output waits for that.
+ * The events of a CHECKPOINT frame, numbered as in native/deputy/checkpoints.c:
+ * - `keep`: a checkpoint is about to be taken, so start recording the streams.
+ * - `done`: a checkpoint was taken.
+ * - `restarted`: the tree was restarted from a checkpoint.
+ * - `discard`: the recorded data is no longer needed.
+ * - `hold`: start recording, and withhold output until a checkpoint covers the output.
  */
 export const SAVED = { keep: 0, done: 1, restarted: 2, discard: 3, hold: 4 } as const;
 
 const COUNT_BYTES = 8;
 const POSITION_BYTES = 18;
 
-/** By STATE frames, one behind the other. Throws when they are cut short. */
+/**
+ * Extracts the offsets of each stream from concatenated STATE frames. Throws if a frame's payload is
+ * truncated.
+ */
 export function readStreamPositions(states: Buffer): StreamPosition[] {
   const positions = new Map<number, StreamPosition>();
   for (const { type, payload } of new FrameReader().push(states)) {
@@ -26,13 +35,17 @@ export function readStreamPositions(states: Buffer): StreamPosition[] {
       at += 15 + payload.readUInt32LE(at + 11);
       const outputBytes = Number(payload.readBigUInt64LE(at)) + payload.readUInt32LE(at + 8);
       at += 12 + payload.readUInt32LE(at + 8);
-      positions.set(channel, { channel, inputBytes, outputBytes }); // a long one has several entries
+      // a channel with much buffered data has several entries; the last wins
+      positions.set(channel, { channel, inputBytes, outputBytes });
     }
   }
   return [...positions.values()];
 }
 
-/** What SAVED says. `incarnation`: as which it was begun again. */
+/**
+ * Encodes the payload of a CHECKPOINT frame. For `restarted`, `generation` is the tree's migration counter
+ * after the restart.
+ */
 export function encodeSaved(
   action: keyof typeof SAVED,
   generation = 0,

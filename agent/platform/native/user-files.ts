@@ -1,5 +1,6 @@
-// Files that belong to users, as krg-user-files tells of them: the agent itself neither opens nor stats one. A file
-// system may let whoever asks wait for ever; then krg-user-files waits, and is ended.
+// The agent's access to users' files, through a pool of krg-user-files helper processes (native/user-files/).
+// The agent never opens or stats a user's file itself, because a file system can block a caller forever. A
+// blocked helper is killed after a timeout.
 import type { ChildProcessWithoutNullStreams } from 'node:child_process';
 import { bytesOf, textOf } from '../../../proto/byte-text';
 import { constants } from 'node:os';
@@ -13,23 +14,29 @@ import { readStat, type ProcFd } from '../linux/proc/proc';
 import type { FileUser } from '../linux/proc/credentials';
 import { parseInternetSocket, parseUnixSockets, type UnixSockets } from '../linux/sockets';
 
-const QUERY_TIMEOUT_MS = 1_000; // for one question; most take less than one millisecond, and tools wait for 3 s
+// Per query. Most queries take less than a millisecond, and the command-line tools wait only 3 s for the
+// agent.
+const QUERY_TIMEOUT_MS = 1_000;
 const POLL_INTERVAL_MS = 100;
-const MAX_QUERY_MS = 10_000; // for one that finds no CPU on a busy machine
+const MAX_QUERY_MS = 10_000; // for a helper that is runnable but starved of CPU
 const RUN_TIMEOUT_MS = 10_000;
-const DONE = /(?:^|\n)0$/; // native/user-files/queries.c
-const BACKOFF_MS = 10_000; // a file system that did not answer is not asked again for so long
-const MAX_HELPERS = 16; // at a time
-const MAX_STUCK_HELPERS = 16; // that wait for dead servers, and may outlive their signals
-const MAX_DESCRIPTORS = 8192; // of one unit: more are not looked at
+const DONE = /(?:^|\n)0$/; // ends the output of a successful `run` (native/user-files/queries.c)
+const BACKOFF_MS = 10_000; // how long a mount is skipped after a timeout
+const MAX_HELPERS = 16;
+// Helpers that are blocked on a dead file server can survive SIGKILL. At this count, all further queries
+// fail.
+const MAX_STUCK_HELPERS = 16;
+const MAX_DESCRIPTORS = 8192; // per process tree; a tree with more is refused
 
-/** Who may look everywhere. */
+/** Root's credentials, for unrestricted lookups. */
 const ROOT: FileUser = { uid: 0, gid: 0, groups: [] };
 
-/** What each of several processes has open, or why that cannot be told: a sentence about them without an end. */
+/**
+ * The open descriptors of each of several processes, or the reason why the descriptors could not be listed.
+ */
 export type OpenFiles = { readonly open: readonly (readonly ProcFd[])[] } | { readonly reason: Refusal };
 
-/** What is there under a name. */
+/** The result of a path lookup. */
 export interface FoundFile {
   readonly mountId: number;
   readonly dev: number;
@@ -38,26 +45,30 @@ export interface FoundFile {
   readonly uid: number;
   readonly gid: number;
   readonly sizeBytes: number;
-  /** Of its last change, in seconds. */
+  /** The time of the file's last change, in seconds. */
   readonly changed: string;
-  /** It is a regular file that this user may execute. */
+  /** The file is a regular file that the user may execute. */
   readonly isExecutable: boolean;
-  /** What this user may open it for. */
+  /** Whether the user may open the file for reading, and for writing. */
   readonly mayRead: boolean;
   readonly mayWrite: boolean;
-  /** Its name without links. */
+  /** The path with all symbolic links resolved. */
   readonly path: string;
-  /** The first 64 KiB of a regular file, where they were asked for and may be read. */
+  /** The first 64 KiB of a regular file, if requested and readable. Otherwise empty. */
   readonly head: Buffer;
 }
 
-/** Did not answer in time. `heard`: what it said until then. */
+/** A query timed out. `partialRecords` is the part of the reply that had arrived. */
 class HelperTimeout extends RefusalError {
   constructor(readonly partialRecords: readonly string[]) {
     super(refusal('file-query-timeout'));
   }
 }
 
+/**
+ * The pool of helpers, with one method per query. A method rejects if its query times out, unless stated
+ * otherwise.
+ */
 export class UserFiles {
   private readonly helpers = new Set<Helper>();
   private readonly idle = new Set<Helper>();
@@ -65,12 +76,15 @@ export class UserFiles {
   private stuckCount = 0;
   private readonly backoffUntilMs = new Map<number, number>();
   private kernelId: Promise<string> | undefined;
-  /** What the kernel reads in the memory of processes. */
+  /** Reads the /proc files that depend on a process's memory, such as cmdline. */
   readonly quota = new ProcMemoryReader((args) => this.query(args));
 
   constructor(private readonly nativeDirectory: string) {}
 
-  /** What these processes have open, by their PIDs here and in this order. */
+  /**
+   * Lists the open descriptors of each process, in order. The PIDs are in the agent's namespace. On a
+   * timeout, returns a refusal and skips the responsible mount for a while.
+   */
   async descriptors(outerPids: readonly number[]): Promise<OpenFiles> {
     const wanted = [MAX_DESCRIPTORS, ...outerPids].join(' ');
     try {
@@ -94,15 +108,19 @@ export class UserFiles {
     return [...this.backoffUntilMs.keys()].map(String);
   }
 
-  /** Of each group "PID FD PID FD ...", for every descriptor, the index of the first with the same open file. */
+  /**
+   * Each group has the form "PID FD PID FD ...". For each descriptor, returns the index of the first
+   * descriptor in its group with the same open file description.
+   */
   async compare(groups: readonly string[]): Promise<number[][]> {
     if (groups.length === 0) return [];
     return (await this.query(['same-files', ...groups])).map((line) => line.split(' ').map(Number));
   }
 
   /**
-   * What is there under these names for this user (null: root); undefined where he finds nothing. `root`: the
-   * directory that stands for /, of which no link leads out. Rejects when a file system does not answer.
+   * Looks up paths with the credentials of `user` (null for root). The directory `root` acts as /, and
+   * symbolic links cannot escape from that directory. An entry is undefined if the lookup fails. Rejects if a
+   * file system does not respond.
    */
   find(
     user: FileUser | null,
@@ -114,27 +132,38 @@ export class UserFiles {
   }
 
   /**
-   * What root finds there under names that the kernel has told. Where somebody else could have exchanged a
-   * directory on the way it may be opened for nothing.
+   * Looks up paths that the kernel has reported, for files that root is to reopen on a user's behalf. If a
+   * user other than root could have replaced a directory in the path, the file is reported as neither
+   * readable nor writable.
    */
   async findForRoot(root: string, names: readonly string[]): Promise<(FoundFile | undefined)[]> {
     if (names.length === 0) return [];
     return readFound(await this.query(['root-opened', '0 0', root === '' ? '/' : root, ...names]));
   }
 
-  /** The same for names in /proc that lead to the very file (`at` of ProcFd), with root's rights. */
+  /**
+   * Looks up /proc links that lead directly to an open file, such as `ProcFd.procPath`, with root's
+   * credentials.
+   */
   follow(names: readonly string[], withHead = false): Promise<(FoundFile | undefined)[]> {
     return this.statFiles(ROOT, '-', names, withHead);
   }
 
-  /** Settings of the terminal behind a descriptor, as START's tty= wants them. Rejects when it is none. */
+  /**
+   * Returns the window size and termios of the terminal behind a descriptor, formatted for `tty=` in the
+   * START frame (docs/reference/native-protocol.md). Rejects if the descriptor is not a terminal.
+   */
   async terminal(outerPid: number, fd: number): Promise<string> {
     const [settings = ''] = await this.query(['terminals', `${outerPid} ${fd}`]);
     if (settings === '') throw new Error(`descriptor ${fd} is no longer a terminal`);
     return settings;
   }
 
-  /** The numbers that its home has for the locks of these open files, as text; empty where there is none. */
+  /**
+   * For files that a migrated process has open through homefs, krg's remote file system: returns the number
+   * that the file server has assigned to the locks of each open file. An entry is empty if there are no
+   * locks.
+   */
   async lockNumbers(
     open: readonly { readonly outerPid: number; readonly fd: number }[],
   ): Promise<readonly string[]> {
@@ -144,15 +173,19 @@ export class UserFiles {
   }
 
   /**
-   * Since when the directories around these sockets have been there, in ms since 1970, where they are open to their
-   * user alone; else 0. The paths are those that this process has.
+   * For each socket path, returns the creation time of the containing directory as Unix time in milliseconds.
+   * The entry is 0 unless only the process's user can access the directory. The paths are resolved as process
+   * `outerPid` sees them.
    */
   async privateSince(outerPid: number, sockets: readonly string[]): Promise<number[]> {
     const replies = await this.query(['sockets', ...sockets.map((path) => `${outerPid} inspect ${path}`)]);
     return replies.map(Number);
   }
 
-  /** Gives socket files of a process other names, `aside`, or takes that `back`, or makes an `end` of them. */
+  /**
+   * Changes the socket files of a process. `park` renames the files out of the way, `restore` renames them
+   * back, and `unlink` removes them. Rejects if any change fails.
+   */
   async changeSockets(
     how: 'park' | 'restore' | 'unlink',
     outerPid: number,
@@ -165,12 +198,15 @@ export class UserFiles {
     throw new Error(`cannot rename the socket file ${paths[failed] ?? ''} (${errorName})`);
   }
 
-  /** Of the network that this process has. */
+  /** Lists the Unix sockets in the network namespace of a process. */
   async unixSockets(outerPid: number): Promise<UnixSockets> {
     return parseUnixSockets(await this.query(['unix', String(outerPid)]));
   }
 
-  /** Options of these sockets that CRIU forgets, as `options` of krg-user-files wants them; empty where there are none. */
+  /**
+   * Returns the socket options that CRIU does not preserve, in the format that the `options` command of
+   * krg-user-files accepts. An entry is empty if the socket has no such options.
+   */
   async socketOptions(
     open: readonly { readonly outerPid: number; readonly fd: number }[],
   ): Promise<readonly string[]> {
@@ -179,7 +215,7 @@ export class UserFiles {
     return replies.map((options) => (options === '-' ? '' : options));
   }
 
-  /** What these processes have in memory of files that are mapped there. */
+  /** Returns the ranges of memory-mapped files that are resident in the given processes. */
   async residentRanges(outerPids: readonly number[]): Promise<FileRange__Output[]> {
     const replies = await this.query(['resident', ...outerPids.map(String)]);
     return replies.map((range) => {
@@ -188,7 +224,10 @@ export class UserFiles {
     });
   }
 
-  /** Runs a command of krg-user-files (native/user-files/main.c). Resolves with what it warns of, rejects with why it has failed. */
+  /**
+   * Runs a command of krg-user-files (native/user-files/main.c). Resolves with the command's warnings, or
+   * rejects with its error message.
+   */
   async run(args: readonly string[], timeoutMs = RUN_TIMEOUT_MS): Promise<string> {
     const line = ['krg-user-files', ...args].map((arg) => `=${arg}`);
     const replies = await this.query(['run', ...line], timeoutMs).catch((error: unknown) => {
@@ -207,15 +246,19 @@ export class UserFiles {
   }
 
   /**
-   * For frozen processes that are to be killed, and live on as other copies: others must not hear that who had locked
-   * memory which they share has died.
+   * Clears the robust futex lists of frozen processes that are about to be killed because they continue as
+   * copies elsewhere. Otherwise, other processes would get EOWNERDEAD for the mutexes that these processes
+   * hold in shared memory. Errors are ignored.
    */
   async clearRobustLists(outerPids: readonly number[]): Promise<void> {
     if (outerPids.length > 0)
       await this.run(['clear-robust-lists', ...outerPids.map(String)]).catch(() => undefined);
   }
 
-  /** The times of so many ms that stand in the memory of processes; undefined where there is none. */
+  /**
+   * Reads a struct timespec from each address in a process's memory, and returns the values in milliseconds.
+   * An entry is undefined if the address is unreadable.
+   */
   async readTimespecs(
     addresses: readonly { readonly outerPid: number; readonly address: bigint }[],
   ): Promise<(number | undefined)[]> {
@@ -227,7 +270,7 @@ export class UserFiles {
     return replies.map((ms) => (ms === '' ? undefined : Number(ms)));
   }
 
-  /** Names the kernel that runs here, which several nodes of one machine have in common. */
+  /** Returns an ID of the running kernel. Virtual nodes on one machine have the same ID. */
   kernel(): Promise<string> {
     return (this.kernelId ??= this.query(['boot-id']).then(([id = '']) => id));
   }
@@ -243,7 +286,8 @@ export class UserFiles {
     return readFound(await this.query(['files', [uid, gid, ...groups].join(' '), root, ...args]));
   }
 
-  // What other nodes say of a program is among the words, and behind a NUL would stand a question of theirs to root.
+  // Rejects arguments that contain a NUL, the protocol's separator. Some arguments come from other nodes,
+  // which could otherwise inject a query that runs as root.
   private async query(args: readonly string[], timeoutMs = QUERY_TIMEOUT_MS): Promise<string[]> {
     if (args.some((arg) => arg.includes('\0')))
       throw new Error('an argument for krg-user-files contains a NUL byte');
@@ -263,7 +307,7 @@ export class UserFiles {
     const [idle] = this.idle;
     if (idle !== undefined) this.idle.delete(idle);
     if (idle !== undefined || this.helpers.size < MAX_HELPERS) return idle ?? this.startHelper();
-    return new Promise((resolve) => this.waiters.push(resolve)); // none is busy for longer than the limit
+    return new Promise((resolve) => this.waiters.push(resolve)); // the query timeout bounds this wait
   }
 
   private startHelper(): Helper {
@@ -275,12 +319,12 @@ export class UserFiles {
     return helper;
   }
 
-  // It ends as soon as the kernel lets it.
+  // Counts a failed helper as stuck until it exits, which happens as soon as the kernel unblocks the process.
   private abandonHelper(helper: Helper): void {
     if (this.helpers.delete(helper)) this.stuckCount++;
   }
 
-  // To who waits for one; another takes the place of one that is gone.
+  // Passes the helper to the next waiting query, or starts a replacement if the helper is gone.
   private releaseHelper(helper: Helper): void {
     const next = this.waiters.shift();
     const isAlive = this.helpers.has(helper);
@@ -293,7 +337,7 @@ export class UserFiles {
   }
 }
 
-/** A krg-user-files that answers one question after the other. */
+/** One `krg-user-files serve` process, which handles one query at a time. */
 class Helper {
   private readonly child: ChildProcessWithoutNullStreams;
   private readonly readStderr: () => string;
@@ -303,7 +347,7 @@ class Helper {
   constructor(program: string, ended: () => void) {
     this.child = spawn(program, ['serve'], { stdio: 'pipe' });
     this.readStderr = captureStderr(this.child);
-    this.child.stdin.on('error', () => undefined); // its end is heard of by `exit`
+    this.child.stdin.on('error', () => undefined); // the `exit` event reports the failure
     this.child.once('exit', ended).once('error', ended);
     this.child.stdout.on('data', (bytes: Buffer) => {
       this.chunks.push(bytes);
@@ -321,7 +365,9 @@ class Helper {
       };
       const startedMs = performance.now();
       let wasWaiting = false;
-      // Who wants nothing but a CPU waits for no file system; and its answer may be here, unread by a busy agent.
+      // Times out only if the helper is blocked at two consecutive checks, or after `MAX_QUERY_MS`. A
+      // runnable helper is waiting for a CPU, not for a file system. A helper that sleeps at only one check
+      // may have sent a reply that the busy agent has not read yet.
       const checkProgress = (): void => {
         const isWaiting = readStat(this.child.pid ?? 0)?.state !== 'R';
         if ((!isWaiting || !wasWaiting) && performance.now() - startedMs < MAX_QUERY_MS) {
@@ -335,7 +381,8 @@ class Helper {
       let timer = setTimeout(checkProgress, timeoutMs);
       this.child.once('exit', fail).once('error', fail);
       this.onData = () => {
-        const end = Buffer.concat(this.chunks.slice(-2)).subarray(-2); // an empty record, or nothing but one
+        // An empty record ends the reply: two NULs, or a single NUL if the reply has no records.
+        const end = Buffer.concat(this.chunks.slice(-2)).subarray(-2);
         if (end.some((byte) => byte !== 0)) return;
         clearTimeout(timer);
         this.child.off('exit', fail).off('error', fail);
@@ -345,7 +392,7 @@ class Helper {
     });
   }
 
-  // Names in them are in any encoding.
+  // File names in the records need not be UTF-8, so other bytes are escaped (byte-text.ts).
   private records(): string[] {
     return textOf(Buffer.concat(this.chunks)).split('\0');
   }
@@ -355,7 +402,7 @@ class Helper {
   }
 }
 
-const DESCRIPTOR_FIELDS = 14; // of a descriptor, before its link
+const DESCRIPTOR_FIELDS = 14; // fields of a descriptor record before the link target
 const NO_LOCKS = '-';
 
 function statFailureReason(link: string, failed: number): Refusal {
@@ -383,7 +430,7 @@ function readDescriptors(records: readonly string[]): OpenFiles {
   return { open };
 }
 
-// In the order of native/user-files/descriptors.c.
+// The field order is defined in native/user-files/descriptors.c.
 function readDescriptor(args: readonly string[], link: string): Omit<ProcFd, 'procPath'> {
   const number = (index: number): number => Number(args[index]);
   const locks = args[DESCRIPTOR_FIELDS - 1] ?? NO_LOCKS;

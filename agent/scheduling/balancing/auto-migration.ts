@@ -1,5 +1,7 @@
-// Which programs of this node move by themselves though nobody gave them CAN_MIGRATE: gathers what the rules
-// (scheduler/rules/auto-migration.ts) must know of one, when it has computed enough to be worth it.
+// Decides which local processes may migrate automatically without the `CAN_MIGRATE` capability, according to
+// `krgadm scheduler automatic`. This module reads a process's traits from /proc and caches the verdict; the
+// rules are in scheduler/rules/auto-migration.ts. A process is inspected only after using enough CPU time to
+// be a candidate.
 import {
   accountOf,
   AUTOMATIC,
@@ -25,7 +27,7 @@ import { readRunTimes } from '../../platform/linux/proc/threads';
 import { lookUpAccountId } from '../../platform/linux/user-names';
 import type { MigrationRule, AutoMigrationPolicy } from '../../migration/trees/capability-store';
 
-const VERDICT_TTL_MS = 5000; // who computes goes on with it for a while
+const VERDICT_TTL_MS = 5000; // a CPU-bound process tends to stay CPU-bound
 const ACCOUNT_TTL_MS = 10 * 60_000;
 const ACCOUNT_RETRY_MS = 10_000;
 
@@ -37,7 +39,7 @@ interface CachedVerdict {
 }
 
 interface CachedAccount {
-  /** Undefined: nobody here, or not known yet. */
+  /** The UID or GID. Undefined if the account does not exist on this node, or has not been resolved yet. */
   readonly id: number | undefined;
   readonly isResolved: boolean;
   readonly expiresAtMs: number;
@@ -48,8 +50,10 @@ export class AutoMigration implements AutoMigrationPolicy {
   private readonly accountCache = new Map<string, CachedAccount>();
 
   /**
-   * `modes`: the settings in force; `table`: the processes here; `isMoving`: whether one is frozen, and was judged
-   * before.
+   * @param modes returns the automatic migration modes in effect
+   * @param table returns this node's process table
+   * @param isMigrating returns whether a process is frozen for a migration; such a process keeps its earlier
+   *   verdict
    */
   constructor(
     private readonly modes: () => AutomaticModes,
@@ -57,7 +61,10 @@ export class AutoMigration implements AutoMigrationPolicy {
     private readonly isMigrating: (process: NodeProcess) => boolean,
   ) {}
 
-  /** Whether a process may be moved by itself; nothing is read of those that have hardly computed. */
+  /**
+   * Returns whether the process may migrate automatically. Verdicts are cached, and /proc is not read for a
+   * process that has used little CPU time.
+   */
   mayMigrate(process: NodeProcess): boolean {
     const { outerPid, kind, stat } = process;
     const modes = this.modes();
@@ -78,7 +85,7 @@ export class AutoMigration implements AutoMigrationPolicy {
     return mayMigrate;
   }
 
-  /** The same with the rule, as it is now. */
+  /** Computes, without the cache, whether the process may migrate automatically and why. */
   evaluate(process: NodeProcess): MigrationRule {
     const mode = process.kind === 'local' ? this.modeFor(process) : 'opt-in';
     return mode === undefined
@@ -89,7 +96,8 @@ export class AutoMigration implements AutoMigrationPolicy {
       : classifyProgram(readProgramTraits(process, this.table().treeOf(process)), mode);
   }
 
-  // What was said of a user counts before what was said of his groups.
+  // Returns the mode for the process's user. A user rule overrides a group rule. Returns undefined while an
+  // account name is still being resolved.
   private modeFor({ outerPid, uid }: NodeProcess): AutomaticMode | undefined {
     const { [AUTOMATIC]: defaultMode = 'opt-in', ...accountModes } = this.modes();
     const accountRules = Object.entries(accountModes).flatMap(([name, mode]) => {
@@ -109,7 +117,7 @@ export class AutoMigration implements AutoMigrationPolicy {
     const nowMs = performance.now();
     const cached = this.accountCache.get(name) ?? { id: undefined, isResolved: false, expiresAtMs: 0 };
     if (cached.expiresAtMs > nowMs) return cached;
-    this.accountCache.set(name, { ...cached, expiresAtMs: Infinity }); // it is being asked
+    this.accountCache.set(name, { ...cached, expiresAtMs: Infinity }); // lookup in progress
     lookUpAccountId(kind, account).then(
       (id) => this.accountCache.set(name, { id, isResolved: true, expiresAtMs: nowMs + ACCOUNT_TTL_MS }),
       () => this.accountCache.set(name, { ...cached, expiresAtMs: nowMs + ACCOUNT_RETRY_MS }),
@@ -136,7 +144,7 @@ function readProgramTraits(process: NodeProcess, tree: readonly NodeProcess[]): 
   const threads = readRunTimes(stat);
   const sum = (name: 'cpuNs' | 'waitNs'): number =>
     threads.reduce((total, thread) => total + thread[name], 0) / 1e6;
-  const cpuMs = stat.cpuTicks * TICK_MS; // those of threads that have ended as well
+  const cpuMs = stat.cpuTicks * TICK_MS; // includes exited threads
   return {
     ...readInteractiveTraits(process),
     descendants: tree.filter((treeProcess) => treeProcess !== process).map(readInteractiveTraits),

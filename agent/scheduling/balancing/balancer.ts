@@ -1,5 +1,9 @@
-// Drives the pure scheduler: feeds it samples and gossip, carries out its decisions, keeps the last figures
-// of all nodes.
+// Runs the pure scheduler (scheduler/scheduler.ts) inside each agent. The balancer feeds load samples, gossip
+// and migration events to the scheduler, executes the resulting decisions, and keeps the latest load report
+// of every node.
+//
+// The scheduler decides which running processes migrate, and on which node a new program starts
+// (*placement*). See docs/design/scheduler.md.
 import type { GossipMessage__Output, NodeStatus, Refusal, TaskStart__Output } from '../../../proto';
 import { acceptArrival } from '../../../scheduler/rules/admission';
 import type { Admission } from '../../../scheduler/load-exchange/types';
@@ -29,24 +33,27 @@ type Dependencies = Pick<
   'config' | 'epoch' | 'failpoints' | 'gossip' | 'identity' | 'journal' | 'log' | 'peers' | 'roster'
 >;
 
-const MAX_SAMPLING_CPU_SHARE = 0.05; // of a CPU
+const MAX_SAMPLING_CPU_SHARE = 0.05; // fraction of one CPU
 
 type MigrationExecutor = (decision: MigrateDecision) => Promise<void>;
 
 export class Balancer {
   private state: SchedulerState;
   private readonly clusterLoad: ClusterLoad;
-  /** What peers ask the scheduler, and what it asks them. */
+  /** The reservation and work-stealing RPCs between this scheduler and its peers. */
   readonly reservations: ReservationRpc;
   readonly history = new LoadHistory();
   private stopSampling: () => void = () => undefined;
-  /** Of a node with so many processes that looking at them costs too much, once a second is enough. */
+  /**
+   * True if the node has so many processes that a sample exceeds the CPU budget. Sampling then slows to once
+   * a second.
+   */
   private isSamplingExpensive = false;
   private loads = new Map<number, number>();
   private readonly userPresence: UserPresence;
   private readonly pendingPlacements = new Map<number, (resolvePlacement: PlacedDecision) => void>();
   private lastPlacementId = 0;
-  private isWaitingForMinNodes: boolean; // before processes move by themselves
+  private isWaitingForMinNodes: boolean; // balancing starts once `balance.nbmin` nodes are online
 
   constructor(
     private readonly agent: Dependencies,
@@ -73,17 +80,19 @@ export class Balancer {
     });
   }
 
-  /** As ClusterLoad has it. */
+  /** Returns the CPU features that a node has reported, or an empty list if the node has not reported. */
   featuresOf(id: number): readonly string[] {
     return this.clusterLoad.featuresOf(id);
   }
 
-  /** As ClusterLoad has it. */
+  /**
+   * Returns the number of guests on a node, or undefined if the node has no report sampled after `sinceMs`.
+   */
   guestCountOf(id: number, sinceMs: number): number | undefined {
     return this.clusterLoad.guestCountOf(id, sinceMs);
   }
 
-  /** As ClusterLoad does. */
+  /** Saves the nodes' MAC addresses to disk for Wake-on-LAN. Called periodically. */
   persistMacAddresses(): void {
     this.clusterLoad.persistMacAddresses();
   }
@@ -111,7 +120,7 @@ export class Balancer {
     this.workload.onExit((pid) => void this.step({ kind: 'ended', pid }));
     gossip.on('peers', (nodeIds) =>
       this.step({ kind: 'peers', nodeIds: nodeIds.filter((id) => this.isRootNode(id)) }),
-    ); // nothing goes by itself to who hosts tasks only
+    ); // Rootless agents are never automatic targets.
     gossip.on('loads', (from, message) => this.receiveLoadGossip(from, message));
     gossip.on('due', (peer) =>
       this.step({ kind: 'gossip-due', to: peer === undefined ? undefined : [peer] }),
@@ -171,8 +180,8 @@ export class Balancer {
     this.agent.gossip.reschedule();
   }
 
-  // What was arriving and is expected no longer runs here, or was given up: else it would count as load for a
-  // minute.
+  // Reports arrivals that are no longer expected as completed or aborted. Otherwise their reservations would
+  // count as load for a minute.
   private reconcileArrivals(): void {
     for (const { pid, phase } of this.state.reservations.all) {
       if (phase === 'arriving' && !this.workload.isIncoming(pid))
@@ -180,13 +189,14 @@ export class Balancer {
     }
   }
 
-  // Natives end without a word to the agent: their parents wait for them.
+  // Detects exits by polling. The agent is not notified when a local process exits, because the process's own
+  // parent reaps it.
   private reconcileExits(): void {
     for (const pid of findUnnoticedExits(this.state, (trackedPid) => this.workload.has(trackedPid)))
       this.step({ kind: 'ended', pid });
   }
 
-  /** What computes here, and how many CPUs it wants. */
+  /** Returns the busy processes on this node, with their CPU demand. */
   activeProcesses(): ActiveProcess[] {
     return this.workload.activeProcesses();
   }
@@ -195,8 +205,8 @@ export class Balancer {
     return this.loads.get(pid) ?? 0;
   }
 
-  // One event into the scheduler; its decisions are carried out. Replies are the business of who brought the
-  // question.
+  // Feeds one event to the scheduler, and executes and returns the decisions. The RPC handler that supplied a
+  // request event must send the reply decision itself.
   private step(event: SchedulerEvent): readonly Decision[] {
     if (event.kind === 'ended' || (event.kind === 'migration-finished' && event.ok))
       this.reservations.rejections.forget(event.pid);
@@ -233,8 +243,8 @@ export class Balancer {
     }
   }
 
-  // Who is not believed is told the news and tells how it is itself; of who hosts tasks only people see that, and
-  // nothing is decided by it.
+  // Untrusted nodes and rootless agents receive all load reports, but may report only on themselves. A
+  // rootless agent's report is stored for display and does not reach the scheduler.
   private receiveLoadGossip(from: number, message: GossipMessage__Output): void {
     const isRootNode = this.isRootNode(from);
     const { facts, window } = this.agent.peers.isTrusted(from) ? message : filterLoadReports(from, message);
@@ -245,11 +255,11 @@ export class Balancer {
   }
 
   /**
-   * Where a program is to be born; the scheduler answers in any case, at home if nobody else does. By the
-   * process table as it is.
+   * Chooses the node on which a new program starts. Always resolves, with this node as the fallback. Uses the
+   * process table without refreshing the table.
    */
   place(spec: PlacementSpec): Promise<PlacedDecision> {
-    this.reconcileExits(); // programs that were started one after the other never ran at once
+    this.reconcileExits(); // Programs that ran one after another must not count as concurrent load.
     const id = ++this.lastPlacementId;
     return new Promise((resolve) => {
       this.pendingPlacements.set(id, resolve);
@@ -257,7 +267,11 @@ export class Balancer {
     });
   }
 
-  /** The same for what relies on the CPU where it begins: it could come home from there. */
+  /**
+   * Chooses a node for a new program that may come to depend on the CPU features of the node where the
+   * program starts. Excludes nodes with features that this node lacks, so that the program can still migrate
+   * home.
+   */
   placeProgram(spec: PlacementSpec): Promise<PlacedDecision> {
     const { nodes, self } = this.agent.peers;
     const incompatibleNodes = findOneWayNodes(self.id, nodes, self.id, (id) => this.featuresOf(id));
@@ -272,8 +286,8 @@ export class Balancer {
   }
 
   /**
-   * All nodes as people see them: what the failure detector says of each, and its last figures with their
-   * age.
+   * Returns the status of every member for display: the failure detector's verdict, and the latest load
+   * report with its age.
    */
   nodes(): NodeStatus[] {
     return this.clusterLoad.statuses(performance.now()).map((status) => ({
@@ -282,34 +296,34 @@ export class Balancer {
     }));
   }
 
-  /** The names of those that are online, ourselves included. */
+  /** Returns the names of the online nodes, including this node. */
   onlineNodeNames(): string[] {
     return this.clusterLoad.onlineNodeNames();
   }
 
   setBalance(on: boolean): void {
-    this.isWaitingForMinNodes = false; // somebody has decided, or they are there
+    this.isWaitingForMinNodes = false; // An administrator has decided, or enough nodes are online.
     this.step({ kind: 'balance', on });
     this.agent.journal.add('note', `automatic migration is ${on ? 'on' : 'off'}`);
   }
 
-  /** From now on by the settings as they are. */
+  /** Applies the current settings to the scheduler. */
   configure(): void {
     const { policyName, policy, switches } = this.settings;
     this.step({ kind: 'configure', policy: policyName, options: policy, switches });
   }
 
-  /** Why a process is here, in sentences without an end. */
+  /** Returns the reasons why a process is on this node, as sentences without final periods. */
   explain(pid: number): string[] {
     return explainPlacement(this.state, pid, performance.now());
   }
 
-  /** Whether processes are taken in; others hear it with the next gossip. */
+  /** Sets whether this node accepts processes. Peers learn of the change through the next gossip exchange. */
   setAdmission(admission: Admission): void {
     this.step({ kind: 'admission', admission });
   }
 
-  /** Whether a node takes processes in, as far as is known. */
+  /** Returns whether a node accepts processes, according to its latest load report. */
   acceptsProcesses(id: number): boolean {
     return (id === this.agent.peers.self.id || this.isRootNode(id)) && this.admissionOf(id) === 'open';
   }
@@ -332,7 +346,10 @@ export class Balancer {
     this.step(event);
   }
 
-  /** Takes in a task that is offered, which is expected from then on, or says why not. */
+  /**
+   * Admits an incoming task (a migratable JavaScript program) and counts the task as arriving, or returns a
+   * refusal.
+   */
   admitTask({
     pid,
     limitRunnable,
@@ -346,19 +363,22 @@ export class Balancer {
   }
 
   /**
-   * A process begins to come; `from`: the node that decided it by its load. What was held for it is used up.
+   * Records that a process has started to arrive, and consumes the process's reservation.
+   *
+   * @param from the node whose scheduler decided the migration; undefined for a migration that was not
+   *   decided by load
    */
   onArrivalStarted(pid: number, from: number | undefined): void {
-    // ids begin at 1: its PID tells which
+    // Reservation IDs start at 1, so ID 0 makes the scheduler find the reservation by PID.
     this.step({ kind: 'arriving', pid, reservation: from === undefined ? undefined : { from, id: 0 } });
   }
 
-  /** A process that was arriving runs here now, or will not come. */
+  /** Records that an arriving process now runs here (`isHere`), or that the arrival was aborted. */
   onArrivalFinished(pid: number, isHere: boolean): void {
     this.step({ kind: 'arrived', pid, ok: isHere });
   }
 
-  /** A process of this node has ended, before the next sample can tell. */
+  /** Reports a process's exit immediately, without waiting for the next sample. */
   onProcessExited(pid: number): void {
     this.step({ kind: 'ended', pid });
   }
@@ -368,12 +388,13 @@ export class Balancer {
   }
 }
 
-// The node with the most room by what was heard of all lately: for who asks for any good one, and for when
-// the scheduler knows of none.
 
 /**
- * Id of the online node that takes processes and has the least load per CPU and speed, of those that are fit;
- * undefined when there is none.
+ * Returns the ID of the eligible online node that accepts processes and has the lowest load relative to its
+ * CPU count and speed, or undefined if no node qualifies.
+ *
+ * Uses the latest load reports, however old. Serves callers that want any good node, and is the fallback when
+ * the scheduler knows no target.
  */
 export function findLeastLoadedNode(
   balancer: Pick<Balancer, 'nodes' | 'acceptsProcesses'>,

@@ -1,4 +1,5 @@
-// The last load report of every node: as it is gossiped, as the scheduler reads it, and as people see it.
+// Holds the latest load report of every node for the balancer. Builds this node's own report, and converts
+// reports between the gossip format, the scheduler's format and the `NodeStatus` that tools display.
 import { join } from 'node:path';
 import type { LoadWindow__Output, NodeFacts__Output, NodeStatus } from '../../../proto';
 import type { LoadUpdates, WireEntry } from '../../../scheduler/load-exchange/types';
@@ -20,14 +21,14 @@ type Dependencies = Pick<ClusterContext, 'config' | 'epoch' | 'gossip' | 'identi
 
 const MIB = 1 << 20;
 
-/** What people see of this node and the scheduler does not need. */
+/** Metrics of this node that tools display and the scheduler does not use. */
 export interface DisplayMetrics {
   readonly balance: boolean;
   readonly usedCpus: number;
   readonly guestLoad: number;
-  /** Programs of this home that run elsewhere. */
+  /** The number of programs that started on this node and now run on other nodes. */
   readonly remoteCount: number;
-  /** Of its memory, what not even a cache uses. */
+  /** Memory that not even the page cache uses. */
   readonly unusedBytes: number;
 }
 
@@ -48,7 +49,7 @@ export class ClusterLoad {
     );
   }
 
-  /** This node, as it was sampled at `nowMs`. */
+  /** Stores this node's load sample, taken at `nowMs`. */
   updateSelf(
     sample: NodeSample,
     { balance, usedCpus, guestLoad, unusedBytes, remoteCount }: DisplayMetrics,
@@ -62,7 +63,7 @@ export class ClusterLoad {
       balance,
       usedPercent: percent(usedCpus, sample.cpus),
       guestPercent: percent(guestLoad, sample.runnable),
-      // 0 is an agent that does not say so
+      // At least 1, because 0 denotes an agent that does not report this value.
       unusedPercent: Math.max(1, percent(unusedBytes, sample.totalMemoryBytes)),
     };
     const facts = {
@@ -87,12 +88,15 @@ export class ClusterLoad {
     );
   }
 
-  /** Instructions that programs of a node may rely on; none where it has not told them. */
+  /** Returns the CPU instruction set features of a node, or an empty list if the node has not reported. */
   featuresOf(id: number): readonly string[] {
     return this.reports.get(id)?.facts.cpuFeatures ?? [];
   }
 
-  /** How many programs of others run on a node; undefined unless it has told, and looked after `sinceMs`. */
+  /**
+   * Returns the number of guests (other nodes' programs) on a node, or undefined if the node has no report
+   * sampled after `sinceMs`.
+   */
   guestCountOf(id: number, sinceMs: number): number | undefined {
     const record = this.reports.get(id);
     return record !== undefined && record.sampledAtMs > sinceMs ? record.metrics.guests : undefined;
@@ -110,7 +114,7 @@ export class ClusterLoad {
     return this.reports.decodeUpdates(facts, window, this.agent.peers.self.id, nowMs);
   }
 
-  /** One for each member; of one that has told nothing yet there is only the name. */
+  /** Returns one status per member. A member that has not reported yet has no load fields. */
   statuses(nowMs: number): NodeStatus[] {
     return this.agent.peers.members.map(({ id, name, address, owner, isUntrusted }) => {
       const record = this.reports.get(id);
@@ -133,12 +137,15 @@ export class ClusterLoad {
     return formatMac(this.reports.get(id)?.facts.mac ?? Buffer.alloc(0));
   }
 
-  /** Keeps what nodes have told of their network cards for when they are off. Periodic. */
+  /**
+   * Saves the reported MAC addresses to disk, so that nodes can be woken after they power off. Called
+   * periodically.
+   */
   persistMacAddresses(): void {
     this.macStore.persist(new Map(this.agent.peers.nodes.map(({ id }) => [id, this.macOf(id)])));
   }
 
-  // Of others as the roster has it, which is told each time when one is renewed.
+  // Takes a peer's expiry time from the roster, which receives every renewed certificate.
   private certificateExpiresMs(id: number): number {
     const { identity, peers, roster } = this.agent;
     return id === peers.self.id
@@ -152,7 +159,8 @@ export class ClusterLoad {
       .map(({ name }) => name);
   }
 
-  // One that is taken for alive, as all are at first, but has not told anything yet has not been reached.
+  // The failure detector initially assumes that every node is alive, so an alive node without a load report
+  // is shown as unreachable.
   private stateOf(id: number, hasReported: boolean): string {
     const { peers, gossip } = this.agent;
     const status = id === peers.self.id ? 'alive' : (gossip.failureDetector.statusOf(id) ?? 'alive');

@@ -1,28 +1,30 @@
-// How fast one CPU of this machine computes, relative to the standard node. Measured once for each kind of
-// CPU and kept: a node must not seem slower because it was busy when its agent was started.
+// Measures the speed of one CPU of this machine relative to a reference CPU, so that the scheduler can
+// compare nodes. The result is stored per CPU model, so that a node does not appear slower merely because the
+// machine was busy when the agent started.
 import { cpus } from 'node:os';
 import { join } from 'node:path';
 import { RecordStore } from '../../platform/daemon/record-store';
 import type { Speed } from './scheduler-settings';
 
 /**
- * What the standard node needs for one round of `compute`, in ms of CPU time: a core of an AMD EPYC server of
- * 2026, measured. Speed 1 by definition.
+ * The measured CPU time of one round of `compute` on the reference CPU, a core of a 2026 AMD EPYC server.
+ * This time defines speed 1.
  */
 export const REFERENCE_ROUND_MS = 12;
-/** The best of so many rounds counts: whatever else ran only ever makes one slower. 15 take about 200 ms. */
+/** The fastest round counts, because interference can only slow a round down. 15 rounds take about 200 ms. */
 const ROUNDS = 15;
 const STEPS = 12_000_000;
-const { imul } = Math; // looked up once: in a sandbox such as a test's each look-up costs more than the step
-const PRECISION = 100; // two digits: what differs by less is noise
+// Cached, because in a VM context such as Jest's, each global lookup costs more than one loop step.
+const { imul } = Math;
+const PRECISION = 100; // two decimals; smaller differences are noise
 
-/** What was measured, and on what. */
+/** A stored benchmark result and the CPU model to which the result applies. */
 interface SpeedRecord {
   readonly model: string;
   readonly speed: number;
 }
 
-/** The speed of this machine; measured when it has not been for this kind of CPU. */
+/** Returns this machine's speed. Runs the benchmark only if no result is stored for this CPU model. */
 export function calibrate(
   stateDirectory: string,
   model = cpuModel(),
@@ -39,13 +41,14 @@ export function calibrate(
   return { speed, reason };
 }
 
-// A kernel that counts CPU time by its ticks gives some rounds none and others too much: then all of them count.
+// Returns the fastest round. A kernel with tick-based CPU accounting charges some rounds zero and others too
+// much, so the mean is used if any round measures zero.
 function representativeRoundMs(times: readonly number[]): number {
   const fastest = Math.min(...times);
   return fastest > 0 ? fastest : times.reduce((sum, ms) => sum + ms, 0) / times.length;
 }
 
-/** The speed of a CPU that needs `ms` of its time for a round. */
+/** Converts the CPU time of one round to a relative speed, which is at least 0.01. */
 export function speedFromRoundMs(ms: number): number {
   return Math.max(1, Math.round((PRECISION * REFERENCE_ROUND_MS) / ms)) / PRECISION;
 }
@@ -54,9 +57,9 @@ function cpuModel(): string {
   return cpus()[0]?.model.trim() ?? 'an unknown CPU';
 }
 
-// Of this process's CPU time, not of the clock's: a busy machine is not a slow one. It goes on from the last
-// result, so that no compiler leaves it out.
+// Each round is seeded with the previous result, so that the JIT compiler cannot eliminate the loop.
 let lastResult = 1;
+/** Measures CPU time instead of wall time, so that a busy machine does not appear slow. */
 function measureRoundMs(): number {
   const before = process.cpuUsage();
   lastResult = compute(lastResult);
@@ -64,8 +67,8 @@ function measureRoundMs(): number {
   return (user + system) / 1000;
 }
 
-// Whole numbers, each from the one before, as most programs compute: no vectors, hardly any memory. Numerical
-// Recipes' generator.
+// A chain of dependent integer operations, which resembles most programs: no SIMD and almost no memory
+// access. The constants are the linear congruential generator from Numerical Recipes.
 function compute(seed: number): number {
   let last = seed;
   for (let step = 0; step < STEPS; step += 1) last = (imul(last, 1_664_525) + 1_013_904_223) | 0;

@@ -1,5 +1,5 @@
-// Makes a move that the scheduler has decided: it goes to the home of the process like anybody else's wish,
-// and its outcome back into the scheduler.
+// Executes a migration that the scheduler has decided. The request goes to the process's home node like a
+// user's `migrate` request, and the outcome is reported back to the scheduler.
 import { homeOf, type MigrateReply, type MigrateRequest__Output, type Refusal } from '../../../proto';
 import { formatRefusal } from '../../../proto/errors';
 import type { MigrateDecision } from '../../../scheduler/state/decisions';
@@ -8,12 +8,12 @@ import type { Balancer } from './balancer';
 import { SYSTEM_ACTOR } from '../../platform/native/may-signal';
 import { refusalIn } from '../../cluster/rpc/peer-client';
 
-/** Who moves things, and who learns by it. */
+/** The services that perform a migration and receive its outcome. */
 export interface MigrationExecutorDeps {
   readonly context: Pick<ClusterContext, 'log' | 'peers'>;
   readonly balancer: Pick<Balancer, 'onMigrationFinished' | 'reservations'>;
   readonly requests: { migrate(request: MigrateRequest__Output): Promise<MigrateReply> };
-  /** Told how long one stood still, in ms. */
+  /** Receives the downtime of each successful migration. */
   readonly recordDowntime: (downtimeMs: number) => void;
 }
 

@@ -1,14 +1,18 @@
-// The last hour of a node: its load every five seconds, and what computed there when. What it takes is bounded,
-// whatever runs. Pure.
+// The last hour of a node's history, as served by the `History` RPC: the load at five-second intervals, and a
+// *span* for each period in which a process was busy. Memory use is bounded for any workload. The module does
+// no I/O.
 import type { NodeLoadHistory, HistoryRequest__Output, HistorySpan } from '../../../proto';
 
 const INTERVAL_MS = 5000;
 const MAX_SAMPLES = 720;
-const MAX_ACTIVE_PROCESSES = 1000; // at a time
+const MAX_ACTIVE_PROCESSES = 1000; // tracked at one time
 const MAX_SPANS = 2000;
 const MAX_NAME_LENGTH = 64;
 
-/** A process that computes; `wants` and `used` are CPUs. */
+/**
+ * A busy process. `demand` is the number of CPUs that the process could use, and `used` is the number that
+ * the process received.
+ */
 export interface ActiveProcess {
   readonly pid: number;
   readonly comm: string;
@@ -21,21 +25,26 @@ export interface ActiveProcess {
 
 interface Span extends ActiveProcess {
   readonly beginMs: number;
-  /** 0: it goes on. */
+  /** 0 while the process is still busy. */
   readonly endMs: number;
-  /** `wants` and `used` are means over so many samples. */
+  /** The number of samples over which `demand` and `used` are averaged. */
   readonly samples: number;
 }
 
 export class LoadHistory {
   private readonly loads = new Uint32Array(MAX_SAMPLES);
   private count = 0;
-  private slot = 0; // number of the newest sample, counted from 1970
+  private slot = 0; // index of the newest interval since the Unix epoch
   private sum = { load: 0, samples: 0 };
   private openSpans = new Map<number, Span>();
   private closedSpans: Span[] = [];
 
-  /** Once a second or more often; `look` is called when five are over. `nowMs` is Unix time. */
+  /**
+   * Adds a load sample. Call this method at least once a second.
+   *
+   * @param listActive lists the busy processes; called once per five-second interval
+   * @param nowMs the current Unix time
+   */
   record(load: number, listActive: () => readonly ActiveProcess[], nowMs: number): void {
     this.sum = { load: this.sum.load + load, samples: this.sum.samples + 1 };
     const slot = Math.floor(nowMs / INTERVAL_MS);
@@ -45,7 +54,7 @@ export class LoadHistory {
     this.recordActive(listActive(), nowMs);
   }
 
-  // A clock that was put back begins anew.
+  // Fills missed intervals with the last value. Restarts the history if the clock was set back.
   private recordLoad(slot: number, centi: number): void {
     const missed = slot - this.slot - 1;
     if (this.count === 0 || missed < 0 || missed >= MAX_SAMPLES) this.count = 0;
@@ -78,7 +87,7 @@ export class LoadHistory {
       this.closedSpans = pruneSpans(this.closedSpans.filter(({ endMs }) => endMs >= sinceMs));
   }
 
-  /** All that is remembered, or what is of one process. */
+  /** Returns the whole history. A nonzero `pid` restricts the spans to that process. */
   query(
     node: number,
     { pid, loadsOnly }: Pick<HistoryRequest__Output, 'pid' | 'loadsOnly'>,
@@ -95,7 +104,7 @@ export class LoadHistory {
   }
 }
 
-/** What of it was at a time; `toMs` 0: until now. */
+/** Returns the part of a history between two Unix times. A `toMs` of 0 means now. */
 export function sliceHistory(
   { loadCenti = [], spans = [], ...history }: NodeLoadHistory,
   { fromMs, toMs }: Pick<HistoryRequest__Output, 'fromMs' | 'toMs'>,
@@ -131,7 +140,8 @@ function extendSpan(span: Span, { demand, used, rssBytes }: ActiveProcess): Span
   };
 }
 
-// In their order, without those that computed least. Fewer than there may be, so that this is seldom done.
+// Drops the spans with the least work, and keeps the rest in order of end time. Prunes to 75% of the limit,
+// so that pruning is rare.
 function pruneSpans(spans: readonly Span[]): Span[] {
   if (spans.length <= MAX_SPANS) return [...spans];
   const work = ({ demand, beginMs, endMs }: Span): number => demand * (endMs - beginMs);

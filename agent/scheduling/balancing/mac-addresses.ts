@@ -1,11 +1,15 @@
-// By which network card each machine of the cluster can be switched on (krgadm nodes wake): known also of those that were
-// off already when this agent began.
+// The MAC addresses of the cluster's machines, for Wake-on-LAN (`krgadm nodes wake`). Nodes report their
+// addresses by gossip. The addresses are stored on disk, so the agent can also wake machines that were
+// already off when the agent started.
 import { networkInterfaces } from 'node:os';
 import { tryReadFile, replaceFile } from '../../platform/daemon/replace-file';
 
 const MAC_BYTES = 6;
 
-/** Of this machine's card with that address, or of its first; empty: it has none. */
+/**
+ * Returns the MAC address of the interface with the given IP address, or else of the first external
+ * interface. Returns an empty buffer if no such interface exists.
+ */
 export function localMacAddress(address: string): Buffer {
   const interfaces = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
   const external = interfaces.filter(({ internal, family }) => !internal && family === 'IPv4');
@@ -13,7 +17,7 @@ export function localMacAddress(address: string): Buffer {
   return Buffer.from(mac.replaceAll(':', ''), 'hex');
 }
 
-/** As people write it; empty: it is none. */
+/** Formats a MAC address with colons, or returns the empty string if the input is not 6 bytes long. */
 export function formatMac(mac: Uint8Array): string {
   return mac.length === MAC_BYTES ? (Buffer.from(mac).toString('hex').match(/../g) ?? []).join(':') : '';
 }
@@ -29,7 +33,7 @@ export class MacAddressStore {
     return this.macByNode.get(String(node)) ?? '';
   }
 
-  /** Written down when something is new. */
+  /** Merges the reported addresses, and rewrites the file if an address has changed. */
   persist(reported: ReadonlyMap<number, string>): void {
     const changed = [...reported].filter(([node, mac]) => mac !== '' && mac !== this.get(node));
     if (changed.length === 0) return;
@@ -38,7 +42,7 @@ export class MacAddressStore {
   }
 }
 
-// A loss of power may have left half of it; the nodes tell it again.
+// Treats a corrupt file, such as after a power loss, as empty. The nodes will report their addresses again.
 function parse(text: string | undefined): Record<string, string> {
   try {
     return JSON.parse(text ?? '{}') as Record<string, string>;

@@ -1,5 +1,9 @@
-// Which processes of this node the scheduler may move, and what it must know of each: load, memory, age,
-// obstacles.
+// Builds the scheduler's list of migration candidates on this node. For each process tree that may migrate
+// automatically, the list holds the load, memory, age and allowed nodes, and any *blocker*, a reason why the
+// tree cannot or should not migrate now.
+//
+// A tree is either local (running on its home node, where the tree started) or a guest (migrated here from
+// another node).
 import { homeNode } from '../../../proto';
 import { hasCapability } from '../../../proto/capabilities';
 import { intersectNodeSets, mayRunOn, type NodeSets } from '../../../proto/node-sets';
@@ -37,10 +41,10 @@ type Dependencies = Pick<
   | 'tasks'
 >;
 
-const BLOCKER_TTL_MS = 5000; // obstacles are looked up at most this often; the move itself checks again
-const TRAFFIC_RECHECK_MS = 1000; // only then it is known how much a program talks
+const BLOCKER_TTL_MS = 5000; // Blockers are cached this long. The migration itself checks again.
+const TRAFFIC_RECHECK_MS = 1000; // A network traffic rate needs a second measurement, taken after this delay.
 const NOT_INSPECTED_YET = 'it became busy too recently to be inspected';
-const BUSY_CPUS = 0.05; // an idle process is no candidate, so nothing of it needs to be read
+const BUSY_CPUS = 0.05; // Below this load a tree is no candidate, so the tree is not inspected.
 
 interface CachedBlocker {
   readonly startTicks: number;
@@ -59,20 +63,24 @@ export class MigratableProcesses {
   private readonly blockerCache = new Map<number, CachedBlocker>();
   private readonly ioCounters = new Map<number, IoCounter>();
   private readonly permissionCache = new WeakMap<NodeProcess, MigrationPermissions>();
-  /** Nodes without a way back, by the home; for one look at all. */
+  /**
+   * For each home node, the nodes with CPU features that the home node lacks. Cached for the duration of one
+   * sample.
+   */
   private readonly incompatibleNodes = new Map<number, readonly number[]>();
 
   constructor(
     private readonly agent: Dependencies,
     private readonly treeInspector: TreeInspector,
     private readonly capabilities: CapabilityStore,
-    /** Instructions that programs of a node may rely on. */
+    /** Returns the CPU instruction set features of a node. */
     private readonly featuresOf: (node: number) => readonly string[],
   ) {
     capabilities.on('changed', (process) => this.permissionCache.delete(process));
   }
 
-  // What begins programs stays where those could come home from.
+  // A tree that executes new programs must avoid nodes with CPU features that the home node lacks. Programs
+  // started on such a node could not migrate home.
   private denyIncompatibleCpus(nodes: NodeSets, root: NodeProcess, tree: readonly NodeProcess[]): NodeSets {
     if (!spawnsPrograms([root, ...tree.filter((treeProcess) => treeProcess !== root)])) return nodes;
     const { nodes: all, self } = this.agent.peers;
@@ -85,7 +93,10 @@ export class MigratableProcesses {
       : { ...nodes, deny: [...(nodes.deny ?? []), ...incompatibleNodes] };
   }
 
-  /** One sample a unit that is allowed to move by itself; `nowMs` is the scheduler's clock. */
+  /**
+   * Returns one sample for each process tree that may migrate automatically. `nowMs` is the scheduler's
+   * monotonic clock.
+   */
   samples(load: LoadSample, nowMs: number): ProcessSample[] {
     this.incompatibleNodes.clear();
     const trees = this.agent.table
@@ -106,15 +117,16 @@ export class MigratableProcesses {
     return samples;
   }
 
-  // A body moves as a whole, so only its root counts; natives each head a unit of their own.
+  // A guest tree migrates as a whole, so only its root is a candidate. Every local process is the root of a
+  // candidate tree.
   private isRoot(process: NodeProcess): boolean {
-    // a krgrun whose task moves without it
+    // Skip a krgrun that waits for a JavaScript task, because the task migrates without the krgrun process.
     if (process.kind === 'local') return this.agent.tasks.nodeOf(process.pid) === undefined;
     return process.kind === 'guest' && this.agent.guests.get(process.pid) !== undefined;
   }
 
-  // Read again while it runs: it may have been put into another cgroup by others than the store, as one that
-  // moves is.
+  // Permissions are encoded in a process's cgroup, and are cached only for idle processes. A busy process may
+  // have changed its cgroup without the capability store's knowledge, for example during a migration.
   private currentPermissions(process: NodeProcess, isBusy: boolean): MigrationPermissions {
     const cached = isBusy ? undefined : this.permissionCache.get(process);
     const permissionCache = cached ?? this.capabilities.permissions(process);
@@ -179,18 +191,22 @@ export class MigratableProcesses {
     };
   }
 
-  // Each has its part: the room does not tell them apart.
+  // Returns the fraction of time that a guest waits for its home node's files. The sandbox measures only the
+  // total, so the total is split evenly among the sandbox's guests.
   private fileWaitShare(pid: number): number | undefined {
     const { guests, sandboxes } = this.agent;
     const { sandbox: { id: room } = {}, filesNode } = guests.get(pid)?.record ?? {};
-    if (room === undefined || filesNode !== undefined) return undefined; // its home does not take it back
+    // Not applicable without a sandbox, or if a node other than the home serves the files: the home would not
+    // take such a guest back.
+    if (room === undefined || filesNode !== undefined) return undefined;
     return (
       sandboxes.fileWaitFraction(room) /
       guests.all().filter(({ record }) => record.sandbox?.id === room).length
     );
   }
 
-  // Since it was busy last; undefined the first time.
+  // Returns the I/O rate since the previous sample in which the process was busy, or undefined for the first
+  // such sample.
   private ioBytesPerS({ outerPid, stat }: NodeProcess, runnable: number, nowMs: number): number | undefined {
     if (runnable < BUSY_CPUS) return undefined;
     const bytes = readIoBytes(outerPid);
@@ -242,7 +258,8 @@ export class MigratableProcesses {
       : undefined;
   }
 
-  // A sample waits for nobody: what is found counts from the next one on.
+  // Returns the cached blocker, and refreshes an expired entry in the background. Sampling never waits, so a
+  // new result takes effect in a later sample.
   private cachedBlocker(root: NodeProcess, nowMs: number, index: () => DescriptorIndex): string | undefined {
     if (this.capabilities.isLocked(root)) return formatRefusal(userLockReason(root.pid));
     const { startTicks } = root.stat;
@@ -257,7 +274,7 @@ export class MigratableProcesses {
         text: found,
         ...(traffic === undefined ? {} : { traffic }),
       });
-    storeBlocker(text, Infinity); // nobody looks twice
+    storeBlocker(text, Infinity); // prevents a concurrent second check
     this.treeInspector.quickCheck(root, index()).then(
       ({ reason: cachedBlocker, socketBytes }) => {
         const traffic = { atMs: nowMs, bytes: socketBytes };
@@ -272,7 +289,8 @@ export class MigratableProcesses {
     return text;
   }
 
-  // It would leave, and no node but this one could be emptied of it.
+  // A local tree that holds a POSIX write lock could migrate away, but could not return until the lock is
+  // released. The remote node could then not be drained.
   private fileLockBlocker(root: NodeProcess): string | undefined {
     if (root.kind !== 'local') return undefined;
     const writers = readPosixLocks();

@@ -1,10 +1,14 @@
-// What this agent goes by that its file does not say: set by krgadm at run time, or measured. For `krgadm
-// config show`.
+// Lists the settings whose effective value differs from krg.toml, because krgadm changed the value at run
+// time or the agent measured the value. Used by `krgadm config show`.
 import type { Balancer } from './balancer';
 import type { Config } from '../../platform/config/config';
 
 type Overrides = ReadonlyMap<string, { readonly value: unknown; readonly setBy: string }>;
 
+/**
+ * Returns the overridden settings by configuration key, each with its effective value and the origin of that
+ * value.
+ */
 export function runtimeOverrides({ balance }: Config, { settings, schedulerState }: Balancer): Overrides {
   const overrides = new Map<string, { value: unknown; setBy: string }>();
   const { speed, reason } = settings.speed;

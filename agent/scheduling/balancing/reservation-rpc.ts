@@ -1,5 +1,6 @@
-// What the schedulers of two nodes ask each other: room for a process, and work. Calls of their own and not
-// gossip, for they must be answered, or known not to be, within a second.
+// The two RPCs between the schedulers of different nodes. `Reserve` requests capacity for a process, and
+// `Steal` requests work for an idle node. These requests do not use gossip, which is lossy, because the
+// caller needs a reply or a timeout within a second.
 import type { ReserveReply, ReserveRequest__Output, StealReply, StealRequest__Output } from '../../../proto';
 import { isRefusalKind } from '../../../proto/errors';
 import type { SchedulerEvent } from '../../../scheduler/state/events';
@@ -9,16 +10,16 @@ import type { ClusterLoad } from './cluster-load';
 import type { Journal } from '../../platform/daemon/log';
 
 /**
- * In ms: shorter than the scheduler's own patience (`answerLimitMs`), so that silence comes back as an
- * answer.
+ * Shorter than the scheduler's own `replyTimeoutMs`, so that the scheduler receives an RPC timeout as an
+ * explicit response.
  */
 const RPC_TIMEOUT_MS = 1_000;
 
-/** Takes an event into the scheduler and carries out what it decides; the decisions are returned as well. */
+/** Feeds an event to the scheduler, executes the resulting decisions, and returns the decisions. */
 type SchedulerStep = (event: SchedulerEvent) => readonly Decision[];
 
 export class ReservationRpc {
-  /** Who had no room for what. */
+  /** The recent rejections of this node's processes by other nodes. */
   readonly rejections: RejectionLog;
 
   constructor(
@@ -29,7 +30,10 @@ export class ReservationRpc {
     this.rejections = new RejectionLog(agent.journal);
   }
 
-  /** Asks a peer for room; its answer, or its silence as `unreachable`, goes into the scheduler. */
+  /**
+   * Requests a reservation from a peer, and feeds the response to the scheduler. A failed call becomes an
+   * `unreachable` rejection.
+   */
   async reserve({ to, id, purpose, pid, demand, rssBytes, limitRunnable }: ReserveDecision): Promise<void> {
     const { peers } = this.agent;
     const request = { from: peers.self.id, id, purpose, pid, demand, rssBytes, limitRunnable };
@@ -72,7 +76,10 @@ export class ReservationRpc {
     this.step(event);
   }
 
-  /** Asks a peer for work; its answer goes into the scheduler, and into the journal when something comes. */
+  /**
+   * Requests work from a peer, and feeds the response to the scheduler. Logs to the journal if the peer sends
+   * a process.
+   */
   async steal({ to, id, report }: StealDecision): Promise<void> {
     const { peers, journal } = this.agent;
     const response = await peers.call(to, 'Steal', { from: peers.self.id, id, ...report }, RPC_TIMEOUT_MS);
@@ -82,7 +89,7 @@ export class ReservationRpc {
       journal.add('decision', `${peers.self.name} requested work from ${peers.name(to)} and receives ${pid}`);
   }
 
-  /** A peer asks for room. What is granted is held from now on. */
+  /** Handles a peer's `Reserve` request. Granted capacity is reserved immediately. */
   handleReserve({
     from,
     id,
@@ -114,7 +121,7 @@ export class ReservationRpc {
     };
   }
 
-  /** A peer asks for work. What it is given begins to leave at once. */
+  /** Handles a peer's `Steal` request. The chosen process starts to migrate immediately. */
   handleSteal({ from, id, ...report }: StealRequest__Output): StealReply {
     const reply = this.step({ kind: 'steal-request', from, id, report }).find(
       (decision) => decision.kind === 'steal-reply',
@@ -124,44 +131,49 @@ export class ReservationRpc {
   }
 }
 
-// What other nodes answered when they had no room, and why moves that were decided were not made: told in the
-// journal, and kept for who asks why a process is where it is.
+// Rejection records: refused reservations, and migrations that the scheduler decided but that failed.
+// Rejections are logged to the journal and kept for `krgadm why`.
 
-/** A node that did not take a process, or a program about to begin. */
+/** A node's rejection of a process, or of a program that is about to start. */
 export interface Rejection {
   readonly node: string;
   readonly reason: string;
   /** Unix time. */
   readonly timeMs: number;
-  /** The move was tried, and this is why it was not made. */
+  /** Set if the migration itself was attempted and failed, as opposed to the reservation. */
   readonly wasAttempted?: true;
 }
 
-const MAX_PIDS = 500; // the oldest goes first: a node has fewer candidates than that
-const MAX_REJECTIONS_PER_PID = 3; // as many as are asked for one move
-const LOG_DEDUP_WINDOW_MS = 10_000; // a full node is asked again and again; the journal has room for other things
+const MAX_PIDS = 500; // The oldest PID is evicted first. A node has fewer migration candidates than this.
+const MAX_REJECTIONS_PER_PID = 3; // the number of nodes tried per migration
+// A full node is asked repeatedly, and the duplicates would crowd other entries out of the journal.
+const LOG_DEDUP_WINDOW_MS = 10_000;
 
+/** Keeps the latest rejections of each PID, and logs rejections to the journal without duplicates. */
 export class RejectionLog {
   private readonly byPid = new Map<number, readonly Rejection[]>();
   private readonly loggedAtMs = new Map<string, number>();
 
   constructor(private readonly journal: Pick<Journal, 'add'>) {}
 
-  /** `pid` 0: of a program that has none yet. */
+  /**
+   * Logs and stores a rejection. A `pid` of 0 denotes a program without a PID yet, whose rejection is only
+   * logged.
+   */
   logAndStore(pid: number, rejection: Rejection): void {
     this.logOnce(pid, rejection);
     if (pid !== 0) this.store(pid, rejection);
   }
 
-  /** The same of what the journal has been told by others. */
+  /** Stores a rejection that other code has already logged. */
   store(pid: number, rejection: Rejection): void {
     const before = (this.byPid.get(pid) ?? []).filter(({ node }) => node !== rejection.node);
-    this.byPid.delete(pid); // to the end of the order
+    this.byPid.delete(pid); // reinsert as the newest entry
     this.byPid.set(pid, [...before, rejection].slice(-MAX_REJECTIONS_PER_PID));
     if (this.byPid.size > MAX_PIDS) this.byPid.delete(this.byPid.keys().next().value ?? 0);
   }
 
-  // The same but for its figures is the same.
+  // Reasons that differ only in their numbers count as duplicates.
   private logOnce(pid: number, { node, reason, timeMs }: Rejection): void {
     const key = `${pid} ${node} ${reason.replaceAll(/[\d.]+/g, '')}`;
     if (timeMs - (this.loggedAtMs.get(key) ?? -Infinity) < LOG_DEDUP_WINDOW_MS) return;
@@ -171,12 +183,12 @@ export class RejectionLog {
     this.journal.add('refused', `${node} rejected ${pid === 0 ? 'a launch' : pid}: ${reason}`);
   }
 
-  /** What was answered about a process, the oldest first. */
+  /** Returns the stored rejections of a process, oldest first. */
   get(pid: number): readonly Rejection[] {
     return this.byPid.get(pid) ?? [];
   }
 
-  /** It has ended, or is elsewhere. */
+  /** Discards the rejections of a process that has exited or migrated. */
   forget(pid: number): void {
     this.byPid.delete(pid);
   }

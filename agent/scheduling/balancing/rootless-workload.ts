@@ -1,5 +1,6 @@
-// What runs on a machine where nobody is root, as the scheduler sees it: tasks, beside programs of which only
-// the load is known.
+// The scheduler's view of the workload for a rootless agent, which runs as an ordinary user. Only tasks
+// (JavaScript programs that migrate without CRIU) are candidates. The machine's other programs contribute
+// only to the total load.
 import { cpus } from 'node:os';
 import { estimateMachineRunnable } from '../../../scheduler/load/machine-load';
 import { DEFAULT_BYTES_PER_S } from '../../../scheduler/load/migration-cost';
@@ -88,7 +89,8 @@ export class RootlessWorkload implements Workload {
   }
 }
 
-// Its tasks have no others: what the rest of the machine does is nothing to them.
+// Returns the CPUs in the agent's affinity mask. Tasks can run only on these CPUs, so the load on other CPUs
+// is irrelevant.
 function allowedCpus(): ReturnType<typeof cpus> {
   const affinityMask = attempt(readAllowedCpus);
   return cpus().filter(

@@ -1,5 +1,6 @@
-// Runnable threads of the node and CPU use of each process since the last sample, from the kernel's own count
-// of time spent running and waiting: a look at process states would be chance.
+// Measures the node's load (the average number of runnable threads) and each process's CPU use since the
+// previous sample. The values come from the kernel's run time and run-queue wait time counters in
+// /proc/PID/schedstat. Sampling instantaneous process states would be too noisy.
 import { availableParallelism } from 'node:os';
 import type { NodeProcess, ProcessTable } from '../../platform/linux/process-table';
 import { parseThreadTimes, readRunTimes, type ThreadTimes } from '../../platform/linux/proc/threads';
@@ -7,16 +8,21 @@ import type { SleepTimes } from '../../platform/linux/sleep-times';
 import type { Usage } from '../../../scheduler/load/samples';
 
 const NS_PER_MS = 1e6;
-const MAX_WAITING_THREADS = 64; // a thread that first gets a CPU after minutes reports all its waiting at once
+// Caps a process's wait time per sample. A thread that gets a CPU after minutes of starvation reports all of
+// its wait time in one sample.
+const MAX_WAITING_THREADS = 64;
 
 export interface LoadSample {
   readonly runnable: number;
-  /** Of these, those of bodies of other nodes. */
+  /** The part of `runnable` that comes from guests (processes from other nodes). */
   readonly guestRunnable: number;
-  /** CPUs that computed, of `cpus`. */
+  /** The average number of busy CPUs, out of `cpus`. */
   readonly usedCpus: number;
   readonly cpus: number;
-  /** Of those that have computed since they are known; changes with the next sample. */
+  /**
+   * Usage by outer PID (the PID in the agent's namespace), for processes that have run since they were first
+   * seen. The next sample mutates this map.
+   */
   readonly usage: ReadonlyMap<number, Usage>;
 }
 
@@ -40,8 +46,8 @@ export class Sampler {
   ) {}
 
   /**
-   * Reads the table anew and says what happened since the last call; the first call only counts. `nowMs` is
-   * monotonic.
+   * Refreshes the process table, and returns the load since the previous call. The first call only records a
+   * baseline. `nowMs` is a monotonic time.
    */
   sample(nowMs: number): LoadSample {
     this.table.refreshChanged();
@@ -65,7 +71,8 @@ export class Sampler {
     return { ...load, cpus: availableParallelism(), usage: this.usage };
   }
 
-  // Most have not run, and cost a look at the table alone.
+  // Most processes have not run since the last sample. Their table entry is then the same object, and /proc
+  // need not be read.
   private updateCounters(process: NodeProcess, periodNs: number): CpuCounters | undefined {
     const { outerPid } = process;
     const before = this.lastCounters.get(outerPid);

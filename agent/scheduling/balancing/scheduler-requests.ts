@@ -1,5 +1,6 @@
-// Answers to tools and peers about the scheduler of a machine: how it is set, and why a process is where it
-// is.
+// Handles the scheduler queries that tools and peers send to a root agent. This class implements `krgadm
+// why`, which explains why a process runs on its current node, and inherits the settings requests from
+// `SettingsRequests`.
 import { homeNode, homeOf, isClusterPid, parseAlias, type Result, type WhyReply } from '../../../proto';
 import { intersectNodeSets, formatNodeSets } from '../../../proto/node-sets';
 import { refusal, refuse } from '../../../proto/errors';
@@ -41,7 +42,7 @@ export class SchedulerRequests extends SettingsRequests {
     super(agent, balancer);
   }
 
-  /** Why a process is where it is, from the node where it runs. */
+  /** Returns the explanation for a process anywhere in the cluster, from the node where the process runs. */
   async explain(pid: number): Promise<WhyReply> {
     const reply = await this.explainViaHome(pid);
     if (reply.refusal?.kind !== 'not-found') return reply;
@@ -50,12 +51,13 @@ export class SchedulerRequests extends SettingsRequests {
     return this.explainOnNode(found.node, pid);
   }
 
-  // Its home knows where it runs, unless it was born in a guest there and went on with that.
+  // Locates the process through its home node, which the PID encodes. That lookup fails for a process that
+  // was forked inside a guest and then migrated with the guest.
   private async explainViaHome(pid: number): Promise<WhyReply> {
     const rootlessHome = this.agent.peers.members.find(
       ({ id, owner }) => owner !== undefined && id === homeOf(pid),
     );
-    // it asks on, for it knows where its tasks are
+    // A rootless agent knows where its tasks run, and forwards the request.
     if (rootlessHome !== undefined) return this.requestExplanation(rootlessHome.id, pid);
     if (this.agent.remoteTrees.findByProcess(pid)?.describeOutage() !== undefined)
       return this.explainLocal(pid);
@@ -92,8 +94,8 @@ export class SchedulerRequests extends SettingsRequests {
     return { ok: true, value: where.value.node === 0 ? home : where.value.node };
   }
 
-  // A process from before krg under the PID that it has on its node, which is this one if there is such a
-  // process here.
+  // Handles a process that started before krg, whose PID encodes no home node. Returns this node's ID if such
+  // a process exists here.
   private nodeOfPreexisting(pid: number): number | undefined {
     this.agent.table.refreshChanged();
     return this.findProcess(pid) === undefined && !this.isKrgProcess(pid)
@@ -107,8 +109,8 @@ export class SchedulerRequests extends SettingsRequests {
   }
 
   /**
-   * The same of a process that runs here, and of a task of this home, wherever it is: agents of users ask its
-   * home.
+   * Returns the explanation for a process that runs on this node. Also covers a task whose home is this node,
+   * wherever the task runs, because rootless agents send their queries to the task's home.
    */
   async explainLocal(pid: number): Promise<WhyReply> {
     const { agent } = this;
@@ -141,7 +143,7 @@ export class SchedulerRequests extends SettingsRequests {
     return { refusal: toRefusalMessage(refusal(code, { pid, node: peers.self.name })) };
   }
 
-  // Where its files are read and its packets go.
+  // Describes which node's files and network a guest uses.
   private describeFilesAndNetwork(pid: number): string[] {
     const { guests, peers } = this.agent;
     const guest = guests.get(pid)?.record;
@@ -181,7 +183,8 @@ export class SchedulerRequests extends SettingsRequests {
     return process?.kind === 'local' || process?.kind === 'guest' ? process : undefined;
   }
 
-  // What begins on a newer CPU may rely on it.
+  // A guest that has executed a program or loaded code here may depend on CPU features that the home node
+  // lacks.
   private async describeCpuMismatch(process: NodeProcess): Promise<string[]> {
     const { guests, files, peers, table } = this.agent;
     const guest = guests.get(process.pid)?.record;
@@ -200,7 +203,8 @@ export class SchedulerRequests extends SettingsRequests {
         ];
   }
 
-  // What the balancer does not look at, and why.
+  // Explains why the balancer does not consider the process on its own. Returns undefined for an ordinary
+  // migration candidate.
   private describeUnbalanced(process: NodeProcess): string[] | undefined {
     const { self } = this.agent.peers;
     const subject = `${clusterVisiblePid(this.agent, process)} (${process.stat.comm}) is on ${self.name}`;
@@ -212,7 +216,8 @@ export class SchedulerRequests extends SettingsRequests {
         `${subject}, where its PID is ${process.outerPid}: it started before krg, so its PID is not unique in the cluster and it cannot migrate`,
       ];
     const guest = this.agent.guests.ofCgroup(this.agent.cgroups.nameOf(process.outerPid));
-    // what it has left here is on its own
+    // A negative generation marks processes that a departed guest left behind, which no longer belong to the
+    // guest's tree.
     const isDescendant =
       guest !== undefined && guest.record.generation >= 0 && guest.record.pid !== process.pid;
     if (process.kind === 'guest' && isDescendant)

@@ -1,5 +1,5 @@
-// How this node's scheduler is set: what krgadm set by hand, which is kept over reboots and upgrades, over
-// the configuration.
+// The effective settings of this node's scheduler. Overrides from `krgadm scheduler set` take precedence over
+// krg.toml, and are stored on disk to survive reboots and upgrades.
 import { join } from 'node:path';
 import { ok, type NodeScheduler, type Result, type SchedulerSetting__Output } from '../../../proto';
 import type { AutomaticModes } from '../../../proto/automatic-modes';
@@ -16,10 +16,10 @@ import { ALL_OFF, type NodeSwitches } from '../../../scheduler/config/node-switc
 import type { Config } from '../../platform/config/config';
 import { RecordStore } from '../../platform/daemon/record-store';
 
-const RECORD_KEY = 1; // there is one record
+const RECORD_KEY = 1; // the store holds a single record
 const NO_AUTO_MODES: AutomaticModes = {};
 
-/** A speed and where it comes from. */
+/** A relative CPU speed, where 1 is the reference CPU, and the origin of the value. */
 export interface Speed {
   readonly speed: number;
   readonly reason: string;
@@ -29,11 +29,12 @@ export class SchedulerSettings {
   private readonly recordStore: RecordStore<Settings>;
   private settings: Settings;
   private measured: Speed | undefined;
-  /** What was kept and does not hold any more, because this version does not know it. */
+  /** The stored settings that were dropped because this version does not accept them. */
   readonly droppedNames: readonly string[];
 
   /**
-   * `measure` is asked for the speed when nobody has said it, once. `fixed`: what cannot be set on this node.
+   * @param measure runs the CPU benchmark; called at most once, and only if no speed is configured
+   * @param pinnedOptions policy options that cannot be overridden on this node
    */
   constructor(
     private readonly config: Config,
@@ -46,7 +47,8 @@ export class SchedulerSettings {
     this.droppedNames = droppedNames;
   }
 
-  // No file may keep an agent from starting: without it processes of this node cannot be looked after.
+  // A corrupt settings file must not prevent the agent from starting, because this node's processes depend on
+  // the agent.
   private loadStored(): { settings: Settings; droppedNames: readonly string[] } {
     try {
       return dropInvalidSettings(this.recordStore.readAll()[0] ?? { options: {} });
@@ -72,7 +74,7 @@ export class SchedulerSettings {
     return { ...ALL_OFF, ...this.settings.switches };
   }
 
-  /** What moves by itself though nobody gave it CAN_MIGRATE. */
+  /** The modes that determine which processes migrate automatically without the `CAN_MIGRATE` capability. */
   get automatic(): AutomaticModes {
     return this.settings.automatic ?? NO_AUTO_MODES;
   }
@@ -84,7 +86,9 @@ export class SchedulerSettings {
     return (this.measured ??= this.measure(this.config.paths.state));
   }
 
-  /** All of the changes, or none with the sentence why. */
+  /**
+   * Returns the settings with all changes applied, or a refusal for the first invalid change. Saves nothing.
+   */
   validate(changes: readonly SchedulerSetting__Output[]): Result<Settings> {
     return changes.reduce<Result<Settings>>(
       (result, { name, value }) => (result.ok ? withSetting(result.value, name, value) : result),
@@ -92,7 +96,7 @@ export class SchedulerSettings {
     );
   }
 
-  /** From now on, and after the agent or the machine is started anew. Throws when the disk refuses. */
+  /** Stores the settings durably and makes them current. Throws if the write fails. */
   save(settings: Settings): void {
     this.recordStore.write(RECORD_KEY, settings);
     this.settings = settings;

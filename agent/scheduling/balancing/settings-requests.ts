@@ -1,4 +1,5 @@
-// Answers to tools and peers about how the scheduler is set, on one node or on all.
+// Handles `krgadm scheduler` requests from tools and peers, which show or change the scheduler settings on
+// one node or on all nodes.
 import {
   type NodeScheduler__Output,
   type Result,
@@ -42,8 +43,8 @@ export class SettingsRequests {
   }
 
   /**
-   * The same on all nodes, or the one named. What is wrong changes nothing anywhere: all nodes have the same
-   * bounds.
+   * Shows or changes the settings on all nodes, or on the named node. Changes are validated locally first.
+   * All nodes enforce the same limits, so an invalid change is applied nowhere.
    */
   async handleCluster({ node: nodeName, settings }: SchedulerRequest__Output): Promise<SchedulerReply> {
     const { peers } = this.context;

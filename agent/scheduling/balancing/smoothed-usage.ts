@@ -1,14 +1,19 @@
-// What each process of this node computes, smoothed over some seconds, from the scheduler's samples. Only of
-// those that compute anything is something kept. Pure.
+// Smooths each process's CPU usage from the scheduler's samples with an exponential moving average over a few
+// seconds. Keeps state only for processes that are using CPU. The module does no I/O.
 import type { Usage } from '../../../scheduler/load/samples';
 
 const TIME_CONSTANT_MS = 3000;
-const WARM_UP_WEIGHT = 1.6; // of a program's first seconds the later count more: it rarely begins with a whole one
+// Weights the later samples more during a process's first seconds, because the first sample rarely covers a
+// whole period of activity.
+const WARM_UP_WEIGHT = 1.6;
 const BUSY_CPUS = 0.05;
-const IDLE_CPUS = 0.03; // less than it takes to be busy, so that nobody comes and goes
+const IDLE_CPUS = 0.03; // Lower than `BUSY_CPUS`; this hysteresis prevents flapping.
 
 interface Smoothed extends Usage {
-  /** The same, but begun at 0: one short burst is nothing to speak of. */
+  /**
+   * The moving average of `runnable` without the warm-up weighting. The average starts at 0, so one short
+   * burst does not make a process busy.
+   */
   readonly sustained: number;
   readonly ageMs: number;
   readonly isBusy: boolean;
@@ -19,10 +24,13 @@ const INITIAL: Smoothed = { cpus: 0, runnable: 0, sustained: 0, ageMs: 0, isBusy
 export class SmoothedUsage {
   private smoothed = new Map<number, Smoothed>();
   private lastMs = 0;
-  /** How many samples were taken. */
+  /** The number of samples recorded so far. */
   sampleCount = 0;
 
-  /** Takes in what was used since the last call, by PIDs in the agent's namespace; `nowMs` is monotonic. */
+  /**
+   * Records the usage since the previous call, keyed by PID in the agent's namespace. `nowMs` is a monotonic
+   * time.
+   */
   record(usage: ReadonlyMap<number, Usage>, nowMs: number): void {
     const smoothed = new Map<number, Smoothed>();
     for (const [outerPid, current] of usage) {
@@ -38,12 +46,12 @@ export class SmoothedUsage {
     this.sampleCount += 1;
   }
 
-  /** Those that compute. */
+  /** Returns the busy processes with their smoothed usage. */
   busy(): [hostPid: number, usage: Usage][] {
     return [...this.smoothed].filter(([, { isBusy }]) => isBusy);
   }
 
-  /** Undefined: it does next to nothing. */
+  /** Returns the smoothed usage, or undefined if the process is nearly idle. */
   get(outerPid: number): Usage | undefined {
     const found = this.smoothed.get(outerPid);
     return found?.isBusy === true ? found : undefined;

@@ -1,5 +1,6 @@
-// What runs on a node, as its scheduler sees it: processes and tasks with root, tasks alone without
-// (user-workload.ts).
+// The balancer's interface to the programs that run on a node, and the implementation for root agents, which
+// covers processes and tasks (JavaScript programs that migrate without CRIU). A rootless agent handles only
+// tasks; see rootless-workload.ts.
 import { homeNode, homeOf } from '../../../proto';
 import type { ProcessSample } from '../../../scheduler/load/samples';
 import { applyUntrustedRestrictions } from '../../cluster/rpc/untrusted-placement';
@@ -18,33 +19,39 @@ type Dependencies = Pick<
   'bandwidth' | 'guests' | 'peers' | 'remoteTrees' | 'table' | 'taskHost' | 'tasks'
 >;
 
-/** The last second. */
+/** The measurements for one sampling period. */
 export interface WorkloadSample {
   readonly load: Omit<LoadSample, 'usage'>;
-  /** What may move by itself. */
+  /** The candidates for automatic migration. */
   readonly processes: readonly ProcessSample[];
 }
 
 export interface Workload {
-  /** Measures since the last call; `nowMs` is monotonic. */
+  /** Measures the period since the previous call. `nowMs` is a monotonic time. */
   sample(nowMs: number): WorkloadSample;
-  /** Programs of other homes that run here. */
+  /** The number of programs that started on other nodes and run here. */
   readonly guests: number;
-  /** Programs of this home that run elsewhere. */
+  /** The number of programs that started on this node and run elsewhere. */
   readonly remoteCount: number;
-  /** It came from elsewhere, or was born here for another home, and runs here. */
+  /**
+   * Returns whether the PID belongs to a running guest or task, whether migrated here or launched here by
+   * another node.
+   */
   runs(pid: number): boolean;
-  /** It was promised a place here and does not run yet. */
+  /** Returns whether this node has accepted the program, which is not running here yet. */
   isIncoming(pid: number): boolean;
-  /** Whether anything here bears this PID. */
+  /** Returns whether any process or task on this node has the PID. */
   has(pid: number): boolean;
-  /** What computes here. */
+  /** Returns the busy processes and tasks. */
   activeProcesses(): ActiveProcess[];
-  /** Tells of what came here and has ended. */
+  /** Registers a listener for the exit of guests and tasks. Exits of local processes are not reported. */
   onExit(listener: (pid: number) => void): void;
 }
 
-/** A task that runs on node `self`, and how many CPUs it wants. */
+/**
+ * Describes a task that runs on node `self` as a busy process. `demand` is the number of CPUs that the task
+ * could use.
+ */
 export function taskToActiveProcess(
   { start, usage }: RunningTask,
   self: number,
@@ -62,7 +69,7 @@ export function taskToActiveProcess(
   };
 }
 
-/** That of an agent with root. */
+/** The workload of a root agent. */
 export class RootWorkload implements Workload {
   constructor(
     private readonly agent: Dependencies,

@@ -1,5 +1,5 @@
-// Has all processes of this node that run elsewhere come home, several at once: somebody wants them back, or
-// the node leaves the cluster, or all nodes empty themselves of each other's.
+// Migrates a node's remote processes back to that node, their home, several at a time. Runs on the home node:
+// on request, when the node leaves the cluster, or when all nodes return their guests.
 import { setTimeout as pause } from 'node:timers/promises';
 import { homeNode, type DrainEvent } from '../../../proto';
 import { formatRefusal } from '../../../proto/errors';
@@ -11,10 +11,12 @@ type Dependencies = Pick<RootAgentContext, 'guests' | 'peers' | 'remoteTrees' | 
 
 const CONCURRENCY = 4;
 const MAX_ATTEMPTS = 3;
-const BUSY_TIMEOUT_MS = 60_000; // a move that is under way, or memory that still follows from the last one
+// How long to retry while a tree is busy with another migration, or with post-copy from its last migration.
+const BUSY_TIMEOUT_MS = 60_000;
 const RETRY_DELAY_MS = 500;
 const MAX_ROUNDS = 60;
-const POLL_INTERVAL_MS = 250; // the others hear within about a second that we take nobody, and we of them
+// Changes in whether a node accepts processes spread by gossip within about a second.
+const POLL_INTERVAL_MS = 250;
 
 interface BringHomeDeps {
   readonly agent: Dependencies;
@@ -22,8 +24,10 @@ interface BringHomeDeps {
 }
 
 /**
- * Resolves when all but those in `left` are home, or cannot come, or after `stop` when what was under way has
- * ended. `reason`: for the log.
+ * Brings home all remote trees and tasks except `skippedPids`, and resolves when each has arrived or failed.
+ * After an abort, resolves when the migrations in progress have finished.
+ *
+ * @param reason the reason to log for the migrations
  */
 export async function bringHome(
   { agent, migrations }: BringHomeDeps,
@@ -45,7 +49,7 @@ export async function bringHome(
     for (let next = queue.shift(); next !== undefined && !abortSignal.aborted; next = queue.shift()) {
       const { pid, comm } = next;
       const failureReason = await migrateHomeWithRetry(migrations, pid, reason, abortSignal);
-      // it has ended
+      // The program has exited, so nothing needs to be reported.
       if (agent.remoteTrees.get(pid) === undefined && agent.tasks.nodeOf(pid) === undefined) continue;
       report(
         failureReason === undefined
@@ -78,8 +82,8 @@ interface GatherHomeDeps extends BringHomeDeps {
 }
 
 /**
- * The same when the processes of all nodes go home at once: goes on until the other nodes take none any more,
- * and names the guests here whose home does not fetch them.
+ * This node's part in sending all of the cluster's processes home. Repeats `bringHome` until no other node
+ * accepts processes. Then reports the guests on this node whose home node is offline and cannot fetch them.
  */
 export async function gatherHome(
   deps: GatherHomeDeps,
@@ -94,13 +98,14 @@ export async function gatherHome(
   for (let round = 0; round < MAX_ROUNDS && !abortSignal.aborted; round++) {
     const wasSettled = isSettled(deps);
     await bringHome(deps, 'all processes are returning home', onEvent, abortSignal, stuckPids);
-    if (wasSettled) break; // nobody has left since
+    if (wasSettled) break; // no process can have left since the check
     await pause(POLL_INTERVAL_MS);
   }
   if (!abortSignal.aborted) reportOrphanedGuests(deps, report);
 }
 
-// Until all nodes have heard of it a process may still leave, by a move that was decided before.
+// A process can still leave through an earlier scheduler decision, until all online nodes have stopped
+// accepting processes and no migration is active.
 function isSettled({ agent, balancer }: GatherHomeDeps): boolean {
   return (
     !agent.remoteTrees.hasActiveMigration &&

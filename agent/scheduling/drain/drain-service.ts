@@ -1,5 +1,6 @@
-// Answers who asks for a node to be emptied, or for its processes to be brought home: this one, or another
-// one whose agent is asked. Both happen once at a time.
+// Serves the streaming `Drain` RPC, which migrates processes off a node or brings the node's remote processes
+// home. A request for another node is forwarded to that node's agent. Only one drain and one bring-home
+// operation can run at a time.
 import type { ServerDuplexStream, ServiceError } from '@grpc/grpc-js';
 import type { DrainEvent, DrainEvent__Output, DrainRequest__Output, Refusal } from '../../../proto';
 import { bringHome, gatherHome } from './bring-home';
@@ -8,8 +9,9 @@ import type { ClusterNode } from '../../cluster/rpc/member-names';
 import { refusalIn, callRefusal, toRefusalMessage } from '../../cluster/rpc/peer-client';
 import { failure, formatRefusal, refusal } from '../../../proto/errors';
 
-const UNTRUSTED_DRAIN_TIMEOUT_MS = 600_000; // as long as a move may take
-const UNTRUSTED_GATHER_TIMEOUT_MS = 60_000; // nothing that is at home on a host is elsewhere
+const UNTRUSTED_DRAIN_TIMEOUT_MS = 600_000; // the longest that a migration may take
+// Short, because an untrusted node has no remote processes to bring home.
+const UNTRUSTED_GATHER_TIMEOUT_MS = 60_000;
 
 type ExpelStream = ServerDuplexStream<DrainRequest__Output, DrainEvent>;
 
@@ -20,18 +22,21 @@ export class DrainService {
 
   constructor(private readonly deps: DrainDeps) {}
 
-  /** Serves one call of the tools or of another agent. */
+  /** Serves one call from a tool or from another agent. */
   serve(stream: ExpelStream): void {
-    stream.on('error', () => undefined); // its end is what counts
+    stream.on('error', () => undefined); // only the end of the stream matters
     stream.once('data', (request: DrainRequest__Output) => this.handleRequest(request, stream));
   }
 
-  /** Whether somebody empties this node now, or has done so and holds it. */
+  /** Whether a drain is in progress, or has finished and the caller is keeping the node drained. */
   get isDraining(): boolean {
     return this.isDrainActive;
   }
 
-  /** For a node that is about to end: it takes nobody in, also when who emptied it has gone. */
+  /**
+   * Marks the node as shutting down. Such a node accepts no processes, even after the caller of the drain
+   * disconnects.
+   */
   setShuttingDown(isShuttingDown: boolean): void {
     this.isShuttingDown = isShuttingDown;
     this.deps.balancer.setAdmission(isShuttingDown ? 'draining' : 'open');
@@ -105,8 +110,11 @@ export class DrainService {
     }
   }
 
-  // What the tool says goes there, what the node says comes back. A host has no say: nobody waits for it without end, and
-  // when all processes go home the others fetch theirs from it, and all goes on without its answer.
+  // Proxies the stream between the caller and another node's agent.
+  //
+  // An untrusted node must not be able to block the operation, so a timeout applies. When all processes go
+  // home, an untrusted node's failure is only logged, because the home nodes fetch their processes
+  // themselves.
   private forward(
     { id, name, isUntrusted }: ClusterNode,
     request: DrainRequest__Output,
@@ -166,7 +174,7 @@ function drainScopeOf({
   return all ? 'all' : 'movable';
 }
 
-// Whoever asks ends his stream to say that no more is to begin.
+// The caller closes its side of the stream to stop further migrations from starting.
 function abortSignalOf(stream: ExpelStream): AbortSignal {
   const controller = new AbortController();
   stream.on('end', () => controller.abort()).on('cancelled', () => controller.abort());

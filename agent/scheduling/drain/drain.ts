@@ -1,5 +1,6 @@
-// Empties this node: moves everything that can leave to other nodes, several units at once, while it takes
-// nobody in. Who goes where is decided in scheduler/rules/drain.ts.
+// Drains this node (`krgadm nodes expel`): migrates every process tree that can leave to other nodes, several
+// trees at a time. drain-service.ts keeps the node from accepting processes in the meantime.
+// scheduler/rules/drain.ts chooses the targets.
 import { availableParallelism } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import { homeNode, homeOf, type DrainEvent } from '../../../proto';
@@ -35,12 +36,14 @@ type Dependencies = Pick<
   'journal' | 'remoteTrees' | 'guests' | 'peers' | 'table' | 'taskHost' | 'tasks'
 >;
 
-const MAX_ROUNDS = 20; // each looks who is left: children of what stayed, and who was born or came meanwhile
-const POLL_INTERVAL_MS = 250; // who was promised a place before is awaited, looking this often
+// Each round rescans the node for children of trees that could not leave, and for processes that started or
+// arrived since the last round.
+const MAX_ROUNDS = 20;
+const POLL_INTERVAL_MS = 250; // for awaiting accepted arrivals and post-copy
 
 type ReportEvent = (event: DrainEvent) => void;
 
-/** What is known of the node, and how its processes are moved. */
+/** The services that list this node's processes and migrate them. */
 export interface DrainDeps {
   readonly agent: Dependencies;
   readonly balancer: Balancer;
@@ -55,7 +58,10 @@ export class Drain {
   private state: DrainState = INITIAL_DRAIN_STATE;
   private treeCount = 0;
 
-  /** `who`: guests alone, also the node's own that may move by themselves, or all its own that can move. */
+  /**
+   * @param scope the trees that must leave. `guests` selects only other nodes' trees. `movable` adds
+   *   this node's own trees that may migrate automatically, and `all` adds every tree that can migrate.
+   */
   constructor(
     private readonly deps: DrainDeps,
     private readonly scope: 'guests' | 'movable' | 'all',
@@ -63,7 +69,10 @@ export class Drain {
     private readonly abortSignal: AbortSignal,
   ) {}
 
-  /** Resolves when nothing more can be moved, or after `stop` when what was under way has ended. */
+  /**
+   * Resolves when no more trees can migrate. After an abort, resolves when the migrations in progress have
+   * finished.
+   */
   async run(): Promise<void> {
     const { incomingMigrations } = this.deps;
     for (let round = 0; round < MAX_ROUNDS && !this.abortSignal.aborted; round++) {
@@ -76,7 +85,8 @@ export class Drain {
     await this.reportStuck();
   }
 
-  // What has moved may still need memory that is here: whoever asked may mean to turn the node off.
+  // A migrated tree may still be fetching memory from this node, and the caller may be about to power the
+  // node off.
   private async waitForPostcopy(): Promise<void> {
     while (this.deps.postcopyServer.isServing && !this.abortSignal.aborted) await pause(POLL_INTERVAL_MS);
   }
@@ -125,7 +135,8 @@ export class Drain {
     if (refusal === undefined) this.report({ pid, comm: name, target: agent.peers.name(migration.node) });
   }
 
-  // Only now: a unit that one node refused may have gone to another, or have ended.
+  // Failures are reported only at the end, because a tree that one node refused may later have gone to
+  // another node or exited.
   private async reportStuck(): Promise<void> {
     const { agent, treeInspector } = this.deps;
     agent.table.refreshChanged();
@@ -145,8 +156,8 @@ export class Drain {
     }
   }
 
-  // One that may run on no other node of the cluster is as good as immovable; that one it may run on is down
-  // now will pass.
+  // A tree whose allow and deny lists exclude all other nodes is reported as not migratable. An allowed node
+  // that is merely down does not count, because the outage is temporary.
   private nodeSetObstacle(process: NodeProcess): string | undefined {
     const { peers } = this.deps.agent;
     const sets = this.allowedNodeSets(process);
@@ -154,7 +165,7 @@ export class Drain {
     return `no other node is allowed: its user ${formatNodeSets(sets, (id) => peers.name(id)) ?? ''}`;
   }
 
-  // Which nodes were not even asked.
+  // Describes the tree's allow and deny lists, which explain why some nodes were not tried.
   private formatNodeSetNote(process: NodeProcess): string {
     const setsDescription = formatNodeSets(this.allowedNodeSets(process), (id) =>
       this.deps.agent.peers.name(id),
@@ -178,7 +189,7 @@ export class Drain {
   private listResidents(): DrainCandidate[] {
     const { table, taskHost } = this.deps.agent;
     table.refreshChanged();
-    // What it got is little where many want the same CPU.
+    // Use CPU demand, because actual usage understates the load when processes compete for a CPU.
     const cpuDemand = new Map(this.deps.balancer.activeProcesses().map((usage) => [usage.pid, usage.demand]));
     const processes = table
       .all()
@@ -207,7 +218,7 @@ export class Drain {
   }
 
   private isResident({ kind, outerPid, pid }: NodeProcess): boolean {
-    // a krgrun, whose task leaves without it
+    // Skip a krgrun that waits for a JavaScript task, because the task migrates without the krgrun process.
     if (this.deps.agent.tasks.nodeOf(pid) !== undefined) return false;
     return (
       (kind === 'local' || (kind === 'guest' && !this.deps.incomingMigrations.hidesProcess(pid))) &&

@@ -1,15 +1,22 @@
-// A machine that runs in memory starts a new image without its firmware and without asking anybody anew: the same node,
-// with another boot. What it fetches is checked against a sum that came from another node.
+// Updates a diskless netbooted node to a new system image with kexec (`krgadm netboot update`). The node
+// skips the firmware and keeps its identity, so the node needs no new approval. The download is verified
+// against a checksum that the requesting node supplies.
 import { existsSync, readFileSync } from 'node:fs';
 import { refusal, type Refusal } from '../../../proto/errors';
 import { execFile } from '../../platform/linux/child-process';
 
-const LOADER_PATH = '/usr/local/sbin/krg-next'; // scripts/image/root
+const LOADER_PATH = '/usr/local/sbin/krg-next'; // source in scripts/image/root
 const VERSION_FILE = '/usr/local/lib/krg-image/version';
 const IMAGE_SPEC_PATTERN = /^[\w.-]+:\d{1,5} [\w.-]+ [0-9a-f]{64}$/;
-const LOAD_TIMEOUT_MS = 600_000; // a whole room may fetch it from one machine
+const LOAD_TIMEOUT_MS = 600_000; // A whole classroom of PCs may be downloading the image from one machine.
 
-/** Why this node does not start it; `image`: where it is (HOST:PORT), its version, and the SHA-256 of kernel and initramfs. */
+/**
+ * Returns a refusal if the image specification is malformed, this node is not diskless, or the node already
+ * runs that version.
+ *
+ * @param image `HOST:PORT VERSION SHA256`: the file server, the image version, and the checksum of the kernel
+ *   and initramfs
+ */
 export function checkBootImage(image: string, nodeName: string): Refusal | undefined {
   if (!IMAGE_SPEC_PATTERN.test(image)) return refusal('invalid-boot-image-spec', { image });
   if (!existsSync(LOADER_PATH)) return refusal('not-booted-from-image', { node: nodeName });
@@ -19,7 +26,7 @@ export function checkBootImage(image: string, nodeName: string): Refusal | undef
     : undefined;
 }
 
-/** Fetches it, and has the next reboot start it. Rejects with what its loader says. */
+/** Downloads the image and loads the kernel for the next reboot. Rejects with the loader's error output. */
 export async function loadBootImage(image: string): Promise<void> {
   await execFile(LOADER_PATH, image.split(' '), { timeout: LOAD_TIMEOUT_MS });
 }

@@ -1,5 +1,5 @@
-// Ends the nodes of the cluster, the one that was asked last. All are asked first whether they can, so that
-// either all go or none.
+// Powers off or reboots one drained node or the whole cluster. For the whole cluster, a dry run first checks
+// every node, so that either all nodes shut down or none. The node that received the request shuts down last.
 import { setTimeout as pause } from 'node:timers/promises';
 import {
   type BalanceReply,
@@ -19,20 +19,21 @@ import { refusalIn, toRefusalMessage } from '../../cluster/rpc/peer-client';
 type Dependencies = Pick<ClusterContext, 'journal' | 'log' | 'peers'>;
 
 const RPC_TIMEOUT_MS = 3000;
-const REPLY_FLUSH_MS = 300; // for an answer to leave the node before it ends
-const CLIENT_EXIT_TIMEOUT_MS = 5000; // a tool that does not end, such as one that was stopped, keeps no node up
+const REPLY_FLUSH_MS = 300; // time for the reply to leave before shutdown
+// A tool that never disconnects, such as a stopped process, must not prevent the shutdown.
+const CLIENT_EXIT_TIMEOUT_MS = 5000;
 
 export class PowerControl {
   constructor(
     private readonly agent: Dependencies,
     private readonly drainService: DrainService,
-    /** Has the jobs of this home saved once more; never rejects. */
+    /** Takes a final checkpoint of the fault-tolerant jobs whose home is this node. Never rejects. */
     private readonly checkpointJobs: () => Promise<void>,
   ) {}
 
   /**
-   * This node alone: whether it can be ended, or start an image, or that it shall be, which it is after the
-   * answer.
+   * Handles the `Power` RPC for this node. With `dryRun`, only checks that the node can shut down or boot
+   * `image`. Otherwise the shutdown starts after the reply.
    */
   shutDownLocal({ action, dryRun, image }: PowerRequest__Output): Outcome {
     const imageRefusal = image === '' ? undefined : checkBootImage(image, this.agent.peers.self.name);
@@ -42,7 +43,7 @@ export class PowerControl {
     return { refusal: toRefusalMessage(obstacle) };
   }
 
-  /** One other node, which somebody has emptied. */
+  /** Shuts down the named node, which the caller must have drained. */
   async shutDownNode({ action, node: nodeName, image, dryRun }: PowerRequest__Output): Promise<BalanceReply> {
     const { peers } = this.agent;
     const node = peers.find(nodeName);
@@ -52,8 +53,9 @@ export class PowerControl {
   }
 
   /**
-   * All nodes; this one when whoever asked has `gone`. Answers with those that could not be asked, and hosts that
-   * refuse: they are left as they are.
+   * Shuts down all nodes. This node shuts down last, after `disconnected` resolves or a timeout expires.
+   *
+   * @returns the names of the nodes that keep running: unreachable nodes, and untrusted nodes that refused
    */
   async shutDownCluster(action: string, disconnected: Promise<void>): Promise<BalanceReply> {
     const { otherNodes } = this.agent.peers;
@@ -97,7 +99,8 @@ export class PowerControl {
     return peers.call(node, 'Power', { action, dryRun, image }, RPC_TIMEOUT_MS);
   }
 
-  // What is awaited is the last that anybody hears of this node.
+  // Waits for `lastReply`, which resolves once this node's final response has been sent, and then checkpoints
+  // jobs and shuts down.
   private async shutDown(action: PowerAction, lastReply: Promise<unknown>, image = ''): Promise<void> {
     const {
       journal,

@@ -1,5 +1,5 @@
-// Switches this node off or starts it anew, a machine or a node of a lab, by its own first process. Where
-// that is unknown, as in a container, it is refused.
+// Powers off or reboots this node through its PID 1: systemd on a real machine, or krg-init on a virtual
+// krglab node. Refuses under any other init process, such as in a container.
 import { existsSync } from 'node:fs';
 import { formatRefusal, ok, refuse, type Result } from '../../../proto/errors';
 import { execFile } from '../../platform/linux/child-process';
@@ -8,31 +8,32 @@ import { readProcLink, readStat } from '../../platform/linux/proc/proc';
 export const POWER_ACTIONS = ['poweroff', 'reboot'] as const;
 export type PowerAction = (typeof POWER_ACTIONS)[number];
 
-/** The first process, as the agent sees it. */
+/** PID 1 as the agent sees it in /proc. */
 export interface InitProcess {
   readonly name: string;
-  /** It is the first one of the agent's own PID namespace, and not of one around it. */
+  /** Whether this init belongs to the agent's own PID namespace, as opposed to an enclosing namespace. */
   readonly isInOwnPidNamespace: boolean;
-  /** That namespace is the machine's. */
+  /** Whether the agent's PID namespace is the machine's initial namespace. */
   readonly isInitialPidNamespace: boolean;
-  /** systemd runs what the agent sees. */
+  /** Whether systemd manages the system, as /run/systemd/system indicates. */
   readonly hasSystemd: boolean;
 }
 
 type ShutdownMethod = 'systemd' | 'lab';
 
-// the kernel's own number for its first PID namespace (PROC_PID_INIT_INO)
+// The fixed inode number of the initial PID namespace (PROC_PID_INIT_INO in the kernel).
 const INITIAL_PID_NAMESPACE = 'pid:[4026531836]';
 const SYSTEMCTL_TIMEOUT_MS = 30_000;
 
 const SHUTDOWN_METHODS: Readonly<Record<ShutdownMethod, (action: PowerAction) => Promise<unknown>>> = {
   systemd: (action) => execFile('systemctl', [action], { timeout: SYSTEMCTL_TIMEOUT_MS }),
-  // krg-init ends, and with it the kernel ends its PID namespace, which is the virtual node. reboot(2) does
-  // the same there, but anywhere else it would be the machine that ends; a signal to krg-init cannot be that.
+  // When krg-init exits, the kernel destroys its PID namespace, which is the virtual node. reboot(2) has the
+  // same effect inside the namespace, but would stop the real machine if called anywhere else. A signal to
+  // krg-init carries no such risk.
   lab: async (action) => process.kill(1, action === 'reboot' ? 'SIGHUP' : 'SIGTERM'),
 };
 
-/** Pure: the way to end the node, or why there is none. */
+/** Returns the shutdown method for the given init process, or a refusal if no method applies. */
 export function chooseShutdownMethod({
   name,
   isInOwnPidNamespace,
@@ -44,7 +45,7 @@ export function chooseShutdownMethod({
   return refuse('unsupported-init-system', { name });
 }
 
-/** Why the node cannot be ended; nothing is done. */
+/** Inspects PID 1 and returns the shutdown method or a refusal, without side effects. */
 export function detectShutdownMethod(): Result<ShutdownMethod> {
   const ownNamespace = readProcLink('self', 'ns/pid');
   return chooseShutdownMethod({
@@ -56,8 +57,8 @@ export function detectShutdownMethod(): Result<ShutdownMethod> {
 }
 
 /**
- * Ends this node with everything on it. Rejects when it cannot; of a lab's node nobody is left to hear that
- * it could.
+ * Shuts down this node with all its processes, or rejects if that is impossible. On a krglab node, the agent
+ * may die before the promise resolves.
  */
 export async function shutDownNode(action: PowerAction): Promise<void> {
   const method = detectShutdownMethod();

@@ -1,5 +1,6 @@
-// Whether and how a program can begin on another node, from the krgrun that is about to execute it. What the
-// exec closes and what krgrun has in memory does not count.
+// The preflight check and description for remote exec, which starts a program directly on another node. Runs
+// on the home node, and inspects the krgrun process that is about to execute the program. Only state that
+// survives `execve` matters, so krgrun's memory and its close-on-exec descriptor are ignored.
 import { ok, refusal, type Result, type TreeDescription, type Refusal } from '../../../proto';
 import { decodeSets, encodeSets } from '../../../proto/capability-cgroup';
 import { refused } from '../../../proto/errors';
@@ -30,19 +31,22 @@ import { reportedUserName } from '../../platform/linux/user-names';
 import { processesReason, outsideFactsOfLocal } from '../../migration/preflight/tree-facts';
 import { listTreeFiles } from '../../migration/preflight/tree-files';
 
-/** What a program keeps of the process that becomes it. */
+/** The state that the program inherits from the krgrun process. */
 export interface LaunchFacts extends LaunchPlan {
   readonly process: NodeProcess;
-  /** Whose rights it has; null: root's. */
+  /** The user's credentials, or null for root. */
   readonly user: FileUser | null;
-  /** Descriptors with locks, which stay at home. */
+  /** The descriptors that hold file locks, which stay open on the home node. */
   readonly keptFds: readonly number[];
 }
 
 /**
- * A refusal says why the program can only begin here, or be moved before it begins. `connection`: the one
- * descriptor that the exec closes, that to the agent; /proc would show others as such that are not
- * (of a pty opened by TIOCGPTPEER with O_CLOEXEC, for ever).
+ * Checks whether krgrun's state can be recreated on another node, and plans the descriptors. A refusal means
+ * that the program must start locally, or that CRIU must migrate krgrun before the exec.
+ *
+ * `connection` is krgrun's socket to the agent, the only descriptor that the exec closes. The close-on-exec
+ * flags in /proc are unreliable: a pty opened by TIOCGPTPEER with O_CLOEXEC shows the flag forever, even
+ * after the flag is cleared.
  */
 export async function gatherLaunchFacts(
   agent: Pick<AgentContext, 'table' | 'files' | 'remoteTrees' | 'cgroups'>,
@@ -90,7 +94,7 @@ export async function gatherLaunchFacts(
   });
 }
 
-// Children would have to come along, also those that only wait to be asked for.
+// Any child, even a zombie, prevents remote exec, because the child would have to move too.
 function childrenReason(
   { table }: Pick<AgentContext, 'table'>,
   { outerPid }: NodeProcess,
@@ -134,7 +138,8 @@ function capabilityName(agent: Pick<AgentContext, 'cgroups'>, { outerPid }: Node
   return agent.cgroups.recordAt(agent.cgroups.pathOf(outerPid));
 }
 
-// Whoever is born elsewhere is locked there: nothing is moved any more.
+// Sets the lock flag in an encoded capability record. With `krgrun --lock`, the program is locked on the node
+// where it starts and never migrates.
 function withLockFlag(name: string): string {
   const record = decodeSets(name);
   return record === undefined
@@ -142,7 +147,11 @@ function withLockFlag(name: string): string {
     : encodeSets(record.ownerPid, record.sets, true, record.serial, record.filtered, record.nodes);
 }
 
-/** The program as a target is asked to take it. `nodeFiles`: what is executed, and where, it finds there. */
+/**
+ * Builds the description of the program that the target node receives in `Prepare`. With `nodeFiles`, the
+ * program uses the target's file system, so the executable and working directory are not listed as required
+ * files.
+ */
 export async function describeLaunch(
   agent: Pick<AgentContext, 'table' | 'cgroups' | 'guests' | 'peers' | 'files'>,
   facts: LaunchFacts,

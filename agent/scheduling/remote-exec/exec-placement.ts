@@ -1,5 +1,7 @@
-// DISTANT_FORK: has programs that compute for long born on the node where they find a CPU. krg-exec-watch stops
-// each at its execve and asks here; the answer goes by what its name computed so far.
+// Transparent placement for processes with the `DISTANT_FORK` capability: long-running programs start on a
+// node with a free CPU. The krg-exec-watch helper (the *monitor*) pauses each such process at `execve` and
+// queries this module. The decision depends on the CPU time that earlier programs of the same name used. For
+// a remote start, the monitor redirects the process into krgrun. See docs/design/remote-exec.md.
 import { basename } from 'node:path';
 import { hasCapability } from '../../../proto/capabilities';
 import { isKrgrun } from '../../platform/linux/proc/proc';
@@ -16,10 +18,12 @@ import { ExecMonitor } from '../../platform/native/exec-monitor';
 
 type Dependencies = Pick<AgentContext, 'cgroups' | 'journal' | 'log' | 'nativeDirectory' | 'peers' | 'table'>;
 
-const RESERVATION_TTL_MS = 5_000; // a reservation is held as long
-const MONITOR_RETRY_DELAY_MS = 600_000; // one that cannot start will not in a second either; one that was killed may
-const MAX_SENT_RULES = 4_000; // native/exec-watch/agent-pipe.c keeps 4096
-const UNKNOWN_BYTES = 0; // nobody knows what it will need
+const RESERVATION_TTL_MS = 5_000; // matches the target's reservation timeout
+// Applies if the monitor fails to start, because an early retry would fail too. A monitor that was killed
+// restarts without delay.
+const MONITOR_RETRY_DELAY_MS = 600_000;
+const MAX_SENT_RULES = 4_000; // krg-exec-watch stores at most 4096 names
+const UNKNOWN_BYTES = 0; // memory use is unknown before the program starts
 
 interface Reservation {
   readonly placement: PlacedDecision;
@@ -45,8 +49,7 @@ export class ExecPlacement {
   ) {}
 
   /**
-   * Starts krg-exec-watch when it is needed, ends it when it is not. Resolves when what is executed from then on is
-   * seen.
+   * Starts or stops krg-exec-watch as needed. Resolves when the monitor, if running, is intercepting execs.
    */
   async refresh(nowMs = performance.now()): Promise<void> {
     const isNeeded =
@@ -58,12 +61,15 @@ export class ExecPlacement {
     await this.monitor?.ready;
   }
 
-  /** Resolves when what is executed from then on is seen, after somebody was given DISTANT_FORK. */
+  /**
+   * Resolves when execs are being intercepted, if interception is needed. Call this method after granting
+   * `DISTANT_FORK` to a process.
+   */
   async ensureMonitoring(): Promise<void> {
     await (this.monitor === undefined ? this.refresh() : this.monitor.ready);
   }
 
-  // Whoever has it is in a cgroup whose name says so.
+  // Capabilities are encoded in cgroup names, so a scan of the nonempty cgroups is enough.
   private hasDistantForkProcesses(): boolean {
     const { cgroups } = this.agent;
     return cgroups
@@ -105,7 +111,7 @@ export class ExecPlacement {
     this.agent.journal.add('note', `placement at exec is disabled: ${message}`);
   }
 
-  /** Ends krg-exec-watch; whatever waits for it goes on here. */
+  /** Stops krg-exec-watch. Any exec that is waiting for a decision continues locally. */
   close(): void {
     const { monitor } = this;
     this.monitor = undefined;
@@ -113,7 +119,7 @@ export class ExecPlacement {
   }
 
   private async decidePlacement(pid: number, name: string, workMs: number): Promise<boolean> {
-    if (isKrgrun(pid)) return false; // it has just been told where its command begins
+    if (isKrgrun(pid)) return false; // krgrun has just received a placement for its command
     const verdict = this.programStats.classify(name, workMs, performance.now());
     if (verdict === 'never') this.sendRule(name, false);
     if (verdict !== 'long' || this.isPartOfJob(pid)) return false;
@@ -139,7 +145,10 @@ export class ExecPlacement {
     return process !== undefined && findEnclosingJob(table, this.capabilities, process) !== undefined;
   }
 
-  /** Where krgrun, which the program has become, is to have it born; undefined: here. */
+  /**
+   * Returns the placement reserved for a process that the monitor has redirected into krgrun. Undefined means
+   * that the program starts locally.
+   */
   reservedPlacement(pid: number): PlacedDecision | undefined {
     const reservation = this.reservations.get(pid);
     return reservation === undefined || reservation.deadlineMs < performance.now()
@@ -147,7 +156,7 @@ export class ExecPlacement {
       : reservation.placement;
   }
 
-  /** A program that was to go runs here. */
+  /** Records that a remote launch failed and the program runs locally instead. */
   onRefused(pid: number, message: string): void {
     const reservation = this.reservations.get(pid);
     if (reservation === undefined) return;
@@ -158,7 +167,7 @@ export class ExecPlacement {
 
   private onEnded(pid: number): void {
     this.reservations.delete(pid);
-    // else it would count as load until samples should have shown it
+    // Otherwise the placement would count as load until the process should have appeared in a sample.
     if (this.placedLocally.delete(pid)) this.balancer.onProcessExited(pid);
   }
 
@@ -182,7 +191,10 @@ export class ExecPlacement {
   }
 }
 
-/** Whether some member of this cgroup has DISTANT_FORK in force. */
+/**
+ * Returns whether a cgroup's name, which encodes capabilities, makes `DISTANT_FORK` effective for the
+ * cgroup's owner process or its descendants.
+ */
 export function grantsDistantFork(cgroup: string): boolean {
   const record = decodeSets(cgroup);
   if (record === undefined || record.locked) return false;

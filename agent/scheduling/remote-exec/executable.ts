@@ -1,18 +1,19 @@
-// The files that executing a command would begin with: itself, and the interpreter that its first line names.
-// They are looked for with the rights of whoever executes it.
+// Resolves a command to the files that `execve` would load: the executable and its chain of `#!`
+// interpreters. Remote exec uses the list to check that the files exist. All lookups use the credentials of
+// the user who runs the command.
 import { join, resolve } from 'node:path';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import type { FoundFile, UserFiles } from '../../platform/native/user-files';
 import type { ProgramSpec } from './program';
 
-const FIRST_LINE_BYTES = 256; // BINPRM_BUF_SIZE of the kernel
-const MAX_INTERPRETERS = 4; // the kernel gives up at the fifth
+const FIRST_LINE_BYTES = 256; // the kernel's BINPRM_BUF_SIZE
+const MAX_INTERPRETERS = 4; // the kernel rejects a fifth nested interpreter
 
 type SearchContext = Pick<ProgramSpec, 'path' | 'cwd'>;
 
 /**
- * Real paths of the command and its interpreters; empty when there is no such command here. Rejects when a file
- * system does not answer.
+ * Returns the real paths of the command and its interpreters, or an empty list if the command does not exist
+ * on this node. Rejects if a file system does not respond.
  */
 export async function resolveExecutables(
   files: UserFiles,
@@ -30,7 +31,7 @@ export async function resolveExecutables(
     next = await find(interpreter);
     if (next !== undefined && /\/env$/.test(interpreter)) {
       found.push(next);
-      next = await find(argument); // env(1) looks in PATH again
+      next = await find(argument); // env(1) searches PATH for its argument
     }
   }
   return found;

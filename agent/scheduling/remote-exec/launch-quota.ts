@@ -1,12 +1,17 @@
-// How much of the agent's memory the programs of one user may have that are about to begin elsewhere.
+// A per-user limit on the agent memory that pending remote exec requests occupy. Each request holds a
+// program's arguments and environment.
 import type { RunClient } from './run-client';
 
-const MAX_BYTES_PER_USER = 32 << 20; // four of the largest there can be, or hundreds with an ordinary environment
+// Four requests of the maximum size, or hundreds with an ordinary environment.
+const MAX_BYTES_PER_USER = 32 << 20;
 
 export class LaunchQuota {
-  private readonly reservedBytes = new Map<number, number>(); // by user
+  private readonly reservedBytes = new Map<number, number>(); // by UID
 
-  /** Counts a program in until its krgrun is gone. False: its user would have too much, and it is not counted. */
+  /**
+   * Charges `bytes` to the user until the krgrun connection closes. Returns false, and charges nothing, if
+   * the user would exceed the limit.
+   */
   reserve(uid: number, bytes: number, client: Pick<RunClient, 'onceClosed'>): boolean {
     const reserved = this.reservedBytes.get(uid) ?? 0;
     if (reserved + bytes > MAX_BYTES_PER_USER) return false;

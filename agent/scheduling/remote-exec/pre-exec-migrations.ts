@@ -1,5 +1,8 @@
-// Moves krgruns by CRIU before they execute their program, where that could not be born on the other node.
-// Each waits for a signal, and is on disk, since without one it would wait for ever.
+// The fallback when remote exec cannot recreate a krgrun process's state on the target: CRIU migrates krgrun
+// itself, and krgrun then executes the program there.
+//
+// krgrun waits for a signal that reports the outcome, and would wait forever without the signal. Each waiting
+// process is therefore recorded on disk, so that a restarted agent can still send the signal.
 import { join } from 'node:path';
 import type { Refusal } from '../../../proto';
 import { refuse } from '../../../proto/errors';
@@ -14,10 +17,10 @@ import type { RunClient } from './run-client';
 import type { RunRequest } from './run-request';
 import { refusalIn } from '../../cluster/rpc/peer-client';
 
-const MIGRATED_SIGNAL = 'SIGUSR1'; // the process runs on the node it asked for: exec now
-const NOT_MIGRATED_SIGNAL = 'SIGUSR2'; // it is where it was: ask why
+const MIGRATED_SIGNAL = 'SIGUSR1'; // krgrun is on the requested node and may exec
+const NOT_MIGRATED_SIGNAL = 'SIGUSR2'; // krgrun did not migrate and should query the reason
 const POLL_INTERVAL_MS = 500;
-const MAX_STORED_REASONS = 100; // sentences nobody came back for
+const MAX_STORED_REASONS = 100; // bounds reasons that krgrun never fetches
 
 interface WaitingRecord {
   readonly pid: number;
@@ -26,7 +29,7 @@ interface WaitingRecord {
   readonly locked: boolean;
 }
 
-/** What of krgrun's wish a move goes by. */
+/** The parts of krgrun's request that the migration needs. */
 interface PreExecRequest extends NodeLocalResources, Pick<RunRequest, 'pid' | 'locked'> {
   readonly caller: Caller;
 }
@@ -45,8 +48,8 @@ export class PreExecMigrations {
   }
 
   /**
-   * Tells the processes that waited when an earlier agent died what became of them, as soon as that is
-   * settled.
+   * Signals the processes that were waiting when the previous agent died, as soon as the outcome of each
+   * migration is known.
    */
   recover(): void {
     for (const record of this.waitingStore.readAll()) this.notifyWhenSettled(record);
@@ -62,7 +65,7 @@ export class PreExecMigrations {
     );
   }
 
-  /** Why a krgrun was not moved; told once. */
+  /** Returns and forgets the reason why a krgrun process was not migrated. */
   takeFailureReason(pid: number): Refusal {
     const reason = this.reasons.get(pid) ?? refuse('launch-failure-unknown', { pid }).error;
     this.reasons.delete(pid);
@@ -70,8 +73,8 @@ export class PreExecMigrations {
   }
 
   /**
-   * Has a krgrun wait, and moves it. It closes its socket first: an open one to the agent would be a reason
-   * not to move.
+   * Tells krgrun to wait, and migrates the process after krgrun has closed its connection. An open socket to
+   * the agent would make the migration fail.
    */
   start(
     client: RunClient,
@@ -85,7 +88,8 @@ export class PreExecMigrations {
     client.end('wait\n');
   }
 
-  // In the name of its user: it may be a program by now in which he has no say.
+  // Migrates with the caller's permissions, because the process may since have executed a program that the
+  // caller may not control.
   private async migrate(
     record: WaitingRecord,
     node: string,
@@ -97,7 +101,8 @@ export class PreExecMigrations {
     await this.lockAndNotify(record, refusal);
   }
 
-  // What is locked cannot be moved, so the lock comes last.
+  // Applies `--lock` only after the migration, because a locked process cannot migrate. An empty `message`
+  // means success.
   private async lockAndNotify(record: WaitingRecord, reason: Refusal | undefined): Promise<void> {
     if (reason !== undefined || !record.locked) return this.notify(record, reason);
     const locked = await this.processes.changeCapabilities({
@@ -109,22 +114,24 @@ export class PreExecMigrations {
   }
 
   private notify({ pid, outerPid, startTicks }: WaitingRecord, reason: Refusal | undefined): void {
-    this.waitingStore.remove(pid); // before: a second signal would meet the program itself
+    // Remove the record first, because a repeated signal after an agent restart would hit the program itself.
+    this.waitingStore.remove(pid);
     if (!isWaiting({ outerPid, startTicks })) return;
     if (reason !== undefined) {
       if (this.reasons.size >= MAX_STORED_REASONS) this.reasons.clear();
       this.reasons.set(pid, reason);
     }
     try {
-      // after a move this is the deputy, which passes it on
+      // After a migration, this PID is the deputy (the relay left at home), which forwards the signal.
       process.kill(outerPid, reason === undefined ? MIGRATED_SIGNAL : NOT_MIGRATED_SIGNAL);
     } catch {
-      // it was killed meanwhile: nobody is waiting
+      // The process was killed in the meantime.
     }
   }
 }
 
-// Any other program would be ended by the signal.
+// Checks that the PID still belongs to krgrun or its deputy, because the signal would terminate any other
+// program.
 function isWaiting({ outerPid, startTicks }: Pick<WaitingRecord, 'outerPid' | 'startTicks'>): boolean {
   const program = readProcLink(outerPid, 'exe') ?? '';
   return (

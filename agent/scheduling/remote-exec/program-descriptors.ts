@@ -1,5 +1,6 @@
-// How the descriptors of a program that is born on another node are made there, in the words of PROGRAM
-// (docs/native-protocol.md): as ends of channels, or opened by name. Pure.
+// Plans how remote exec recreates a program's file descriptors on the target node. Each descriptor is either
+// reopened by path, or becomes a *channel*, a stream that krg relays to the home node. The plan is encoded as
+// lines of the PROGRAM frame (docs/reference/native-protocol.md). The module does no I/O.
 import { constants } from 'node:fs';
 import { ok, refuse, type Result } from '../../../proto';
 import { refused } from '../../../proto/errors';
@@ -18,25 +19,30 @@ import type { ChannelPlan, Direction, ProcessFd } from '../../platform/native/ch
 import type { ProcFd } from '../../platform/linux/proc/proc';
 
 const UNLINKED_PATTERN = / \(deleted\)$/;
-const MAX_DESCRIPTORS = 1024; // native/shim/birth-state.h
+const MAX_DESCRIPTORS = 1024; // MAX_LAUNCH_DESCRIPTORS in native/lib/launch-spec.h
 
 export interface LaunchPlan {
   readonly channels: readonly ChannelPlan[];
-  /** What is opened where it begins, or joined to the outside. */
+  /**
+   * The descriptors that the target reopens or connects to a channel, except regular files that are relayed
+   * as streams.
+   */
   readonly inheritedFds: readonly ProcFd[];
-  /** How its descriptors are made there; PROGRAM's lines. */
+  /** The PROGRAM lines that recreate the descriptors on the target. */
   readonly descriptors: readonly string[];
 }
 
 const LAST_STDIO_FD = 2;
 
-// As jobs of GNU parallel have their output: whoever will read it has the file open.
+// Detects a standard stream that writes to an unlinked file, as GNU parallel sets up for its jobs. The
+// eventual reader has the file open on the home node.
 function isUnlinkedStream(fd: ProcFd, duplicateOf: ReadonlyMap<number, number>): boolean {
   const first = duplicateOf.get(fd.fd) ?? fd.fd;
   return first <= LAST_STDIO_FD && UNLINKED_PATTERN.test(fd.link) && directionOf(fd) !== 'in';
 }
 
-// A standard stream is used in one direction only, unless it is the same open file as the others.
+// A standard stream that is open for reading and writing is assumed to be used in one direction only. The
+// exception is a stdin that shares its open file description with stdout or stderr.
 function streamDirection(fd: ProcFd, duplicateOf: ReadonlyMap<number, number>): Direction {
   const direction = directionOf(fd);
   const isInput = fd.fd === 0;
@@ -46,8 +52,13 @@ function streamDirection(fd: ProcFd, duplicateOf: ReadonlyMap<number, number>): 
 }
 
 /**
- * How a program gets what it has open at home. `sameAs`: of a regular file, an earlier descriptor with the same open
- * file. `nodeFiles`: it does not see its home's files. What holds a lock on one that it does not see stays there.
+ * Plans how the program receives the descriptors that are open on the home node. Regular files that the
+ * target cannot open become streams. If such a descriptor holds a file lock, the descriptor stays on the home
+ * node instead.
+ *
+ * @param duplicateOf maps a regular file's descriptor to an earlier descriptor with the same open file
+ *   description
+ * @param nodeFiles true if the program sees the target's file system instead of the home node's
  */
 export function planLaunch(
   open: readonly ProcessFd[],
@@ -73,8 +84,11 @@ export function planLaunch(
 }
 
 /**
- * `sameAs`: of a regular file, an earlier descriptor with the same open file. `as=`, `open=` and `dup=` of
- * PROGRAM, in this order.
+ * Encodes each descriptor as a PROGRAM line: `as=` for a channel, `open=` for a file reopened by path, or
+ * `dup=` for a duplicate.
+ *
+ * @param duplicateOf maps a regular file's descriptor to an earlier descriptor with the same open file
+ *   description
  */
 export function encodeDescriptors(
   inheritedFds: readonly ProcFd[],
@@ -98,8 +112,10 @@ export function encodeDescriptors(
 }
 
 /**
- * Files of home that a program has open and will not find, as channels behind those that there are: it reads
- * and writes them as streams, as of ssh. `shared`: descriptors ("pid:fd") whose open file others have too.
+ * Plans channels for open files that the target cannot open, numbered after the existing channels. The
+ * program reads or writes such a file as a pipe, as with a redirection around ssh.
+ *
+ * @param shared the descriptors, keyed by "pid:fd", whose open file description other processes share
  */
 export function planFileStreams(
   inheritedFds: readonly ProcessFd[],
@@ -122,7 +138,8 @@ export function planFileStreams(
   return ok(streams);
 }
 
-// Its home will have the others append, too, once the program is held.
+// Returns whether processes on the home node also write through this open file description. The target then
+// opens the file with O_APPEND, and the home node switches the other writers to O_APPEND during the launch.
 function isWrittenByOthers(fd: ProcFd, channels: readonly ChannelPlan[]): boolean {
   return (
     isRegular(fd) &&
@@ -130,7 +147,8 @@ function isWrittenByOthers(fd: ProcFd, channels: readonly ChannelPlan[]): boolea
   );
 }
 
-// Regular files are opened by name even where others at home have the same open file, unless they are streams.
+// A regular file belongs to a channel only if the file is relayed as a stream. Otherwise the file is reopened
+// by path, even if processes on the home node share the open file description.
 function belongsToChannel(channel: ChannelPlan, fd: ProcFd, first: number): boolean {
   switch (channel.kind) {
     case 'pipe':
@@ -155,7 +173,10 @@ function canOpenByPath(fd: ProcFd): boolean {
   );
 }
 
-/** Descriptors that may be one open file: each group has the same name. */
+/**
+ * Groups regular-file descriptors by path. Only descriptors within a group can share an open file
+ * description.
+ */
 export function groupPossibleDuplicates(inheritedFds: readonly ProcFd[]): ProcFd[][] {
   const groups = new Map<string, ProcFd[]>();
   for (const fd of inheritedFds.filter(isRegular)) groups.set(fd.link, [...(groups.get(fd.link) ?? []), fd]);

@@ -1,24 +1,25 @@
-// What krgrun says of its program (docs/native-protocol.md, PROGRAM), read only as far as the home must know
-// it. Pure.
+// Parses krgrun's description of a program for remote exec (PROGRAM in docs/reference/native-protocol.md).
+// The home node extracts only the fields that it needs, and forwards the full text to the target node. The
+// module does no I/O.
 
-const COMM_BYTES = 15; // TASK_COMM_LEN of the kernel, without the end
+const COMM_BYTES = 15; // the kernel's TASK_COMM_LEN, without the NUL
 
 export interface ProgramSpec {
-  /** As krgrun wrote it. */
+  /** The raw description, which is forwarded to the target. */
   readonly text: Buffer;
   readonly args: string[];
-  /** What is executed, when it is not looked for by the name in `args`. */
+  /** The file to execute. Undefined means that `args[0]` is looked up instead. */
   readonly file: string | undefined;
-  /** Its name, once it runs. */
+  /** The process name after the exec. */
   readonly comm: string;
   readonly cwd: string;
-  /** The home directory of its user, by its environment. */
+  /** The value of HOME in the program's environment. */
   readonly home: string | undefined;
-  /** The directories in which a command without a slash is looked for. */
+  /** The PATH that is searched for a command without a slash. */
   readonly path: string;
 }
 
-/** Reads `key=value` strings, each ended by NUL. Undefined when there is no command among them. */
+/** Parses NUL-terminated `key=value` strings. Returns undefined if the text has no `arg` entry. */
 export function parseProgram(text: Buffer): ProgramSpec | undefined {
   const strings = text.toString('utf8').split('\0');
   const values = (key: string): string[] =>
@@ -29,7 +30,7 @@ export function parseProgram(text: Buffer): ProgramSpec | undefined {
   const environment = values('env');
   const variable = (name: string): string | undefined =>
     environment.find((text) => text.startsWith(`${name}=`))?.slice(name.length + 1);
-  const path = variable('PATH') ?? '/usr/local/bin:/bin:/usr/bin'; // the default of the C library that looks
+  const path = variable('PATH') ?? '/usr/local/bin:/bin:/usr/bin'; // the default of krgrun's C library
   const [file] = values('exec');
   const comm = Buffer.from((file ?? command).split('/').at(-1) ?? '')
     .subarray(0, COMM_BYTES)
@@ -37,12 +38,15 @@ export function parseProgram(text: Buffer): ProgramSpec | undefined {
   return { text, args, file, comm, cwd: values('cwd')[0] ?? '/', home: variable('HOME'), path };
 }
 
-// Root's systemctl asks the node's systemd itself, whom nobody sees in the PID namespace of guests, unless it is told to use D-Bus.
+// As root, systemctl connects directly to the node's systemd, which is invisible from the guest PID
+// namespace. This variable makes systemctl use D-Bus instead.
 const SYSTEMCTL_ENV_LINE = 'env=SYSTEMCTL_FORCE_BUS=1';
 
 /**
- * The whole text for the node where the program begins. `nodeFiles`: it sees that node's, and who has no home
- * directory there begins in /, as with sshd.
+ * Returns the complete PROGRAM text for the target node, including the descriptor lines.
+ *
+ * @param nodeFiles true if the program sees the target's file system. If the user's home directory is the
+ *   working directory and is missing there, the program starts in /, as under sshd.
  */
 export function withDescriptors(
   program: ProgramSpec,

@@ -1,4 +1,5 @@
-// Hears from krgrun which program is to be born elsewhere, and has the kernel say which rights it has.
+// Receives from krgrun the description of a program to start on another node. The credentials in the
+// description come from the kernel, not from krgrun's claims.
 import { ok, refuse, type Result } from '../../../proto';
 import { parseProgram, type ProgramSpec } from './program';
 import { withKernelCredentials } from '../../platform/native/program-credentials';
@@ -7,11 +8,13 @@ import { readProcessSnapshot } from '../../platform/linux/proc/process-snapshot'
 import type { LaunchQuota } from './launch-quota';
 import type { RunClient } from './run-client';
 
-const RECEIVE_TIMEOUT_MS = 10_000; // krgrun has nothing else to do
+const RECEIVE_TIMEOUT_MS = 10_000; // generous: krgrun sends the data immediately
 
 /**
- * A refusal says why it is no program, or one that must not be born elsewhere. `hostPid`: PID of krgrun in
- * the agent's namespace.
+ * Reads and verifies the program description. Returns a refusal if the description is missing or invalid, the
+ * user is over quota, or the credentials rule out remote exec.
+ *
+ * @param outerPid krgrun's PID in the agent's namespace
  */
 export async function receiveProgram(
   client: RunClient,
@@ -20,7 +23,7 @@ export async function receiveProgram(
   quota: LaunchQuota,
 ): Promise<Result<ProgramSpec>> {
   const line = (await client.readLine(RECEIVE_TIMEOUT_MS, true)) ?? '';
-  const bytes = Number(/^program (\d+)$/.exec(line)?.[1] ?? 0); // 0: it could not say
+  const bytes = Number(/^program (\d+)$/.exec(line)?.[1] ?? 0); // 0 if krgrun could not describe the program
   if (!quota.reserve(caller.uid, bytes, client)) return refuse('launch-quota-exceeded', { uid: caller.uid });
   const text = await client.readBytes(bytes, RECEIVE_TIMEOUT_MS);
   const kernel = readProcessSnapshot(outerPid);

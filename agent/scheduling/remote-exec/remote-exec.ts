@@ -1,5 +1,8 @@
-// The home's part of a birth on another node: a move without a source, whose krgrun becomes the deputy. Until
-// the commit any failure leaves krgrun as it is.
+// The home node's side of remote exec, which starts a program directly on another node. A launch follows the
+// migration protocol without a source and without CRIU: the target creates the process paused, and the home
+// node commits. The calling krgrun then becomes the *deputy*, which relays the program's streams and signals.
+//
+// Any failure before the commit leaves krgrun unchanged. See docs/design/remote-exec.md.
 import { join } from 'node:path';
 import type { Refusal, TreeDescription } from '../../../proto';
 import { nextMigrationId, planMigration, type MigrationPlan } from '../../migration/protocol/home-record';
@@ -37,13 +40,15 @@ type Dependencies = Pick<
 >;
 
 const RPC_TIMEOUT_MS = 5_000;
-const AWAIT_PAUSED_TIMEOUT_MS = 30_000; // files of a network file system may be slow to open
-// its connection ends when krgrun becomes the deputy; on a busy node a nice one may wait longer, and is found
-// later
+const AWAIT_PAUSED_TIMEOUT_MS = 30_000; // files on a network file system may open slowly
+// How long to wait for krgrun to execute the deputy, which closes the connection. A niced krgrun on a busy
+// node may take longer, and the agent then attaches to the deputy later.
 const DEPUTY_EXEC_TIMEOUT_MS = 2_000;
-const PAUSED_RECHECK_AFTER_MS = 5; // asking once more takes about as long
+// Within this time of `AwaitPaused`, the `StillPaused` check is skipped, because the call would take about as
+// long.
+const PAUSED_RECHECK_AFTER_MS = 5;
 
-/** A program that krgrun wants to begin. */
+/** A program that krgrun has asked to start on another node. */
 export interface RemoteProgram extends NodeLocalResources {
   readonly facts: LaunchFacts;
   readonly program: ProgramSpec;
@@ -52,11 +57,11 @@ export interface RemoteProgram extends NodeLocalResources {
   readonly reason: string;
 }
 
-/** A birth under way. */
+/** A launch in progress. */
 interface Launch extends RemoteProgram {
   readonly target: ClusterNode;
   readonly plan: MigrationPlan;
-  /** As it will be. */
+  /** The tree's identity after the commit. */
   readonly tree: TreeRef;
   readonly description: TreeDescription & Pick<HomeRecord, 'limits'>;
   readonly client: RunClient;
@@ -68,8 +73,10 @@ export class RemoteExec {
   constructor(private readonly agent: Dependencies) {}
 
   /**
-   * Resolves without a refusal when the program runs there, and krgrun is told that it is a deputy. After a
-   * refusal nothing of it has ever run.
+   * Starts the program on `target`.
+   *
+   * @returns undefined once the launch is committed and krgrun has been told to become the deputy; otherwise
+   *   a refusal, in which case the program has not run at all
    */
   async launch(
     remoteProgram: RemoteProgram,
@@ -165,13 +172,13 @@ export class RemoteExec {
     if (recheckRefusal !== undefined) return recheckRefusal;
     if (!launch.client.isConnected || readStat(process.outerPid)?.startTicks !== process.stat.startTicks)
       return clientGoneRefusal(launch);
-    // it waited in vain for so long that it began here
+    // krgrun timed out and has started the program locally.
     if (!isKrgrun(process.outerPid)) return clientGoneRefusal(launch);
     this.agent.remoteTrees.commitMigration(launch.plan, this.buildHomeRecord(launch, fileServer));
     return undefined;
   }
 
-  // Rejects with why the target does not take it.
+  // Sends `Prepare` to the target. Rejects with the reason if the target refuses.
   private async prepare({
     description,
     program,
@@ -202,7 +209,8 @@ export class RemoteExec {
     return refusalOfResult(await this.agent.peers.call(target.id, method, tree, timeoutMs));
   }
 
-  // Told before the commit, so that krgrun can do what has to be done whoever dies after it.
+  // Sent before the commit. The message gives krgrun everything needed to learn the outcome and become the
+  // deputy, even if an agent dies after the commit.
   private buildReadyMessage({ tree, facts: { process, channels, keptFds } }: Launch): string {
     const { config, nativeDirectory, nativeSockets } = this.agent;
     const record = join(config.paths.state, 'homes', `${process.pid}.json`);
@@ -243,7 +251,7 @@ export class RemoteExec {
     };
   }
 
-  // Nothing here can undo the birth any more.
+  // Runs after the commit, so failures are only logged and cannot undo the launch.
   private async finish({ client, facts, program, target, tree, reason }: Launch): Promise<void> {
     const { agent } = this;
     try {
@@ -268,7 +276,7 @@ export class RemoteExec {
     }
   }
 
-  // One that cannot be reached now asks, and hears the same.
+  // Best effort: a target that misses the call queries the home node and gets the same outcome.
   private async abort({ target, tree }: Launch): Promise<void> {
     await this.agent.peers.call(target.id, 'Abort', tree, RPC_TIMEOUT_MS);
   }

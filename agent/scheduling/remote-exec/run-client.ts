@@ -1,10 +1,12 @@
-// The connection to one krgrun: lines and bytes of it, lines to it.
+// The agent's end of the Unix socket connection to one krgrun process. Provides buffered reads of lines and
+// byte blocks, with size limits and timeouts.
 import type { Socket } from 'node:net';
 
-const MAX_LINE_BYTES = 4 << 10; // a question with the names of all nodes in it
-const MAX_BYTES = 8 << 20; // the kernel takes no larger arguments and environment: three quarters of a stack of 8 MiB
-const READ_CHUNK_BYTES = 64 << 10; // Node.js hands over no more at once
-const CLOSE_TIMEOUT_MS = 10_000; // for whoever was told the last word, to close the connection
+const MAX_LINE_BYTES = 4 << 10; // fits a request that lists all node names
+// Exceeds the kernel's limit for arguments and environment, which is three quarters of an 8 MiB stack.
+const MAX_BYTES = 8 << 20;
+const READ_CHUNK_BYTES = 64 << 10; // the most that Node.js delivers in one chunk
+const CLOSE_TIMEOUT_MS = 10_000; // time for krgrun to close after the final reply
 
 export class RunClient {
   private parts: Buffer[] = [];
@@ -31,20 +33,21 @@ export class RunClient {
     return !this.isClosed;
   }
 
-  /** Calls back when the other end has closed the connection. */
+  /** Calls `callback` when the connection closes, or immediately if the connection is already closed. */
   onceClosed(callback: () => void): void {
     if (this.isClosed) callback();
     else this.socket.once('close', callback);
   }
 
-  /** Resolves when the other end has closed the connection, or after the limit. */
+  /** Resolves when the connection closes or the timeout expires. */
   async waitUntilClosed(timeoutMs: number): Promise<void> {
     await this.waitFor(() => false, timeoutMs);
   }
 
   /**
-   * The next line, without its end. Undefined: there is none within the limit. `isBefore`: bytes come behind
-   * it.
+   * Returns the next line without its newline, or undefined on a timeout or a closed connection.
+   *
+   * @param isFollowedByBytes true if a byte block follows the line, which raises the buffer limit
    */
   async readLine(timeoutMs: number, isFollowedByBytes = false): Promise<string | undefined> {
     this.maxBufferedBytes = isFollowedByBytes ? MAX_LINE_BYTES + READ_CHUNK_BYTES : MAX_LINE_BYTES;
@@ -56,7 +59,10 @@ export class RunClient {
       : undefined;
   }
 
-  /** So many bytes. Undefined: they have not come within the limit. */
+  /**
+   * Returns exactly `count` bytes. Returns undefined on a timeout or a closed connection, or if `count`
+   * exceeds `MAX_BYTES`.
+   */
   async readBytes(count: number, timeoutMs: number): Promise<Buffer | undefined> {
     if (!(count >= 0 && count <= MAX_BYTES)) return undefined;
     this.maxBufferedBytes = count + MAX_LINE_BYTES + READ_CHUNK_BYTES;
@@ -93,8 +99,8 @@ export class RunClient {
   }
 
   /**
-   * False when nobody is there to hear it; else the kernel has it, and it will be heard even if this process
-   * ends.
+   * Writes text to krgrun. Resolves with false if the connection is gone. True means that the kernel has the
+   * data, so krgrun can read the text even if the agent dies.
    */
   send(text: string): Promise<boolean> {
     if (this.isClosed) return Promise.resolve(false);
@@ -103,13 +109,16 @@ export class RunClient {
     );
   }
 
-  /** Gives up the connection, which somebody else shall have. */
+  /** Stops reading, and hands the socket over to the caller. */
   detachSocket(): Socket {
     this.socket.removeAllListeners('data').pause();
     return this.socket;
   }
 
-  /** The last word: whatever else is said is not kept, and whoever stays on the line is cut off. */
+  /**
+   * Sends the final reply. Further input is discarded, and the socket is destroyed if krgrun does not close
+   * the connection in time.
+   */
   end(text: string): void {
     this.parts = [];
     this.socket.removeAllListeners('data').resume();

@@ -1,4 +1,5 @@
-// What krgrun asks for, read from its line, and who says where that begins. Pure.
+// Parses the request line that krgrun sends before executing a command, and determines who chooses the node
+// on which the command starts. Pure functions, used by run-server.ts.
 import { ok, refuse, refused, withContext, type Result } from '../../../proto';
 import type { CapabilityName } from '../../../proto/capabilities';
 import { mayRunOn, formatNodeSets, withNodes, type NodeSets } from '../../../proto/node-sets';
@@ -7,27 +8,31 @@ import type { Peers } from '../../cluster/rpc/peers';
 import type { ClusterNode } from '../../cluster/rpc/member-names';
 import type { NodeLocalResources } from '../../platform/daemon/record-store';
 
-// distant: a program that krg-exec-watch made krgrun, with a place already
+// `distant` marks a process that krg-exec-watch has redirected into krgrun, for which a node is already
+// reserved.
 const PLACEMENTS = ['node', 'best', 'auto', 'home', 'distant'] as const;
 
 export interface RunRequest extends NodeLocalResources {
   readonly pid: number;
-  /** Number of its descriptor for this connection. */
+  /** krgrun's descriptor number for the connection to the agent. */
   readonly connection: number;
   readonly locked: boolean;
-  /** Beside those that all get: it is to be saved while it runs, and begun again, and its output is to wait for that. */
+  /**
+   * Capabilities beyond those that krgrun always grants. `SURVIVE` requests periodic checkpoints and a
+   * restart after a failure. `HOLD_OUTPUT` delays output until a checkpoint covers the output.
+   */
   readonly capabilities: readonly CapabilityName[];
   readonly filtered: boolean;
-  /** Where it wants to begin. */
+  /** How to choose the node on which the program starts. */
   readonly placement: (typeof PLACEMENTS)[number];
-  /** Of `node`: which. */
+  /** The node's name or ID, if `placement` is `node`. */
   readonly node: string;
-  /** As they were typed; empty: as before. */
+  /** The arguments of `--allow` and `--deny` as typed. An empty value keeps the inherited set. */
   readonly allow: string;
   readonly deny: string;
 }
 
-/** Reads the fields of a line such as `run pid=65602 wish=best`. */
+/** Parses the fields of a line such as `run pid=65602 placement=best`. */
 export function parseRunRequest(fields: ReadonlyMap<string, string>): RunRequest {
   return {
     pid: Number(fields.get('pid')),
@@ -48,8 +53,8 @@ export function parseRunRequest(fields: ReadonlyMap<string, string>): RunRequest
 }
 
 /**
- * The node sets it shall have: those it has inherited, but for what was typed. An unknown node is bad input,
- * with those that are known.
+ * Returns the program's node sets (allow and deny lists): the inherited sets, overridden by `--allow` and
+ * `--deny`. An unknown node yields a `bad-input` refusal that lists the known nodes.
  */
 export function requestedNodeSets(
   { allow, deny }: Pick<RunRequest, 'allow' | 'deny'>,
@@ -83,33 +88,45 @@ function nodeSpec(setName: 'allow' | 'deny', text: string, nodes: readonly Clust
 }
 
 /**
- * Who says where a program begins: nobody (it begins here), its user, a reservation made when it was executed,
- * or the scheduler, as for the wish `best` or `auto`.
+ * Returns who chooses the node on which a program starts.
+ * - `nobody`: the program starts on this node.
+ * - `user`: the user has named the node.
+ * - `reserved`: a node was reserved when the exec was intercepted.
+ * - `best`, `auto`: the scheduler chooses, in that mode.
  */
 export function choosePlacementSource(
   placement: RunRequest['placement'],
   situation: {
-    /** Its node sets let it run on this node. */
+    /** Whether the program's node sets allow this node. */
     readonly mayRunHere: boolean;
-    /** What lives in a body was born with it: where it goes is decided for the body. */
+    /**
+     * Whether krgrun runs inside a guest (a migrated tree). The program then belongs to that tree and
+     * migrates with the tree.
+     */
     readonly isInGuest: boolean;
-    /** What a job starts is saved with it, and stays with it. */
+    /**
+     * Whether krgrun runs inside a checkpointed job. A job's children are checkpointed with the job, and must
+     * stay with the job.
+     */
     readonly isInJob: boolean;
-    /** What it starts finds places of its own, from here. */
+    /**
+     * Whether the program is a launcher such as `make`, which stays here while its children are placed
+     * individually.
+     */
     readonly isLauncher: boolean;
   },
 ): 'nobody' | 'user' | 'reserved' | 'best' | 'auto' {
   if (placement === 'home' || placement === 'node') return 'user';
   if (placement === 'distant') return 'reserved';
-  if (!situation.mayRunHere) return 'best'; // also while nothing is born away by itself
+  if (!situation.mayRunHere) return 'best'; // even while automatic placement is off
   return situation.isInGuest || (placement === 'auto' && (situation.isInJob || situation.isLauncher))
     ? 'nobody'
     : placement;
 }
 
 /**
- * Why it cannot begin on a node that was named, though its sets are against it. What was typed in one command
- * contradicts itself.
+ * Refuses a node that the user named if the program's node sets exclude that node. The refusal is `bad-input`
+ * if the same command line gave the sets, and `not-permitted` if the sets were inherited.
  */
 export function checkNamedNodeAllowed(
   { placement, allow, deny }: RunRequest,

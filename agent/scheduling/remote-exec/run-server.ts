@@ -1,5 +1,9 @@
-// Answers krgrun: gives a process that is about to exec its command capabilities and a lock, and says where
-// that begins: here, born on another node, or moved there first where only CRIU can carry what it has open.
+// Serves krgrun's requests on the local agent. krgrun connects just before executing the user's command. The
+// server grants the process its Kerrighed capabilities (such as `CAN_MIGRATE`) and an optional migration
+// lock, and decides where the command starts.
+//
+// The command starts locally, or on another node by remote exec (remote-exec.ts). If only CRIU can carry the
+// inherited state, krgrun migrates first and executes the command afterward (pre-exec-migrations.ts).
 import type { Socket } from 'node:net';
 import { basename, join } from 'node:path';
 import { mayRunOn, formatNodeSets, type NodeSets } from '../../../proto/node-sets';
@@ -43,41 +47,41 @@ type Dependencies = Pick<
 >;
 
 const FILTER_CHECK_TIMEOUT_MS = 2_000;
-const REQUEST_TIMEOUT_MS = 10_000; // krgrun has nothing else to do
+const REQUEST_TIMEOUT_MS = 10_000; // generous: krgrun sends its request immediately
 const OPTIONS_WITH_VALUE: ReadonlySet<string> = new Set([
   '--node',
   '--files',
   '--network',
   '--allow',
   '--deny',
-]); // krgrun's options
-const UNKNOWN_BYTES = 0; // nobody knows what it will need
+]); // krgrun's options that take an argument.
+const UNKNOWN_BYTES = 0; // memory use is unknown before the program starts
 
-/** What krgrun asks for, and who it is. */
+/** A krgrun request with the caller's identity, as the kernel reports it. */
 interface CallerRunRequest extends RunRequest {
   readonly caller: Caller;
 }
 
-/** Where a program begins. */
+/** The node on which a program starts, and the reason for the choice. */
 interface Placement {
   readonly node: ClusterNode;
   readonly reason: string;
-  /** The node declines when it has more runnable tasks; 0: come what may. */
+  /** The target refuses if its load exceeds this number of runnable threads; 0 means no limit. */
   readonly limitRunnable: number;
 }
 
 /**
- * Why a program was not born on the node it wished for. `isUnfit`: nothing was tried, since it has what only
- * CRIU could carry.
+ * The reason why remote exec failed. `needsMigration` means that no launch was attempted, because the process
+ * has state that only CRIU can carry.
  */
 interface LaunchFailure {
   readonly needsMigration: boolean;
   readonly refusal: Refusal;
 }
 
-/** Who starts saved programs again for their users (agent/checkpoint/restarts.ts). */
+/** Restarts programs from checkpoints on behalf of their users (agent/checkpoint/restarts.ts). */
 export interface Restarter {
-  /** Has the connection from then on, or says why not. */
+  /** Takes over the connection, or returns a refusal. */
   serve(
     client: RunClient,
     requester: NodeProcess,
@@ -103,7 +107,10 @@ export class RunServer {
     this.execPlacement.close();
   }
 
-  /** Answers a krgrun: the very process that has made the connection, and no other that it may name. */
+  /**
+   * Serves one krgrun connection. A `run` request applies to the connecting process, whatever PID the request
+   * names.
+   */
   serve(socket: Socket, caller: Caller): void {
     const client = new RunClient(socket);
     this.handleRequest(client, caller).catch((error: unknown) =>
@@ -111,7 +118,7 @@ export class RunServer {
     );
   }
 
-  /** Tells a krgrun why it is not answered. */
+  /** Rejects a connection with a `busy` refusal. */
   refuse(socket: Socket, message: string): void {
     new RunClient(socket).end(answerOf(refuse('krgrun-connection-limit', { limit: message }).error));
   }
@@ -153,7 +160,8 @@ export class RunServer {
     );
   }
 
-  // Which filter it is root is believed; of others the kernel says it.
+  // Returns whether the process's seccomp filter is krgrun's own. Trusts root's claim, and verifies other
+  // users' claims with the kernel.
   private async isFiltered(
     { filtered }: RunRequest,
     { outerPid }: NodeProcess,
@@ -170,7 +178,8 @@ export class RunServer {
     );
   }
 
-  // The process that asks stands for one that krgrun began while there was no agent. Unless it hears "ok" it asks again.
+  // Grants capabilities to a program that krgrun started while no agent was running. The caller is a helper
+  // process that acts for that program, and retries until the reply is "ok".
   private async adoptLate(runRequest: RunRequest, helper: NodeProcess, caller: Caller): Promise<string> {
     const { table } = this.agent;
     const { pid, locked, capabilities } = runRequest;
@@ -178,7 +187,8 @@ export class RunServer {
     if (process === undefined || !isOwnedByCaller(process, caller) || !sharePidNamespace(process, helper))
       return answerOf(refuse('unregistered-process-not-found', { pid }).error);
     const filtered = await this.isFiltered(runRequest, process, caller);
-    const callerProcesses = table.treeOf(process).filter((process) => isOwnedByCaller(process, caller)); // sudo may have made others root's
+    // sudo may have made some descendants root's
+    const callerProcesses = table.treeOf(process).filter((process) => isOwnedByCaller(process, caller));
     const nodes = this.capabilities.nodeSets(process);
     const isAdopted = this.capabilities.adopt(callerProcesses, { locked, filtered, nodes }, capabilities);
     return isAdopted ? 'ok\n' : '';
@@ -195,11 +205,13 @@ export class RunServer {
     if (!allowed.ok) return client.end(answerOf(allowed.error));
     await this.registerJobAtHome(runRequest, process);
     if (!isHere) return this.launchRemotely(client, runRequest, process, sets.value, placement.value);
-    await this.execPlacement.ensureMonitoring(); // so that what it starts is seen
+    await this.execPlacement.ensureMonitoring(); // so that the command's execs are intercepted
     client.end('ok\n');
   }
 
-  // It is a home that saves. What is not saved runs all the same: a script must not fail for having been moved.
+  // Forwards `SURVIVE` to the home node when krgrun runs inside a guest, because only a home node checkpoints
+  // jobs. On failure the command still runs, without checkpoints: a script must not fail merely because the
+  // script has migrated.
   private async registerJobAtHome(
     { pid, capabilities, caller }: CallerRunRequest,
     process: NodeProcess,
@@ -217,7 +229,8 @@ export class RunServer {
     if (refusal !== undefined) journal.add('refused', `${pid} is not checkpointed: ${refusal.message}`);
   }
 
-  // It is born there; else it begins here if it may, or CRIU carries it there if that can be.
+  // Tries remote exec first. On failure, runs the command locally if the request allows that, and otherwise
+  // migrates krgrun with CRIU if a migration could succeed.
   private async launchRemotely(
     client: RunClient,
     runRequest: CallerRunRequest,
@@ -234,7 +247,7 @@ export class RunServer {
     client.end(answerOf(failure.refusal));
   }
 
-  // What was executed under DISTANT_FORK has the sets it has.
+  // A process that was redirected into krgrun by `DISTANT_FORK` keeps its existing capabilities.
   private grantCapabilities(
     { placement, filtered, capabilities }: CallerRunRequest,
     process: NodeProcess,
@@ -284,8 +297,8 @@ export class RunServer {
       await this.balancer.placeProgram({ mode: wish, pid, rssBytes: UNKNOWN_BYTES, ...sets }),
     );
     if (mayRunOn(sets, placement.node.id)) return ok(placement);
-    // The scheduler goes by what it has heard within two seconds; whoever must go somewhere else asks the
-    // node itself.
+    // The scheduler uses only load reports from the last two seconds. A program that may not run here falls
+    // back to older reports, and lets the chosen node accept or refuse.
     const best = findLeastLoadedNode(this.balancer, (id) => mayRunOn(sets, id));
     const node = peers.nodes.find(({ id }) => id === best);
     return node === undefined
@@ -293,7 +306,7 @@ export class RunServer {
       : ok({ node, reason: 'node sets exclude the home node', limitRunnable: 0 });
   }
 
-  // Without a decision: here.
+  // Converts a scheduler decision to a placement. Without a decision, the program starts on this node.
   private listenArguments(placed: PlacedDecision | undefined): Placement {
     const { nodes, self } = this.agent.peers;
     return {
@@ -381,12 +394,12 @@ export class RunServer {
   }
 }
 
-// The PID may be somebody else's by now, if the connection was handed on.
+// The PID may belong to another user by now, if the connection was passed to a different process.
 function isOwnedByCaller({ outerPid }: NodeProcess, { uid }: Caller): boolean {
   return uid === 0 || readStatus(outerPid)?.uid === uid;
 }
 
-// In a namespace of its own the same PID is another process.
+// In a different PID namespace, the same PID denotes a different process.
 function sharePidNamespace(first: NodeProcess, second: NodeProcess): boolean {
   return readProcLink(first.outerPid, 'ns/pid') === readProcLink(second.outerPid, 'ns/pid');
 }
@@ -395,7 +408,8 @@ function answerOf(refusal: Refusal): string {
   return `no ${exitCodeOf(refusal)} ${formatRefusal(refusal)}\n`;
 }
 
-// What it starts finds places of its own, from here.
+// Returns whether krgrun's command is a launcher such as `make`, which stays on this node while its children
+// are placed individually.
 function isLauncherCommand(args: readonly string[]): boolean {
   const command =
     args.find(

@@ -1,10 +1,13 @@
-// Reads the PIDs a user typed.
+// Parses PIDs given on the command line.
 import { ok, refuse, type Result } from '../../../proto/errors';
 
-/** The largest number the protocol carries; aliases of processes from before krg lie above 2^22. */
+/**
+ * The largest PID that the protocol can carry. The limit exceeds Linux's 2^22 because processes that started
+ * before krg get alias PIDs above that value.
+ */
 const MAX_PID = 2 ** 32 - 1;
 
-/** One PID of the cluster, or what is wrong with it. */
+/** Parses one cluster-wide PID. Invalid text yields a `bad-input` refusal. */
 export function parsePid(text: string): Result<number> {
   const pid = /^\d{1,10}$/.test(text) ? Number(text) : Number.NaN;
   if (pid >= 1 && pid <= MAX_PID) return ok(pid);
@@ -12,7 +15,7 @@ export function parsePid(text: string): Result<number> {
   return refuse('invalid-pid', { value: JSON.stringify(shown) });
 }
 
-/** The PIDs of several lists `1,2 3`, each once. */
+/** Parses lists of PIDs separated by commas or whitespace, such as `1,2 3`, and removes duplicates. */
 export function parsePidList(lists: readonly string[]): Result<readonly number[]> {
   const pids = new Set<number>();
   for (const item of lists.flatMap((list) => list.split(/[,\s]+/))) {

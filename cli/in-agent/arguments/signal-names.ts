@@ -1,8 +1,11 @@
-// Signals as kill(1) reads and writes them: TERM, SIGTERM, 15, RTMIN+1.
+// Parses and formats signals in the notations of kill(1): TERM, SIGTERM, 15, RTMIN+1.
 import { constants } from 'node:os';
 import { ok, refuse, type Result } from '../../../proto/errors';
 
-/** The signals Linux has names for, by number. SIGIO, SIGCLD, SIGIOT and the like are second names. */
+/**
+ * The canonical name of each standard Linux signal, by number. Aliases such as SIGIO, SIGCLD and SIGIOT are
+ * excluded.
+ */
 const NAMES: ReadonlyMap<number, string> = new Map(
   Object.entries(constants.signals)
     .filter(([name]) => !['SIGIO', 'SIGIOT', 'SIGUNUSED', 'SIGCLD', 'SIGPOLL'].includes(name))
@@ -18,15 +21,15 @@ const ALIASES: ReadonlyMap<string, number> = new Map([
   ['NULL', 0],
 ]);
 
-/** As the C library counts them for programs; 32 and 33 are its own. */
+/** SIGRTMIN as seen by applications. The C library reserves signals 32 and 33 for its own use. */
 const RTMIN = 34;
 const RTMAX = 64;
 const PER_LINE = 16;
 const TABLE_COLUMNS = 7;
 
 /**
- * The number of a signal written as a name with or without SIG, in any case, or as a number; 0 only asks
- * whether one may be sent.
+ * Parses a signal given as a number, or as a case-insensitive name with or without the SIG prefix. Signal 0
+ * is valid and only tests the permission to send a signal.
  */
 export function parseSignal(text: string): Result<number> {
   const number = /^\d{1,3}$/.test(text) ? Number(text) : numberOf(text.toUpperCase().replace(/^SIG/, ''));
@@ -44,14 +47,14 @@ function numberOf(name: string): number | undefined {
   return number >= RTMIN && number <= RTMAX ? number : undefined;
 }
 
-/** The name of a signal without SIG; what has none is its number. */
+/** Returns the name of a signal without the SIG prefix, or the number if the signal has no name. */
 export function signalName(number: number): string {
   if (number >= RTMIN && number <= RTMAX)
     return number === RTMIN ? 'RTMIN' : number === RTMAX ? 'RTMAX' : `RTMIN+${number - RTMIN}`;
   return NAMES.get(number) ?? String(number);
 }
 
-/** All names, as `kill -l` prints them. */
+/** Returns all signal names in the format of `kill -l`. */
 export function listSignals(): string {
   const names = [...NAMES.values()];
   return Array.from(
@@ -60,7 +63,7 @@ export function listSignals(): string {
   ).join('');
 }
 
-/** All numbers with their names, as `kill -L` prints them. */
+/** Returns all signal numbers and names in the format of `kill -L`. */
 export function formatSignalTable(): string {
   const cells = [...NAMES].map(([number, name]) => `${String(number).padStart(2)} ${name.padEnd(7)}`);
   return Array.from(
@@ -74,8 +77,8 @@ export function formatSignalTable(): string {
 }
 
 /**
- * What `kill -l WORD` answers: the name of a number, the number of a name. Numbers above 128 are exit
- * statuses, as of `wait`.
+ * Translates a signal number to a name or a name to a number, like `kill -l ARG`. A number above 128 is
+ * treated as the exit status that the shell's `wait` reports for a killed process.
  */
 export function translateSignal(arg: string): Result<string> {
   const plain = /^\d{1,3}$/.test(arg) && Number(arg) > 128 ? String(Number(arg) - 128) : arg;

@@ -1,4 +1,4 @@
-// krgadm config show: what the agent of this node goes by, and where each value came from.
+// `krgadm config show`: prints the effective configuration of the local agent and the source of each value.
 import type { ConfigReply__Output as ConfigReply } from '../../../proto';
 import { configLines } from '../../format/config-table';
 import { reportRefusal, type Terminal } from '../command';
@@ -8,8 +8,9 @@ export interface ConfigOptions {
 }
 
 /**
- * One line a value, or one JSON object: `{ file, values: [{ key, value, source, line?, reason?, pending? }]
- * }`.
+ * Prints one line per value or, with `json`, one JSON object:
+ *
+ *   { file, values: [{ key, value, source, line?, reason?, pending? }] }
  */
 export async function showConfig({ json }: ConfigOptions, terminal: Terminal): Promise<number> {
   const reply = await terminal.withAgent((agent) => agent.config());

@@ -1,4 +1,5 @@
-// krgadm jobs: programs that outlive their machines.
+// `krgadm jobs`: lists the jobs, which are process trees that krg checkpoints periodically and restarts after
+// a node failure.
 import { jobLines } from '../../format/job-table';
 import { createNameResolver } from '../../format/name-resolver';
 import { reportRefusal, type Terminal } from '../command';
@@ -7,7 +8,7 @@ export interface JobsOptions {
   readonly json?: boolean;
 }
 
-/** Prints the jobs of all homes. Exit status 1 when the agent does not answer. */
+/** Prints the jobs of all home nodes. Returns exit status 1 if the local agent does not respond. */
 export function showJobs({ json = false }: JobsOptions, terminal: Terminal): Promise<number> {
   return terminal.withAgent(async (agent) => {
     const [list, nodes] = await Promise.all([agent.jobs(), agent.nodes()]);

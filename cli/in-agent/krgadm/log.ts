@@ -1,4 +1,5 @@
-// krgadm log: what the agents of all nodes decided and did, once or followed.
+// `krgadm log`: prints the decisions and actions of the agents on all nodes, and optionally follows new
+// entries.
 import type { LogEntry__Output as LogEntry } from '../../../proto';
 import type { LocalAgent } from '../agent-client';
 import { formatEntry, isAbout, LogFollower, mergeEntries } from '../../format/log-lines';
@@ -14,13 +15,16 @@ export interface LogOptions {
 type EntryPrinter = (entries: readonly LogEntry[]) => void;
 
 const POLL_MS = 1000;
-/** More than any node writes in a second; what is older was printed before. */
+/**
+ * The number of entries fetched per poll. No node writes this many entries in a second, so all older entries
+ * have already been printed.
+ */
 const POLLED_ENTRIES = 500;
 const MAX_LINES = 1_000_000;
 
 /**
- * Prints the log, or what in it is about `subject`, a PID or the id of a move. With `follow` it ends only
- * when the process is ended; `polls` bounds it for tests.
+ * Prints the log, or only the entries about `subject`, which is a PID or a migration ID. With `follow`, the
+ * function runs until the process is killed; tests pass `polls` to limit the number of polls.
  */
 export async function showLog(
   options: LogOptions,
@@ -68,7 +72,8 @@ async function follow(
     await terminal.standalone().pause(POLL_MS);
     const log = await agent.log({ last: POLLED_ENTRIES });
     if (log.ok) show(follower.takeNew(log.value.entries));
-    // Said once: the agent may be restarted at any moment, and the log goes on with the next one.
+    // Report an outage only once and keep polling. The agent may be restarted at any time, and the new agent
+    // continues the log.
     else if (!isUnreachable) terminal.printError(`${log.error.message} (retrying every second)`);
     isUnreachable = !log.ok;
   }

@@ -1,4 +1,5 @@
-// krgadm allow and krgadm deny: on which nodes a process and what it starts from now on may run.
+// `krgadm allow` and `krgadm deny`: set the nodes on which a process and its future children may or may not
+// run.
 import { parseNodeList } from '../../../proto/node-list';
 import { ok, refused, type Result } from '../../../proto/errors';
 import type { LocalAgent } from '../agent-client';
@@ -6,12 +7,12 @@ import { parsePid } from '../arguments/pid-list';
 import { printable } from '../../format/printable';
 import { reportRefusal, type Terminal } from '../command';
 
-/** How people say that there is no such set. */
+/** The keyword that removes the restriction, for each kind of node set. */
 const NO_SET = { allow: 'all', deny: 'none' } as const;
 
 /**
- * `list` are names or ids of nodes as elsewhere, or `all` (of allow), or `none` (of deny). What was set
- * before is replaced.
+ * Replaces the allow set or the deny set of the process whose PID is given in `text`. `list` is a list of
+ * node names or IDs such as `1,3-5,node7`, or `all` (for allow), or `none` (for deny).
  */
 export async function setNodes(
   setName: 'allow' | 'deny',
@@ -31,7 +32,8 @@ export async function setNodes(
   });
 }
 
-// Ids, because all nodes know each other by them. A node that does not exist is a mistyped one.
+// Converts a node list to numeric IDs, which identify nodes throughout the cluster. An unknown node is
+// treated as a typo and refused as invalid input.
 async function specOf(setName: 'allow' | 'deny', list: string, agent: LocalAgent): Promise<Result<string>> {
   if (list === NO_SET[setName]) return ok(list);
   const reply = await agent.nodes();

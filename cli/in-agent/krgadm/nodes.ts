@@ -1,4 +1,4 @@
-// krgadm nodes: which nodes there are and how they are.
+// `krgadm nodes status`: lists the cluster's nodes and their states.
 import type { NodeStatus__Output as NodeStatus } from '../../../proto';
 import { parseNodeList } from '../../../proto/node-list';
 import { ok } from '../../../proto/errors';
@@ -14,8 +14,8 @@ export interface NodesOptions {
 }
 
 /**
- * Prints the state of all nodes or of the listed ones; as JSON a list of NodeStatus as proto/common.proto has
- * it.
+ * Prints the state of all nodes, or of the nodes in `options.nodes`. The JSON output is an array of
+ * `NodeStatus` messages as defined in proto/common.proto.
  */
 export async function nodesStatus(options: NodesOptions, terminal: Terminal): Promise<number> {
   return terminal.withAgent((agent) => printNodes(agent, options, terminal));
@@ -37,7 +37,8 @@ async function printNodes(agent: LocalAgent, options: NodesOptions, terminal: Te
   return 0;
 }
 
-// After the table, which is there at once: the nodes may first have to look.
+// Prints the nodes' hardware and software inventories. These are fetched after the status table has been
+// printed, because the nodes may need time to collect the data.
 async function printInventories(
   agent: LocalAgent,
   nodes: readonly NodeStatus[],

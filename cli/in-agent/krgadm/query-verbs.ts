@@ -1,4 +1,5 @@
-// The words of krgadm that ask and print, which the agent can run as well as a process of its own.
+// Defines the krgadm subcommands (verbs) that only call the agent and print the reply. These verbs can run
+// either inside the agent or in a standalone krgadm process (cli/standalone/krgadm).
 import { Argument, type Command } from 'commander';
 import type { Terminal } from '../command';
 import { newCommand, parseArguments } from '../command-line';
@@ -11,12 +12,18 @@ import { scheduler, why, type SchedulerOptions, type SchedulerVerb } from './sch
 
 type Verb = () => Promise<number>;
 
-/** Takes what a word of the command line asks for, so that reading the arguments stays free of waiting. */
+/**
+ * Records the action that the command line selects. The action runs after parsing, so that parsing stays
+ * synchronous.
+ */
 export type SelectVerb = (verb: Verb) => void;
 
 export type AddVerbs = (command: Command, selectVerb: SelectVerb) => void;
 
-/** Runs one word of krgadm. Without arguments it prints the help and succeeds, as it always did. */
+/**
+ * Parses the arguments, runs the selected krgadm verb, and returns the exit status. Without arguments, prints
+ * the help and succeeds, as krgadm always has.
+ */
 export async function runVerb(
   argv: readonly string[],
   terminal: Terminal,
@@ -32,8 +39,9 @@ export async function runVerb(
   return done ?? (await chosen?.()) ?? 0;
 }
 
-// What another verb would do with it is not done: `cluster reboot --nodes 2` must not reboot all. The description of an
-// option begins with the verbs that it is for, if it is not for all.
+// Rejects an option that belongs to a different verb, instead of ignoring the option: `cluster reboot --nodes
+// 2` must not reboot all nodes. If an option applies to only some verbs, its help text starts with their
+// names, as in `add, del: ...`. This function parses that prefix.
 function rejectForeignOptions(subcommand: Command): void {
   const verbs = subcommand.registeredArguments[0]?.argChoices ?? [];
   const verb = String(subcommand.processedArgs[0]);
@@ -51,7 +59,10 @@ function rejectForeignOptions(subcommand: Command): void {
   }
 }
 
-/** krgadm as the agent runs it: all other words need a process of their own. */
+/**
+ * The entry point of krgadm inside the agent. Any verb that is not defined in this file makes the command
+ * rerun in its own process.
+ */
 export async function krgadmInAgent(argv: readonly string[], terminal: Terminal): Promise<number> {
   if (!/^(nodes|scheduler|allow|deny|config|why|log|jobs)$/.test(argv[0] ?? '')) terminal.standalone();
   return runVerb(argv, terminal, (command, selectVerb) => {
@@ -66,7 +77,10 @@ export async function krgadmInAgent(argv: readonly string[], terminal: Terminal)
   });
 }
 
-/** `run`: with the node that was named in `options.nodes` too. */
+/**
+ * Registers `krgadm nodes`. Nodes given as positional arguments are passed to `run` in `node`, and also in
+ * `options.nodes` unless `--nodes` is given.
+ */
 export function addNodesVerb<Options extends NodesOptions>(
   command: Command,
   selectVerb: SelectVerb,
@@ -103,6 +117,7 @@ export function addNodesVerb<Options extends NodesOptions>(
     });
 }
 
+/** Registers `krgadm scheduler`. */
 export function addScheduler(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
   command
     .command('scheduler')
@@ -123,6 +138,7 @@ export function addScheduler(command: Command, terminal: Terminal, selectVerb: S
     );
 }
 
+/** Registers `krgadm allow` and `krgadm deny`. */
 export function addNodeSets(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
   command
     .command('allow')
@@ -139,6 +155,7 @@ export function addNodeSets(command: Command, terminal: Terminal, selectVerb: Se
     .action((pid: string, nodes: string) => selectVerb(() => setNodes('deny', pid, nodes, terminal)));
 }
 
+/** Registers `krgadm config`. */
 export function addConfig(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
   command
     .command('config')
@@ -148,7 +165,7 @@ export function addConfig(command: Command, terminal: Terminal, selectVerb: Sele
     .action((_verb: string, options: ConfigOptions) => selectVerb(() => showConfig(options, terminal)));
 }
 
-/** Why, the log, and what outlives its machine. */
+/** Registers `krgadm why`, `krgadm jobs` and `krgadm log`. */
 export function addDiagnostics(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
   command
     .command('why')

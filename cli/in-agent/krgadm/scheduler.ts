@@ -1,4 +1,5 @@
-// krgadm scheduler and krgadm why: how the nodes decide, and why a process is where it is.
+// `krgadm scheduler` shows and changes the scheduler settings. `krgadm why` explains why a process runs on
+// its current node.
 import type { SchedulerReply__Output as SchedulerReply, SchedulerSetting } from '../../../proto';
 import { ok, refuse, type Result } from '../../../proto/errors';
 import {
@@ -15,7 +16,7 @@ import { reportRefusal, type Terminal } from '../command';
 export interface SchedulerOptions {
   readonly node?: string;
   readonly json?: boolean;
-  /** Of automatic: only for what they run. */
+  /** For the `automatic` verb: apply the mode only to the processes of this user (or of `group`). */
   readonly user?: string;
   readonly group?: string;
 }
@@ -23,8 +24,8 @@ export interface SchedulerOptions {
 export type SchedulerVerb = 'show' | 'set' | 'automatic';
 
 /**
- * Shows the settings in force, or changes some of them on all nodes or one. Exit status 1 when a node could
- * not be told or asked.
+ * Shows the effective scheduler settings, or changes settings on all nodes or on one node. Returns exit
+ * status 1 if a node could not be reached.
  */
 export async function scheduler(
   verb: SchedulerVerb,
@@ -52,7 +53,7 @@ export async function scheduler(
   return reply.value.unreachable.length > 0 ? 1 : 0;
 }
 
-/** Prints a line for each reason. */
+/** Explains why the process with the PID in `text` runs on its current node, with one reason per line. */
 export async function why(text: string, terminal: Terminal): Promise<number> {
   const pid = parsePid(text);
   if (!pid.ok) return reportRefusal(pid.error, terminal);

@@ -1,8 +1,8 @@
-// Users as people type them, by name or number.
+// Resolves users given on the command line by name or UID.
 import { execFileSync } from 'node:child_process';
 import { ok, refuse, type Result } from '../../../proto/errors';
 
-/** The uids of a list `ann,1001`. */
+/** Resolves a list such as `ann,1001` to UIDs. An unknown name yields a `bad-input` refusal. */
 export function parseUsers(list: string): Result<readonly number[]> {
   const uids: number[] = [];
   for (const user of list.split(',')) {
@@ -13,12 +13,12 @@ export function parseUsers(list: string): Result<readonly number[]> {
   return ok(uids);
 }
 
-// id(1) asks whatever service knows the users of this machine.
+// Uses id(1), which consults every name service configured on this machine (NSS).
 function uidOf(name: string): number | undefined {
   return runId('-u', name);
 }
 
-/** The group of a user of this machine; undefined when it has none of that number. */
+/** Returns the primary GID of a user, or undefined if this machine has no user with that UID. */
 export function groupOf(uid: number): number | undefined {
   return runId('-g', String(uid));
 }
@@ -29,6 +29,6 @@ function runId(option: '-u' | '-g', user: string): number | undefined {
       execFileSync('id', [option, '--', user], { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] }),
     );
   } catch {
-    return undefined; // it does not know him
+    return undefined; // unknown user
   }
 }

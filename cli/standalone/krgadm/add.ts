@@ -1,5 +1,5 @@
-// krgadm nodes add and cluster wait_start: wait until nodes are there, as Kerrighed's did. Nodes come by
-// krgadm join.
+// `krgadm nodes add` and `krgadm cluster wait_start`: wait until nodes are online, like Kerrighed's commands.
+// These commands add no node themselves; machines join with `krgadm join`.
 import { setTimeout as pause } from 'node:timers/promises';
 import type { LocalAgent } from '../../in-agent/agent-client';
 import { withAgent } from '../connection';
@@ -12,9 +12,9 @@ import {
 } from './node-selection';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
 
-const POLL_INTERVAL_MS = 1000; // as Kerrighed's
+const POLL_INTERVAL_MS = 1000; // the same interval as in Kerrighed
 
-/** Waits as long as it takes. */
+/** Waits, without a timeout, until the selected nodes are online. Returns the exit status. */
 export async function addNodes(options: NodeSelection, terminal: Terminal): Promise<number> {
   const obstacle = validateSelection(options);
   if (obstacle !== undefined) return reportRefusal(obstacle, terminal);
@@ -38,7 +38,7 @@ export async function addNodes(options: NodeSelection, terminal: Terminal): Prom
   });
 }
 
-/** Waits until the agent of this machine serves. */
+/** Waits until the local agent responds. */
 export async function waitStart(terminal: Terminal): Promise<number> {
   terminal.print('Waiting for cluster to start... ');
   while (!(await withAgent((agent) => agent.nodes())).ok) await pause(POLL_INTERVAL_MS);
@@ -47,8 +47,10 @@ export async function waitStart(terminal: Terminal): Promise<number> {
 }
 
 /**
- * Waits as long as it takes; what has been written is written over, once a second, where somebody watches.
- * Resolves with the ids that are online.
+ * Waits, without a timeout, until the awaited nodes are online. On a terminal, the progress display is
+ * updated in place once per second.
+ *
+ * @returns the IDs of all online nodes
  */
 export async function awaitNodes(
   agent: LocalAgent,
@@ -57,7 +59,7 @@ export async function awaitNodes(
 ): Promise<number[]> {
   terminal.print(`Waiting for ${'ids' in awaited ? '' : `${awaited.online} `}nodes to join...`);
   for (let written = 0; ; await pause(POLL_INTERVAL_MS)) {
-    const nodes = await agent.nodes(); // an agent that is started anew is awaited as well
+    const nodes = await agent.nodes(); // Errors are ignored, so the wait continues across an agent restart.
     const online = nodes.ok ? nodes.value.nodes.filter(isOnline).map(({ id }) => id) : [];
     const isDone =
       'ids' in awaited ? awaited.ids.every((id) => online.includes(id)) : online.length >= awaited.online;

@@ -1,4 +1,5 @@
-// krgadm attach: joins a terminal, or files, to the streams of a job that was begun again after a start of its machine.
+// `krgadm attach`: connects the caller's terminal, or redirected files, to the standard streams of a job that
+// was restarted from a checkpoint after its home node rebooted.
 import { spawnSync } from 'node:child_process';
 import { constants } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -8,7 +9,10 @@ import { socketPath } from '../connection';
 
 const PROGRAM = join(__dirname, '../../../../native/build/krg-job-streams');
 
-/** Resolves with the exit status of the job, or 0 when its user leaves it running. */
+/**
+ * Attaches to the job with the PID in `text`. Resolves to the job's exit status, or to 0 if the user detaches
+ * and leaves the job running.
+ */
 export async function attach(text: string, terminal: Terminal): Promise<number> {
   const pid = parsePid(text);
   if (!pid.ok) return reportRefusal(pid.error, terminal);

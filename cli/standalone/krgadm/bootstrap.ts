@@ -1,5 +1,6 @@
-// Runs the program that makes this machine a node (agent/cluster/membership/bootstrap-main.ts): what is to be done
-// goes to its stdin, so that no token is on a command line.
+// Runs the helper program that turns this machine into a node (agent/cluster/membership/bootstrap-main.ts),
+// for `krgadm init` and `krgadm join`. The request goes to the helper's stdin, so that the join token never
+// appears on the helper's command line.
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -9,26 +10,29 @@ import type { ClusterSize } from '../../../proto/pid';
 
 const PROGRAM = join(__dirname, '../../../agent/cluster/membership/bootstrap-main.js');
 
-/** What is said of the machine, and where it asks to be taken in. */
+/** Describes the new node and, when joining, the first node of the cluster (`seed`). */
 export interface BootstrapOptions {
   readonly name: string;
   readonly port: number;
   readonly address: string | undefined;
   readonly seed?: { readonly host: string; readonly port: number };
   readonly token?: string;
-  /** Without a token: by what the cluster is known, whether its time is taken over, and what of the TPM vouches for this machine. */
+  /**
+   * For joining by approval instead of with a token: the fingerprint of the cluster's CA, whether to set the
+   * clock from the cluster, and the TPM registers (PCRs) that attest this machine.
+   */
   readonly asking?: {
     readonly authority: string;
     readonly setClock: boolean;
     readonly registers: string | undefined;
   };
-  /** Of a new cluster: how many nodes it can ever have. */
+  /** For a new cluster: the maximum number of nodes, which cannot be changed later. */
   readonly size?: ClusterSize;
-  /** Not the machine's node but one of whoever runs this. */
+  /** Create a rootless agent for the calling user instead of a node for the whole machine. */
   readonly user?: boolean;
 }
 
-/** The node that this machine is now. */
+/** The identity of the node that the helper created. */
 export interface CreatedNode {
   readonly id: number;
   readonly name: string;
@@ -37,15 +41,15 @@ export interface CreatedNode {
 }
 
 /**
- * Resolves with the node as it was written, or why not. `show` is called with the number that lets a machine in
- * which has no token.
+ * Runs the helper, and resolves to the created node or a refusal. When joining without a token,
+ * `showApprovalCode` receives the code that the administrator must approve on the first node.
  */
 export async function runBootstrap(
   request: BootstrapOptions,
   showApprovalCode: (number: string) => void = () => undefined,
 ): Promise<Result<CreatedNode>> {
   const child = spawn(process.execPath, [PROGRAM], { stdio: ['pipe', 'pipe', 'pipe'] });
-  child.on('error', () => undefined); // its output ends without an answer
+  child.on('error', () => undefined); // A failed spawn is detected below, when stdout ends without a reply.
   child.stdin.on('error', () => undefined);
   child.stdin.write(`${JSON.stringify(request)}\n`);
   const stderr = text(child.stderr);

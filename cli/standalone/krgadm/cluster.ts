@@ -1,4 +1,5 @@
-// krgadm cluster: is it up, and may processes move by themselves. The texts are Kerrighed's, to the letter.
+// `krgadm cluster status`, `start` and `stop --stay`: report whether the cluster is up, and turn automatic
+// migration on or off. The output matches Kerrighed's exactly.
 import { refusal, type Refusal } from '../../../proto/errors';
 import { withAgent } from '../connection';
 import { awaitNodes } from './add';
@@ -7,8 +8,8 @@ import { countOnline } from '../../format/node-table';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
 
 /**
- * Prints `status: up on N nodes`, `status: down` (no agent here: exit status 0) or `status: error` (1); with
- * `json` { up, online, nodes }.
+ * Prints `status: up on N nodes`, `status: down` (no local agent; exit status 0) or `status: error` (exit
+ * status 1). With `json`, prints `{ up, online, nodes }`.
  */
 export async function clusterStatus(
   terminal: Terminal,
@@ -32,13 +33,13 @@ export async function clusterStatus(
   return reportRefusal(reply.error, terminal);
 }
 
-/** What `krgadm cluster start` waits for: these nodes, or so many. */
+/** The condition for which `krgadm cluster start` waits: a list of nodes, or a number of nodes. */
 export interface StartOptions {
   readonly nodes?: string;
   readonly await?: string;
 }
 
-/** Switches automatic migration on, on all nodes, when those that are waited for are there. */
+/** Waits for the requested nodes, if any, and then enables automatic migration on all nodes. */
 export async function startCluster(
   { nodes, await: count }: StartOptions,
   terminal: Terminal,
@@ -56,7 +57,8 @@ export async function startCluster(
     if (!awaited.ok) return reportRefusal(awaited.error, terminal);
     const { value } = awaited;
     const reply = await withAgent(async (agent) => {
-      const nodes = await agent.nodes(); // without an agent here nobody would ever come
+      // Fail immediately if there is no local agent, because the wait would never end.
+      const nodes = await agent.nodes();
       if (nodes.ok && value !== undefined) await awaitNodes(agent, value, terminal);
       return nodes;
     });
@@ -66,8 +68,8 @@ export async function startCluster(
 }
 
 /**
- * Switches automatic migration on or off on every node; processes stay where they are. Exit status 1 when
- * some node could not be told.
+ * Turns automatic migration on or off on every node, without migrating any process. Returns exit status 1 if
+ * a node could not be reached.
  */
 export async function setBalance(on: boolean, terminal: Terminal): Promise<number> {
   const label = on ? 'Starting cluster... ' : 'Stopping cluster... ';
@@ -77,7 +79,7 @@ export async function setBalance(on: boolean, terminal: Terminal): Promise<numbe
     : reportFailed(label, reply.error, terminal);
 }
 
-/** The end of the line `what`: done, and who could not be told. */
+/** Prints `label` followed by "done", and an error for each unreachable node. Returns the exit status. */
 export function reportDone(label: string, unreachable: readonly string[], terminal: Terminal): number {
   terminal.print(`${label}done\n`);
   for (const name of unreachable)
@@ -87,7 +89,7 @@ export function reportDone(label: string, unreachable: readonly string[], termin
   return unreachable.length > 0 ? 1 : 0;
 }
 
-/** The same when it was refused. */
+/** Prints `label` followed by "fail", and then the refusal. Returns the exit status. */
 export function reportFailed(label: string, refusal: Refusal, terminal: Terminal): number {
   terminal.print(`${label}${refusal.kind === 'unreachable' ? 'fail (cluster not running)' : 'fail'}\n`);
   return reportRefusal(refusal, terminal);

@@ -1,5 +1,5 @@
-// Bash completion, made of the commands' own option tables. Pure, but that it has a command say what it
-// takes.
+// Generates bash completion scripts from the commands' commander option tables. The only side effect is that
+// each command is run with `--help`, to make the command build its table.
 import type { Command, Option } from 'commander';
 import { lastCommand } from '../../in-agent/command-line';
 import type { Terminal, Tool } from '../../in-agent/command';
@@ -14,7 +14,12 @@ const SILENT_TERMINAL: Terminal = {
   ...PROCESS_CONTEXT,
 };
 
-/** Has a tool build its command, as for its help. Rejects for one that builds none. */
+/**
+ * Returns a tool's commander definition, obtained by running the tool with `--help` and discarding the
+ * output.
+ *
+ * @throws if the tool does not use commander
+ */
 export async function describeTool(name: string, tool: Tool): Promise<Command> {
   await tool(['--help'], SILENT_TERMINAL);
   const command = lastCommand();
@@ -22,10 +27,7 @@ export async function describeTool(name: string, tool: Tool): Promise<Command> {
   return command;
 }
 
-/**
- * A script for bash that completes `command` and its verbs: words, options, and the words that an argument
- * may be.
- */
+/** Returns a bash script that completes the subcommands, options and argument choices of `command`. */
 export function completionScript(command: Command): string {
   const name = command.name();
   const cases = command.commands.map(

@@ -1,5 +1,6 @@
-// Prints the bash completion of every command that has a table of options: one JSON object, scripts by name.
-// A program of its own, which krgadm install runs, for krgadm is one of these commands.
+// Prints the bash completion scripts of all commander-based commands as one JSON object, keyed by command
+// name. `krgadm install` runs this file as a separate program, because krgadm is itself one of the commands
+// that the file imports.
 import { checkpoint } from '../processes/checkpoint';
 import { completionScript, describeTool } from './completion';
 import { krgadm } from './krgadm';

@@ -1,5 +1,5 @@
-// krgadm nodes del: nodes leave the cluster for good, one after the other, each emptied first. Until a node
-// is removed everything is taken back by an interrupt.
+// `krgadm nodes del`: permanently removes nodes from the cluster, one at a time. Each node is first drained
+// (its processes migrate away). Ctrl-C during the drain cancels the removal of that node.
 import { refuse, type Result } from '../../../proto/errors';
 import type { LocalAgent } from '../../in-agent/agent-client';
 import { withAgent } from '../connection';
@@ -9,13 +9,17 @@ import { isRootlessNode } from '../../format/node-table';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
 
 export interface DelOptions extends NodeSelection {
-  /** Also a node that cannot be emptied. */
+  /** Remove a node even if the node cannot be drained. */
   readonly force?: boolean;
 }
 
-const AUTHORITY_NODE_ID = 1; // the first node has it, and only there a node can be removed
+// The first node holds the certificate authority, and only that node can remove nodes.
+const AUTHORITY_NODE_ID = 1;
 
-/** Exit status 0 when all were removed, 1 when one was not: it and those after it go on as before. */
+/**
+ * Removes the selected nodes. Returns exit status 0 if all were removed, or 1 if a removal failed. The failed
+ * node and all later nodes then stay in the cluster.
+ */
 export async function removeNodes(options: DelOptions, terminal: Terminal): Promise<number> {
   const obstacle = validateSelection(options);
   if (obstacle !== undefined) return reportRefusal(obstacle, terminal);

@@ -1,5 +1,5 @@
-// krgadm discover: which clusters on the local network take machines in, and what to type next. Works on a
-// machine that has no agent yet.
+// `krgadm discover`: uses mDNS to find clusters on the local network that accept new nodes, and prints the
+// command for joining each. No local agent is needed.
 import { networkInterfaces } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseClusters, SERVICE, type DiscoveredCluster } from '../../../proto/discovery';
@@ -7,8 +7,9 @@ import { refusal, type Refusal } from '../../../proto/errors';
 import { layoutTable, type TableColumn } from '../../format/table';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
 
-const QUERY_COUNT = 3; // what is lost once is not lost three times
-// the last question is more than a second after the first, which somebody else's answer may have cost its own
+const QUERY_COUNT = 3; // repeated in case a packet is lost
+// The last query follows the first by more than a second. An mDNS responder answers at most once per second,
+// so an answer to another machine can suppress the answer to the first query.
 const QUERY_INTERVAL_MS = 600;
 const MAX_CLUSTERS = 100;
 const COLUMNS: readonly TableColumn[] = ['CLUSTER', 'JOIN AT', 'AUTHORITY'].map((header) => ({
@@ -16,7 +17,7 @@ const COLUMNS: readonly TableColumn[] = ['CLUSTER', 'JOIN AT', 'AUTHORITY'].map(
   align: 'left',
 }));
 
-/** Exit status 0 when there is one, 1 when none answered within two seconds. */
+/** Lists the clusters found. Returns exit status 0, or 1 if no cluster answered within two seconds. */
 export async function discover(terminal: Terminal): Promise<number> {
   const errors = new Set<string>();
   const found = await queryClusters((error) => errors.add(error));
@@ -39,7 +40,8 @@ function noClusterRefusal(errors: ReadonlySet<string>): Refusal {
   return refusal('no-cluster-discovered', { details });
 }
 
-// On every network that this machine is in: a question leaves by one only.
+// Queries every IPv4 network of this machine with a separate socket, because a multicast query leaves through
+// only one interface.
 async function queryClusters(onError: (message: string) => void): Promise<DiscoveredCluster[]> {
   // oxlint-disable-next-line typescript/no-require-imports -- no other verb should pay for loading it
   const createMdns = require('multicast-dns') as typeof import('multicast-dns');
@@ -54,7 +56,7 @@ async function queryClusters(onError: (message: string) => void): Promise<Discov
         if (found.size < MAX_CLUSTERS) found.set(`${cluster.authority} ${cluster.at}`, cluster);
     });
     socket.on('error', ({ message }) => onError(message));
-    socket.on('warning', () => undefined); // others' messages that are none
+    socket.on('warning', () => undefined); // ignore malformed packets from other hosts
     return socket;
   });
   for (let sent = 0; sent < QUERY_COUNT && sockets.length > 0; sent += 1) {

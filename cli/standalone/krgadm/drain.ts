@@ -1,26 +1,34 @@
-// Has nodes emptied and keeps them so while something is done about them. Until they are empty an interrupt
-// takes everything back.
+// Drains nodes (migrates their processes away) and keeps the nodes closed to new processes while krgadm
+// performs an operation such as a removal or a reboot. Ctrl-C before the drain has finished cancels the
+// operation.
 import type { DrainEvent__Output as ExpelEvent, DrainRequest } from '../../../proto';
 import { refusal, type Refusal } from '../../../proto/errors';
 import type { LocalAgent } from '../../in-agent/agent-client';
 import type { Terminal } from '../../in-agent/command';
 
-/** Which node, and whether it is to leave the cluster or all processes of the cluster go home. */
+/**
+ * A drain request for one named node. The flags select the kind of drain, for example for a node that leaves
+ * the cluster, or to bring all processes of the cluster home.
+ */
 export type NodeDrainRequest = DrainRequest & { readonly node: string };
 
 export interface DrainResult {
-  /** Why they are not all empty, as far as it goes; undefined: they are. */
+  /** The known reasons why the drain is incomplete, or undefined if all nodes were drained. */
   readonly obstacle: string | undefined;
-  /** The caller may not empty nodes, or somebody else does something about one of them. */
+  /**
+   * Set if the caller is not permitted to drain nodes, or if another operation is in progress on one of the
+   * nodes.
+   */
   readonly forbidden: Refusal | undefined;
   readonly isInterrupted: boolean;
-  /** Which programs went to another node. */
+  /** The processes that migrated to another node. */
   readonly migrated: readonly ExpelEvent[];
 }
 
 /**
- * Has each of these wishes (`leave`, `home` or `hold`) done, says what goes where, and does `then` while the nodes
- * take nobody in; they do again when it has ended.
+ * Sends the drain requests (each with `leavingCluster`, `allGoHome` or `cordon`), prints where each process
+ * goes, and then runs `action` while the nodes admit no processes. The nodes admit processes again when
+ * `action` has finished. `action` also runs after a failed or interrupted drain, and must check the result.
  */
 export async function whileDrained<T>(
   agent: LocalAgent,
@@ -33,8 +41,10 @@ export async function whileDrained<T>(
   let isInterrupted = false;
   const migrated: ExpelEvent[] = [];
   const interrupt = (): void => {
-    if (isDrained) return; // what is being done by now is not left half done
-    process.off('SIGINT', interrupt); // a second one ends us at once, and the agents let go as well
+    // Ignore Ctrl-C once `action` has started, so that the operation is not left half done.
+    if (isDrained) return;
+    // A second Ctrl-C terminates krgadm immediately, and the agents then end the drains.
+    process.off('SIGINT', interrupt);
     isInterrupted = true;
     terminal.print('interrupted; waiting for migrations in progress\n');
     release.abort();
@@ -73,8 +83,8 @@ function summarizeObstacles(outcomes: readonly (number | Refusal)[]): string | u
   return messages.size === 0 ? undefined : [...messages].join(', ');
 }
 
-// Resolves when nothing more can leave the node, with how many stay, or with why it was not emptied; the node
-// goes on taking nobody in.
+// Drains one node. Resolves, when no more processes can leave, to the number of remaining processes, or to a
+// refusal if the drain failed. The node admits no processes until `release` is aborted.
 function drainNode(
   agent: LocalAgent,
   request: NodeDrainRequest,

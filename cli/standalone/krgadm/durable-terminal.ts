@@ -1,17 +1,20 @@
-// Machines that are looked after must not be left in the middle when the terminal or the ssh connection of whoever
-// looks after them is gone.
+// Lets krgadm's maintenance commands (reboot, upgrade, image update) survive the loss of the administrator's
+// terminal or SSH connection, so that no node is left halfway through maintenance.
 import { appendFileSync } from 'node:fs';
 import { formatError, type Terminal } from '../../in-agent/command';
 
 const LOG = '/var/log/krgadm.log';
-const DISCONNECT_CODES = ['EPIPE', 'EIO']; // of a pipe, of a terminal
+const DISCONNECT_CODES = ['EPIPE', 'EIO']; // from a pipe and a terminal, respectively
 
-/** A terminal that may be gone by now. */
+/** A terminal that remains usable after a hangup. */
 export interface DurableTerminal extends Terminal {
   readonly isDisconnected: () => boolean;
 }
 
-/** Does `act` to its end with or without a connection. Once that is lost, what is said goes to a file of root's. */
+/**
+ * Runs `action` to completion even if the terminal hangs up. After a hangup, output is appended to `LOG`,
+ * which only root can read.
+ */
 export async function withDurableTerminal<T>(
   terminal: Terminal,
   action: (terminal: DurableTerminal) => Promise<T>,
@@ -49,11 +52,11 @@ export async function withDurableTerminal<T>(
   }
 }
 
-// Where that cannot be written nobody is left to be told.
+// Appends to the log file. Errors are ignored, because without a terminal there is nowhere to report them.
 function appendToLog(text: string): void {
   try {
     appendFileSync(LOG, text, { mode: 0o600 });
   } catch {
-    // goes on
+    // The maintenance continues without a log.
   }
 }

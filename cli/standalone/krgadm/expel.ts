@@ -1,5 +1,5 @@
-// krgadm nodes expel, krgadm node expel and bring: processes leave a node or come home to it, and it is said
-// what goes where and why what stays does.
+// `krgadm nodes expel`, `krgadm node expel` and `krgadm node bring`: migrate processes off a node or back to
+// their home node. The commands print where each process went, and why any process stayed.
 import type { DrainEvent__Output as ExpelEvent, DrainRequest } from '../../../proto';
 import { withAgent } from '../connection';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
@@ -8,12 +8,12 @@ export interface ExpelOptions {
   readonly all?: boolean;
 }
 
-/** What became of it, in words that follow the name of the node. */
+/** The phrases of the summary line, which follow the node's name. */
 interface OutcomeLabels {
   readonly migratedVerb: string;
   readonly done: string;
   readonly notDone: string;
-  /** What is said of so many that did not move. */
+  /** Returns the phrase for `count` processes that did not migrate. */
   readonly staying: string;
 }
 
@@ -36,30 +36,35 @@ const AT_HOME: OutcomeLabels = {
   staying: 'still remote',
 };
 
-/** What has happened so far. */
+/** Counters of a drain in progress. */
 interface Progress {
   node: string;
   treeCount: number;
   migratedCount: number;
-  /** Those that stay although they could move, and those that cannot. */
+  /**
+   * The processes that stayed: `migratable` counts those that could migrate, and `pinned` those that cannot.
+   */
   migratable: number;
   pinned: number;
 }
 
 /**
- * Exit status 0 when nothing is left on the node that could move, 1 otherwise. SIGINT lets moves under way
- * end and begins no others.
+ * Drains a node. Returns exit status 0 if no migratable process remains, otherwise 1. After SIGINT, running
+ * migrations finish and no new migration starts.
  */
 export function expelNode(node: string, { all = false }: ExpelOptions, terminal: Terminal): Promise<number> {
   return runDrain({ node, all }, DRAINED, terminal);
 }
 
-/** The same for the guests of a node alone. */
+/**
+ * Migrates only the guests (processes of other home nodes) off a node. Returns exit status 0 if no migratable
+ * guest remains.
+ */
 export function expelGuests(node: string, terminal: Terminal): Promise<number> {
   return runDrain({ node, guestsOnly: true }, WITHOUT_GUESTS, terminal);
 }
 
-/** The other way round: exit status 0 when all processes of the node that are away have come home. */
+/** Brings a node's processes back from other nodes. Returns exit status 0 if all of them have returned. */
 export function bringHome(node: string, terminal: Terminal): Promise<number> {
   return runDrain({ node, bringHome: true }, AT_HOME, terminal);
 }
@@ -75,7 +80,7 @@ async function runDrain(
     stop.abort();
     terminal.print('interrupted; waiting for migrations in progress\n');
   };
-  // a second one ends us at once, as by default; the agent then stops as well
+  // A second SIGINT has its default effect and terminates krgadm; the agent then stops the drain.
   process.once('SIGINT', interrupt);
   try {
     const done = await withAgent((agent) =>

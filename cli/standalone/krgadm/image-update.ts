@@ -1,5 +1,6 @@
-// krgadm netboot update: brings the image that krgadm image has made to the machines that run an older one, each while it
-// is empty. They fetch it where they boot from; its sum goes by the connection between agents.
+// `krgadm netboot update`: reboots the diskless nodes that run an older image into the image built by `krgadm
+// image`, draining each node first. A node downloads the image from the netboot server, and receives the
+// image's checksum over the authenticated connection between agents.
 import { createHash } from 'node:crypto';
 import { createReadStream, existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,7 +20,7 @@ import {
   type MaintenancePlan,
 } from './maintenance';
 
-/** Exit status 0 when all such machines run it. */
+/** Updates all outdated diskless nodes. Returns exit status 0 if all of them run the new image. */
 export function updateImages(options: MaintenanceOptions, terminal: Terminal): Promise<number> {
   return withDurableTerminal(terminal, (durableTerminal) => runUpdate(options, durableTerminal));
 }
@@ -47,8 +48,9 @@ async function runUpdate(
 }
 
 /**
- * One machine may be somebody else's by now, and keeps the others from no fixes; an image that does not boot ends no
- * more than two.
+ * Updates the nodes one at a time. A failure does not stop the run, because a node may be compromised and
+ * must not be able to block fixes for the other nodes. The run stops if two nodes fail to come back before
+ * any update succeeds, so an image that does not boot takes down at most two nodes.
  */
 export function updateAll(
   agent: LocalAgent,
@@ -78,7 +80,8 @@ async function findOutdatedNodes(
   return peers.filter((_, index) => replies[index]?.ok === true);
 }
 
-// As a node is told of it (agent/scheduling/drain/kexec-image.ts).
+// Returns the image reference that a node expects: server address, version and SHA-256 checksum (see
+// agent/scheduling/drain/kexec-image.ts).
 async function findImage(agent: LocalAgent): Promise<Result<string>> {
   if (!existsSync(join(IMAGE, 'version'))) return refuse('no-update-image');
   const version = readFileSync(join(IMAGE, 'version'), 'utf8').trim();

@@ -1,5 +1,6 @@
-// krgadm image: makes what machines run that have no disk, or leave theirs alone: Debian in memory, with this
-// machine's krg and CRIU. For the network it stays here, and the same goes on a stick or CD.
+// `krgadm image`: builds the boot image for nodes that have no disk or must leave their disk untouched. The
+// image is a Debian system that runs in RAM, with this machine's krg and CRIU. The image is stored on this
+// machine for network boot, and can also be written to a file for a USB stick or CD.
 import { spawnSync } from 'node:child_process';
 import { join, resolve } from 'node:path';
 import { ok, refusal, type Result } from '../../../proto/errors';
@@ -10,11 +11,14 @@ export interface ImageOptions {
   readonly add?: readonly string[];
 }
 
-/** Where krgadm netboot start takes it from, and netboot update. */
+/** The directory of the image, which `krgadm netboot start` and `krgadm netboot update` read. */
 export const IMAGE = '/var/lib/krg/netboot';
 const SCRIPTS = join(__dirname, '../../../../scripts');
 
-/** Exit status 1 when something is missing or it cannot be made, which is said. */
+/**
+ * Builds the image and, if `file` is given, a bootable USB or CD image. Prints an error and returns exit
+ * status 1 if a prerequisite is missing or the build fails.
+ */
 export async function image(
   file: string | undefined,
   { add = [] }: ImageOptions,
@@ -28,7 +32,8 @@ export async function image(
   return runScript('make-stick', [IMAGE, resolve(file), args.value]);
 }
 
-// What the kernel of such a machine is told: where the cluster takes machines in, and how to know it.
+// Returns the kernel command line for a machine that boots from a USB stick or CD: the cluster's join address
+// and the fingerprint of the cluster's CA.
 async function kernelArguments(): Promise<Result<string>> {
   const reply = await withAgent((agent) => agent.pendingJoins({}));
   return reply.ok ? ok(`krg.at=${reply.value.address} krg.authority=${reply.value.authority}`) : reply;

@@ -1,5 +1,5 @@
-// Puts planned files in place below a root, remembers in a manifest what it made, and takes exactly that away
-// again.
+// File handling for `krgadm install` and `uninstall`. Writes the planned files under a root directory,
+// records every created file and directory in a manifest, and later removes exactly those.
 import { existsSync, mkdirSync, readFileSync, renameSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { ok, refuse, type Result } from '../../../proto/errors';
@@ -7,15 +7,18 @@ import { underRoot, type PlannedFile } from './install-plan';
 
 const MANIFEST = '/var/lib/krg/installed.json';
 
-/** What an installation made; paths are absolute, below the root. Folders are listed parents first. */
+/**
+ * The files and directories that an installation created. Paths are absolute and are interpreted under the
+ * installation root. Parent directories come first.
+ */
 export interface Manifest {
   readonly files: readonly string[];
   readonly folders: readonly string[];
 }
 
 /**
- * The manifest of what is installed below `root`; undefined: nothing is. Refuses when it cannot be read as
- * one.
+ * Reads the manifest of the installation under `root`. Returns undefined if nothing is installed, or a
+ * refusal if the manifest is corrupt.
  */
 export function readManifest(root: string): Result<Manifest | undefined> {
   const path = underRoot(root, MANIFEST);
@@ -29,8 +32,8 @@ export function readManifest(root: string): Result<Manifest | undefined> {
 }
 
 /**
- * Puts all files in place, replaces those of an earlier installation, and removes what is not planned any
- * more. Refuses before anything is changed.
+ * Writes the planned files, replacing those of an earlier installation, and removes files that are no longer
+ * planned. Refuses, before changing anything, if a target exists that krgadm did not install.
  */
 export function installFiles(
   root: string,
@@ -44,7 +47,8 @@ export function installFiles(
   const folders = [...previous.folders];
   const files = planned.map(({ target }) => target);
   for (const folder of [dirname(MANIFEST), ...new Set(files.map(dirname))]) makeFolder(root, folder, folders);
-  // First what is going to be there, so that an installation that was interrupted is taken away as a whole.
+  // Record the planned files before writing them, so that an interrupted installation can be uninstalled
+  // completely.
   writeManifest(root, { files: [...new Set([...previous.files, ...files])], folders });
   for (const { target, text } of planned) writeAtomically(underRoot(root, target), text);
   for (const target of previous.files.filter((file) => !files.includes(file)))
@@ -54,13 +58,16 @@ export function installFiles(
   return ok(manifest);
 }
 
-/** Removes the files, then those folders that were made for them and are empty now, then the manifest. */
+/**
+ * Removes the installed files and the manifest, and then the directories that the installation created, if
+ * they are empty.
+ */
 export function removeFiles(root: string, { files, folders }: Manifest): void {
   for (const file of [...files, MANIFEST]) rmSync(underRoot(root, file), { force: true });
   for (const folder of [...folders].reverse()) removeIfEmpty(underRoot(root, folder));
 }
 
-/** The folders on the way to `folder` that are not there yet, parents first. */
+/** Returns `folder` and its ancestors that do not exist under `root`, parents first. */
 export function missingFolders(root: string, folder: string): string[] {
   return folder === '/' || existsSync(underRoot(root, folder))
     ? []
@@ -78,7 +85,7 @@ function removeIfEmpty(path: string): void {
   try {
     rmdirSync(path);
   } catch (error) {
-    // Somebody else has put something there meanwhile, or it is gone: both are fine.
+    // The directory may have gained other files or may already be gone. Neither is an error.
     if (!['ENOTEMPTY', 'EEXIST', 'ENOENT'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
   }
 }

@@ -1,29 +1,29 @@
-// What krgadm install puts where: the tree's files and, below a root, the places where systemd, man and bash
-// look for what an administrator has installed himself. Pure.
+// Decides which files `krgadm install` writes. Systemd units, manual pages and completion scripts go to the
+// paths under /usr/local where systemd, man and bash look for locally installed software. This module does no
+// I/O.
 import { basename, join } from 'node:path';
 
-/** Where krg is when apt has installed it (scripts/package). */
+/** krg's directory when installed from the Debian package (see scripts/package). */
 export const APT_PACKAGE_DIR = '/usr/lib/krg';
 
-/** One file to be put in place. `target` is absolute, below the root. */
+/** A file to install. `target` is an absolute path, interpreted under the installation root. */
 export interface PlannedFile {
   readonly target: string;
   readonly text: string;
 }
 
-/** What the plan is made of. */
 export interface InstallInputs {
-  /** Texts of systemd/, by name. */
+  /** The contents of the files in systemd/, by file name. */
   readonly units: Readonly<Record<string, string>>;
-  /** Texts of docs/reference/man/, by name. */
+  /** The contents of the files in docs/reference/man/, by file name. */
   readonly manuals: Readonly<Record<string, string>>;
-  /** Completion scripts, by name of command. */
+  /** Completion scripts, by command name. */
   readonly completions: Readonly<Record<string, string>>;
-  /** The words that start the agent, absolute, without --config. */
+  /** The agent's command line, with absolute paths and without --config. */
   readonly agent: readonly string[];
 }
 
-/** Where the files of systemd/ go. */
+/** The installation path of each file in systemd/. */
 export const SYSTEMD_TARGETS = {
   'krgd.service': '/usr/local/lib/systemd/system/krgd.service',
   'krg.slice': '/usr/local/lib/systemd/system/krg.slice',
@@ -31,7 +31,7 @@ export const SYSTEMD_TARGETS = {
   'krg.sysctl.conf': '/usr/local/lib/sysctl.d/60-krg.conf',
 } as const;
 
-/** All files, in order of their targets. */
+/** Returns all files to install, sorted by target path. */
 export function planInstall({ units, manuals, completions, agent }: InstallInputs): PlannedFile[] {
   const files: PlannedFile[] = [
     ...Object.entries(SYSTEMD_TARGETS).map(([name, target]) => ({
@@ -50,24 +50,31 @@ export function planInstall({ units, manuals, completions, agent }: InstallInput
   return files.sort((left, right) => (left.target < right.target ? -1 : 1));
 }
 
-/** The unit with this machine's Node.js and package in ExecStart: a service finds neither by PATH. */
+/**
+ * Rewrites a unit's ExecStart to use the absolute paths of this machine's Node.js and krg package, because a
+ * service would find neither through PATH.
+ */
 export function withExecStart(unit: string, agent: readonly string[]): string {
   return unit.replace(/^ExecStart=\S+/m, () => `ExecStart=${agent.map(escapeSystemdArgument).join(' ')}`);
 }
 
-// systemd.service(5): % and $ begin something, quotes keep spaces together.
+// Escapes an argument as systemd.service(5) requires: % starts a specifier, $ starts a variable, and
+// whitespace needs quotes.
 function escapeSystemdArgument(arg: string): string {
   const escaped = arg.replace(/%/g, '%%').replace(/\$/g, '$$$$');
   return /[\s"'\\;]/.test(escaped) ? `"${escaped.replace(/(["\\])/g, '\\$1')}"` : escaped;
 }
 
-/** The words that start the agent, from the first line of bin/krgd: `#!/usr/bin/env -S node FLAGS`. */
+/**
+ * Returns the agent's command line. The Node.js flags come from the first line of `script` (bin/krgd):
+ * `#!/usr/bin/env -S node FLAGS`.
+ */
 export function agentCommandLine(script: string, node: string, main: string): string[] {
   const flags = (script.split('\n')[0] ?? '').split(/\s+/).filter((arg) => arg.startsWith('--'));
   return [node, ...flags, main];
 }
 
-/** Where `path` is below `root`. */
+/** Resolves an absolute `path` under the installation root. */
 export function underRoot(root: string, path: string): string {
   return join(root, path);
 }

@@ -1,4 +1,5 @@
-// krgadm install and uninstall: what makes a machine ready to be a node, put in place and taken away again.
+// `krgadm install` and `krgadm uninstall`: add or remove the files that a machine needs to become a node
+// (CRIU, systemd units, manual pages and shell completion).
 import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -16,7 +17,7 @@ import { refusal, type Refusal } from '../../../proto/errors';
 
 export interface InstallOptions {
   readonly root?: string;
-  /** false: --no-criu. */
+  /** False with --no-criu. */
   readonly criu?: boolean;
   readonly criuFrom?: string;
 }
@@ -27,7 +28,7 @@ export interface UninstallOptions {
 }
 
 const PACKAGE = join(__dirname, '../../../..');
-/** apt has installed krg, and apt takes it away. */
+/** Whether krg was installed from the Debian package, in which case apt manages the files. */
 const isAptInstall = PACKAGE === APT_PACKAGE_DIR;
 const COMPLETIONS = join(__dirname, 'completions-main.js');
 const CRIU = '/opt/krg/criu';
@@ -36,7 +37,10 @@ const INTERRUPTED = 130;
 const PRESERVED_DIRS = ['/etc/krg', '/var/lib/krg'];
 const JOBS = '/var/lib/krg/jobs';
 const RUN = '/run/krg';
-/** Folders with records of units that need krg here, and what their programs are. */
+/**
+ * The subdirectories of /run/krg/state whose records belong to process trees that still depend on this node's
+ * agent, each with a description for the error message.
+ */
 const STATE_DIRS = [
   ['homes', 'runs on another node'],
   ['guests', 'is a guest'],
@@ -47,8 +51,8 @@ const STATE_DIRS = [
 const RETURNED_HOME = 'has returned home and needs krg until it exits';
 
 /**
- * Exit status 1 when something is in the way, with what it is; nothing is changed then but what `done` lines
- * say.
+ * Installs krg. On failure, prints the reason and returns exit status 1; only the steps already reported as
+ * done have then taken effect.
  */
 export async function install(options: InstallOptions, terminal: Terminal): Promise<number> {
   const root = resolve(options.root ?? '/');
@@ -82,7 +86,10 @@ async function installUnder(root: string, options: InstallOptions, terminal: Ter
   return 0;
 }
 
-/** Exit status 1 when programs need the agent of this machine; nothing is changed then. */
+/**
+ * Uninstalls krg. Returns exit status 1, without changing anything, if processes still depend on this node's
+ * agent.
+ */
 export async function uninstall(options: UninstallOptions, terminal: Terminal): Promise<number> {
   const root = resolve(options.root ?? '/');
   if (isAptInstall && root === '/') return prepareRemoval(terminal);
@@ -100,13 +107,14 @@ export async function uninstall(options: UninstallOptions, terminal: Terminal): 
   return 0;
 }
 
-// Called by the package that apt is about to remove (scripts/debian/prerm).
+// Stops the agent before apt removes the package. Called from scripts/debian/prerm.
 async function prepareRemoval(terminal: Terminal): Promise<number> {
   if (process.env['DPKG_MAINTSCRIPT_NAME'] !== 'prerm')
     return reportRefusal(refusal('installed-by-apt'), terminal);
   const obstacle = await findUninstallObstacle('/');
   if (obstacle !== undefined) return reportRefusal(obstacle, terminal);
-  stopService({ permanently: false }); // who installs it again has the same node
+  // Leave the service enabled, so that reinstalling the package brings the same node back.
+  stopService({ permanently: false });
   rmSync(RUN, { recursive: true, force: true });
   return 0;
 }
@@ -143,7 +151,8 @@ function countJobs(directory: string): number {
     : 0;
 }
 
-// Before anything else: it is the step that can fail.
+// Downloads or copies CRIU and returns an exit status. This step runs first, because it is the step most
+// likely to fail.
 function provideCriu(root: string, { criu = true, criuFrom }: InstallOptions, terminal: Terminal): number {
   if (!criu) return 0;
   const target = underRoot(root, CRIU);
@@ -189,7 +198,8 @@ function activateInstallation(terminal: Terminal): void {
   }
   runIgnoringErrors('systemctl', ['daemon-reload']);
   runIgnoringErrors('systemd-tmpfiles', ['--create', '/usr/local/lib/tmpfiles.d/krg.conf']);
-  // A running agent has put its fence there (docs/pids.md).
+  // Do not apply the sysctl file while the agent runs. The agent has set kernel.pid_max to the end of the
+  // node's PID range (docs/design/pids-and-proc.md).
   if (!isActive()) runIgnoringErrors('sysctl', ['-q', '-p', '/usr/local/lib/sysctl.d/60-krg.conf']);
   if (isActive())
     terminal.print(
@@ -200,7 +210,8 @@ function activateInstallation(terminal: Terminal): void {
   else terminal.print('krg is installed; run `krgadm init` or `krgadm join` to make this machine a node\n');
 }
 
-// What the agent left behind on purpose ends with krg: nobody needs it any more.
+// Stops the agent, and kills the helper processes that are designed to outlive the agent. Nothing needs those
+// helpers after krg is removed.
 function stopService({ permanently }: { readonly permanently: boolean }): void {
   if (hasSystemd()) {
     runIgnoringErrors('systemctl', [...(permanently ? ['disable', '--now'] : ['stop']), 'krgd.service']);
@@ -218,7 +229,8 @@ function isActive(): boolean {
   return spawnSync('systemctl', ['is-active', '--quiet', 'krgd.service']).status === 0;
 }
 
-// What fails here was not there, or says so itself and takes nothing with it.
+// Runs a command and ignores failures. A failure means that the command's object did not exist, or is
+// reported elsewhere and does not affect the other steps.
 function runIgnoringErrors(command: string, args: readonly string[]): void {
   try {
     execFileSync(command, args, { stdio: ['ignore', 'ignore', 'ignore'], timeout: 60_000 });
@@ -231,7 +243,7 @@ async function isServing(): Promise<boolean> {
   return (await withAgent((agent) => agent.nodes())).ok;
 }
 
-// PIDs, with the names of the programs.
+// Returns `PID (command name)` for each state record in a directory.
 function listPrograms(folder: string): string[] {
   if (!existsSync(folder)) return [];
   return readdirSync(folder)

@@ -1,4 +1,5 @@
-// krgadm netboot: machines that ask to join without a token, as the root of the first node answers them.
+// The `krgadm netboot` verbs with which root on the first node lists and answers requests to join the cluster
+// without a token. Each requesting machine displays an approval code.
 import type { PendingJoin__Output, PendingJoinsReply__Output } from '../../../proto';
 import { refusal } from '../../../proto/errors';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
@@ -8,10 +9,12 @@ import { formatAge, formatTimestamp, parseDuration } from '../../format/time';
 import { withAgent } from '../connection';
 
 export interface ApprovalOptions {
-  /** Of approve: how many. */
+  /** For `approve`: the number of machines to admit automatically. */
   readonly all?: string | boolean;
   readonly for?: string;
-  /** Of approve: their TPM lets them in from then on. */
+  /**
+   * For `approve`: admit the machine automatically after later boots, if its TPM attests the same software.
+   */
   readonly remember?: boolean;
 }
 
@@ -25,7 +28,7 @@ const COLUMNS: readonly TableColumn[] = ['CODE', 'ADDRESS', 'MAC', 'WAITING', 'N
   (header) => ({ header, align: 'left' }),
 );
 
-/** Lets machines ask from now on, or no more. */
+/** Allows or forbids join requests without a token. */
 export async function setJoinRequestsAllowed(isAllowed: boolean, terminal: Terminal): Promise<number> {
   const reply = await withAgent((agent) => agent.pendingJoins({ action: isAllowed ? 'allow' : 'forbid' }));
   if (!reply.ok) return reportRefusal(reply.error, terminal);
@@ -38,6 +41,7 @@ export async function setJoinRequestsAllowed(isAllowed: boolean, terminal: Termi
   return 0;
 }
 
+/** Prints the pending join requests and the state of automatic approval. */
 export async function listJoinRequests(terminal: Terminal): Promise<number> {
   const reply = await withAgent((agent) => agent.pendingJoins({}));
   if (!reply.ok) return reportRefusal(reply.error, terminal);
@@ -53,6 +57,11 @@ export async function listJoinRequests(terminal: Terminal): Promise<number> {
   return 0;
 }
 
+/**
+ * Approves or denies a join request, or cancels a node's automatic approval by TPM (`forget`). `approvalCode`
+ * is the code on the machine's screen or, for `forget`, the node. Exactly one of `approvalCode` and
+ * `options.all` must be given.
+ */
 export async function answerJoinRequest(
   action: 'approve' | 'deny' | 'forget',
   approvalCode: string | undefined,

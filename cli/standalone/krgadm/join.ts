@@ -1,4 +1,5 @@
-// krgadm init and krgadm join: make this machine the first node of a cluster, or one more.
+// `krgadm init` creates a new cluster with this machine as the first node. `krgadm join` adds this machine to
+// an existing cluster.
 import { hostname, networkInterfaces } from 'node:os';
 import { text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -18,7 +19,7 @@ export interface InitOptions {
   readonly name?: string;
   readonly address?: string;
   readonly port?: string;
-  /** An agent without root, for tasks. */
+  /** Set up a rootless agent, which runs as the calling user and hosts only JavaScript tasks. */
   readonly user?: boolean;
 }
 
@@ -28,7 +29,7 @@ export interface CreateClusterOptions extends InitOptions {
 
 export interface JoinOptions extends InitOptions {
   readonly token?: string;
-  /** Without a token: root of the first node decides. */
+  /** Join without a token, by approval from root on the first node. */
   readonly request?: boolean;
   readonly authority?: string;
   readonly setClock?: boolean;
@@ -39,7 +40,7 @@ const PORT = 7700;
 const AUTHORITY = /^[\w-]{43}$/;
 const REGISTERS = /^\d{1,2}(\+\d{1,2})*$/;
 const JOIN_PORT = 7701;
-const TOKEN_HOURS = 24; // as long as somebody goes from machine to machine
+const TOKEN_HOURS = 24; // long enough to run the join command on every machine
 const PEER_WAIT_TIMEOUT_MS = 15_000;
 const POLL_INTERVAL_MS = 100;
 const AUTOMATIC_MIGRATION_NOTICE = `Automatic migration is on:
@@ -49,7 +50,7 @@ const AUTOMATIC_MIGRATION_NOTICE = `Automatic migration is on:
   - A migrated process dies if the node that runs it, or its home node, fails.
   - To migrate only programs launched with krgrun, run: krgadm scheduler automatic opt-in`;
 
-/** Founds a cluster. Prints the line that makes other machines nodes of it. */
+/** Creates a cluster, and prints the command with which other machines join. */
 export async function init(options: CreateClusterOptions, terminal: Terminal): Promise<number> {
   const address = options.address ?? findLocalAddress();
   if (address === undefined) return reportRefusal(refusal('no-local-address'), terminal);
@@ -86,7 +87,7 @@ export async function init(options: CreateClusterOptions, terminal: Terminal): P
   return 0;
 }
 
-/** Has this machine taken into the cluster of which `where`, HOST:PORT, is the first node. */
+/** Joins the cluster whose first node is at `seedAddress` (HOST:PORT). */
 export async function join(seedAddress: string, options: JoinOptions, terminal: Terminal): Promise<number> {
   const seed = readSeed(seedAddress);
   if (!seed.ok) return reportRefusal(seed.error, terminal);
@@ -117,7 +118,7 @@ export async function join(seedAddress: string, options: JoinOptions, terminal: 
 
 type Credentials = Result<Pick<BootstrapOptions, 'token' | 'asking'>>;
 
-// A token, or by what the cluster is known that is asked without one.
+// Returns the join token or, for a join by approval, the options that identify the cluster.
 async function readCredentials(options: JoinOptions): Promise<Credentials> {
   const { token, request, authority, setClock, tpm } = options;
   if (request === true) return readApprovalOptions(options);
@@ -133,12 +134,13 @@ function readApprovalOptions({ token, authority, setClock = false, tpm, user }: 
   return ok({ asking: { authority: authority ?? '', setClock, registers: tpm } });
 }
 
-// An agent without root needs nothing installed.
+// Runs `krgadm install` if the systemd unit is missing. A rootless agent needs no installation.
 async function installIfNeeded({ user }: InitOptions, terminal: Terminal): Promise<number> {
   return user !== true && needsInstalling() ? install({}, terminal) : 0;
 }
 
-// Whether it is started at each log-in, and by what, is the user's.
+// Explains how to start a rootless agent. krg leaves it to the user whether and how the agent starts at
+// login.
 function printRootlessHint(
   { name, address, port }: CreatedNode,
   role: string,
@@ -191,7 +193,7 @@ async function awaitPeers(name: string, terminal: Terminal): Promise<number> {
   return 1;
 }
 
-// What moves by itself here is what does on the nodes that were there before.
+// Copies the automatic migration modes from an existing node, so that the new node follows the same rules.
 async function copyAutomaticSettings(name: string, terminal: Terminal): Promise<number> {
   const done = await withAgent(async (agent) => {
     const current = await agent.scheduler({ node: '', settings: [] });
@@ -202,7 +204,8 @@ async function copyAutomaticSettings(name: string, terminal: Terminal): Promise<
   return done.ok ? 0 : reportRefusal(done.error, terminal);
 }
 
-// Who is somebody else on the next machine finds out now, and not when a program of his stays.
+// Warns about UIDs that have different user names on different nodes, so that the administrator learns of a
+// mismatch now instead of when a migration is refused.
 async function warnAboutUserMismatch(
   nodes: readonly NodeStatus__Output[],
   terminal: Terminal,
@@ -221,7 +224,7 @@ function readSeed(seedAddress: string): Result<{ host: string; port: number }> {
   return ok({ host, port: number });
 }
 
-// The first that is not only for this machine itself.
+// Returns the first IPv4 address that is not a loopback address.
 function findLocalAddress(): string | undefined {
   const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
   return all.find(({ family, internal }) => family === 'IPv4' && !internal)?.address;

@@ -1,4 +1,5 @@
-// krgadm: the cluster as its administrator sees it, with the words and exit codes of Kerrighed 3.
+// krgadm, the cluster administration command, with the subcommands and exit codes of Kerrighed 3. This is the
+// standalone version with all verbs; the agent can also run the verbs in cli/in-agent/krgadm itself.
 import type { Command } from 'commander';
 import type { Terminal } from '../../in-agent/command';
 import {
@@ -14,7 +15,7 @@ import { image, type ImageOptions } from './image';
 import { install, uninstall, type InstallOptions, type UninstallOptions } from './install';
 import { addCluster, addMembership, addNetboot, addNode } from './verbs';
 
-/** Runs one verb. */
+/** Runs the krgadm verb given in `argv` and returns the exit status. */
 export function krgadm(argv: readonly string[], terminal: Terminal): Promise<number> {
   return runVerb(argv, terminal, (command, selectVerb) => {
     addMembership(command, terminal, selectVerb);

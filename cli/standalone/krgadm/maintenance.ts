@@ -1,5 +1,6 @@
-// krgadm nodes reboot and cluster upgrade: a machine is looked after while it has no guests, and gets those
-// back that it had. Its own programs end with it (docs/migration.md), so they keep it from being rebooted.
+// `krgadm nodes reboot` and `krgadm cluster upgrade`: migrate a node's guests (processes of other home nodes)
+// away, perform the maintenance, and migrate the same guests back. A reboot kills the processes whose home is
+// that node, wherever they run, so such processes block the reboot (docs/admin/operations.md).
 import { spawn } from 'node:child_process';
 import { setTimeout as pause } from 'node:timers/promises';
 import type {
@@ -20,18 +21,19 @@ import { whileDrained, type DrainResult } from './drain';
 import { withDurableTerminal, type DurableTerminal } from './durable-terminal';
 
 const POLL_INTERVAL_MS = 500;
-const DEFAULT_WAIT_S = 900; // the firmware of a server takes minutes
-const STARTUP_GRACE_MS = 20_000; // for a node that has just begun, before it is believed that it takes nobody
+const DEFAULT_WAIT_S = 900; // server firmware can take minutes to boot
+// How long a node that has just started may be unreachable or refuse guests before krgadm gives up.
+const STARTUP_GRACE_MS = 20_000;
 const MAX_LISTED_PROGRAMS = 3;
-const REBOOT_REQUIRED_FILE = '/run/reboot-required'; // Debian's packages leave it
-const REBOOT_REQUIRED_STATUS = 3; // an exit status
-const OUTPUT_DRAIN_MS = 1000; // for what it has printed last
+const REBOOT_REQUIRED_FILE = '/run/reboot-required'; // created by Debian packages
+const REBOOT_REQUIRED_STATUS = 3; // exit status of the remote check for that file
+const OUTPUT_DRAIN_MS = 1000; // time to read a command's last output after its exit
 const IGNORE_SIGHUP_SCRIPT = 'trap "" HUP; exec "$0" "$@"';
 
 export interface MaintenanceOptions {
   readonly nodes?: string;
   readonly force?: boolean;
-  /** Seconds that a machine may take to come back. */
+  /** The number of seconds to wait for a node to come back after a reboot. */
   readonly wait?: string;
 }
 
@@ -42,14 +44,14 @@ export interface UpgradeOptions extends MaintenanceOptions {
 
 export interface MaintenancePlan {
   readonly command?: string | undefined;
-  /** Of a machine that runs in memory: what the reboot starts. */
+  /** For a diskless node: the image to boot into. */
   readonly image?: string;
   readonly reboots: 'always' | 'wanted';
   readonly force: boolean;
   readonly waitS: number;
 }
 
-/** Exit status 0 when the machine has been rebooted and is a node again, 1 when not. */
+/** Drains and reboots a node. Returns exit status 0 once the node is online again, or 1 on failure. */
 export function rebootNode(
   name: string | undefined,
   options: MaintenanceOptions,
@@ -83,8 +85,8 @@ async function runReboot(
 }
 
 /**
- * Runs a command on one machine after the other, this one last. Exit status 0 when all are done; after the
- * first that fails or does not come back, or when nobody listens any more, nothing more is begun.
+ * Runs a command on each node in turn, the local node last. Returns exit status 0 if all nodes are done. No
+ * further node is started after a node fails or does not come back, or after the terminal hangs up.
  */
 export function upgradeCluster(options: UpgradeOptions, terminal: Terminal): Promise<number> {
   return withDurableTerminal(terminal, (durableTerminal) => runUpgrade(options, durableTerminal));
@@ -121,10 +123,15 @@ async function runUpgrade(
   });
 }
 
-/** Whether no other machine is begun, after so many and these failures. */
+/**
+ * Decides whether to skip the remaining nodes, given the number of completed nodes and the failures so far.
+ */
 type ShouldStop = (done: number, failures: readonly Refusal[]) => boolean;
 
-/** Looks after one machine after the other, until one fails if nothing else is said. */
+/**
+ * Maintains the nodes one at a time, prints a summary, and returns the exit status. By default the run stops
+ * at the first failure.
+ */
 export async function maintainSequentially(
   agent: LocalAgent,
   nodes: readonly NodeStatus[],
@@ -159,6 +166,7 @@ export async function maintainSequentially(
   return waiting.length > 0 ? 1 : status;
 }
 
+/** Parses the `--wait` option. Returns the default if `text` is undefined. */
 export function parseWaitSeconds(text: string | undefined): Result<number> {
   if (text === undefined) return ok(DEFAULT_WAIT_S);
   return /^[1-9]\d{0,5}$/.test(text)
@@ -170,7 +178,7 @@ function formatNames(names: readonly string[]): string {
   return names.length === 0 ? 'none' : names.join(', ');
 }
 
-/** All nodes, and which of them this is. */
+/** Returns all nodes and the ID of the local node. */
 export async function listNodesAndSelf(
   agent: LocalAgent,
 ): Promise<Result<{ readonly nodes: readonly NodeStatus[]; readonly self: number }>> {
@@ -181,10 +189,11 @@ export async function listNodesAndSelf(
   return ok({ nodes: reply.value.nodes, self });
 }
 
-/** `wants-reboot`: all is done but that. */
+/** `wants-reboot` means that the maintenance is complete except for a required reboot. */
 type MaintenanceOutcome = 'done' | 'wants-reboot';
 
-// One machine: without guests, the command, the reboot, and its guests back.
+// Maintains one node: drains the guests, runs the command, reboots if necessary, and migrates the guests
+// back.
 async function maintainNode(
   agent: LocalAgent,
   node: NodeStatus,
@@ -226,7 +235,10 @@ async function maintainNode(
   return isInterrupted && outcome.ok ? refuse('guest-return-interrupted', { node: name }) : outcome;
 }
 
-// A second interrupt ends us at once.
+/**
+ * Runs `action` with an abort signal that fires on the first SIGINT. A second SIGINT terminates the process
+ * immediately.
+ */
 export async function untilInterrupt<T>(action: (stop: AbortSignal) => Promise<T>): Promise<T> {
   const stop = new AbortController();
   const interrupt = (): void => stop.abort();
@@ -238,7 +250,7 @@ export async function untilInterrupt<T>(action: (stop: AbortSignal) => Promise<T
   }
 }
 
-// What is known before anything is done.
+// Checks for obstacles before anything is changed. Returns undefined if the maintenance can start.
 async function checkMaintainable(
   agent: LocalAgent,
   node: NodeStatus,
@@ -276,7 +288,7 @@ async function runUpgradeCommand(
       ? refuse('upgrade-command-killed', { signal: status, node: name })
       : refuse('upgrade-command-failed', { status, node: name });
   if (reboots === 'always') return ok('wants-reboot');
-  const nodeState = await waitUntilOnline(agent, id, STARTUP_GRACE_MS); // a new krg has its agent started anew
+  const nodeState = await waitUntilOnline(agent, id, STARTUP_GRACE_MS); // upgrading krg restarts the agent
   if (nodeState === 'interrupted') return refuse('upgrade-interrupted', { node: name });
   const rebootStatus = await runOn(
     node,
@@ -290,7 +302,8 @@ async function runUpgradeCommand(
     : refuse('reboot-check-failed', { node: name });
 }
 
-// Without guests once more: an agent that was started anew has forgotten that it takes none.
+// Reboots a node and waits for its return. The node is drained again first, because an agent that restarted
+// during the upgrade has forgotten that it must refuse guests.
 async function reboot(
   agent: LocalAgent,
   node: NodeStatus,
@@ -302,7 +315,7 @@ async function reboot(
   const obstacle = await checkRebootSafe(agent, node, self, force);
   if (obstacle !== undefined && (node.id !== self || command === undefined)) return refused(obstacle);
   if (obstacle !== undefined) {
-    terminal.printError(formatRefusal(obstacle)); // what was to be run is done
+    terminal.printError(formatRefusal(obstacle)); // the command succeeded; only the reboot is left
     return ok('wants-reboot');
   }
   const nodeState = await waitUntilOnline(agent, node.id, STARTUP_GRACE_MS);
@@ -323,7 +336,8 @@ function refused(error: Refusal): Result<never> {
   return { ok: false, error };
 }
 
-// Which programs the reboot would end.
+// Returns a refusal if the node is the local node or, unless forced, if the reboot would kill processes whose
+// home is that node.
 async function checkRebootSafe(
   agent: LocalAgent,
   { id, name }: NodeStatus,
@@ -346,7 +360,8 @@ async function checkRebootSafe(
   return refusal('reboot-would-kill', { node: name, processes: [...named, ...more].join(', ') });
 }
 
-// Those of users begin again by themselves when their home is back. Of an agent that does not answer there are none.
+// Returns the jobs that restart automatically from a checkpoint when their home node is back: the
+// checkpointed jobs of non-root users. Returns none if the agent does not respond.
 async function restartableJobs(agent: LocalAgent): Promise<readonly Job[]> {
   const reply = await agent.jobs();
   return reply.ok
@@ -354,8 +369,11 @@ async function restartableJobs(agent: LocalAgent): Promise<readonly Job[]> {
     : [];
 }
 
-// With the files and rights that root has there, and locked: what it starts would be about another machine elsewhere.
-// Resolves with the exit status, or the signal that has ended it. It outlives the connection as we do.
+// Runs a shell command as root on a node, with that node's own files. The command is locked to the node,
+// because after a migration the command would act on the wrong machine. Like krgadm, the command ignores
+// SIGHUP.
+//
+// @returns the exit status, or the name of the signal that killed the command
 function runOn(
   { id }: NodeStatus,
   command: string,
@@ -377,7 +395,7 @@ function runOn(
         resolve(code ?? signal ?? 1);
       };
       child.once('close', end);
-      setTimeout(end, OUTPUT_DRAIN_MS).unref(); // a service that it has started may keep them open
+      setTimeout(end, OUTPUT_DRAIN_MS).unref(); // A daemon started by the command may keep the pipes open.
     });
   });
 }
@@ -402,7 +420,8 @@ async function awaitBoot(
   });
 }
 
-// Until the node is online, and its kernel another one than `before`. Agents that are started anew are awaited as well.
+// Waits until the node is online with a boot ID other than `previousBootId`. The wait continues across agent
+// restarts. The result `as before` means that the node is online but has not rebooted.
 function waitUntilOnline(
   agent: LocalAgent,
   id: number,
@@ -436,7 +455,7 @@ async function migrateBack(
     const done = await agent.migrate({ pid, target: String(id), reason: `maintenance of ${name} finished` });
     if (done.ok) return terminal.print(`${pid} (${comm}) migrated back to ${name}\n`);
     const { kind } = done.error;
-    if (kind === 'not-found') return; // it has ended
+    if (kind === 'not-found') return; // the process has exited
     if ((kind !== 'busy' && kind !== 'unreachable') || performance.now() > untilMs)
       return terminal.print(`${pid} (${comm}) not migrated back: ${printable(formatRefusal(done.error))}\n`);
     await pause(POLL_INTERVAL_MS);

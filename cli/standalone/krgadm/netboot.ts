@@ -1,4 +1,5 @@
-// krgadm netboot start, stop and status: whether machines that boot from the network are served by this one.
+// `krgadm netboot start`, `stop` and `status`: control the service with which this node boots diskless
+// machines over the network (PXE).
 import type { NetbootReply__Output } from '../../../proto';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
 import { withAgent } from '../connection';
@@ -9,7 +10,10 @@ export interface NetbootOptions {
   readonly interface?: string;
 }
 
-/** Exit status 1 when something is in the way, which is said. */
+/**
+ * Runs the verb and prints the state of the service. If the agent refuses, prints the reason and returns exit
+ * status 1.
+ */
 export async function netboot(
   verb: NetbootVerb,
   options: NetbootOptions,

@@ -1,5 +1,5 @@
-// Which nodes `krgadm nodes add` and `nodes del` are about, in Kerrighed's grammar: one of -n LIST, -c COUNT,
-// -t TOTAL and -a. Pure.
+// Interprets the node selection of `krgadm nodes add` and `krgadm nodes del`, in Kerrighed's syntax: exactly
+// one of -n LIST, -c COUNT, -t TOTAL and -a. This module does no I/O.
 import { ok, refusal, refuse, type Refusal, type Result } from '../../../proto/errors';
 import { parseNodeList, type NamedNode } from '../../../proto/node-list';
 import { isNodeId } from '../../../proto/pid';
@@ -11,17 +11,20 @@ export interface NodeSelection {
   readonly all?: boolean;
 }
 
-/** A node as it is chosen from. */
+/** The fields of a node that the selection needs. */
 export interface SelectableNode extends NamedNode {
   readonly state: string;
 }
 
-/** What is waited for: these ids, or so many nodes online; undefined: nothing. */
+/** The condition to wait for: specific node IDs, or a number of online nodes. Undefined means no wait. */
 export type AwaitedNodes = { readonly ids: readonly number[] } | { readonly online: number } | undefined;
 
 const MAX_LIST_LENGTH = 4096;
 
-/** Why the options do not choose; the words are Kerrighed's. */
+/**
+ * Returns an error message in Kerrighed's wording if the options are not a valid selection, otherwise
+ * undefined.
+ */
 export function validateSelection({ nodes, count, total, all }: NodeSelection): Refusal | undefined {
   const given = [nodes, count, total, all === true ? 'all' : undefined].filter(
     (option) => option !== undefined,
@@ -35,8 +38,8 @@ export function validateSelection({ nodes, count, total, all }: NodeSelection): 
 }
 
 /**
- * The nodes to remove, of all there are; `self` is the one that does it. Without `force` only nodes that are
- * online: others cannot be emptied.
+ * Selects the nodes to remove. `self` is the ID of the node that performs the removal. Without `force`, only
+ * online nodes can be selected, because other nodes cannot be drained.
  */
 export function selectNodesToRemove<Node extends SelectableNode>(
   selection: NodeSelection,
@@ -60,7 +63,10 @@ export function selectNodesToRemove<Node extends SelectableNode>(
   return count > peers.length || count < 0 ? refuse('too-few-nodes-to-remove') : ok(peers.slice(0, count));
 }
 
-/** What `nodes add` waits for; nodes that are not known yet are named by their ids. */
+/**
+ * Returns the condition for which `krgadm nodes add` waits. A node list must consist of IDs, because the
+ * nodes may not have joined yet.
+ */
 export function selectAwaitedNodes(
   selection: NodeSelection,
   nodes: readonly SelectableNode[],
@@ -78,7 +84,8 @@ export function selectAwaitedNodes(
   });
 }
 
-// Who is to come has no name yet that anybody here knows.
+// Parses a list of node IDs and ranges, or returns undefined if the list is invalid. Names are not accepted,
+// because the names of nodes that have not joined are unknown.
 function readIds(list: string): number[] | undefined {
   if (list.length > MAX_LIST_LENGTH) return undefined;
   const ids = new Set<number>();

@@ -1,4 +1,5 @@
-// krgadm node, and mosctl as openMosix had it: the switches of one node, and what there is to know of it.
+// `krgadm node` and its openMosix name `mosctl`: set the scheduler switches of one node (stay, lstay, block,
+// quiet), expel or recall processes, and query the node's state.
 import { Argument, type Command } from 'commander';
 import type { NodeStatus__Output as NodeStatus } from '../../../proto';
 import { ok, refusal, type Result } from '../../../proto/errors';
@@ -33,7 +34,8 @@ const VERBS: Readonly<Record<string, NodeAction>> = {
       [`no${name}`, set(`${name}=off`)],
     ]),
   ),
-  // As in openMosix who is sent away does not come back, and who is brought home does not leave again.
+  // As in openMosix, these verbs have a lasting effect: `expel` also blocks new guests, and `bring` also
+  // keeps the node's processes at home.
   expel: (node, terminal) =>
     runInSequence(set('block=on')(node, terminal), () => expelGuests(String(node.id), terminal)),
   bring: (node, terminal) =>
@@ -51,7 +53,7 @@ const VERBS: Readonly<Record<string, NodeAction>> = {
 
 const ALL_VERBS = [...Object.keys(VERBS), 'setspeed', 'whois'];
 
-/** openMosix's name for it. */
+/** Runs `krgadm node` under its openMosix name. */
 export async function mosctl(argv: readonly string[], terminal: Terminal): Promise<number> {
   const command = addNodeArguments(
     newCommand('mosctl', 'Control one node. This is the openMosix name for krgadm node.', terminal),
@@ -60,7 +62,7 @@ export async function mosctl(argv: readonly string[], terminal: Terminal): Promi
   return done ?? node(command.args, terminal);
 }
 
-/** The arguments of `krgadm node`. */
+/** Adds the arguments that `krgadm node` and `mosctl` share. */
 export function addNodeArguments(command: Command): Command {
   return command
     .addArgument(new Argument('<verb>', 'action to perform').choices(ALL_VERBS))
@@ -71,8 +73,8 @@ export function addNodeArguments(command: Command): Command {
 }
 
 /**
- * Does what `krgadm node` was asked. Exit status 0; 1 when it was refused, cannot be known, or a node that
- * isup asks about is not; 2 for bad arguments.
+ * Runs a `krgadm node` verb. Returns exit status 0 on success and 2 for invalid arguments. Returns 1 if the
+ * request was refused, if a metric is unavailable, or if `isup` finds the node offline.
  */
 export async function node([verb = '', ...args]: readonly string[], terminal: Terminal): Promise<number> {
   const speed = verb === 'setspeed' ? args[0] : undefined;
@@ -86,7 +88,8 @@ export async function node([verb = '', ...args]: readonly string[], terminal: Te
   return (speed === undefined ? VERBS[verb] : set(`speed=${speed}`))?.(found.value, terminal) ?? 2;
 }
 
-// By id, name or address; the agent knows which node is its own.
+// Finds a node by ID, name or address. Without `named`, returns the local node, whose ID comes from the
+// agent's configuration.
 async function findNode(agent: LocalAgent, named: string | undefined): Promise<Result<NodeStatus>> {
   const reply = await agent.nodes();
   if (!reply.ok) return reply;
@@ -100,7 +103,8 @@ async function findNode(agent: LocalAgent, named: string | undefined): Promise<R
   return parseNode(config.value.values.find(({ key }) => key === 'node.id')?.value ?? '', nodes);
 }
 
-// The other name of what was named: scripts read the first number as the node.
+// Returns the name and address for a node given by ID, and otherwise the ID. The ID is printed alone, because
+// scripts take the first number in the output as the node ID.
 function whois({ id, name, address }: NodeStatus, named: string | undefined): string {
   return named !== undefined && /^\d+$/.test(named) ? `${name} ${address}` : String(id);
 }

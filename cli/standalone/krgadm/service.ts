@@ -1,5 +1,6 @@
-// Has the agent started on this machine, now and at every boot where there is systemd; in the background by
-// itself where there is no service manager, as in a lab.
+// Starts the agent (krgd) for `krgadm init` and `krgadm join`. With systemd, the service is started and
+// enabled for every boot. Without a service manager, as in a krglab node, the agent runs as a detached
+// background process.
 import { spawn, spawnSync } from 'node:child_process';
 import { closeSync, existsSync, mkdirSync, openSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -8,21 +9,29 @@ import { ok, refuse, type Result } from '../../../proto/errors';
 import { withAgent } from '../connection';
 import { APT_PACKAGE_DIR, SYSTEMD_TARGETS } from './install-plan';
 
-const SYSTEMD = '/run/systemd/system'; // is there exactly while systemd runs the machine
+const SYSTEMD = '/run/systemd/system'; // exists only if systemd is the init system
 const LOG_FILE = '/run/krg/krgd.log';
 const AGENT = join(__dirname, '../../../../bin/krgd');
 const START_TIMEOUT_MS = 30_000;
 const POLL_INTERVAL_MS = 100;
-/** What an init would have, and krg's own switches; not whatever the terminal had. */
+/**
+ * The environment variables that a background agent inherits: those that an init system would set, and krg's
+ * own. The rest of the shell's environment is dropped.
+ */
 const INHERITED_ENV = /^(PATH|HOME|LANG|LC_\w+|TZ|KRG\w*|CRIU_FAULT)$/;
 
-/** Whether systemd runs this machine and does not know the agent yet: `krgadm install` has to come first. */
+/**
+ * Returns whether this machine runs systemd but lacks krgd.service, so that `krgadm install` must run first.
+ */
 export function needsInstalling(): boolean {
   const isAptInstall = join(__dirname, '../../../..') === APT_PACKAGE_DIR;
   return existsSync(SYSTEMD) && !isAptInstall && !existsSync(SYSTEMD_TARGETS['krgd.service']);
 }
 
-/** Starts the agent and waits until it serves; what was done, in a sentence. */
+/**
+ * Starts the agent and waits until the agent responds. Resolves to a message that says how the agent was
+ * started.
+ */
 export async function startService(): Promise<Result<string>> {
   const started = existsSync(SYSTEMD) ? startUnit() : startBackground();
   if (!started.ok) return started;
@@ -49,7 +58,7 @@ function startBackground(): Result<string> {
   const log = openSync(LOG_FILE, 'a', 0o600);
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => INHERITED_ENV.test(name)));
   const child = spawn(AGENT, [], { cwd: '/', detached: true, env, stdio: ['ignore', log, log] });
-  child.on('error', () => undefined); // it will not serve, and that is what is said
+  child.on('error', () => undefined); // `startService` reports the failure when the agent does not respond.
   child.unref();
   closeSync(log);
   return ok(

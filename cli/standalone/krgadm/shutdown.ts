@@ -1,5 +1,5 @@
-// krgadm cluster stop, poweroff and reboot: all processes of the cluster come home first, and until they are
-// there an interrupt takes it back. The texts are Kerrighed's.
+// `krgadm cluster stop`, `poweroff` and `reboot`. Each command first migrates all processes back to their
+// home nodes; Ctrl-C during that phase cancels the command. The status lines are Kerrighed's.
 import { refusal } from '../../../proto/errors';
 import type { LocalAgent } from '../../in-agent/agent-client';
 import { withAgent } from '../connection';
@@ -9,8 +9,8 @@ import { isRootlessNode } from '../../format/node-table';
 import type { Terminal } from '../../in-agent/command';
 
 /**
- * Has all processes come home and switches automatic migration off. Exit status 1 also when some are not
- * home.
+ * Brings all processes home and disables automatic migration. Returns exit status 1 on failure, including
+ * when some processes could not return home.
  */
 export async function stopCluster(terminal: Terminal): Promise<number> {
   const label = 'Stopping cluster... ';
@@ -27,8 +27,8 @@ export async function stopCluster(terminal: Terminal): Promise<number> {
 }
 
 /**
- * Has all processes come home and ends all nodes, this one last. `force`: also when some cannot come home,
- * which ends them.
+ * Brings all processes home, then powers off or reboots all nodes, the local node last. With `force`, the
+ * shutdown proceeds even if some processes cannot return home, which kills those processes.
  */
 export async function shutDownCluster(
   action: 'poweroff' | 'reboot',
@@ -48,7 +48,9 @@ export async function shutDownCluster(
   });
 }
 
-// `away`: what is not home, in words. On an interrupt nothing is done and the nodes take processes again.
+// Brings all processes home, then calls `callback` while the nodes admit no guests. `obstacleText` explains
+// why some processes are not home, or is undefined. After Ctrl-C, `callback` is skipped and the nodes admit
+// guests again.
 function whileAllHome(
   terminal: Terminal,
   label: string,

@@ -1,5 +1,5 @@
-// krgadm token: makes, lists and revokes what a machine needs to join the cluster. A token is printed once,
-// when it is made.
+// `krgadm token`: creates, lists and revokes the tokens with which machines join the cluster. A token is
+// printed only once, at creation.
 import { formatTimestamp } from '../../format/time';
 import { isRootlessAgent, withAgent } from '../connection';
 import { ok, refusal, refuse, type Result } from '../../../proto/errors';
@@ -10,17 +10,18 @@ import { groupOf, parseUsers } from '../arguments/user-names';
 export interface TokenOptions {
   readonly hours?: string;
   readonly once?: boolean;
-  /** For agents without root of this user, in a cluster of machines. */
+  /** Create the token for this user's rootless agents, which then join the cluster of root agents. */
   readonly user?: string;
   readonly untrusted?: boolean;
 }
 
-const DEFAULT_HOURS = 24; // as long as somebody goes from machine to machine
+const DEFAULT_HOURS = 24; // long enough to run the join command on every machine
 const COLUMNS: readonly TableColumn[] = ['ID', 'EXPIRES', 'USED', 'FOR'].map((header) => ({
   header,
   align: 'left',
 }));
 
+/** Creates a token and prints the matching `krgadm join` command. */
 export async function createToken(options: TokenOptions, terminal: Terminal): Promise<number> {
   const hours = options.hours === undefined ? DEFAULT_HOURS : Number(options.hours);
   if (!(hours > 0))
@@ -49,7 +50,7 @@ function ownerOf(user: string | undefined): Result<{ uid: number; gid: number }>
   return gid === undefined ? refuse('token-user-not-found', { user }) : ok({ uid, gid });
 }
 
-/** Those that are good; nothing but the headings when there are none. */
+/** Lists the valid tokens. If there are none, prints only the header line. */
 export async function listTokens(terminal: Terminal): Promise<number> {
   const reply = await withAgent((agent) => agent.listTokens());
   if (!reply.ok) return reportRefusal(reply.error, terminal);
@@ -63,9 +64,10 @@ export async function listTokens(terminal: Terminal): Promise<number> {
   return 0;
 }
 
+/** Revokes a token, given either its ID or the whole token. */
 export async function revokeToken(id: string | undefined, terminal: Terminal): Promise<number> {
   if (id === undefined) return reportRefusal(refusal('token-id-required'), terminal);
-  const tokenId = /^krg1\.([A-Za-z0-9]+)\./.exec(id)?.[1] ?? id; // people paste what they have
+  const tokenId = /^krg1\.([A-Za-z0-9]+)\./.exec(id)?.[1] ?? id; // accept a whole token as well as an ID
   const reply = await withAgent((agent) => agent.revokeToken(tokenId));
   return reply.ok ? 0 : reportRefusal(reply.error, terminal);
 }

@@ -1,4 +1,5 @@
-// The words of krgadm about the cluster as a whole and who belongs to it.
+// Registers the krgadm subcommands (verbs) that manage the cluster, its nodes and its membership, and
+// dispatches each verb to its implementation.
 import { Argument, type Command } from 'commander';
 import { addNodes, waitStart } from './add';
 import { clusterStatus, setBalance, startCluster, type StartOptions } from './cluster';
@@ -32,6 +33,7 @@ type ClusterFlags = StartOptions &
     readonly stay?: boolean;
   };
 
+/** Registers `krgadm cluster` and `krgadm nodes`. */
 export function addCluster(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
   command
     .command('cluster')
@@ -81,6 +83,7 @@ function cluster(verb: ClusterVerb, options: ClusterFlags, terminal: Terminal): 
   }
 }
 
+/** Registers `krgadm node`. */
 export function addNode(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
   addNodeArguments(
     command
@@ -104,6 +107,7 @@ function nodes(
   return verb === 'del' ? removeNodes(options, terminal) : nodesStatus(options, terminal);
 }
 
+/** Registers `krgadm init`, `join`, `discover` and `token`. */
 export function addMembership(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
   addNodeOptions(
     command.command('init').description('create a new cluster with this machine as its first node'),
@@ -164,6 +168,7 @@ export function addMembership(command: Command, terminal: Terminal, selectVerb: 
     );
 }
 
+/** Registers `krgadm netboot`. */
 export function addNetboot(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
   command
     .command('netboot')

@@ -1,4 +1,4 @@
-// krgadm nodes wake: switches machines on by their network cards, where these are set to listen ("Wake on LAN").
+// `krgadm nodes wake`: powers on nodes with Wake-on-LAN, which must be enabled on their network cards.
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { networkInterfaces } from 'node:os';
@@ -8,10 +8,12 @@ import { reportRefusal, type Terminal } from '../../in-agent/command';
 import { withAgent } from '../connection';
 
 const BROADCAST_ADDRESS = '255.255.255.255';
-const PORT = 9; // nobody listens there: the card looks at the packet itself
+const PORT = 9; // The discard port. No listener is needed, because the network card inspects the packet.
 const MAC_REPETITIONS = 16;
 
-/** Exit status 1 when one of them cannot be switched on; the others are. */
+/**
+ * Wakes the listed nodes. Returns exit status 1 if a node cannot be woken; the other nodes are still woken.
+ */
 export async function wakeNodes(nodes: string | undefined, terminal: Terminal): Promise<number> {
   if (nodes === undefined) return reportRefusal(refusal('wake-needs-node'), terminal);
   const reply = await withAgent((agent) => agent.nodes());
@@ -32,13 +34,14 @@ export async function wakeNodes(nodes: string | undefined, terminal: Terminal): 
   return status;
 }
 
-/** What a card waits for: six bytes of ones, and its own address sixteen times. */
+/** Builds a Wake-on-LAN magic packet: six 0xff bytes, followed by the MAC address sixteen times. */
 export function magicPacket(mac: string): Buffer {
   const address = Buffer.from(mac.replaceAll(':', ''), 'hex');
   return Buffer.concat([Buffer.alloc(address.length, 0xff), ...Array<Buffer>(MAC_REPETITIONS).fill(address)]);
 }
 
-// Into every network that this machine is in: a packet for everybody leaves by the interface of its sender's address.
+// Broadcasts on every IPv4 network of this machine. A broadcast leaves only through the interface of its
+// source address, so each address needs its own socket.
 async function broadcast(packet: Buffer): Promise<void> {
   const localAddresses = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
   for (const { address } of localAddresses.filter(({ family, internal }) => family === 'IPv4' && !internal)) {

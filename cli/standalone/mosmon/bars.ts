@@ -1,4 +1,5 @@
-// The bars of mosmon and the numbers on the axis beside them, line by line from the top.
+// Draws the bar chart of mosmon, the terminal load monitor: one bar per node and the labels of the Y axis, as
+// lines from top to bottom.
 import { formatTick, type Measurement } from './measurement';
 import { center } from './labels';
 import type { Line, Span } from './line';
@@ -8,7 +9,7 @@ import { widthOf } from '../../format/printable';
 
 export interface Bar {
   readonly measurement: Measurement;
-  /** Written from top to bottom in place of the bar: what state the node is in; empty: it is online. */
+  /** The node's state, written vertically in place of the bar. Empty if a bar is drawn. */
   readonly stateLabel: string;
 }
 
@@ -16,29 +17,30 @@ export interface Plot {
   readonly metric: Metric;
   readonly smooth: boolean;
   readonly scale: Scale;
-  /** Lines for the bars, one of them kept free for what is written on the highest. */
+  /** The height of the plot in lines. One line is reserved for the value label above the tallest bar. */
   readonly height: number;
-  /** Columns for each bar, the gap to the next one included. */
+  /** Terminal columns per bar, including the gap to the next bar. */
   readonly width: number;
   readonly axisWidth: number;
 }
 
 const EIGHTHS = ['', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'] as const;
-/** How much of its columns a bar fills; the rest is the gap to the next. */
+/** The fraction of its columns that a bar fills. The rest is the gap between bars. */
 const BAR_SHARE = 0.6;
 
-/** The lines of the plot, `height` of them. */
+/** Returns the `plot.height` lines of the plot, top line first. */
 export function drawBars(bars: readonly Bar[], plot: Plot): Line[] {
   const ticks = tickTexts(plot);
   return Array.from({ length: plot.height }, (_, index) => {
-    // Lines are counted from the axis upwards: line 0 stands on it.
+    // Line numbers count upward, and line 0 is directly above the X axis.
     const line = plot.height - 1 - index;
     const axis: Span = { text: `${(ticks.get(line) ?? '').padStart(plot.axisWidth - 2)} |`, tone: 'plain' };
     return [axis, ...bars.map((bar) => cell(bar, line, plot))];
   });
 }
 
-// The value of a line is that of its upper edge; that of the axis is written beside the axis, if at all.
+// Returns the Y axis labels by line number. A line represents the value at its upper edge. The lowest tick is
+// skipped, because frame.ts draws that label, if any, on the X axis.
 function tickTexts(plot: Plot): ReadonlyMap<number, string> {
   const texts = new Map<number, string>();
   for (const tick of plot.scale.ticks.slice(1)) {
@@ -54,7 +56,8 @@ function heightOf(value: number, plot: Plot): number {
 function cell(bar: Bar, line: number, plot: Plot): Span {
   const { measurement, stateLabel } = bar;
   if (stateLabel !== '') {
-    const letters = [...stateLabel].slice(0, plot.height); // of a word that is too long the beginning says more
+    // if the label is too long, keep the start, which is more recognizable
+    const letters = [...stateLabel].slice(0, plot.height);
     return { text: center(letters[letters.length - 1 - line] ?? '', plot.width), tone: 'gone' };
   }
   const solid = heightOf(measurement.value, plot);
@@ -82,8 +85,8 @@ function glyphAt(
   measurement: Measurement,
   plot: Plot,
 ): Span {
-  // Guests stand on what is the node's own, in whole lines: letters instead of blocks tell them apart without
-  // colours.
+  // The load of guests (processes from other nodes) is stacked on the node's own load, in whole lines. A
+  // different glyph distinguishes the guests on terminals without color.
   if (line < Math.round(solid) && line >= Math.round(local))
     return { text: plot.smooth ? '▒' : 'o', tone: 'guest' };
   const upTo = Math.round(local) < Math.round(solid) ? Math.round(local) : solid;
@@ -94,7 +97,8 @@ function glyphAt(
   return { text: measurement.limit > measurement.value ? '+' : ' ', tone: 'faint' };
 }
 
-// How high the bar is seen to be: the text on it must not cover its uppermost eighth.
+// Returns the bar's height as drawn, in lines. The value label goes above this height, so that the label does
+// not cover a partly filled top line.
 function visibleHeight(solid: number, plot: Plot): number {
   return plot.smooth ? Math.round(solid * 8) / 8 : Math.round(solid);
 }

@@ -1,5 +1,6 @@
-// What mosmon hears from the agent: nodes, log and what computes as they change, and now and then all processes of the
-// node in detail.
+// Feeds mosmon, the terminal load monitor, with data from the local agent. A subscription delivers changes to
+// nodes, log entries and busy processes. While the user views one node in detail, the watcher also polls that
+// node's full process list.
 import { setTimeout as pause } from 'node:timers/promises';
 import type {
   ClusterChange__Output as ClusterChange,
@@ -9,24 +10,28 @@ import type {
 } from '../../../proto';
 import type { LocalAgent } from '../../in-agent/agent-client';
 
-/** Who wants to hear. */
+/** Receives the watcher's updates. */
 export interface Listener {
   onNodes(nodes: readonly NodeStatus[]): void;
   onError(message: string): void;
   onLogEntries(entries: readonly LogEntry[]): void;
-  /** `processes` is undefined when the node did not answer. */
+  /** `processes` is undefined if the node did not respond. */
   onProcesses(nodeId: number, processes: readonly Process[] | undefined): void;
-  /** The node in detail and its processes on the screen, whose reasons are wanted; undefined: none. */
+  /**
+   * Returns the node in the detail view and the PIDs on the screen, or undefined if the detail view is
+   * closed. The watcher fetches the reasons that prevent migration only for these PIDs.
+   */
   visibleDetail(): { readonly nodeId: number; readonly pids: readonly number[] } | undefined;
 }
 
 const RETRY_DELAY_MS = 1_000;
 const LIST_INTERVAL_MS = 5_000;
 
+/** Watches the cluster through the agent, and reports to a `Listener` at most one change per `intervalMs`. */
 export class ClusterWatcher {
   private readonly abort = new AbortController();
   private readonly nodes = new Map<number, NodeStatus>();
-  /** Of the node in detail, as they were asked for, with what was heard since. */
+  /** The last polled process list of the node in the detail view, updated with the changes received since. */
   private listed: { readonly nodeId: number; readonly processes: Map<number, Process> } | undefined;
   private timer: NodeJS.Timeout | undefined;
 
@@ -36,7 +41,7 @@ export class ClusterWatcher {
     private readonly intervalMs: number,
   ) {}
 
-  /** Listens until `stop`. */
+  /** Watches until `stop` is called, and resubscribes whenever the connection ends. */
   async run(): Promise<void> {
     const { signal } = this.abort;
     while (!signal.aborted) {
@@ -47,7 +52,7 @@ export class ClusterWatcher {
     }
   }
 
-  /** Hears nothing more. */
+  /** Ends the subscription and the polling. */
   stop(): void {
     this.abort.abort();
     clearTimeout(this.timer);
@@ -57,7 +62,8 @@ export class ClusterWatcher {
     await pause(spanMs, undefined, { signal: this.abort.signal }).catch(() => undefined);
   }
 
-  // The next change comes when this is over.
+  // Handles one change and then pauses. The next change is requested only after this method resolves, which
+  // limits the update rate.
   private async onChange({
     isSnapshot,
     nodes,
@@ -70,19 +76,23 @@ export class ClusterWatcher {
     for (const id of removedNodes) this.nodes.delete(id);
     for (const node of nodes) this.nodes.set(node.id, node);
     this.listener.onNodes([...this.nodes.values()]);
-    // what was in the log before is no news
+    // A snapshot contains old log entries, which must not be shown as new events.
     if (!isSnapshot && entries.length > 0) this.listener.onLogEntries(entries);
     this.applyProcessChanges(processes, removedPids);
     await this.pause(this.intervalMs);
   }
 
-  /** Asks for the processes of the node in detail, at once and from then on while there is one. */
+  /**
+   * Fetches the processes of the node in the detail view immediately, and then periodically while that view
+   * is open.
+   */
   async pollProcesses(): Promise<void> {
     clearTimeout(this.timer);
     const detail = this.listener.visibleDetail();
     if (detail === undefined) return void (this.listed = undefined);
     const { nodeId, pids } = detail;
-    // Reasons cost a look at every descriptor of a process: only those on the screen are asked for them.
+    // Finding out why a process cannot migrate means inspecting all its descriptors, so request the reasons
+    // only for the processes on the screen.
     const [list, reasons] = await Promise.all([
       this.agent.listProcesses({ pids: [], withReasons: false, node: nodeId }),
       pids.length === 0
@@ -113,7 +123,7 @@ export class ClusterWatcher {
       if (node === nodeId) cached.set(pid, { ...(cached.get(pid) ?? process), load, state, rssBytes });
       else cached.delete(pid);
     }
-    // those have ended, or compute no more: the next list knows
+    // A removed PID has either exited or become idle. Show zero load until the next full list tells which.
     for (const process of removedPids.flatMap((pid) => cached.get(pid) ?? []))
       cached.set(process.pid, { ...process, load: 0 });
     this.listener.onProcesses(nodeId, [...cached.values()]);

@@ -1,4 +1,5 @@
-// One node on the whole screen: what is known of it, and its processes with a cursor.
+// Draws the detail view of mosmon, the terminal load monitor: the status of one node, and a scrollable list
+// of the node's processes with a cursor.
 import type { NodeStatus__Output as NodeStatus, Process__Output as Process } from '../../../proto';
 import { isDown, isOnline } from './layout';
 import { line, type Line, type Tone } from './line';
@@ -15,20 +16,20 @@ import { formatBytes, printable } from '../../format/printable';
 const columnsOf = (keys: string): readonly ProcessColumn[] =>
   keys.split(' ').flatMap((key) => findColumn(key) ?? []);
 const WIDE_COLUMNS = columnsOf('pid home nmigs load rss stat time cantmove comm');
-/** What fits beside a command where there is little room. */
+/** The columns shown on a terminal narrower than `MIN_WIDE_WIDTH`. */
 const NARROW_COLUMNS = columnsOf('pid home load comm');
 const MIN_WIDE_WIDTH = 64;
-/** Enough for four lines about the node and some processes. */
+/** The minimum terminal height at which four lines of node status and a few processes fit. */
 const MIN_TALL_ROWS = 14;
 const KEYS = 'up down process  M migrate  [ ] node  Esc back  h help  q quit';
 
-/** How many processes a screen of this size shows at once. */
+/** Returns the number of processes that fit on a screen of this size. */
 export function listCapacity({ rows }: Size): number {
-  // The node, the headers of the table, what is said of the process under the cursor, and the last line.
+  // Subtract the node status, the table header, the note about the selected process, and the status line.
   return Math.max(1, rows - headRows(rows) - 3);
 }
 
-/** The lines of the screen but the last, which is for keys and questions. */
+/** Returns all lines of the screen except the last, which is the status line for key hints and prompts. */
 export function drawDetail(state: State, detail: Detail, size: Size): Line[] {
   const node = state.nodes.find(({ id }) => id === detail.nodeId);
   const names = createNameResolver(state.nodes, readUsers);
@@ -44,7 +45,7 @@ export function drawDetail(state: State, detail: Detail, size: Size): Line[] {
   return [...lines, footerLine(detail)];
 }
 
-/** The last line where there is nothing else to say. */
+/** Returns the key hints, which fill the status line when there is no prompt or message. */
 export function detailKeys(): Line {
   return line(KEYS, 'faint');
 }
@@ -124,7 +125,8 @@ function drawProcess(
   return line(row, process !== undefined && process.home !== detail.nodeId ? 'guest' : 'plain');
 }
 
-// The whole reason, for which its column has no room; or that what is shown is old.
+// Returns the line below the list: a warning if the list is stale, otherwise the full reason why the selected
+// process does not migrate. The table column may truncate that reason.
 function footerLine(detail: Detail): Line {
   if (detail.source === 'silent' && detail.processes.length > 0)
     return line('the node did not answer; this list is stale', 'alert');
@@ -133,7 +135,7 @@ function footerLine(detail: Detail): Line {
   return reason === '' ? [] : line(printable(`${process?.pid}: ${reason}`), 'faint');
 }
 
-/** The processes a screen of this size shows. */
+/** Returns the PIDs of the processes that are visible on a screen of this size. */
 export function pidsOnScreen(detail: Detail, size: Size): number[] {
   const { processes } = detail;
   const first = firstShown(detail.first, cursorOf(detail), listCapacity(size), processes.length);

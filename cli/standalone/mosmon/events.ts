@@ -1,21 +1,25 @@
-// What happened lately, as lines below the bars: moves, refused moves, nodes that come and go.
+// The recent events that mosmon, the terminal load monitor, lists below its bar chart: migrations, refused
+// migrations, and nodes that join or leave.
 import type { LogEntry__Output as LogEntry } from '../../../proto';
 import type { Line } from './line';
 import { printable } from '../../format/printable';
 
 export interface ClusterEvent {
   readonly entry: LogEntry;
-  /** When it was heard, on this machine's monotonic clock, in milliseconds. */
+  /** The time at which mosmon received the entry, in milliseconds on the local monotonic clock. */
   readonly receivedMs: number;
 }
 
-/** Kinds of the log that are events; decisions would say the same once more. */
+/**
+ * The kinds of log entry that are shown. Scheduler decisions are omitted, because they would duplicate these
+ * entries.
+ */
 const KINDS: readonly string[] = ['migration', 'refused', 'node'];
-/** How long the bars of a move are marked, in milliseconds. */
+/** How long the source and target nodes of a migration stay marked in the chart. */
 export const MARKER_DURATION_MS = 3_000;
 const MAX_EVENTS = 50;
 
-/** The happenings with these log entries behind them, of which the newest are kept. */
+/** Appends the log entries that count as events, and keeps only the newest `MAX_EVENTS` events. */
 export function appendEvents(
   events: readonly ClusterEvent[],
   entries: readonly LogEntry[],
@@ -25,7 +29,10 @@ export function appendEvents(
   return added.length === 0 ? events : [...events, ...added].slice(-MAX_EVENTS);
 }
 
-/** One line: `12:03:04 65602 awk n1 > n2 48 ms, balancing`. */
+/**
+ * Formats an event as one line, such as `12:03:04 65602 awk n1 > n2 48 ms, balancing`. The duration is the
+ * migration's downtime.
+ */
 export function eventLine({ entry }: ClusterEvent, nodeName: (id: number) => string): Line {
   const clock = new Date(entry.timeMs).toTimeString().slice(0, 8);
   const { migration } = entry;
@@ -43,7 +50,10 @@ export function eventLine({ entry }: ClusterEvent, nodeName: (id: number) => str
   ];
 }
 
-/** Nodes that something left or came to just now: `^` and `v`, `x` for both. */
+/**
+ * Returns a marker for each node with a recent migration: `^` if a process left, `v` if a process arrived,
+ * and `x` for both.
+ */
 export function markersAt(events: readonly ClusterEvent[], nowMs: number): ReadonlyMap<number, string> {
   const markers = new Map<number, string>();
   const setMarker = (node: number, sign: string): void =>

@@ -1,5 +1,5 @@
-// Draws what mosmon shows as lines: nodes from left to right with their figures as bars, or the screen the
-// user is at.
+// Renders one frame of mosmon, the terminal load monitor, as a list of lines. Depending on the state, the
+// frame shows the bar chart of all nodes, the detail view of one node, or the help.
 import type { NodeStatus__Output as NodeStatus } from '../../../proto';
 import { drawBars, type Bar } from './bars';
 import { detailKeys, drawDetail } from './detail';
@@ -18,18 +18,21 @@ import { formatBytes, printable } from '../../format/printable';
 const MIN_ROWS = 8;
 const MIN_COLUMNS = 24;
 const ROWS_PER_TICK = 3;
-/** Fewer would leave half of a low picture empty, so far is one round number from the next. */
+/**
+ * The minimum number of steps on the Y axis. Round tick values are so far apart that fewer steps could leave
+ * half of a short chart empty.
+ */
 const MIN_STEPS = 3;
 const KEYS = 'q quit  h help  l load  m memory  s speed  u use  t totals  d dead  Enter node';
 
-/** The lines of the picture: exactly `rows` of them, none longer than `columns`. `nowMs` is monotonic. */
+/** Returns exactly `size.rows` lines, none wider than `size.columns`. `nowMs` is on the monotonic clock. */
 export function renderFrame(state: State, size: Size, nowMs: number): Line[] {
   const lines = draw(state, size, nowMs).slice(0, size.rows);
   while (lines.length < size.rows) lines.push([]);
   return lines.map((item) => truncateLine(item, size.columns));
 }
 
-/** Which nodes the bars show, or would show behind what is in front of them. */
+/** Returns the layout of the bar chart, even if the help or the detail view currently hides the chart. */
 export function drawnLayout(state: State, { columns }: Size): Layout {
   return layoutOf(state.nodes, state.view, columns);
 }
@@ -71,14 +74,15 @@ function corner(state: State, { ids, first, visible }: Layout, nowMs: number): L
 function drawNodes(state: State, layout: Layout, rows: number, nowMs: number): Line[] {
   const { view } = state;
   const labels = drawLabels(layout, view.selected);
-  // One line for the axis; the rest is for the bars.
+  // The X axis takes one line, and the bars get the rest.
   const height = rows - labels.length - 1;
   const bars: Bar[] = layout.visible.map((node) => ({
     stateLabel: stateLabelOf(node),
     measurement: measureNode(node, view.metric),
   }));
   const steps = Math.max(1, Math.min(MIN_STEPS, height - 1), Math.floor((height - 1) / ROWS_PER_TICK));
-  // Of all nodes: what is scrolled to must not be measured by another scale.
+  // Compute the scale from all online nodes, including those off the screen, so that scrolling does not
+  // change the scale.
   const scale = scaleOf(
     state.nodes.filter(isOnline).map((node) => measureNode(node, view.metric)),
     view,
@@ -110,7 +114,8 @@ function axis({ visible, width }: Layout, bottom: string, markers: ReadonlyMap<n
   ];
 }
 
-// What is written in place of a bar: the state, unless it is the usual one. DOWN is openMosix's.
+// Returns the label that replaces a node's bar, or an empty string to draw the bar. The label DOWN comes from
+// openMosix.
 function stateLabelOf(node: NodeStatus): string {
   if (isOnline(node)) return hidesLoad(node) ? 'QUIET' : '';
   return node.state === 'unreachable' ? 'DOWN' : printable(node.state.toUpperCase()) || '?';
@@ -135,7 +140,10 @@ function eventRows(rows: number): number {
   return rows < 16 ? 1 : rows < 30 ? 3 : 5;
 }
 
-/** A question, else what there is to say, else the keys. */
+/**
+ * Returns the status line. In order of priority, the line shows a prompt, a status message, an agent error,
+ * or the key hints.
+ */
 function lastLine({ prompt, statusMessage, agentError }: State, keys: Line): Line {
   if (prompt !== undefined)
     return line(

@@ -1,4 +1,4 @@
-// The help of mosmon: what the keys and the marks mean.
+// The help screen of mosmon, the terminal load monitor, which explains the keys and the chart's symbols.
 import { line, type Line } from './line';
 import { KEY_HELP, type View } from './view';
 import type { Size } from './state';
@@ -7,10 +7,10 @@ const legendOf = ({ smooth }: View): ReadonlyArray<readonly [string, string]> =>
   [smooth ? '█  ▒' : '#  o', 'in a load bar: local processes, with guests on top'],
   ['^  v', 'on the axis: a process just left, a process just arrived'],
 ];
-/** The title, the keys, and the marks. */
+/** The number of help lines: the title, the keys, and two legend lines. */
 const LINES = 1 + KEY_HELP.length + 2;
 
-/** The lines of the help that a screen of this size shows: all of it, where it fits. */
+/** Returns the visible lines of the help. The help scrolls if the screen is too short. */
 export function drawHelp(view: View, { rows }: Size): Line[] {
   const first = Math.min(view.helpFirst, maxScroll(rows));
   const entries = [...KEY_HELP, ...legendOf(view)];
@@ -26,7 +26,7 @@ export function drawHelp(view: View, { rows }: Size): Line[] {
   return [...shown, line(`${more}any other key closes the help`, 'faint')];
 }
 
-/** The view after a key in the help: any but those that scroll closes it. */
+/** Handles a key on the help screen. Scroll keys scroll, and any other key closes the help. */
 export function handleHelpKey(view: View, key: string, { rows }: Size): View {
   if (key === 'down' || key === 'pagedown')
     return { ...view, helpFirst: Math.min(view.helpFirst + 1, maxScroll(rows)) };

@@ -1,4 +1,6 @@
-// What keys do, wherever the user is: bars, help, a node in detail, a question.
+// Maps key presses to state changes and effects in mosmon, the terminal load monitor. The meaning of a key
+// depends on the current screen: bar chart, help, node detail or migration prompt. session.ts carries out the
+// effects.
 import { drawnLayout } from './frame';
 import { listCapacity } from './detail';
 import { handleHelpKey } from './help';
@@ -22,10 +24,10 @@ const GLOBAL_KEYS: Readonly<Partial<Record<string, Effect>>> = {
   suspend: { kind: 'suspend' },
   redraw: { kind: 'redraw' },
 };
-/** Longer than any name of a node. */
+/** Longer than any node name. */
 const MAX_PROMPT_LENGTH = 64;
 
-/** The state after a key on a terminal of this size; unknown keys change nothing. */
+/** Returns the new state, and an optional effect, for a key press. Unknown keys are ignored. */
 export function handleKey(before: State, key: string, size: Size): KeyResult {
   const globalEffect = Object.hasOwn(GLOBAL_KEYS, key) ? GLOBAL_KEYS[key] : undefined;
   if (globalEffect !== undefined) return { state: before, effect: globalEffect };
@@ -65,7 +67,7 @@ function handleDetailKey(state: State, detail: Detail, key: string, size: Size):
 
 const BACK_KEYS: readonly string[] = ['escape', 'backspace', 'enter'];
 
-// How many lines a key moves the cursor; 0 of all others.
+// Returns the number of lines by which a key moves the cursor, or 0 if the key is not a cursor key.
 function cursorStep(key: string, capacity: number): number {
   switch (key) {
     case 'up':
@@ -115,12 +117,12 @@ function handlePromptKey(state: State, prompt: Prompt, key: string): KeyResult {
 
 const TARGET_SHORTCUTS: Readonly<Record<string, string>> = { b: 'balance', best: 'balance', h: 'home' };
 
-// No answer is one too: it stays.
+// Submits the migration prompt. An empty answer cancels the migration.
 function submitPrompt(before: State, { pid, comm, text }: Prompt): KeyResult {
   const state = { ...before, prompt: undefined };
   const target = text.trim();
   if (target === '') return { state };
-  // A node may be called b or h; whoever calls it so means it.
+  // A node that is actually named `b` or `h` takes precedence over the shortcut.
   const isName = state.nodes.some((node) => node.name === target);
   const resolved =
     isName || !Object.hasOwn(TARGET_SHORTCUTS, target) ? target : (TARGET_SHORTCUTS[target] ?? target);

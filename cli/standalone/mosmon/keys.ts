@@ -1,7 +1,8 @@
-// Turns what a terminal sends into names of keys.
+// Decodes raw terminal input, including escape sequences, into key names for mosmon, the terminal load
+// monitor.
 
-// The normal and the application mode of the cursor keys, and what xterm, rxvt and the Linux console send for
-// the others.
+// Escape sequences without the leading ESC. The table covers the cursor keys in normal and application mode,
+// and the xterm, rxvt and Linux console variants of the other keys.
 const SEQUENCES: Readonly<Record<string, string>> = {
   '[A': 'up',
   OA: 'up',
@@ -37,13 +38,14 @@ const CONTROLS: Readonly<Record<string, string>> = {
 const UNFINISHED = /\x1b(?:\[[\d;?]*|O)?$/;
 const PARTS = /\x1b(?:\[[\d;?]*[@-~]|O[@-~])?|[\s\S]/gu;
 
-/** Reads keys from pieces of input, in which a slow line may have cut a sequence in two. */
+/** Decodes keys from chunks of input. On a slow connection, an escape sequence can be split across chunks. */
 export class KeyReader {
   private pending = '';
 
   /**
-   * The keys of this piece: characters as they are, `enter`, `escape`, `up` and the like; a sequence nobody
-   * knows is a key nobody knows. What may be the beginning of a sequence waits for the rest: see `flush`.
+   * Returns the keys in a chunk: ordinary characters unchanged, and special keys by name (`enter`, `escape`,
+   * `up` and so on). An unknown escape sequence is returned unchanged as one key. A possibly incomplete
+   * sequence at the end is buffered until more input arrives or `flush` is called.
    */
   feed(input: string): string[] {
     const text = this.pending + input;
@@ -51,12 +53,15 @@ export class KeyReader {
     return (text.slice(0, text.length - this.pending.length).match(PARTS) ?? []).map(nameOf);
   }
 
-  /** Whether something waits for its rest. */
+  /** Whether an incomplete escape sequence is buffered. */
   get hasPending(): boolean {
     return this.pending !== '';
   }
 
-  /** The rest did not come: it was the key Escape, and whatever was typed behind it. */
+  /**
+   * Returns the buffered input as the Escape key followed by ordinary characters. Call this method when the
+   * rest of a sequence has not arrived in time.
+   */
   flush(): string[] {
     const keys = [...this.pending].map((character) => (character === '\x1b' ? 'escape' : character));
     this.pending = '';

@@ -1,9 +1,10 @@
-// The labels under the bars of mosmon: names, numbers, or numbers written downwards.
+// Draws the node labels under the bars of mosmon, the terminal load monitor: names, IDs, or IDs written
+// vertically.
 import { AXIS_WIDTH, type Layout } from './layout';
 import type { Line, Tone } from './line';
 import { printable, widthOf } from '../../format/printable';
 
-/** The lines with the labels of these nodes; that of the selected one is under the cursor. */
+/** Returns the label lines for the visible nodes. The label of the node with ID `selected` is highlighted. */
 export function drawLabels({ visible, labels, width }: Layout, selected: number): Line[] {
   const texts = visible.map((node) => (labels === 'names' ? printable(node.name) : String(node.id)));
   const rows = labels === 'vertical' || labels === 'tight' ? toVertical(texts) : [texts];
@@ -17,7 +18,8 @@ export function drawLabels({ visible, labels, width }: Layout, selected: number)
 }
 
 /**
- * The text in the middle of its column; what is too long for it is left out rather than run into the next.
+ * Centers a text in `width` columns. A text that does not fit is replaced by spaces, so that adjacent labels
+ * never run together.
  */
 export function center(text: string, width: number): string {
   const length = widthOf(text);

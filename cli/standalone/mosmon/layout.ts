@@ -1,22 +1,23 @@
-// Which nodes the picture shows, how wide each is, and how it is labelled.
+// Lays out the bar chart of mosmon, the terminal load monitor: selects the visible nodes, the width of each
+// bar, and the label style.
 import type { NodeStatus__Output as NodeStatus } from '../../../proto';
 import { firstShown, type LabelStyle, type View, type Window } from './view';
 import { printable, widthOf } from '../../format/printable';
 
-/** Room for the numbers beside the axis, and the axis. */
+/** The width of the Y axis, including its tick labels. */
 export const AXIS_WIDTH = 8;
-/** Wider bars look like walls. */
+/** Bars any wider would no longer look like bars. */
 const MAX_COLUMN_WIDTH = 14;
 
 export interface Layout extends Window {
-  /** The nodes on the screen, from left to right. */
+  /** The visible nodes, from left to right. */
   readonly visible: readonly NodeStatus[];
-  /** Columns for each of them, the gap to the next included. */
+  /** Terminal columns per node, including the gap to the next node. */
   readonly width: number;
   readonly labels: 'names' | Exclude<LabelStyle, 'auto'>;
 }
 
-/** Where every node goes on a screen of so many columns. */
+/** Computes the layout for a screen that is `columns` wide. */
 export function layoutOf(nodes: readonly NodeStatus[], view: View, columns: number): Layout {
   const shown = nodes.filter((node) => view.dead || !isDown(node)).sort((a, b) => a.id - b.id);
   const space = Math.max(1, columns - AXIS_WIDTH);
@@ -31,7 +32,10 @@ export function layoutOf(nodes: readonly NodeStatus[], view: View, columns: numb
   return { ids, first, capacity, visible, width: Math.max(1, width), labels };
 }
 
-/** A node that takes no part in the cluster any more: what older and newer agents call it. */
+/**
+ * Returns whether a node is no longer active in the cluster. Older and newer agents use different state names
+ * for such a node.
+ */
 export function isDown(node: NodeStatus): boolean {
   return node.state === 'unreachable' || node.state === 'dead' || node.state === 'left';
 }

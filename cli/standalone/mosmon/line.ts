@@ -1,16 +1,17 @@
-// A line of mosmon's picture: pieces of text, each in a tone.
+// The styled text model of mosmon, the terminal load monitor. A line is a list of spans, and each span has a
+// tone (a semantic style).
 import { widthOf } from '../../format/printable';
 
-/** What a piece of text means; how that looks is the palette's. */
+/** The meaning of a span. palette.ts maps each tone to terminal attributes. */
 export type Tone =
   | 'plain'
   | 'title'
-  | 'faint' // words
+  | 'faint' // plain, title, faint: ordinary text
   | 'idle'
   | 'busy'
-  | 'heavy' // a node with room, one that is used, one with too much to do
-  | 'guest' // what is here and was born elsewhere
-  | 'gone' // a node that takes no part
+  | 'heavy' // idle, busy, heavy: a node with spare capacity, a fully used node, an overloaded node
+  | 'guest' // processes that migrated from another home node
+  | 'gone' // a node that is not active in the cluster
   | 'moved'
   | 'alert'
   | 'cursor';
@@ -22,17 +23,20 @@ export interface Span {
 
 export type Line = readonly Span[];
 
-/** A line in one tone. */
+/** Returns a line with a single tone. */
 export function line(text: string, tone: Tone = 'plain'): Line {
   return text === '' ? [] : [{ text, tone }];
 }
 
-/** The line without tones. */
+/** Returns the plain text of a line. */
 export function textOf(spans: Line): string {
   return spans.map((span) => span.text).join('');
 }
 
-/** The first columns of a line, without blanks at its end. The cursor's blanks stay: they are seen. */
+/**
+ * Truncates a line to `columns` and removes trailing spaces. Trailing spaces in the cursor tone are kept,
+ * because the highlight makes them visible.
+ */
 export function truncateLine(spans: Line, columns: number): Line {
   let remaining = columns;
   const truncated = spans.map(({ text, tone }) => {
@@ -49,13 +53,13 @@ export function truncateLine(spans: Line, columns: number): Line {
   return [];
 }
 
-/** A line with something at its right end, where there is room for that. */
+/** Appends `corner`, right-aligned, to a line. The corner is omitted if there is not enough space. */
 export function withCorner(left: Line, corner: Line, columns: number): Line {
   const gap = columns - widthOf(textOf(left)) - widthOf(textOf(corner));
   return gap < 1 ? left : [...left, { text: ' '.repeat(gap), tone: 'plain' }, ...corner];
 }
 
-// Neighbours of one tone become one piece: fewer changes of colour to send.
+// Merges adjacent spans with the same tone, so that fewer escape sequences are sent.
 function mergeSpans(spans: Line): Line {
   const all: Span[] = [];
   for (const span of spans) {

@@ -1,4 +1,5 @@
-// What one node's bar stands for: its height, what is written on it, and the scale that fits all of them.
+// Converts a node's status into a bar for mosmon, the terminal load monitor: the bar's height, value label
+// and color. Also chooses a Y axis scale that fits all bars.
 import type { NodeStatus__Output as NodeStatus } from '../../../proto';
 import type { Tone } from './line';
 import { binaryScale, decimalScale, logarithmicScale, type Scale } from './scale';
@@ -6,16 +7,19 @@ import type { Metric, View } from './view';
 import { formatBytes } from '../../format/printable';
 
 export interface Measurement {
-  /** Height of the solid bar. */
+  /** The height of the solid bar, in the unit of the metric. */
   readonly value: number;
   /**
-   * The lower part of it that is the node's own; above it is what guests make up. The same as `value` where
-   * that is not told apart.
+   * The lower part of `value`, which the node's own processes cause. Guests (processes from other nodes)
+   * cause the rest. Equal to `value` if the metric makes no such distinction.
    */
   readonly local: number;
-  /** Height up to which `+` goes on above it; the same as `value` where there is nothing to show. */
+  /**
+   * The height up to which `+` characters extend the bar, such as the total memory. Equal to `value` if there
+   * is no extension.
+   */
   readonly limit: number;
-  /** What may be written on the bar, the longest text that fits its column being taken. */
+  /** Candidate value labels, longest first. The first label that fits the bar's column is used. */
   readonly texts: readonly string[];
   readonly tone: Tone;
 }
@@ -28,14 +32,17 @@ export const TITLES: Readonly<Record<Metric, string>> = {
   utilization: 'UTILIZATION  CPU usage per node',
 };
 
-/** Load per processor from which nobody finds a free one, and from which a third of all threads wait. */
+/**
+ * Thresholds of load per CPU. From `BUSY`, no CPU is free; from `HEAVY`, a third of the runnable threads are
+ * waiting.
+ */
 const BUSY = 0.95;
 const HEAVY = 1.5;
-/** Parts of the memory in use. */
+/** Thresholds for the fraction of memory in use. */
 const BUSY_MEMORY = 0.75;
 const HEAVY_MEMORY = 0.9;
 
-/** The bar of a node. */
+/** Returns a node's bar for the given metric. */
 export function measureNode(node: NodeStatus, metric: Metric): Measurement {
   if (metric === 'memory') return measureMemory(node, node.memFreeBytes);
   if (metric === 'raw')
@@ -53,15 +60,15 @@ export function measureNode(node: NodeStatus, metric: Metric): Measurement {
   return solid(node.speed, node.cpus > 1 ? [`${speed}x${node.cpus}`, speed] : [speed], 'idle');
 }
 
-/** How much a node has to do, as a colour. */
+/** Returns the tone for a node's load per CPU. */
 export function toneOf(node: NodeStatus): Tone {
   const perCpu = node.load / Math.max(1, node.cpus);
   return perCpu < BUSY ? 'idle' : perCpu < HEAVY ? 'busy' : 'heavy';
 }
 
 /**
- * Load as openMosix shows it: 1.00 is a standard processor kept busy, so that faster and larger nodes show
- * lower.
+ * Returns the load as openMosix shows it, divided by the CPU count and the CPU speed. 1.00 means that a CPU
+ * of standard speed is fully busy, so faster and larger nodes show a lower value for the same work.
  */
 export function standardLoad(node: NodeStatus, load = node.load): number {
   return load / (Math.max(1, node.cpus) * (node.speed > 0 ? node.speed : 1));
@@ -88,7 +95,10 @@ function solid(value: number, texts: readonly string[], tone: Tone): Measurement
   return { value, local: value, limit: value, texts, tone };
 }
 
-/** The scale for these bars in so many steps. Idle nodes still get an axis: one processor, one gibibyte. */
+/**
+ * Returns a scale that fits all bars in about `steps` steps. The scale reaches at least 1 (1 GiB for memory),
+ * so that idle nodes still get a usable axis.
+ */
 export function scaleOf(
   measurements: readonly Measurement[],
   { metric, logarithmic }: View,
@@ -104,7 +114,7 @@ export function scaleOf(
   return metric === 'load' && logarithmic ? logarithmicScale(largest, steps) : decimalScale(largest, steps);
 }
 
-/** A value as it is written beside the axis. */
+/** Formats a value as a Y axis label. */
 export function formatTick(value: number, metric: Metric): string {
   if (metric === 'utilization') return `${value}%`;
   return metric === 'memory' || metric === 'raw' ? formatBytes(value) : value.toFixed(2);

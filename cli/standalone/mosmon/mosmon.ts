@@ -1,4 +1,5 @@
-// mosmon: the load of every node as bars, openMosix's picture of the cluster.
+// The entry point of mosmon, a terminal load monitor modeled on openMosix's. mosmon shows the load, memory or
+// speed of every node as a bar chart.
 import { performance } from 'node:perf_hooks';
 import type { Command } from 'commander';
 import { newCommand, parseArguments } from '../../in-agent/command-line';
@@ -34,7 +35,8 @@ const PLAIN_ROWS = 24;
 const PLAIN_COLUMNS = 80;
 
 /**
- * Shows the cluster until `q`, or once. Exit status 1 when the agent cannot be reached, 2 for bad arguments.
+ * Shows the cluster interactively until the user quits, or prints a single frame. Returns exit status 1 if
+ * the agent is unreachable, and 2 for invalid arguments.
  */
 export async function mosmon(argv: readonly string[], terminal: Terminal): Promise<number> {
   const command = describeOptions(
@@ -57,7 +59,8 @@ export async function mosmon(argv: readonly string[], terminal: Terminal): Promi
     terminal.printError(`invalid interval ${JSON.stringify(options.interval)}; use 0.1 to 3600 seconds`);
     return 2;
   }
-  // Nobody can watch a file or a pipe: it gets one picture, as other programs for screens do in batch mode.
+  // If stdout is a file, a pipe or a dumb terminal, print a single frame, like the batch mode of other
+  // full-screen programs.
   const isScreen = terminal.columns !== undefined && !['', 'dumb'].includes(process.env['TERM'] ?? '');
   return watch(
     firstView(options),
@@ -92,7 +95,7 @@ function describeOptions(command: Command): Command {
 interface WatchOptions {
   readonly intervalMs: number;
   readonly once: boolean;
-  /** Id of the first node to show. */
+  /** The ID of the first node to show. */
   readonly from: number;
 }
 
@@ -134,7 +137,7 @@ function firstView(options: Options): View {
     labels: firstLabels(options),
     totals: options.totals === true,
     dead: options.dead === true,
-    // The first one that is set decides, as in setlocale(3).
+    // The first nonempty variable wins, as in setlocale(3).
     smooth: /utf-?8/i.test(LC_ALL || LC_CTYPE || LANG || ''),
   };
 }

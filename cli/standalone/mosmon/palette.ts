@@ -1,7 +1,8 @@
-// How the tones of a picture look on this terminal: in the eight colours every terminal has, or without any.
+// Maps the tones (semantic styles) of mosmon, the terminal load monitor, to terminal attributes, using either
+// the eight basic ANSI colors or no color.
 import { textOf, type Line, type Tone } from './line';
 
-/** What is sent before a piece of text of this tone, as parameters of SGR (ECMA-48); empty: nothing. */
+/** The SGR parameters (ECMA-48) for each tone. An empty string means no escape sequence. */
 export type Palette = Readonly<Record<Tone, string>>;
 
 const COLORS: Palette = {
@@ -17,8 +18,8 @@ const COLORS: Palette = {
   alert: '1;31',
   cursor: '7',
 };
-// Bold, faint and reverse are no colours: https://no-color.org leaves them, and terminals without colours
-// have them.
+// Bold and reverse video are not colors: https://no-color.org permits such attributes, and monochrome
+// terminals support them.
 const MONOCHROME: Palette = {
   plain: '',
   title: '1',
@@ -36,15 +37,15 @@ const MONOCHROME: Palette = {
 const MONOCHROME_TERMINALS = /^(vt\d|ansi-m|xterm-mono|screen-bw|.*-m$|.*-mono$)/;
 
 /**
- * The palette for this environment: NO_COLOR that is not empty, and terminals that have none, mean no
- * colours.
+ * Returns the monochrome palette if NO_COLOR is nonempty or TERM names a monochrome terminal, and otherwise
+ * the color palette.
  */
 export function choosePalette(environment: NodeJS.ProcessEnv): Palette {
   const { NO_COLOR, TERM = '' } = environment;
   return (NO_COLOR ?? '') !== '' || MONOCHROME_TERMINALS.test(TERM) ? MONOCHROME : COLORS;
 }
 
-/** The line as a terminal wants it, ending in its usual colours. */
+/** Renders a line with SGR escape sequences. The attributes are reset after each styled span. */
 export function paint(spans: Line, palette: Palette): string {
   if (spans.every(({ tone }) => palette[tone] === '')) return textOf(spans);
   return spans

@@ -1,20 +1,21 @@
-// The Y axis: where it ends, which values are written beside it, and how high a value stands.
+// Y axis scales for the bar chart of mosmon, the terminal load monitor: the range, the tick values, and the
+// mapping from a value to a height.
 
 export interface Scale {
-  /** The value of the uppermost line. */
+  /** The value at the top of the axis. */
   readonly top: number;
-  /** The values to write, rising, beginning with that of the axis and ending with `top`. */
+  /** The tick values in ascending order, from the baseline to `top`. */
   readonly ticks: readonly number[];
-  /** Of a logarithmic scale: the value of the axis. A linear one begins with 0. */
+  /** The baseline value of a logarithmic scale. Undefined for a linear scale, which starts at 0. */
   readonly bottom?: number;
 }
 
-/** 1, 2 and 5 times a power of ten: steps people can add up in their heads. */
+/** Steps are 1, 2 or 5 times a power of ten, which are easy to read. */
 const DECIMAL_STEPS = [1, 2, 5, 10] as const;
-/** Less than a tenth of a processor is as good as nothing. */
+/** The baseline of the logarithmic scale. A load below a tenth of a CPU is negligible. */
 const LOG_BOTTOM = 0.1;
 
-/** A scale from 0 up to at least `largest`, in round decimal steps; `count` steps at most. */
+/** Returns a linear scale from 0 to at least `largest`, with at most `count` round decimal steps. */
 export function decimalScale(largest: number, count: number): Scale {
   const minStep = largest / count;
   const power = 10 ** Math.floor(Math.log10(minStep));
@@ -22,14 +23,14 @@ export function decimalScale(largest: number, count: number): Scale {
   return stepped(largest, factor * power);
 }
 
-/** A scale for bytes: its steps are powers of two. */
+/** Returns a linear scale for bytes, whose step is a power of two. */
 export function binaryScale(largest: number, count: number): Scale {
   return stepped(largest, 2 ** Math.ceil(Math.log2(largest / count)));
 }
 
 /**
- * A logarithmic scale from 0.1 up to at least `largest`: 1, 2, 5, 10, 20 ..., or powers of ten where more
- * than `count` steps would be written.
+ * Returns a logarithmic scale from 0.1 to at least `largest`, with ticks at 1, 2, 5, 10, 20 and so on. If
+ * that makes more than `count` steps, only powers of ten, or only the two ends, get a tick.
  */
 export function logarithmicScale(largest: number, count: number): Scale {
   const all = [LOG_BOTTOM];
@@ -44,14 +45,14 @@ export function logarithmicScale(largest: number, count: number): Scale {
   };
 }
 
-/** How high a value stands, from 0 for the axis to 1 for the uppermost line. */
+/** Returns the height of a value as a fraction, from 0 at the baseline to 1 at the top. */
 export function relativeHeight(value: number, { top, bottom }: Scale): number {
   if (bottom === undefined) return Math.min(value, top) / top;
   return value <= bottom ? 0 : Math.log(Math.min(value, top) / bottom) / Math.log(top / bottom);
 }
 
 function stepped(largest: number, step: number): Scale {
-  // A thousandth of a step above a tick is rounding, not a reason for one more.
+  // Treat an excess of up to a thousandth of a step as a rounding error instead of adding a step.
   const steps = Math.max(1, Math.ceil(largest / step - 1e-3));
   return { top: steps * step, ticks: Array.from({ length: steps + 1 }, (_, index) => index * step) };
 }

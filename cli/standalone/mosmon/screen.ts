@@ -1,39 +1,42 @@
-// The terminal under mosmon: the second screen, rewriting only lines that changed, and everything put back at
-// the end.
+// Terminal output for mosmon, the terminal load monitor. Switches to the alternate screen, rewrites only the
+// lines that changed, and restores the terminal at the end.
 import { writeSync } from 'node:fs';
 import { textOf, type Line } from './line';
 import { paint, type Palette } from './palette';
 import { widthOf } from '../../format/printable';
 
-// Second screen, no cursor, no line runs on into the next (a letter may be wider than we think), empty.
+// Enter the alternate screen, hide the cursor, disable line wrapping (a character may be wider than mosmon
+// assumes), and clear the screen.
 const OPEN = '\x1b[?1049h\x1b[?25l\x1b[?7l\x1b[2J';
 const CLOSE = '\x1b[0m\x1b[?7h\x1b[?25h\x1b[?1049l';
-// Terminals that know it show what lies between the two at once; the others ignore it.
+// Synchronized output: supporting terminals display everything between these two sequences atomically, and
+// other terminals ignore the sequences.
 const BEGIN_UPDATE = '\x1b[?2026h';
 const END_UPDATE = '\x1b[?2026l';
 
-/** A line as it is sent, and how many columns it takes. */
+/** A rendered line, including escape sequences, and its visible width in columns. */
 export interface Row {
   readonly text: string;
   readonly width: number;
 }
 
 /**
- * What to send to a terminal that shows `before` so that it shows `after`, in one piece; empty when nothing
- * changed.
+ * Returns the output that changes the screen from `before` to `after` in one synchronized update, or an empty
+ * string if nothing changed.
  */
 export function diffRows(before: readonly Row[], after: readonly Row[]): string {
   const parts: string[] = [];
   for (let row = 0; row < Math.max(before.length, after.length); row += 1) {
     const old = before[row] ?? { text: '', width: 0 };
     const { text, width } = after[row] ?? { text: '', width: 0 };
-    // The rest of the line is erased only where there is one: behind the last column some terminals would
-    // erase that.
+    // Erase to the end of the line only if the old line was longer. After a full-width line, some terminals
+    // would erase the last column.
     if (text !== old.text) parts.push(`\x1b[${row + 1};1H${text}${width < old.width ? '\x1b[K' : ''}`);
   }
   return parts.length === 0 ? '' : BEGIN_UPDATE + parts.join('') + END_UPDATE;
 }
 
+/** A full-screen terminal display that redraws incrementally. */
 export class Screen {
   private shown: readonly Row[] = [];
   private isActive = false;
@@ -49,19 +52,20 @@ export class Screen {
   }
 
   /**
-   * Takes the terminal over, whatever others made of it. `close` must follow, also in a handler of the
-   * process's exit.
+   * Puts the terminal into raw mode and opens the alternate screen, regardless of the terminal's current
+   * state. The caller must call `close` later, including from a process exit handler.
    */
   open(): void {
     this.isActive = true;
-    // First: in the background this stops us, before anything is written over what is in the foreground.
-    // Off and on: a mode that Node believes to be set is not set again, and the shell may have changed it.
+    // Set raw mode before writing. In a background job this call stops the process (SIGTTOU) before any
+    // output disturbs the foreground program. Turn raw mode off and on, because Node.js skips a mode that it
+    // considers already set, and the shell may have changed the mode.
     if (this.stdin.isTTY) this.stdin.setRawMode(false).setRawMode(true);
     this.stdout.write(OPEN);
     this.shown = [];
   }
 
-  /** Shows these lines. */
+  /** Displays the lines, sending only those that changed. */
   draw(lines: readonly Line[]): void {
     if (!this.isActive) return;
     const rows = lines.map((spans) => ({ text: paint(spans, this.palette), width: widthOf(textOf(spans)) }));
@@ -71,8 +75,8 @@ export class Screen {
   }
 
   /**
-   * Forgets what is shown, because the terminal was resized or written to by others: the next picture is
-   * drawn whole.
+   * Clears the screen, so that the next frame is drawn in full. Needed after a resize, or after another
+   * program has written to the terminal.
    */
   clear(): void {
     if (!this.isActive) return;
@@ -80,16 +84,16 @@ export class Screen {
     this.shown = [];
   }
 
-  /** Gives the terminal back as it was. May be called any number of times and while the process ends. */
+  /** Restores the terminal. Idempotent, and safe to call while the process is exiting. */
   close(): void {
     if (!this.isActive) return;
     this.isActive = false;
     try {
       if (this.stdin.isTTY) this.stdin.setRawMode(false);
-      // Not through the stream: what a stream holds back is lost when the process ends here.
+      // Write synchronously, because data buffered in the stream would be lost if the process exits now.
       writeSync(this.stdout.fd, CLOSE);
     } catch {
-      // The terminal is gone: there is nothing left to put back.
+      // The terminal has hung up, so there is nothing to restore.
     }
   }
 }

@@ -1,5 +1,6 @@
-// A running mosmon: hears what goes on (watching.ts), listens to keys, resizes and signals, and always gives the
-// terminal back.
+// The event loop of an interactive mosmon, the terminal load monitor. Receives cluster updates
+// (cluster-watcher.ts), handles keys, resizes and signals, redraws the screen, and always restores the
+// terminal.
 import { constants } from 'node:os';
 import { performance } from 'node:perf_hooks';
 import type {
@@ -19,12 +20,13 @@ import { TerminalGuard } from './terminal-guard';
 import { ClusterWatcher, type Listener } from './cluster-watcher';
 
 /**
- * How long the rest of an escape sequence may take before it was the key Escape, in milliseconds; vim's is
- * 100.
+ * How long to wait for the rest of an escape sequence before treating the input as the Escape key. For
+ * comparison, vim waits 100 ms.
  */
 const ESCAPE_MS = 50;
 const PLAIN_SIZE: Size = { rows: 24, columns: 80 };
 
+/** One interactive mosmon session, which owns the current `State`. */
 export class Session implements Listener {
   private readonly keys = new KeyReader();
   private readonly watcher: ClusterWatcher;
@@ -51,12 +53,16 @@ export class Session implements Listener {
     });
   }
 
-  /** Runs until a key or a signal ends it; resolves to the exit status, 128 + n after signal n. */
+  /**
+   * Runs until a key or a signal ends the session. Resolves to the exit status, which is 128 + n after signal
+   * n.
+   */
   async run(): Promise<number> {
     this.terminalGuard.start();
     try {
       this.redraw();
-      // It does not wait for that: an answer may be under way, and the user wants the terminal back.
+      // Do not wait for the watcher to stop. A reply may still be pending, and the user should get the
+      // terminal back immediately.
       return await Promise.race([this.finished, this.watcher.run().then(() => this.finished)]);
     } finally {
       this.terminalGuard.end();
@@ -73,13 +79,14 @@ export class Session implements Listener {
 
   onLogEntries(entries: readonly LogEntry[]): void {
     this.setState(withLogEntries(this.state, entries, performance.now()));
-    setTimeout(() => this.redraw(), MARKER_DURATION_MS).unref(); // the marks of these moves have to go
+    setTimeout(() => this.redraw(), MARKER_DURATION_MS).unref(); // redraw when the migration markers expire
   }
 
   onProcesses(nodeId: number, processes: readonly Process[] | undefined): void {
     const isFirst = this.state.detail?.source === 'asked';
     this.setState(withProcesses(this.state, nodeId, processes));
-    // only now is it known whose reasons are wanted
+    // The first list determines which processes are on the screen. Poll again to fetch the reasons that
+    // prevent those processes from migrating.
     if (isFirst && processes !== undefined) void this.watcher.pollProcesses();
   }
 
@@ -92,7 +99,7 @@ export class Session implements Listener {
 
   private get size(): Size {
     const { rows, columns } = process.stdout;
-    // A terminal that was never told its size, such as a serial line, says 0.
+    // A terminal whose size was never set, such as a serial line, reports 0.
     return { rows: rows || PLAIN_SIZE.rows, columns: columns || PLAIN_SIZE.columns };
   }
 
@@ -144,7 +151,8 @@ export class Session implements Listener {
     }
   }
 
-  // Resolves whatever comes of it: what the agent says is a sentence, never an exception.
+  // Migrates a process and shows the outcome in the status line. Never rejects, because the agent client
+  // returns failures as values.
   private async migrate(pid: number, target: string): Promise<void> {
     const reason = `requested by ${process.pid} (mosmon)`;
     const reply = await this.agent.migrate({ pid, target, reason, automatic: false });

@@ -1,4 +1,5 @@
-// Everything mosmon knows and shows, and how answers of the agent change it.
+// The immutable state of mosmon, the terminal load monitor, and the functions that apply updates from the
+// agent to that state.
 import type {
   LogEntry__Output as LogEntry,
   NodeStatus__Output as NodeStatus,
@@ -7,50 +8,56 @@ import type {
 import { appendEvents, type ClusterEvent } from './events';
 import type { View } from './view';
 
-/** A node that is shown with its processes in place of the bars. */
+/** The state of the detail view, which shows one node and its processes in place of the bar chart. */
 export interface Detail {
   readonly nodeId: number;
   readonly processes: readonly Process[];
-  /** How its processes are known: they have been asked for, it answered, or not when it was asked last. */
+  /**
+   * The state of the process list: the first request is pending (`asked`), the node has replied (`answered`),
+   * or the last request got no reply (`silent`).
+   */
   readonly source: 'asked' | 'answered' | 'silent';
-  /** The process under the cursor; 0: the first. */
+  /** The PID of the process under the cursor. 0 means the first process. */
   readonly cursorPid: number;
-  /** Where it was in the list when it was there last: where the cursor goes when it has ended. */
+  /**
+   * The last index to which the user moved the cursor. The cursor falls back to this index if the process
+   * exits.
+   */
   readonly cursorIndex: number;
-  /** How many processes are scrolled off. */
+  /** The number of processes scrolled off the top. */
   readonly first: number;
 }
 
-/** A question on the last line: where shall this process go? */
+/** The prompt in the status line that asks for the target node of a migration. */
 export interface Prompt {
   readonly pid: number;
   readonly comm: string;
-  /** What has been typed. */
+  /** The text typed so far. */
   readonly text: string;
 }
 
 export interface State {
   readonly view: View;
   readonly nodes: readonly NodeStatus[];
-  /** When the nodes were heard of last, on the monotonic clock, in milliseconds. */
+  /** The time of the last node update, in milliseconds on the monotonic clock. */
   readonly lastUpdateMs: number;
-  /** Why the agent gave no answer when it was asked last; empty: it did. */
+  /** The error of the last request to the agent, or an empty string after a success. */
   readonly agentError: string;
-  /** In order of time, the newest last. */
+  /** Recent events, oldest first. */
   readonly events: readonly ClusterEvent[];
   readonly detail: Detail | undefined;
   readonly prompt: Prompt | undefined;
-  /** What became of the last request; the next key takes it away. */
+  /** The outcome of the user's last request. The next key press clears the message. */
   readonly statusMessage: string;
 }
 
-/** Of the terminal. */
+/** The size of the terminal. */
 export interface Size {
   readonly rows: number;
   readonly columns: number;
 }
 
-/** What mosmon knows at first. */
+/** Returns the initial state. */
 export function createState(view: View, nodes: readonly NodeStatus[], nowMs: number): State {
   return {
     view,
@@ -64,19 +71,19 @@ export function createState(view: View, nodes: readonly NodeStatus[], nowMs: num
   };
 }
 
-/** The nodes answered. */
+/** Applies a new node list and clears the agent error. */
 export function withNodes(state: State, nodes: readonly NodeStatus[], nowMs: number): State {
   return { ...state, nodes, lastUpdateMs: nowMs, agentError: '' };
 }
 
-/** The log has something new. */
+/** Adds new log entries to the event list. */
 export function withLogEntries(state: State, entries: readonly LogEntry[], nowMs: number): State {
   return { ...state, events: appendEvents(state.events, entries, nowMs) };
 }
 
 /**
- * The processes of a node, or undefined when it did not answer. They are for nobody when the user looks
- * elsewhere by now.
+ * Applies a node's process list; undefined means that the node did not respond. The list is ignored if the
+ * detail view no longer shows that node.
  */
 export function withProcesses(
   state: State,
@@ -89,22 +96,22 @@ export function withProcesses(
   return { ...state, detail: { ...detail, source: 'answered', processes: sortProcesses(processes) } };
 }
 
-/** The state with this node in detail; it is the selected one then. */
+/** Opens the detail view of a node and selects the node. */
 export function withNodeDetail(state: State, nodeId: number): State {
   const detail: Detail = { nodeId, processes: [], source: 'asked', cursorPid: 0, cursorIndex: 0, first: 0 };
   return { ...state, view: { ...state.view, selected: nodeId }, detail };
 }
 
-/** Which process of a node the cursor is on: its place in the list; -1 when there is none. */
+/** Returns the index of the process under the cursor, or -1 if the list is empty. */
 export function cursorOf({ processes, cursorPid, cursorIndex }: Detail): number {
   const index = processes.findIndex(({ pid }) => pid === cursorPid);
   return index >= 0 ? index : Math.min(cursorIndex, processes.length - 1);
 }
 
-const MIN_BUSY_LOAD = 0.05; // of a CPU
+const MIN_BUSY_LOAD = 0.05; // fraction of one CPU
 
-// Whoever computes comes first, then whoever used most: by load itself the list would never stand still under
-// the cursor.
+// Sorts busy processes first, and then by total CPU time. Sorting by the load value would constantly reorder
+// the list under the cursor.
 function sortProcesses(processes: readonly Process[]): Process[] {
   const rank = ({ load }: Process): number => (load >= MIN_BUSY_LOAD ? 0 : 1);
   return [...processes].sort((a, b) => rank(a) - rank(b) || b.cpuMs - a.cpuMs || a.pid - b.pid);

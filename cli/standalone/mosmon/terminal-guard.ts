@@ -1,24 +1,25 @@
-// Takes a terminal over and gives it back, whatever ends or suspends this process: keys, signals, an
-// exception, exit.
+// Takes over the terminal for mosmon, the terminal load monitor, and restores the terminal however the
+// process ends or is suspended: by a key, a signal, an uncaught exception or a normal exit.
 import { StringDecoder } from 'node:string_decoder';
 import type { Screen } from './screen';
 
-/** What becomes of what the terminal and the system say. */
+/** Callbacks for terminal input and signals. */
 export interface Handlers {
   input(text: string): void;
   redraw(): void;
-  /** A signal wants the end, or the terminal has gone. */
+  /** Called when a termination signal arrives or the terminal hangs up. */
   end(signal: ExitSignal): void;
 }
 
 type ExitSignal = 'SIGINT' | 'SIGTERM' | 'SIGHUP' | 'SIGQUIT';
 const EXIT_SIGNALS: readonly ExitSignal[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'];
 /**
- * A stop comes at once, or not at all where no shell could undo it (an orphaned process group): then we go
- * on.
+ * How long to wait for SIGTSTP to take effect. The kernel either stops the process immediately or, in an
+ * orphaned process group, discards the signal. In the second case mosmon resumes after this delay.
  */
 const STOP_MS = 200;
 
+/** Connects a `Screen` to the process's input, signals and exit, including job control. */
 export class TerminalGuard {
   private isActive = false;
   private readonly decoder = new StringDecoder('utf8');
@@ -31,14 +32,15 @@ export class TerminalGuard {
     private readonly handlers: Handlers,
   ) {}
 
-  /** Opens the screen and listens. `end` must follow. */
+  /** Opens the screen and installs the handlers. The caller must call `end` later. */
   start(): void {
     const { stdin, stdout } = process;
     this.isActive = true;
     for (const [signal, handler] of this.exitHandlers) process.on(signal, handler);
     process.on('SIGTSTP', this.onStop).on('SIGCONT', this.resume);
     process.on('exit', this.onExit);
-    // Before the handler that says what happened: it must not say so on the screen that vanishes.
+    // Restore the terminal before the handler that prints the exception runs. Otherwise the message would
+    // vanish with the alternate screen.
     process.prependListener('uncaughtException', this.onExit);
     stdin.on('data', this.onData).on('error', this.onHangup);
     if (stdin.isTTY) stdin.on('end', this.onHangup);
@@ -46,7 +48,7 @@ export class TerminalGuard {
     this.screen.open();
   }
 
-  /** Gives the terminal back and lets the process end. May be called again. */
+  /** Restores the terminal and removes the handlers, so that the process can exit. Idempotent. */
   end(): void {
     const { stdin, stdout } = process;
     this.isActive = false;
@@ -60,14 +62,16 @@ export class TerminalGuard {
   }
 
   /**
-   * Ctrl-Z, which a terminal in raw mode does not turn into a signal: stops all that it would have stopped.
+   * Handles Ctrl-Z. A terminal in raw mode generates no signal, so this method sends SIGTSTP to the whole
+   * process group, as the terminal would.
    */
   suspend(): void {
     this.stop(0);
   }
 
-  // The signal's own doing needs its handler gone. SIGSTOP would do without, but no shell might be there to
-  // continue us.
+  // Restores the terminal and sends SIGTSTP to `pid` (0 for the process group). The handler must be removed
+  // for the default action to stop the process. SIGSTOP would need no such step, but would stop the process
+  // even if no shell exists to continue it.
   private stop(pid: number): void {
     this.screen.close();
     process.off('SIGTSTP', this.onStop);
@@ -79,8 +83,8 @@ export class TerminalGuard {
 
   private readonly resume = (): void => {
     process.off('SIGTSTP', this.onStop).on('SIGTSTP', this.onStop);
-    // The shell has written on the terminal, perhaps resized it, and a stop that could not be caught left it
-    // to others.
+    // Reopen and redraw everything. The shell has written to the terminal, the size may have changed, and
+    // after an uncatchable SIGSTOP other programs may have changed the terminal's modes.
     this.screen.open();
     this.handlers.redraw();
   };

@@ -1,29 +1,32 @@
-// What the picture of the cluster shows, and the keys that change it.
+// The display options of the bar chart in mosmon, the terminal load monitor, and the keys that change those
+// options.
 
 export type Metric = 'load' | 'memory' | 'raw' | 'speed' | 'utilization';
 
 /**
- * Labels under the bars: names or numbers as they fit, numbers side by side, from top to bottom, or so with
- * no room between the bars.
+ * The style of the labels under the bars: `auto` picks names or IDs to fit, `wide` writes IDs horizontally,
+ * `vertical` writes IDs from top to bottom, and `tight` is vertical with no gap between bars.
  */
 export type LabelStyle = 'auto' | 'wide' | 'vertical' | 'tight';
 
 export interface View {
   readonly metric: Metric;
-  /** The axis of the load is logarithmic. */
+  /** Whether the load axis is logarithmic. */
   readonly logarithmic: boolean;
   readonly labels: LabelStyle;
   readonly totals: boolean;
-  /** Nodes that are gone are shown too. */
+  /** Whether nodes that are down are shown. */
   readonly dead: boolean;
   readonly help: boolean;
-  /** How many lines of the help, which may not fit, are scrolled off. */
+  /** The number of help lines scrolled off the top. */
   readonly helpFirst: number;
-  /** How many nodes are scrolled off to the left. */
+  /** The number of nodes scrolled off to the left. */
   readonly first: number;
-  /** Id of the node that the user looks at; 0: none. */
+  /** The ID of the selected node, or 0 for none. */
   readonly selected: number;
-  /** The terminal understands UTF-8: bars end in eighths of a line instead of whole ones. */
+  /**
+   * Whether the terminal supports UTF-8, so that block characters can draw bar heights in eighths of a line.
+   */
   readonly smooth: boolean;
 }
 
@@ -57,13 +60,13 @@ export const KEY_HELP: ReadonlyArray<readonly [keys: string, meaning: string]> =
   ['q', 'quit; Ctrl-Z suspends'],
 ];
 
-/** What is on the screen now, as far as keys refer to it. */
+/** The part of the current layout that the navigation keys need. */
 export interface Window {
-  /** Ids of the nodes that are shown or scrolled off, from left to right. */
+  /** The IDs of all nodes in the chart, including those scrolled off the screen, from left to right. */
   readonly ids: readonly number[];
-  /** How many of them are to the left of the screen. */
+  /** The number of nodes scrolled off to the left. */
   readonly first: number;
-  /** How many the screen holds. */
+  /** The number of nodes that fit on the screen. */
   readonly capacity: number;
 }
 
@@ -95,21 +98,25 @@ const CHANGES: Readonly<Record<string, Change>> = {
   escape: () => ({ selected: 0 }),
 };
 
-/** The view after a key; unknown keys change nothing. `window` is what the view shows before it. */
+/**
+ * Returns the view after a key press. `window` is the layout before the key press. Unknown keys are ignored.
+ */
 export function changeView(view: View, key: string, window: Window): View {
   const change = Object.hasOwn(CHANGES, key) ? CHANGES[key] : undefined;
   return { ...view, ...change?.(view, window) };
 }
 
 /**
- * The first thing shown of `count`, of which `room` fit, so that the one at `index` (-1: none) is among them.
+ * Returns the scroll offset closest to `first` at which the item at `index` is visible (-1 for no such item).
+ * The list has `count` items, of which `capacity` fit on the screen.
  */
 export function firstShown(first: number, index: number, capacity: number, count: number): number {
   const near = index < 0 ? first : Math.min(index, Math.max(first, index - capacity + 1));
   return Math.max(0, Math.min(near, count - capacity));
 }
 
-// The first press chooses the first node on the screen, or from the right the last one.
+// Moves the selection by `by` nodes. If no node is selected, moving right selects the first visible node, and
+// moving left selects the last.
 function select(view: View, { ids, first, capacity }: Window, by: number): Partial<View> {
   const before = ids.indexOf(view.selected);
   const onScreen = by > 0 ? first : Math.min(first + capacity, ids.length) - 1;

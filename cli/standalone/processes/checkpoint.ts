@@ -1,4 +1,5 @@
-// checkpoint: saves a program to disk while it runs; Kerrighed's command, and its words for what was saved.
+// checkpoint: saves a running process tree to disk, and lists or removes such checkpoints. The command name
+// and the output format are Kerrighed's.
 import { resolve } from 'node:path';
 import { newCommand, parseArguments } from '../../in-agent/command-line';
 import { withAgent } from '../connection';
@@ -16,8 +17,8 @@ interface CheckpointOptions {
 }
 
 /**
- * Saves one program. Exit status 0 when it would survive a loss of power, 1 when nothing was saved, 2 for bad
- * arguments.
+ * Runs the checkpoint command. Returns exit status 0 once the checkpoint is durable (would survive a power
+ * loss), 1 if no checkpoint was made, and 2 for invalid arguments.
  */
 export async function checkpoint(argv: readonly string[], terminal: Terminal): Promise<number> {
   const command = newCommand(
@@ -71,14 +72,16 @@ async function removeCheckpoints(
   });
 }
 
-/** A version of what was saved, as it is typed; 0: none was named. */
+/** Parses a checkpoint version number. 0 means that no version was specified. */
 export function parseVersion(text: string): Result<number> {
   return /^\d{1,9}$/.test(text)
     ? ok(Number(text))
     : refuse('invalid-checkpoint-version', { text: JSON.stringify(text) });
 }
 
-/** Shows what was saved below a directory of this node; empty: the agent's own. */
+/**
+ * Prints the checkpoints under a directory on this node. An empty string means the agent's default directory.
+ */
 export async function listCheckpoints(directory: string, terminal: Terminal): Promise<number> {
   return withAgent(async (agent) => {
     const reply = await agent.checkpoints(directory);

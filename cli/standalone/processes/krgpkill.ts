@@ -1,4 +1,4 @@
-// krgpkill: signals the processes of the cluster that fit a pattern, with the options of pkill(1).
+// krgpkill: signals the processes in the whole cluster that match a pattern, with the options of pkill(1).
 import { ok, refuse, type Result } from '../../../proto/errors';
 import { requestControl, succeeded, describeFailure } from '../../in-agent/process-control';
 import type { LocalAgent } from '../../in-agent/agent-client';
@@ -34,7 +34,10 @@ interface KillRequest {
   readonly count: boolean;
 }
 
-/** Signals those that fit. Exit status 0 when any was signalled, 1 when none was, 2 for bad arguments. */
+/**
+ * Signals the matching processes. Returns exit status 0 if at least one process was signaled, 1 if none was,
+ * and 2 for invalid arguments.
+ */
 export async function krgpkill(argv: readonly string[], terminal: Terminal): Promise<number> {
   const { signal, rest } = takeSignal(argv);
   const command = newCommand('krgpkill', 'Signal the processes on all nodes that match a pattern.', terminal)
@@ -62,7 +65,7 @@ export async function krgpkill(argv: readonly string[], terminal: Terminal): Pro
   return withAgent((agent) => signalMatching(agent, request.value, terminal));
 }
 
-// -TERM and -15 look like bundles of options to everybody else.
+// Extracts a signal argument such as -TERM or -15, which commander would misread as a group of short options.
 function takeSignal(argv: readonly string[]): { signal: string | undefined; rest: readonly string[] } {
   const at = argv.findIndex((arg) => /^-(\d+|[A-Z][A-Z0-9+-]+)$/.test(arg) && parseSignal(arg.slice(1)).ok);
   return at < 0

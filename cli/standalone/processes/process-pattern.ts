@@ -1,23 +1,23 @@
-// Which processes krgpkill means: name or command line, user, parent, age, newest, oldest. Pure: chooses from
-// a list.
+// Selects the processes that krgpkill signals from a process list: by name or command line, user, parent and
+// age. This module does no I/O.
 import type { Process__Output } from '../../../proto';
 
 export interface ProcessPattern {
-  /** Undefined: any. */
+  /** Undefined matches any name. */
   readonly name: RegExp | undefined;
-  /** The pattern is held against the whole command line. */
+  /** Match `name` against the whole command line. */
   readonly full: boolean;
   readonly uids: readonly number[];
   readonly parents: readonly number[];
   readonly inverted: boolean;
   readonly only: 'newest' | 'oldest' | undefined;
-  /** Only processes at least so old, in milliseconds. */
+  /** The minimum age of a process, in milliseconds. */
   readonly olderMs: number;
 }
 
-const NAME_LENGTH = 15; // what the kernel keeps of a name
+const NAME_LENGTH = 15; // the kernel truncates a process name (comm) to this length
 
-/** The processes that are meant, in the order given; never `own`. */
+/** Returns the matching processes in their original order. The process `ownPid` is never included. */
 export function selectProcesses(
   processes: readonly Process__Output[],
   pattern: ProcessPattern,
@@ -41,17 +41,18 @@ function matches(process: Process__Output, { name, full, uids, parents, olderMs 
 }
 
 /**
- * The pattern a user typed, as pgrep(1) takes it: an extended regular expression. Undefined when it is none.
+ * Compiles the user's pattern, which pgrep(1) defines as an extended regular expression, into a `RegExp`.
+ * Returns undefined if the pattern is invalid.
  */
 export function compile(text: string, exact: boolean, ignoreCase: boolean): RegExp | undefined {
   try {
     return new RegExp(exact ? `^(?:${text})$` : text, ignoreCase ? 'i' : '');
   } catch {
-    return undefined; // said by the caller, with the text
+    return undefined; // the caller reports the invalid pattern
   }
 }
 
-/** True when no name can be that long, so that nothing would ever be found. */
+/** Returns whether a literal pattern is longer than any process name, and therefore can never match. */
 export function isTooLong(text: string): boolean {
   return /^[\w-]+$/.test(text) && text.length > NAME_LENGTH;
 }

@@ -1,5 +1,6 @@
-// restart: starts a program again that checkpoint has saved. Says what its process shall become: krg-restart,
-// whose child the program is.
+// restart: restores a process tree from a checkpoint made by the `checkpoint` command. This module prints
+// shell code, which the wrapper script bin/restart evaluates (see shell-plan.ts). The code executes
+// krg-restart, which becomes the parent of the restored process.
 import { join, resolve } from 'node:path';
 import type { RestartRequest } from '../../../proto';
 import { ok, refuse, type Result } from '../../../proto/errors';
@@ -13,11 +14,11 @@ import { reportRefusal, type Terminal } from '../../in-agent/command';
 const PROGRAM = join(__dirname, '../../../../native/build/krg-restart');
 
 /**
- * Prints what the shell shall do. Exit status 0; 1 when the program cannot be started again, 2 for bad
- * arguments.
+ * Prints the shell code for the wrapper script. Returns exit status 0 on success, 1 if the checkpoint cannot
+ * be restarted, and 2 for invalid arguments.
  */
 export async function restart(argv: readonly string[], terminal: Terminal): Promise<number> {
-  // who prints speaks to a shell
+  // The wrapper script evaluates stdout, so ordinary output must be wrapped in a printf command.
   const quotingTerminal: Terminal = {
     ...terminal,
     print: (text) => terminal.print(`${printfCommand(text)}\n`),
@@ -45,7 +46,10 @@ export async function restart(argv: readonly string[], terminal: Terminal): Prom
   });
 }
 
-/** What the words of a command line ask for. */
+/**
+ * Builds the restart request from the positional arguments. `program` is the checkpointed process's PID or,
+ * if the argument looks like a path, the checkpoint directory.
+ */
 export function requestFor(
   [program = '', version = '0']: readonly string[],
   dir: string | undefined,

@@ -1,5 +1,6 @@
-// Does for top and htop under krgtop (native/preload/steer.c) what their keys ask: reads one question a line,
-// answers each with an errno.
+// Sends signals and changes nice values across the cluster for top and htop running under krgtop. The preload
+// library (native/preload/steer.c) forwards those system calls as one request per line, and this module
+// answers each request with an errno.
 import { constants } from 'node:os';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
@@ -11,7 +12,7 @@ import type { Terminal } from '../../in-agent/command';
 const { EHOSTUNREACH, EINVAL } = constants.errno;
 const REQUEST_PATTERN = /^(?<act>kill|renice) (?<pid>\d{1,10}) (?<value>-?\d{1,3})$/;
 
-/** What `kill PID SIGNAL` or `renice PID PRIORITY` asks for; undefined for anything else. */
+/** Parses `kill PID SIGNAL` or `renice PID PRIORITY`. Returns undefined for any other line. */
 export function parseRequest(line: string): ControlAction | undefined {
   const { act, pid, value } = REQUEST_PATTERN.exec(line)?.groups ?? {};
   if (act === undefined) return undefined;
@@ -22,7 +23,7 @@ export function parseRequest(line: string): ControlAction | undefined {
   };
 }
 
-/** Answers until there are no more questions. */
+/** Answers requests until the input ends. */
 export function steer(requests: Readable, terminal: Terminal): Promise<number> {
   return withAgent(async (agent) => {
     for await (const line of createInterface({ input: requests }))
@@ -32,8 +33,8 @@ export function steer(requests: Readable, terminal: Terminal): Promise<number> {
 }
 
 /**
- * The errno that the system call would have given, 0 when it is done. What could not be asked of a node is
- * EHOSTUNREACH.
+ * Performs one request and returns the errno that the system call would have set, or 0 on success. Returns
+ * EHOSTUNREACH if the request could not be delivered to the process's node.
  */
 async function handleRequest(agent: LocalAgent, line: string, terminal: Terminal): Promise<number> {
   const request = parseRequest(line);

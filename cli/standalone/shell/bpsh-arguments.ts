@@ -1,8 +1,10 @@
-// BProc's bpsh and bpstat in krg's terms. Pure. It refuses BProc's master, -1, which krg has none of.
+// Compatibility with BProc (Beowulf Distributed Process Space): translates bpsh arguments for krgsh, and
+// formats the output of bpstat. BProc's node -1, the master, is refused, because krg has no master node. This
+// module does no I/O.
 import type { NodeStatus__Output } from '../../../proto';
 import { ok, refuse, type Result } from '../../../proto/errors';
 
-/** Arguments of krgsh for `bpsh [-nspdaAL] NODES COMMAND...`. */
+/** Translates `bpsh [-nspdaAL] NODES COMMAND...` into krgsh arguments. */
 export function bpshArguments(argv: readonly string[]): Result<readonly string[]> {
   const first = argv.findIndex((arg) => !/^-[a-zA-Z]+$/.test(arg));
   const letters = argv.slice(0, first < 0 ? argv.length : first).flatMap((arg) => [...arg.slice(1)]);
@@ -24,7 +26,7 @@ export function bpshArguments(argv: readonly string[]): Result<readonly string[]
   ]);
 }
 
-/** The table of bpstat: nodes of one state together, as it showed them. */
+/** Returns the bpstat table. As in BProc, nodes with the same state share a row. */
 export function bpstatTable(nodes: readonly Pick<NodeStatus__Output, 'id' | 'state'>[]): string {
   const stateNames: Readonly<Record<string, string>> = {
     online: 'up',

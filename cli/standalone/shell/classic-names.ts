@@ -1,5 +1,5 @@
-// The names of openMosix's and BProc's tools, for scripts and fingers that know them: each becomes krg's
-// command for the same thing.
+// Provides the command names of openMosix and BProc, for existing scripts and habits. Each command translates
+// its arguments and prints shell code that executes the equivalent krg command (see shell-plan.ts).
 import type { NodeStatus__Output } from '../../../proto';
 import type { Result } from '../../../proto/errors';
 import { bpshArguments, bpstatTable } from './bpsh-arguments';
@@ -11,8 +11,8 @@ import { reportRefusal, type Terminal, type Tool } from '../../in-agent/command'
 const MPS_COLUMNS = 'pid,tty,node=NODE,stat,time,args';
 
 /**
- * By name: prints what the shell becomes. Exit status 0; 1 where the agent cannot be asked or there is no
- * such tool, 2 for bad arguments.
+ * The compatibility commands by name. Each prints shell code for its wrapper script, and returns exit status
+ * 0 on success, 1 if the agent is unreachable or the tool does not exist, and 2 for invalid arguments.
  */
 export const CLASSIC_NAMES: Readonly<Record<string, Tool>> = {
   mosrun: (argv, terminal) =>
@@ -59,7 +59,7 @@ function bpstat(argv: readonly string[], terminal: Terminal): Promise<number> {
   });
 }
 
-// ps's own options are krgps's business.
+// Passes any ps options to krgps unchanged. Without options, selects the default mps columns.
 function mps(argv: readonly string[], terminal: Terminal): Promise<number> {
   const options = argv.filter((arg) => arg !== '-');
   terminal.print(execCommand([krgCommand('krgps'), ...(options.length > 0 ? options : ['-o', MPS_COLUMNS])]));

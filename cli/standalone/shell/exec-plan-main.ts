@@ -1,5 +1,6 @@
-// The commands that only choose what their process becomes: prints that for the shell script of the same
-// name.
+// The entry point of the commands that only decide which program to execute (krgsh, restart, and the
+// openMosix and BProc names). Prints shell code, which the command's wrapper script in bin/ evaluates; see
+// shell-plan.ts.
 import { krgsh } from './krgsh';
 import { CLASSIC_NAMES } from './classic-names';
 import { restart } from '../processes/restart';

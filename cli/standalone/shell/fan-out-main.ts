@@ -1,4 +1,4 @@
-// What krgsh becomes when it runs a command on several nodes.
+// The program that krgsh executes to run a command on several nodes.
 import { fanOut } from './fan-out';
 import { run } from '../tool';
 

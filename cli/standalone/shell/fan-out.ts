@@ -1,5 +1,5 @@
-// One command on several nodes at once, as bpsh had it: their lines as they come, after the node's name if
-// wanted, or one node after another.
+// Runs one command on several nodes concurrently for krgsh, like BProc's bpsh. Output lines are printed as
+// they arrive or grouped by node, optionally prefixed with the node's name.
 import { spawn } from 'node:child_process';
 import { homedir } from 'node:os';
 import { createInterface } from 'node:readline';
@@ -16,8 +16,10 @@ interface FanOutOptions {
 }
 
 /**
- * Runs `[--prefix] [--sequential] home|node home|node NODE,NODE COMMAND...`: whose files it sees, and whose network it
- * has. The exit status is the highest of all.
+ * Runs a command on several nodes and returns the highest exit status. The arguments are `[--prefix]
+ * [--sequential] FILES NETWORK NODE,NODE COMMAND...`. FILES and NETWORK are each `home` or `node`, and select
+ * whether the command uses the files and the network of the caller's node or of the node where the command
+ * runs.
  */
 export async function fanOut(argv: readonly string[], terminal: Terminal): Promise<number> {
   const args = [...argv];
@@ -42,7 +44,8 @@ function takeFlag(args: string[], flag: string): boolean {
   return true;
 }
 
-// All begin at once; one after another is only what is shown.
+// Runs the command on one node. The commands on all nodes start immediately; in sequential mode, only the
+// output waits for `previous`.
 async function runOn(
   node: string,
   command: readonly string[],
@@ -52,7 +55,7 @@ async function runOn(
 ): Promise<number> {
   const sourceOptions = ['--files', files, '--network', network];
   const child = spawn(krgCommand('krgrun'), ['--node', node, ...sourceOptions, '--', ...command], {
-    // the directory where this was typed may not be there
+    // The caller's working directory may not exist in the other node's file system.
     cwd: files === 'node' ? homedir() : process.cwd(),
     stdio: ['ignore', 'pipe', 'pipe'],
   });

@@ -1,18 +1,19 @@
-// Reads a krgsh command line: its own form, that of rsh and ssh, and the fan-out of bpsh. Pure; the nodes are
-// passed in.
+// Parses the command line of krgsh, which runs a shell or a command on cluster nodes. krgsh accepts its own
+// syntax, the syntax of rsh and ssh, and the multi-node syntax of BProc's bpsh. This module does no I/O; the
+// caller supplies the node list.
 import { ok, refuse, type Refused, type Result } from '../../../proto/errors';
 import { parseNode, parseNodeList, type NamedNode } from '../../../proto/node-list';
 
-/** A node as people may name it: by id, name or address. */
+/** A node that the user can specify by ID, name or address. */
 export interface AddressedNode extends NamedNode {
-  /** Without port. */
+  /** The address without a port. */
   readonly address: string;
 }
 
-/** The node of the caller, or the one where a command runs. */
+/** `home` is the caller's node, and `node` is the node where the command runs. */
 type ResourceSource = 'home' | 'node';
 
-/** Whose files a command sees, and whose network it has. */
+/** Selects the nodes whose files and network a command uses. */
 export interface ResourceSources {
   readonly files: ResourceSource;
   readonly network: ResourceSource;
@@ -21,8 +22,9 @@ export interface ResourceSources {
 export type KrgshRequest =
   | { readonly form: 'help' | 'version' }
   /**
-   * A command, or a shell where it is empty, on one node or wherever there is room. `isRemote`: the words are
-   * joined and a shell reads them, as rsh has it.
+   * Runs a command, or a login shell if `command` is empty, on one node. If `node` is undefined, the
+   * scheduler chooses the node. With `isRemote`, the arguments are joined and interpreted by a shell, as with
+   * rsh.
    */
   | (ResourceSources & {
       readonly form: 'one';
@@ -39,8 +41,8 @@ export type KrgshRequest =
     });
 
 /**
- * Of ssh and rsh: taken, and without a meaning between nodes that trust each other. With a value: the next
- * word.
+ * Options of ssh and rsh that are accepted and ignored, because they have no meaning between nodes that trust
+ * each other. The options in `IGNORED_WITH_VALUE` also consume the next argument.
  */
 const IGNORED = /^-[xXqtTvfKCYaAGgkMNyV4612]+$/;
 const IGNORED_WITH_VALUE = /^-[lpoiFceEbBDIJLmOQRSwW]$/;
@@ -54,7 +56,7 @@ interface ParsedOptions {
   isSequential: boolean;
 }
 
-/** What is asked for, or what is wrong with it. */
+/** Parses krgsh's arguments. An invalid command line yields a `bad-input` refusal. */
 export function parseKrgsh(argv: readonly string[], nodes: readonly AddressedNode[]): Result<KrgshRequest> {
   if (/^(-h|--help)$/.test(argv[0] ?? '')) return ok({ form: 'help' });
   if (argv[0] === '--version') return ok({ form: 'version' });
@@ -82,14 +84,16 @@ function anyNodeRequest(
   return ok({ form: 'one', node: undefined, isRemote: false, files: 'home', network: 'home', command });
 }
 
-// As with ssh: whatever files it sees, what is started on a node is heard there.
+// Applies the defaults. As with ssh, a command uses the network of the node where it runs, and so listens on
+// that node's addresses, even with `--files home`.
 function resolveSources({ files = 'node', network = 'node' }: ParsedOptions): Result<ResourceSources> {
   return files === 'node' && network === 'home'
     ? refuse('home-network-needs-home-files')
     : ok({ files, network });
 }
 
-// Options before the node, and after it as rsh takes them.
+// Consumes the leading options. Called both before and after the node argument, because rsh accepts options
+// in both places.
 function takeOptions(
   args: string[],
   parsed: ParsedOptions,
@@ -144,7 +148,8 @@ function takeSource(
   return undefined;
 }
 
-// ssh's -n has no value, and is followed by the node all the same.
+// Handles -n. In krgsh, -n takes a node as its value. In ssh, -n takes no value, but the node usually follows
+// anyway.
 function takeNode(
   args: string[],
   parsed: ParsedOptions,
@@ -164,7 +169,8 @@ function skipSshOption(arg: string, args: string[]): Refused | undefined {
   return undefined;
 }
 
-// ssh's -p names a port, behind which a node comes; ours has no value.
+// Handles -p, which is ambiguous. In ssh, -p takes a port number, which the node follows. In krgsh, -p takes
+// no value and prefixes the output with node names.
 function takePrefix(args: string[], parsed: ParsedOptions, nodes: readonly AddressedNode[]): void {
   const [first = '', second = ''] = args;
   if (/^\d+$/.test(first) && (isNodes(second, nodes) || !isNodes(first, nodes))) args.shift();

@@ -1,5 +1,6 @@
-// krgsh: a shell whose children may move, a remote shell for programs that want rsh, and commands on several
-// nodes at once. Says what its process shall become (shell-plan.ts).
+// krgsh: a login shell whose children may migrate, a replacement for rsh and ssh, and a way to run a command
+// on several nodes. This module only prints shell code, which the wrapper script bin/krgsh evaluates (see
+// shell-plan.ts).
 import { readFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
@@ -25,24 +26,29 @@ Without a command, krgsh starts a login shell whose children may migrate. Other
 options of rsh and ssh are accepted and ignored.
 `;
 
-// As ssh begins: launchers leave their listening sockets open, with which nothing can go elsewhere.
+// Closes all descriptors above 2 and then executes the command, as ssh does at startup. Parallel job
+// launchers leak their listening sockets, and a process that holds such a socket cannot run on another node.
 const CLOSE_FDS_AND_EXEC =
   'for fd in /proc/$$/fd/*; do fd=${fd##*/}; [ "$fd" -le 2 ] || eval "exec $fd>&-"; done; exec "$@"';
 
-// A remote command of this node is its parent's only child, as that of sshd is: only then has it the same parent
-// wherever it moves, and GNU parallel's wrapper ends when that changes.
+// krg-parent wraps an rsh-style command whose target is the local node, so that the command is its parent's
+// only child, as under sshd. Only then does the command keep the same parent PID wherever it migrates. GNU
+// parallel's wrapper exits if the parent PID changes.
 const PARENT = join(__dirname, '../../../../native/build/krg-parent');
 
-/** Prints what the shell shall do. Exit status 0; 1 when the agent cannot be asked, 2 for bad arguments. */
+/**
+ * Prints the shell code for the wrapper script. Returns exit status 0 on success, 1 if the agent is
+ * unreachable, and 2 for invalid arguments.
+ */
 export async function krgsh(argv: readonly string[], terminal: Terminal): Promise<number> {
   return withAgent(async (agent) => {
-    // Help must not need an agent.
+    // --help and --version must work without an agent.
     const needsAgent = !/^(-h|--help|--version)$/.test(argv[0] ?? '');
     const reply = needsAgent ? await agent.nodes() : undefined;
     if (reply !== undefined && !reply.ok) {
       const refused = reportRefusal(reply.error, terminal);
       if (argv.length > 0) return refused;
-      terminal.print(execCommand([loginShell(), '-l'])); // who logs in with it must not be locked out
+      terminal.print(execCommand([loginShell(), '-l'])); // do not lock out a user whose login shell is krgsh
       return 0;
     }
     const nodes = (reply?.value.nodes ?? []).map((node) => ({
@@ -109,14 +115,15 @@ function planSingleNode(
   const parent = node !== undefined && node.id === localNodeId ? [PARENT] : [];
   if (command.length > 0)
     return `cd ${quote(homedir)}; ${execCommand(['bash', '-c', CLOSE_FDS_AND_EXEC, 'krgsh', 'env', ...remoteEnvironment(login, homedir, username), ...parent, ...run, login, '-c', command.join(' ')])}`;
-  // The shell itself stays where its terminal is, unless it was sent somewhere: what it starts is what may
-  // move.
+  // Without a node, the login shell stays on the node of its terminal. CAN_MIGRATE is set only as an
+  // inheritable capability, so only the shell's children may migrate.
   if (node === undefined)
     return `${quote(krgCommand('krgcapset'))} -k $$ -d +CAN_MIGRATE || exit; ${execCommand([login, '-l'])}`;
   return execCommand([...run, login, '-l']);
 }
 
-// As rshd sets it, but with the caller's PATH: the nodes have the same programs.
+// Returns the arguments of env(1) for an rsh-style command. The environment is the one that rshd sets, except
+// that PATH is the caller's, because the nodes are expected to have the same programs.
 function remoteEnvironment(shell: string, home: string, user: string): readonly string[] {
   const {
     PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin',

@@ -1,4 +1,5 @@
-// openMosix's mosrun, as arguments of krgrun. Pure: nodes and chance are passed in.
+// Translates the command lines of openMosix's mosrun, runon and runhome into krgrun arguments. This module
+// does no I/O; the caller supplies the node list and the random number generator.
 import { ok, refuse, type Refused, type Result } from '../../../proto/errors';
 import { parseNode, parseNodeList, type NamedNode } from '../../../proto/node-list';
 
@@ -6,7 +7,10 @@ export interface NodeWithState extends NamedNode {
   readonly isUp: boolean;
 }
 
-/** What openMosix was advised about a program, which krg measures: accepted, without effect. */
+/**
+ * Options that gave openMosix hints about a program's behavior. krg measures the behavior instead, so these
+ * options are accepted and ignored.
+ */
 const ADVICE = new Set(['-c', '-i', '-n', '-s', '-f', '-q', '-Q']);
 const ADVICE_WITH_VALUE = new Set(['-t', '-d']);
 const UNSUPPORTED_OPTIONS: ReadonlyMap<string, string> = new Map([
@@ -32,8 +36,8 @@ interface MosrunOptions {
 }
 
 /**
- * Arguments of krgrun for a mosrun command line; of several nodes one that is up is taken by chance. `rng`
- * gives 0..1.
+ * Translates a mosrun command line into krgrun arguments. If several nodes are listed, one of the online
+ * nodes is chosen at random. `rng` returns a number from 0 to 1.
  */
 export function mosrunArguments(
   argv: readonly string[],
@@ -54,7 +58,7 @@ export function mosrunArguments(
     });
   const placement = placementArguments(options, rng);
   if (!placement.ok) return placement;
-  // As openMosix had it: who says where does not want it elsewhere.
+  // As in openMosix, naming a node locks the process to that node, unless -l is given.
   const isLocked = options.lock ?? (options.home || options.nodes.length > 0);
   return ok([...placement.value, ...(isLocked ? ['--lock'] : []), '--', ...args]);
 }
@@ -120,7 +124,7 @@ function placementArguments(
     : refuse('requested-nodes-down', { nodes: nodes.map(({ name }) => name).join(', ') });
 }
 
-/** Arguments of krgrun for `runon NODE COMMAND...`. */
+/** Translates `runon NODE COMMAND...` into krgrun arguments. */
 export function runonArguments(
   [node = '', ...command]: readonly string[],
   nodes: readonly NodeWithState[],
@@ -132,8 +136,8 @@ export function runonArguments(
 }
 
 /**
- * Arguments of krgrun for `nomig COMMAND...` and `runhome COMMAND...`, which are the same where a program
- * begins at home.
+ * Translates `nomig COMMAND...` and `runhome COMMAND...` into krgrun arguments. The two commands are
+ * equivalent when the program starts on its home node.
  */
 export function homeArguments(command: readonly string[]): Result<readonly string[]> {
   if (command[0] === '-z') return unsupportedOption('-z');

@@ -1,4 +1,4 @@
-// krgrun --task as a program; native/krgrun/main.c becomes it.
+// The entry point of `krgrun --task`. The C program krgrun (native/krgrun/main.c) executes this script.
 import { krgrunTask } from './krgrun-task';
 import { run } from '../tool';
 

@@ -1,5 +1,7 @@
-// krgrun --task: makes one file of a program, hands it to the agent and stands for it, as a deputy does for a
-// process that is away: its PID is the task's, what it is sent goes on to the task, and it ends as that ends.
+// `krgrun --task`: runs a task, a JavaScript program that declares its state and migrates without CRIU. This
+// module bundles the program into one file, submits the bundle to the agent, and then acts as the task's
+// local proxy. The task has this process's PID, signals to this process are forwarded to the task, and this
+// process exits with the task's status.
 import { basename } from 'node:path';
 import { Option } from 'commander';
 import type { TaskChunk__Output } from '../../../proto';
@@ -15,27 +17,27 @@ import { parseDuration } from '../../format/time';
 
 const USAGE =
   'krgrun [--node NODE|--best|--home] [--checkpoint-every TIME] [--checkpoint-dir DIRECTORY [--restart]] --task FILE ARGS...';
-const MIN_CHECKPOINT_MS = 100; // more often a task would do little else
+const MIN_CHECKPOINT_MS = 100; // at a shorter interval, a task would do little but checkpoint
 const MAX_CHECKPOINT_MS = 86_400_000;
-const DEFAULT_CHECKPOINT_INTERVAL = '10s'; // where a directory was named and no time
+const DEFAULT_CHECKPOINT_INTERVAL = '10s'; // used with --checkpoint-dir if no interval is given
 
 interface TaskOptions {
   readonly file: string;
   readonly args: readonly string[];
   readonly node: string;
-  /** Where it begins when no node is named. */
+  /** Where the task starts if `node` is empty. */
   readonly placement: 'auto' | 'best' | 'home';
-  /** 0: no state is kept but when it moves. */
+  /** The interval between periodic checkpoints. With 0, the state is captured only for migrations. */
   readonly checkpointMs: number;
-  /** Where states are kept on disk, too. */
+  /** The directory in which checkpoints are also stored on disk. */
   readonly directory: string | undefined;
-  /** It goes on from what is there. */
+  /** Whether to resume from the checkpoint in `directory`. */
   readonly isRestart: boolean;
 }
 
 /**
- * Runs a task; the exit status is 0 when it returned, 1 when it failed or was refused, 2 for bad arguments. A
- * signal that ends it ends this process.
+ * Runs a task. Returns exit status 0 if the task returned normally, 1 if the task failed or was refused, and
+ * 2 for invalid arguments. If a signal terminates the task, the same signal terminates this process.
  */
 export async function krgrunTask(argv: readonly string[], terminal: Terminal): Promise<number> {
   const at = argv.indexOf('--task');
@@ -142,7 +144,7 @@ function placementOf(best = false, home = false): TaskOptions['placement'] {
   return home ? 'home' : 'auto';
 }
 
-// Loaded late: a typing error should not pay for it.
+// Bundles the task. The bundler is loaded lazily, so that a usage error does not pay for loading it.
 async function bundleOf(file: string): Promise<Result<{ readonly code: Buffer; readonly hash: string }>> {
   // oxlint-disable-next-line typescript/no-require-imports
   const bundling = require('../../../task/bundle') as typeof import('../../../task/bundle');

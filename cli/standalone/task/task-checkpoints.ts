@@ -1,5 +1,6 @@
-// The checkpoint of a task that krgrun keeps on disk, in a directory that is its user's alone, beside the key
-// that seals it.
+// On-disk storage for the checkpoint (serialized state) of a JavaScript task, used by `krgrun --task
+// --checkpoint-dir`. The directory must be private to the user, and also holds the key with which checkpoints
+// are signed.
 import { randomBytes } from 'node:crypto';
 import {
   closeSync,
@@ -18,6 +19,7 @@ import { ok, refuse, type Result } from '../../../proto/errors';
 
 const KEY_BYTES = 32;
 
+/** The checkpoint file and the signing key of one task. */
 export class TaskCheckpoints {
   private constructor(
     private readonly directory: string,
@@ -26,8 +28,8 @@ export class TaskCheckpoints {
   ) {}
 
   /**
-   * Makes the directory where there is none. `isRestart`: the task goes on from what is there; else there may
-   * be nothing that it would write over.
+   * Opens the checkpoint directory, creating the directory and the key if necessary. Unless `isRestart` is
+   * set, an existing checkpoint causes a refusal, so that the checkpoint is not overwritten by accident.
    */
   static open(directory: string, file: string, isRestart: boolean): Result<TaskCheckpoints> {
     const path = join(directory, `${file}.checkpoint`);
@@ -42,14 +44,16 @@ export class TaskCheckpoints {
     }
   }
 
-  /** Undefined: there is none. */
+  /** Returns the stored checkpoint, or undefined if there is none. */
   read(): Buffer | undefined {
     return existsSync(this.path) ? readFileSync(this.path) : undefined;
   }
 
   /**
-   * Puts a new one in the place of the last, whole or not at all, also when power is lost. Throws when the
-   * disk does not take it.
+   * Replaces the stored checkpoint atomically and durably, so that a power loss leaves either the old or the
+   * new checkpoint.
+   *
+   * @throws if the write fails
    */
   save(parts: readonly Buffer[]): void {
     write(`${this.path}.new`, parts);
@@ -57,7 +61,7 @@ export class TaskCheckpoints {
     sync(this.directory);
   }
 
-  /** There is nothing more to go on from. */
+  /** Deletes the checkpoint, after the task has completed. */
   remove(): void {
     rmSync(this.path, { force: true });
   }
@@ -75,7 +79,7 @@ function loadOrCreateKey(directory: string): Result<Buffer> {
   return ok(key);
 }
 
-/** Whether it is ours, and others lack these rights to it. */
+/** Returns whether the current user owns `path` and none of `forbiddenModeBits` is set. */
 function isPrivate(path: string, forbiddenModeBits: number): boolean {
   const { uid, mode } = statSync(path);
   return uid === process.geteuid?.() && (mode & forbiddenModeBits) === 0;

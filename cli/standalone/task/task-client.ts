@@ -1,4 +1,5 @@
-// The wire of krgrun --task to the agent: hands over a task and hears of it until it ends.
+// The gRPC client with which `krgrun --task` submits a task (a migratable JavaScript program) to the local
+// agent and receives the task's events until the task ends.
 import * as grpc from '@grpc/grpc-js';
 import {
   packageDefinition,
@@ -10,12 +11,12 @@ import {
 import type { TaskCheckpoints } from './task-checkpoints';
 import type { Terminal } from '../../in-agent/command';
 
-const PART_BYTES = 1 << 19; // half of what the agent's socket takes at once
+const PART_BYTES = 1 << 19; // half of the largest message that the agent accepts
 
-/** A task that was handed over. */
+/** The bidirectional stream of a submitted task. */
 export type TaskStream = grpc.ClientDuplexStream<TaskChunk, TaskChunk__Output>;
 
-/** What is handed over; `state` is a sealed one to go on from. */
+/** The data that starts a task. `state` is a signed checkpoint to resume from, if any. */
 export interface TaskLaunch {
   readonly start: TaskStart;
   readonly code: Buffer;
@@ -23,8 +24,8 @@ export interface TaskLaunch {
 }
 
 /**
- * Hands a task over; what becomes of it comes as messages of the stream, of which the last is done, failed,
- * ended or refused.
+ * Submits a task and returns the stream of its events. The last event has the kind `done`, `failed`, `ended`
+ * or `refused`.
  */
 export function launchTask(socketPath: string, { start, code, state }: TaskLaunch): TaskStream {
   const service = grpc.loadPackageDefinition(packageDefinition) as unknown as TaskPackage;
@@ -39,7 +40,10 @@ export function launchTask(socketPath: string, { start, code, state }: TaskLaunc
   return stream;
 }
 
-/** Has the states that come written to disk, until the task has returned. */
+/**
+ * Writes each checkpoint that arrives on the stream to disk, and deletes the checkpoint when the task
+ * completes successfully.
+ */
 export function persistCheckpoints(
   stream: TaskStream,
   checkpoints: TaskCheckpoints,
@@ -53,7 +57,7 @@ export function persistCheckpoints(
       hasFailed = false;
     } catch (error) {
       if (!hasFailed)
-        // once, for the next one comes soon
+        // Report only the first of consecutive failures, because checkpoints arrive frequently.
         terminal.printError(
           `cannot write the checkpoint, so the one on disk is stale: ${(error as Error).message}`,
         );

@@ -1,5 +1,5 @@
-// What krgrun does while its task runs, here or elsewhere: passes on output and signals, shows how far it is,
-// and ends as it ends.
+// The main loop of `krgrun --task` while the task (a migratable JavaScript program) runs on any node.
+// Forwards output and signals, shows the progress, and exits in the same way as the task.
 import { status, type ServiceError } from '@grpc/grpc-js';
 import type { TaskChunk__Output } from '../../../proto';
 import { decodeRefusal, exitCodeOf, formatRefusal } from '../../../proto/errors';
@@ -8,9 +8,9 @@ import type { TaskStream } from './task-client';
 import type { Terminal } from '../../in-agent/command';
 
 const FORWARDED_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const;
-const BROKEN_PIPE = 141; // what a shell sees of a program that SIGPIPE has ended
+const BROKEN_PIPE = 141; // the shell's exit status for a process killed by SIGPIPE
 
-/** Resolves with the exit status when the task has ended. */
+/** Resolves to the exit status when the task has ended. */
 export function proxyTask(stream: TaskStream, name: string, terminal: Terminal): Promise<number> {
   const bar = new ProgressBar(name, process.stderr);
   return new Promise((resolve) => {
@@ -44,7 +44,8 @@ export function proxyTask(stream: TaskStream, name: string, terminal: Terminal):
       } else if (chunk.kind === 'failed') end(chunk.value === 0 ? 1 : chunk.value, chunk.text);
       else if (chunk.kind === 'ended') {
         end(1);
-        process.kill(process.pid, chunk.signal); // nobody listens any more, so that it ends this process too
+        // The signal handlers have been removed, so the signal terminates this process too.
+        process.kill(process.pid, chunk.signal);
       }
     });
     stream.on('error', (error: ServiceError) => end(1, describeError(error)));
@@ -52,14 +53,16 @@ export function proxyTask(stream: TaskStream, name: string, terminal: Terminal):
   });
 }
 
-// The same signal a second time does not wait for the task.
+// Forwards each signal once. A second delivery of the same signal has its default effect and does not wait
+// for the task.
 function forwardSignals(stream: TaskStream): void {
   for (const signal of FORWARDED_SIGNALS) {
     process.once(signal, () => stream.write({ kind: 'end', signal }));
   }
 }
 
-// Who does not read makes the task wait.
+// Writes the task's output. If the reader is slow, the stream is paused, which applies backpressure to the
+// task.
 function write(stream: TaskStream, bar: ProgressBar, { kind, data }: TaskChunk__Output): void {
   const target = kind === 'output' ? process.stdout : process.stderr;
   bar.clear();

@@ -1,5 +1,5 @@
-// What ps, top and pgrep show of a krgrun that stands for a task: called by its file, as a script is, and
-// with how far it is.
+// Sets the process title of `krgrun --task`, which represents a JavaScript task in ps, top and pgrep. As for
+// a script, the process name is the name of the task's file. The command line also shows the progress.
 import { writeFileSync } from 'node:fs';
 import { basename } from 'node:path';
 
@@ -13,7 +13,7 @@ export class TaskTitle {
     this.write('');
   }
 
-  /** `fraction`: 0..1. */
+  /** Shows the progress, given as a `fraction` from 0 to 1. */
   show(fraction: number): void {
     this.write(` [${Math.floor(fraction * 100)} %]`);
   }
@@ -23,9 +23,10 @@ export class TaskTitle {
     this.shown = progress;
     process.title = `${['krgrun', '--task', this.file, ...this.args].join(' ')}${progress}`;
     try {
-      writeFileSync('/proc/self/comm', basename(this.file)); // the title has changed that, too
+      // Setting `process.title` has also overwritten the process name.
+      writeFileSync('/proc/self/comm', basename(this.file));
     } catch {
-      // another system than Linux
+      // /proc/self/comm exists only on Linux.
     }
   }
 }

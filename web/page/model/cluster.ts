@@ -1,20 +1,23 @@
-// What the page knows of the cluster, kept up by the feed. Pure.
+// The browser-side model of the cluster for krgview's page: nodes, processes and event log entries, updated
+// from the server's feed (web/server/feed.ts). This module does no I/O.
 import type { EntryRow, FeedMessage, NodeRow, ProcessRow, ViewerRow } from '../../wire';
 
-/** CPUs; who wants less is not on the stage. */
+/** The CPU demand, in CPUs, below which a process counts as idle and is not drawn. */
 export const MIN_BUSY_DEMAND = 0.05;
 export const HUES = 6;
 const MAX_ENTRIES = 6_000;
 const NO_VIEWER: ViewerRow = { name: '', node: 0, refused: {} };
 
+/** The current state of the cluster, built by applying feed messages. */
 export class Cluster {
   readonly nodes = new Map<number, NodeRow>();
   readonly processes = new Map<number, ProcessRow>();
   entries: readonly EntryRow[] = [];
   agentError = '';
   viewer = NO_VIEWER;
-  /** When something was heard last, and how far the server's clock is ahead of ours. */
+  /** When the data was last known to be current, by the browser's clock. */
   lastUpdateMs = 0;
+  // The server's clock minus the browser's clock.
   #clockOffsetMs = 0;
   readonly #hues = new Map<number, number>();
   readonly #pendingTargets = new Map<number, number>();
@@ -24,7 +27,7 @@ export class Cluster {
       this.nodes.clear();
       this.processes.clear();
     }
-    // What has gone and come again is in both lists.
+    // Apply removals first: an item that disappeared and came back is listed as both removed and present.
     for (const id of message.removedNodes) this.nodes.delete(id);
     for (const pid of message.removedPids) this.processes.delete(pid);
     for (const node of message.nodes) this.nodes.set(node.id, node);
@@ -36,7 +39,7 @@ export class Cluster {
     if (message.agentError === '') this.lastUpdateMs = nowMs;
   }
 
-  /** Has a process stand where it was sent, until it is there or `settle` says that it did not go. */
+  /** Shows a process on the target node of a requested migration, until clearPendingTarget() is called. */
   setPendingTarget(pid: number, node: number): void {
     this.#pendingTargets.set(pid, node);
   }
@@ -45,7 +48,7 @@ export class Cluster {
     this.#pendingTargets.delete(pid);
   }
 
-  /** All that is told one by one, and where it is or soon will be. */
+  /** The processes to draw. A process with a pending migration appears on its target node. */
   get shown(): ProcessRow[] {
     return [...this.processes.values()].map((process) => {
       const node = this.#pendingTargets.get(process.pid) ?? process.node;
@@ -53,7 +56,7 @@ export class Cluster {
     });
   }
 
-  /** Entries of the journal, some of which may be known. */
+  /** Adds event log entries, drops duplicates, and keeps the newest MAX_ENTRIES in time order. */
   mergeEntries(entries: readonly EntryRow[]): void {
     const nameOf = ({ timeMs, node, text }: EntryRow): string => `${timeMs} ${node} ${text}`;
     const all = new Map([...this.entries, ...entries].map((entry) => [nameOf(entry), entry]));
@@ -65,7 +68,7 @@ export class Cluster {
     return [...this.nodes.values()].sort((a, b) => a.id - b.id);
   }
 
-  /** A list that was asked for, with what is known since; those that compute most first. */
+  /** Updates a fetched process list with newer data from the feed, and sorts by descending CPU demand. */
   withLatest(processes: readonly ProcessRow[]): ProcessRow[] {
     return processes
       .map((process) => this.processes.get(process.pid) ?? process)
@@ -76,14 +79,17 @@ export class Cluster {
     return this.nodes.get(id)?.name ?? `node ${id}`;
   }
 
-  /** What the cluster's clock says. */
+  /** Converts a time from the browser's clock to the server's clock. */
   clock(nowMs: number): number {
     return nowMs + this.#clockOffsetMs;
   }
 
   /**
-   * Which homes have a colour: all of a small cluster; of a large one those that have most away, for as long as they
-   * have any.
+   * Assigns the HUES available colors to home nodes (the nodes where processes started). In a small cluster,
+   * every node gets a color. In a large cluster, free colors go to the home nodes with the most CPU demand on
+   * other nodes, and a node keeps its color for as long as it has any such demand.
+   *
+   * @returns the color index by node ID
    */
   colors(processes: Iterable<ProcessRow>): ReadonlyMap<number, number> {
     const hues = this.#hues;
@@ -107,16 +113,20 @@ export class Cluster {
   }
 }
 
-/** One line of figures for the whole cluster. */
+/** The cluster-wide metrics that the header shows. */
 export interface ClusterTotals {
   readonly computing: number;
   readonly remoteCount: number;
   readonly usedCpus: number;
   readonly cpus: number;
-  /** Per cent; 100: every CPU has the same to do. */
+  /** In percent; 100 means that all nodes have the same load per CPU. */
   readonly balanced: number;
 }
 
+/**
+ * Sums the metrics of the reachable nodes and the active processes. `balanced` is 100% minus half the mean
+ * absolute deviation of the nodes' load per CPU, relative to the mean.
+ */
 export function computeTotals(nodes: readonly NodeRow[], processes: Iterable<ProcessRow>): ClusterTotals {
   const reachable = nodes.filter(isReachable);
   const busy = [...processes].filter(({ demand }) => demand >= MIN_BUSY_DEMAND);
@@ -139,7 +149,7 @@ export function isReachable({ state }: NodeRow): boolean {
   return state === 'online' || state === 'suspect';
 }
 
-/** How a node is, as a class for its looks and as a word; '' when there is nothing to say. */
+/** A node's status, as a CSS class and a label. Both are '' for a healthy node that accepts guests. */
 export interface Health {
   readonly className: '' | 'gone' | 'suspect' | 'draining' | 'closed';
   readonly label: string;
@@ -158,7 +168,10 @@ export function sum(values: readonly number[]): number {
   return values.reduce((total, value) => total + value, 0);
 }
 
-/** Whether a process goes by these words, in lower case: its name, its PID, the nodes it is on and from. */
+/**
+ * Returns whether a process matches a lowercase search query: a substring of the command name, a prefix of
+ * the PID, or the full name of the current node or the home node.
+ */
 export function matchesQuery(
   { comm, pid, home, node }: ProcessRow,
   query: string,

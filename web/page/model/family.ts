@@ -1,4 +1,4 @@
-// Who started a process, and whom it has started. Pure.
+// Finds the ancestors and children of a process, for the process panel of krgview's page.
 import type { ProcessRow } from '../../wire';
 
 export interface Relative {
@@ -6,13 +6,13 @@ export interface Relative {
   readonly process: ProcessRow;
 }
 
-/** Of the processes that were told, the oldest ancestor first. */
+/** Returns the relatives of `pid` within `processes`: the ancestors, oldest first, then the children. */
 export function familyOf(pid: number, processes: readonly ProcessRow[]): Relative[] {
   const byPid = new Map(processes.map((process) => [process.pid, process]));
   const ancestors: Relative[] = [];
   let process = byPid.get(pid);
   while (process !== undefined) {
-    byPid.delete(process.pid); // whatever is told, this ends
+    byPid.delete(process.pid); // ends the loop even if the parent links form a cycle
     process = byPid.get(process.ppid);
     if (process !== undefined)
       ancestors.unshift({ relation: ancestors.length === 0 ? 'parent' : 'ancestor', process });

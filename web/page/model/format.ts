@@ -1,7 +1,7 @@
-// Figures as people read them. Pure.
+// Formats sizes, durations and messages for display on krgview's page.
 const GIB = 1024;
 
-/** Memory, of MiB. */
+/** Formats an amount of memory given in MiB. */
 export function formatMemory(mib: number): string {
   if (mib < 1) return 'under 1 MB';
   return mib >= 1000 ? `${(mib / GIB).toFixed(1)} GB` : `${Math.round(mib)} MB`;
@@ -13,10 +13,12 @@ export function formatDuration(ms: number): string {
   return ms < 86_400_000 ? `${(ms / 3_600_000).toFixed(1)} h` : `${Math.round(ms / 86_400_000)} days`;
 }
 
+/** Formats a Unix time in milliseconds as HH:MM:SS in the local time zone. */
 export function formatClock(ms: number): string {
   return new Date(ms).toTimeString().slice(0, 8);
 }
 
+/** Returns the number followed by the matching form of the noun, such as "2 guests". */
 export function pluralize(number: number, singular: string, plural = `${singular}s`): string {
   return `${number} ${number === 1 ? singular : plural}`;
 }
@@ -25,7 +27,7 @@ export function capitalize(phrase: string): string {
   return phrase.charAt(0).toUpperCase() + phrase.slice(1);
 }
 
-/** Where output goes, of what /proc calls it. */
+/** Describes where a process's standard output goes, given the target of the link /proc/PID/fd/1. */
 export function describeOutput(link: string): string {
   if (link.startsWith('pipe:')) return 'pipe to another program';
   if (link.startsWith('socket:')) return 'socket to another program';
@@ -35,7 +37,10 @@ export function describeOutput(link: string): string {
 const CAPITALIZABLE_START =
   /^(?:it|its|the|there|this|they|no|cannot|another|lost|a|an|process|only|invalid|permission|timed) /;
 
-/** The agent's words as a sentence. What it begins with may be a name, which stays as it is. */
+/**
+ * Turns a message from the agent into a sentence: removes backticks and adds a period. Capitalizes only known
+ * first words, because a message may start with the name of a node or program.
+ */
 export function formatSentence(phrase: string): string {
   const text = phrase.replace(/`/g, '');
   if (text === '') return '';

@@ -1,11 +1,12 @@
-// The last hour: how loaded the cluster was, how unequal, and what computed where at any moment of it. Pure.
+// The last hour of the cluster, for krgview's page: computes the load curve for the chart, and reconstructs
+// which processes ran on which node at a past moment. This module does no I/O.
 import type { NodeLoads, NodeRow, ProcessRow, SpanRow } from '../../wire';
 import { isReachable, sum } from './cluster';
 
 export const STEP_MS = 5_000;
 const HOUR_MS = 3_600_000;
 
-/** Columns for a chart: seconds, and the load per CPU in per cent. */
+/** The chart's columns: `t` in Unix seconds, and the other columns as load per CPU in percent. */
 export interface Curve {
   readonly t: number[];
   readonly mean: number[];
@@ -15,12 +16,12 @@ export interface Curve {
 
 type Cpus = ReadonlyMap<number, number>;
 
-/** The load of a node then; undefined when nothing is known of it. */
+/** Returns a node's load at the Unix time `ms`, or undefined if no sample covers that time. */
 export function loadAt({ startMs, intervalMs, load }: NodeLoads, ms: number): number | undefined {
   return load[Math.floor((ms - startMs) / intervalMs)];
 }
 
-/** The whole cluster, step by step. */
+/** Combines the load samples of all nodes into one curve, with a point every STEP_MS for up to an hour. */
 export function buildCurve(loads: readonly NodeLoads[], cpus: Cpus): Curve {
   const result: Curve = { t: [], mean: [], min: [], max: [] };
   const withSamples = loads.filter(({ load, node }) => load.length > 0 && cpus.has(node));
@@ -39,7 +40,7 @@ export function buildCurve(loads: readonly NodeLoads[], cpus: Cpus): Curve {
   return result;
 }
 
-/** Adds how the cluster is now; the first moments leave. */
+/** Appends the current load to the curve in place, and drops the points that are older than an hour. */
 export function extendCurve(loadCurve: Curve, nodes: readonly NodeRow[], nowMs: number): void {
   addTo(loadCurve, nowMs, nodes.filter(isReachable));
   while ((loadCurve.t[0] ?? Infinity) < (nowMs - HOUR_MS) / 1000)
@@ -53,7 +54,8 @@ function addTo(
 ): void {
   if (nodes.length === 0) return;
   const perCpu = nodes.map(({ load, cpus }) => load / cpus).sort((a, b) => a - b);
-  const trimCount = perCpu.length > 10 ? Math.floor(perCpu.length / 10) : 0; // of many nodes one is always full
+  // In a large cluster, some node is always saturated, so ignore the top and bottom 10% of the nodes.
+  const trimCount = perCpu.length > 10 ? Math.floor(perCpu.length / 10) : 0;
   const percent = (value = 0): number => Math.round(100 * value);
   t.push(Math.round(ms / 1000));
   mean.push(percent(sum(nodes.map(({ load }) => load)) / sum(nodes.map(({ cpus }) => cpus))));
@@ -61,7 +63,7 @@ function addTo(
   max.push(percent(perCpu[perCpu.length - 1 - trimCount]));
 }
 
-/** The cluster as it was. */
+/** The state of the cluster at the past Unix time `ms`. */
 export interface Snapshot {
   readonly ms: number;
   readonly nodes: readonly NodeRow[];
@@ -73,7 +75,11 @@ export interface ClusterHistory {
   readonly spans: readonly SpanRow[];
 }
 
-/** Of `nodes`, which are there now, and of what computed then. */
+/**
+ * Reconstructs the cluster at the Unix time `ms`. `nodes` is the current node list; a node without a load
+ * sample for that time appears as unreachable. The history has no node memory usage or idle counts, so those
+ * are 0.
+ */
 export function snapshotAt(
   { loads, spans }: ClusterHistory,
   nodes: readonly NodeRow[],

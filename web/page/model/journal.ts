@@ -1,4 +1,4 @@
-// Which entries of the journal are shown. Pure.
+// Selects the entries of the cluster's event log (the journal) that krgview's page shows in each tab.
 import type { EntryRow } from '../../wire';
 
 export const TABS = ['All', 'Migrations', 'Refused', 'Nodes'] as const;
@@ -9,12 +9,15 @@ const KINDS: Readonly<Record<Exclude<Tab, 'All'>, readonly string[]>> = {
   Refused: ['refused', 'error'],
   Nodes: ['node', 'note'],
 };
-/** Kinds that are not worth a line among all. */
+/** Entry kinds that are too minor for the "All" tab. */
 const HIDDEN_KINDS = ['decision', 'launch', 'note'];
 const MAX_SHOWN = 80;
 const DEDUP_WINDOW_MS = 5_000;
 
-/** The newest first. What several nodes write down of another within some seconds is said once. */
+/**
+ * Returns the entries of a tab up to the time `untilMs`, newest first. Identical messages within a few
+ * seconds appear once, because several nodes log the same event about another node.
+ */
 export function selectEntries(entries: readonly EntryRow[], tab: Tab, untilMs: number): EntryRow[] {
   const last = new Map<string, number>();
   return withDecisionReasons(entries)
@@ -28,7 +31,8 @@ export function selectEntries(entries: readonly EntryRow[], tab: Tab, untilMs: n
     .reverse();
 }
 
-// Of a move that the scheduler has made its decision says more.
+// Replaces the generic reason "balancing" of an automatic migration with the text of the scheduler's
+// preceding decision about that process, which is more informative.
 function withDecisionReasons(entries: readonly EntryRow[]): EntryRow[] {
   const decided = new Map<number, string>();
   return entries.map((entry) => {
@@ -45,7 +49,10 @@ function belongsToTab(kind: string, tab: Tab): boolean {
   return tab === 'All' ? !HIDDEN_KINDS.includes(kind) : KINDS[tab].includes(kind);
 }
 
-/** The scheduler's sentence begins with the comparison and ends with names that stand above already. */
+/**
+ * Shortens the scheduler's explanation to the leading load comparison. The rest of the text names the process
+ * and the nodes, which the log entry already shows.
+ */
 export function reasonOf(reason: string, pid: number): string {
   return reason.replace(new RegExp(`: [^:]*\\b${pid} \\(.*$`), '');
 }

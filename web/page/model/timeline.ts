@@ -1,14 +1,18 @@
-// Where a process has been, as a lane of time. Pure.
+// Computes the timeline in the process panel of krgview's page, which shows the nodes where a process has
+// run.
 import type { ProcessRow, SpanRow } from '../../wire';
 
-/** `from` and `to` are shares of the whole lane. */
+/** One stay on a node. `from` and `to` are fractions of the whole timeline, from 0 to 1. */
 export interface TimelineSegment {
   readonly from: number;
   readonly to: number;
   readonly row: SpanRow;
 }
 
-/** In order, one for each node in turn, up to where it is now. */
+/**
+ * Returns one segment per stay on a node, in time order, covering `startMs` to `nowMs`. The last segment is
+ * always on the process's current node, even if the history does not include that stay yet.
+ */
 export function buildTimeline(
   spans: readonly SpanRow[],
   current: ProcessRow,

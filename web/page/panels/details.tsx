@@ -1,4 +1,5 @@
-// What stands beside the machines: whatever is picked, else the journal.
+// The side panel of krgview's page. Shows the selected processes, the selected node or the search results,
+// and otherwise the event log.
 import type { JSX } from 'preact';
 import type { Snapshot } from '../model/history';
 import { BusyProcesses, SearchResults } from './search-results';

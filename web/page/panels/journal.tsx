@@ -1,4 +1,5 @@
-// What happened, the newest first. A move is said in five words; why it was made stands below it.
+// The event log panel of krgview's page, newest entry first. A migration takes one short line, with the
+// reason below.
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { EntryRow } from '../../wire';
@@ -10,7 +11,7 @@ import type { Picked } from '../stage/drag';
 interface JournalProps {
   readonly cluster: Cluster;
   readonly pick: (picked: Picked) => void;
-  /** The moment that is shown; undefined: now. */
+  /** Hides the entries after this Unix time during a replay; undefined in the live view. */
   readonly untilMs: number | undefined;
 }
 

@@ -1,4 +1,5 @@
-// The lesser used things one can do with processes.
+// The drop-down menu of less common process actions on krgview's page: migrate to the best node, and send a
+// signal.
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Actions, SignalName } from '../actions';

@@ -1,4 +1,4 @@
-// Several processes at once.
+// The side panel of krgview's page for a selection of several processes.
 import type { JSX } from 'preact';
 import { Head, type PanelProps } from './panel';
 import { MoreActions } from './more-actions';

@@ -1,4 +1,4 @@
-// One machine, and what runs there.
+// The side panel of krgview's page for one node: status, metrics, the drain button, and the node's processes.
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { NodeRow, ProcessesResponse, ProcessRow } from '../../wire';

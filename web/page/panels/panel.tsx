@@ -1,4 +1,4 @@
-// What all panels have in common.
+// The props and the heading that the side panels of krgview's page share.
 import type { JSX } from 'preact';
 import type { Actions } from '../actions';
 import type { Cluster } from '../model/cluster';
@@ -7,14 +7,17 @@ import type { Picked } from '../stage/drag';
 export interface PanelProps {
   readonly cluster: Cluster;
   readonly actions: Actions;
-  /** The class of a home's colour. */
+  /** Returns the CSS class for the color of a home node (the node where a process started). */
   readonly color: (home: number) => string;
   readonly pick: (picked: Picked) => void;
   readonly close: () => void;
-  /** Asks where to. */
+  /** Opens the dialog for choosing a migration target. */
   readonly onMigrate: (pids: readonly number[]) => void;
 }
 
+/**
+ * A panel's heading, with a close button. `about` is a subtitle; `dot` is the CSS class of a color marker.
+ */
 export function Head({
   title,
   about,

@@ -1,4 +1,5 @@
-// One process: what one can do with it, where it has been, why it is where it is.
+// The side panel of krgview's page for one process: actions, migration history, the reasons for the current
+// placement, and related processes.
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { Reply, ProcessResponse, ProcessesResponse, ProcessRow, SpanRow } from '../../wire';
@@ -90,7 +91,8 @@ function ProcessActions({
   );
 }
 
-// Asked anew when something about it has changed, and now and then while somebody sees it.
+// Fetches the details of a process. Fetches again when the process's node or lock changes, and periodically
+// while the tab is visible.
 function useProcess(pid: number, live: ProcessRow | undefined): Reply<ProcessResponse> | undefined {
   const [reply, setReply] = useState<Reply<ProcessResponse>>();
   useEffect(() => {
@@ -122,9 +124,10 @@ interface TimelineProps {
 
 const WIDTH = 320;
 const HEIGHT = 22;
-const MIN_LABELED_SHARE = 0.1; // of the lane; on less there is no room for a name
+const MIN_LABELED_SHARE = 0.1; // a smaller fraction of the timeline cannot fit a node name
 
-// A lane of time: the colour is that of the node it ran on.
+// Draws the process's stays as a horizontal bar, each in the color of its node, with sparklines of CPU demand
+// and memory below.
 function Timeline({ details, process, cluster, color }: TimelineProps): JSX.Element {
   const nowMs = cluster.clock(Date.now());
   const startMs = nowMs - Math.min(3_600_000, Math.max(10_000, details.process.ageMs));
@@ -183,7 +186,7 @@ function Sparkline({ points }: { readonly points: string }): JSX.Element {
 
 const MAX_RELATIVES = 12;
 
-// Idle ones too, so it is asked for when somebody looks.
+// Lists the ancestors and children. The list is fetched on demand, because the feed omits idle processes.
 function Family({ process, cluster, color, pick }: PanelProps & TimelineProps): JSX.Element | null {
   const { pid, ppid } = process;
   const [reply, setReply] = useState<readonly ProcessRow[]>([]);

@@ -1,4 +1,4 @@
-// Processes as a list; each leads to its own panel.
+// A list of processes for the side panels of krgview's page. Clicking a row opens the panel of that process.
 import type { JSX } from 'preact';
 import type { ProcessRow } from '../../wire';
 import type { PanelProps } from './panel';
@@ -7,7 +7,7 @@ const MAX_ROWS = 200;
 
 interface RowsProps extends Pick<PanelProps, 'color' | 'pick'> {
   readonly processes: readonly ProcessRow[];
-  /** What stands at the end of its row. */
+  /** Returns the text for the end of a process's row. */
   readonly about: (process: ProcessRow) => string;
 }
 

@@ -1,4 +1,5 @@
-// Lists of processes: those that were sought, idle ones too, and all that compute.
+// Two side panels of krgview's page: the search results, which include idle processes, and the list of all
+// active processes.
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { Reply, ProcessesResponse, ProcessRow } from '../../wire';
@@ -27,7 +28,7 @@ export function SearchResults({
   );
 }
 
-/** All that computes, the busiest first. */
+/** Lists all active processes, busiest first. */
 export function BusyProcesses(props: PanelProps): JSX.Element {
   const { cluster, close } = props;
   const busy = cluster

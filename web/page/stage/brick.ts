@@ -1,4 +1,5 @@
-// The element of one process, or of all of one colour where they are too small to be told apart.
+// A brick on krgview's stage (stage.ts): the DOM element that represents one process. When bricks would be
+// too small to tell apart, one brick, called a block, represents all processes of one color on a node.
 import type { ProcessRow } from '../../wire';
 import { element } from './element';
 
@@ -12,25 +13,28 @@ export interface Box {
   readonly h: number;
 }
 
-/** What a brick stands for. */
+/** The process, or the block of processes, that a brick represents. */
 export interface Load {
-  /** PID, or node and colour of a block. */
+  /** The PID, or for a block the node ID and the color. */
   readonly key: number | string;
   readonly node: number;
   readonly demand: number;
-  /** Of a block: none. */
+  /** Undefined for a block. */
   readonly process?: ProcessRow;
   readonly processes: number;
   readonly color: string;
 }
 
+/** Wraps a brick's element, and writes to the DOM only when a value has changed. */
 export class Brick {
   readonly root = element('div', 'brick');
   box: Box = { x: 0, y: 0, w: 0, h: 0 };
-  /** Where it stood when it was drawn last. */
+  /** The node on which the brick was last drawn. */
   node: number | undefined;
   load: Load;
-  /** Of the drawing it was in last. */
+  /**
+   * The last render pass that drew the brick. The stage removes bricks that the current pass did not draw.
+   */
   renderPass = 0;
   isFlying = false;
   #landing: ReturnType<typeof setTimeout> | undefined;
@@ -58,7 +62,7 @@ export class Brick {
     this.box = box;
   }
 
-  /** The classes that change; those for motion stay. */
+  /** Sets the state and color classes, and preserves the classes for animation and dragging. */
   setClasses(classes: string): void {
     this.#set('look', classes, () => {
       const preserved = ['lifted', 'new', 'held'].filter((className) =>
@@ -68,7 +72,10 @@ export class Brick {
     });
   }
 
-  /** Texts are made where there is room for them: most bricks of a large cluster are one element. */
+  /**
+   * Sets the brick's two texts. The text elements are created on first use, because most bricks in a large
+   * cluster are too small for text and then need only one DOM element.
+   */
   setText(name: string, about: string): void {
     if (this.#name === undefined || this.#about === undefined) {
       if (name === '') return;
@@ -85,7 +92,7 @@ export class Brick {
     this.#set('focus', String(isFocus), () => (this.root.tabIndex = isFocus ? 0 : -1));
   }
 
-  /** Above all others while it is on its way. */
+  /** Raises the brick above the other bricks during its migration animation, and then calls `land`. */
   fly(land: () => void): void {
     if (!this.isFlying) this.root.classList.add('lifted');
     else clearTimeout(this.#landing);

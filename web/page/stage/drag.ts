@@ -1,5 +1,9 @@
-// Pointing, picking and dragging on the stage. Pointer events, not the browser's own drag and drop: that knows no
-// touch, no looks and no Escape in time. The node under the pointer is arithmetic.
+// Hovering, selecting and dragging on krgview's stage (stage.ts), where each node is drawn as a machine and
+// each process as a brick. Dragging a brick migrates the process; dragging a node's nameplate drains the
+// node.
+//
+// The code uses pointer events, because HTML drag and drop does not support touch, cannot be styled, and
+// reports Escape too late. The node under the pointer is computed from the layout, without DOM hit testing.
 import type { DestinationsResponse } from '../../wire';
 import { element } from './element';
 import type { Stage } from './stage';
@@ -7,7 +11,7 @@ import type { Stage } from './stage';
 export interface Picked {
   readonly pid?: number | undefined;
   readonly node?: number | undefined;
-  /** Beside what is picked already. */
+  /** Toggles the process in the current selection instead of replacing the selection. */
   readonly isAdditive?: boolean;
 }
 
@@ -15,9 +19,9 @@ export interface Drop {
   readonly pids: readonly number[];
   readonly from: number;
   readonly to: number;
-  /** Everything on the node. */
+  /** True if the node's nameplate was dragged, which requests a drain of the node. */
   readonly isAll: boolean;
-  /** Why it cannot go there; empty: it can. */
+  /** The reason why the processes cannot migrate to the target; empty if they can. */
   readonly refusal: string;
 }
 
@@ -47,6 +51,7 @@ interface DragState {
 const DRAG_THRESHOLD_PX = 5;
 const CLICK_PX = 8;
 
+/** Translates pointer and arrow-key events on the stage into calls of the listener. */
 export class DragController {
   #dragged: DragState | undefined;
   #hovered: number | undefined;
@@ -140,7 +145,7 @@ export class DragController {
     void this.#fetchDestinations(this.#dragged, pid);
   }
 
-  // Greys the nodes that cannot have it, before it is dropped.
+  // Queries which nodes would refuse the dragged process, and grays those nodes out before the drop.
   async #fetchDestinations(dragged: DragState, pid: number | undefined): Promise<void> {
     const { stage, listener } = this;
     if (pid !== undefined) dragged.reasons = await listener.destinationsOf(pid);
@@ -174,7 +179,7 @@ export class DragController {
     this.#updateDropHint();
   }
 
-  // Says what a drop here would do.
+  // Shows the effect of a drop at the current position, or the reason why the node would refuse.
   #updateDropHint(): void {
     if (this.#dragged === undefined) return;
     const { over, from, ghost, why } = this.#dragged;

@@ -1,4 +1,5 @@
-// Making elements. All words go in as text: programs are called what their owners like.
+// DOM helpers for krgview's stage. Text is always set through textContent, never as HTML, because any user
+// can choose the name of a process.
 
 export function element<K extends keyof HTMLElementTagNameMap>(
   tag: K,
@@ -11,7 +12,7 @@ export function element<K extends keyof HTMLElementTagNameMap>(
   return created;
 }
 
-/** Whether the person wants nothing to move. */
+/** Returns whether the user has asked the browser to minimize animations. */
 export function prefersReducedMotion(): boolean {
   return matchMedia('(prefers-reduced-motion: reduce)').matches;
 }

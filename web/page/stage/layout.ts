@@ -1,37 +1,43 @@
-// Where everything on the stage is, in pixels. Pure: it reads no element, so that nothing it says makes the browser
-// lay out twice.
+// Computes the layout of krgview's stage, in pixels. Each node is drawn as a machine: a nameplate at the
+// bottom, and above the nameplate one seat (a slot) per CPU. Each active process is a brick that occupies
+// seats in proportion to its CPU demand.
+//
+// The functions are pure. They never read the DOM, so they cannot force the browser into an extra reflow.
 import type { NodeRow } from '../../wire';
 
-/** What of a machine is shown, from least to most. */
+/** The size class of a machine, from smallest to largest, which determines how much detail is shown. */
 export type Size = 'xs' | 's' | 'm' | 'l' | 'xl';
 
 export interface Grid {
   readonly columns: number;
   readonly rows: number;
   readonly gap: number;
-  /** Of a machine. */
+  /** `w` and `h` are the size of one machine. */
   readonly w: number;
   readonly h: number;
   readonly left: number;
   readonly top: number;
   readonly size: Size;
-  /** Of all; more than there is room for when even the smallest machines do not fit. */
+  /** The height of the whole grid. Exceeds the available height if even the smallest machines do not fit. */
   readonly height: number;
 }
 
-/** A CPU is a seat, of the same size on every node. */
+/** The geometry of a seat, which represents one CPU and has the same size on every node. */
 export interface Seat {
   readonly columns: number;
   readonly w: number;
   readonly h: number;
   readonly gap: number;
-  /** How far what has no seat is lifted, so that one sees where they end. */
+  /** The extra gap below the bricks that exceed the node's capacity, which shows where the seats end. */
   readonly over: number;
-  /** Too small to be seen one by one. */
+  /** True if bricks would be too small to tell apart, and are merged into one block per color. */
   readonly isMerged: boolean;
 }
 
-/** A process is a brick as wide as the CPU it wants; `units` are quarters of a seat. */
+/**
+ * The position of a brick within a machine. `from` (the left edge) and `units` (the width) are in quarters of
+ * a seat. Row 0 is the bottom row.
+ */
 export interface BrickPosition {
   readonly row: number;
   readonly from: number;
@@ -42,13 +48,14 @@ export interface BrickPosition {
 type Loads = ReadonlyMap<number, number>;
 type Machine = Pick<NodeRow, 'id' | 'cpus'>;
 
-// Widths go in quarters of a seat, so that figures that waver do not make bricks dance.
+// Brick widths are rounded to quarters of a seat, so that small fluctuations in demand do not move the
+// bricks.
 const QUARTER = 4;
 const PLATE: Readonly<Record<Size, number>> = { xl: 84, l: 62, m: 30, s: 17, xs: 5 };
 const TALLEST: Readonly<Record<Size, number>> = { xl: 84, l: 50, m: 30, s: 24, xs: 20 };
 const OVER: Readonly<Record<Size, number>> = { xl: 9, l: 7, m: 4, s: 4, xs: 2 };
 
-/** The grid that gives each of `count` nodes the most room. */
+/** Returns the grid that makes each of `count` machines as large as possible in the given area. */
 export function grid(count: number, width: number, height: number, isTouch = false): Grid {
   const gap = gapOf(count);
   const cells = (columns: number): Pick<Grid, 'columns' | 'rows' | 'w' | 'h'> => {
@@ -96,7 +103,10 @@ function sizeOf(w: number, h: number): Size {
   return w >= 52 && h >= 44 ? 's' : 'xs';
 }
 
-/** How large a seat is, and how many stand side by side: as legible as the fullest node allows. */
+/**
+ * Chooses the seat size and the number of seats per row that are most legible, given the node with the most
+ * CPUs or the highest load.
+ */
 export function seats(
   { w, h, size }: Pick<Grid, 'w' | 'h' | 'size'>,
   nodes: readonly Machine[],
@@ -111,20 +121,22 @@ export function seats(
       TALLEST[size],
       availableHeight / rowsFor(columns, { cpus, maxLoad, availableHeight, size }),
     );
-    const even = nodes.filter((node) => node.cpus % columns === 0).length / nodes.length; // no single seat on top of a full block
+    // Prefer column counts that divide the CPU counts evenly, to avoid a partial top row of seats.
+    const even = nodes.filter((node) => node.cpus % columns === 0).length / nodes.length;
     const score = (1 + 0.3 * even) * legibility(w / columns, seatH, size);
     if (score > best.score * 1.02) best = { columns, h: Math.max(2, Math.floor(seatH)), score };
   }
   const gap = best.h >= 12 ? 2 : best.h >= 5 ? 1 : 0;
-  const seatW = (w + gap) / best.columns; // the last one of a row ends where the machine does
+  const seatW = (w + gap) / best.columns; // the last seat of a row ends at the machine's right edge
   return {
     ...{ columns: best.columns, w: seatW, h: best.h, gap, over: OVER[size] },
     isMerged: seatW / QUARTER < 1.4 || best.h < 4,
   };
 }
 
-// One overloaded node must not make all others small: it may halve the scale, and more only where bricks stay large
-// enough to read.
+// Returns the number of rows to reserve in each machine. One overloaded node must not shrink all other nodes
+// too much: overload may roughly halve the scale, and may shrink the scale further only while the bricks stay
+// large enough to read.
 function rowsFor(
   columns: number,
   {
@@ -150,8 +162,11 @@ function legibility(seatW: number, seatH: number, size: Size): number {
 }
 
 /**
- * Bricks of one node from the floor up, each in the lowest row that has room. Large ones first: else a small one that
- * holds a large one up would leave free seats below what stands above them. `wants` in the order in which they came.
+ * Stacks the bricks of one node from the bottom up, each in the lowest row with enough space. Large bricks
+ * are placed first; otherwise a small brick could push a large brick upward and leave free seats underneath.
+ *
+ * @param demands the CPU demand of each process, in order of arrival on the node
+ * @returns the positions, in the order of `demands`
  */
 export function stack(demands: readonly number[], columns: number): BrickPosition[] {
   const width = columns * QUARTER;
@@ -172,7 +187,10 @@ export function stack(demands: readonly number[], columns: number): BrickPositio
   return positions;
 }
 
-/** How high a machine of a single row must be: its seats, what stands above them, and some air. */
+/**
+ * Returns the height that the machines need if they all fit in one grid row: the nameplate, the seats, the
+ * bricks above the seats, and a margin.
+ */
 export function neededHeight(size: Size, seat: Seat, nodes: readonly Machine[], loads: Loads): number {
   const rows = nodes.map(({ id, cpus }) =>
     Math.max(Math.ceil(cpus / seat.columns) + 1.5, Math.ceil((loads.get(id) ?? 0) / seat.columns) + 1),
@@ -180,6 +198,7 @@ export function neededHeight(size: Size, seat: Seat, nodes: readonly Machine[], 
   return PLATE[size] + Math.ceil(Math.max(...rows) * seat.h);
 }
 
+/** Returns the height of the nameplate at the bottom of a machine. */
 export function plateHeight(size: Size): number {
   return PLATE[size];
 }

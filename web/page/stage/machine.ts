@@ -1,5 +1,5 @@
-// The elements of one machine: its seats, its plate with name and figures. They are touched only when something about
-// them has changed.
+// The DOM elements of one node on krgview's stage (stage.ts): a rack with one seat (a slot) per CPU, and a
+// nameplate with the node's name and metrics. An element is updated only when its value has changed.
 import type { NodeRow } from '../../wire';
 import { healthOf, isReachable } from '../model/cluster';
 import { pluralize } from '../model/format';
@@ -7,11 +7,12 @@ import { plateHeight, type Grid, type Seat } from './layout';
 import { element } from './element';
 
 export interface MachineStats {
-  /** CPUs that what runs there wants. */
+  /** The total CPU demand of the node's active processes, in CPUs. */
   readonly load: number;
   readonly computing: number;
-  /** Processes from elsewhere, and its own that are elsewhere. */
+  /** The number of processes that run on this node but started on another node. */
   readonly guests: number;
+  /** The number of processes that started on this node but run on another node. */
   readonly remoteCount: number;
 }
 
@@ -28,7 +29,7 @@ export class Machine {
   readonly #more = element('span', 'more');
   readonly #rendered = new Map<string, string>();
   #classes = '';
-  /** Why what is being dragged cannot go there; undefined: it can. */
+  /** The reason why this node would refuse the dragged process; undefined if there is none. */
   #refusal: string | undefined;
 
   constructor() {
@@ -40,7 +41,9 @@ export class Machine {
     this.root.append(this.#rack, this.#rim, this.plate);
   }
 
-  /** Whether what stands on it is shown faintly. */
+  /**
+   * Whether the node's bricks are dimmed: the node is down, not responding, or refuses the dragged process.
+   */
   get isFaint(): boolean {
     return this.#refusal !== undefined || /gone|suspect/.test(this.#classes);
   }
@@ -73,12 +76,12 @@ export class Machine {
     });
   }
 
-  /** A line above the seats, when something has none. */
+  /** Shows or hides the capacity line above the seats, which appears when some bricks have no seat. */
   showRim(isAbove: boolean): void {
     this.#set('above', String(isAbove), () => this.#rim.classList.toggle('above', isAbove));
   }
 
-  /** Undefined: what is dragged can go there, or nothing is. */
+  /** Grays the node out during a drag and shows the reason. Pass undefined to clear the refusal. */
   refuse(refusal: string | undefined): void {
     this.#refusal = refusal;
     if (refusal !== undefined) this.#set('more', refusal, (text) => (this.#more.textContent = text));

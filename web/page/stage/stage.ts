@@ -1,5 +1,9 @@
-// The machines and what computes on them. One layer, one system of coordinates: a brick that moves to another machine
-// is the same element with another translation. No framework here: most of the stage does not change.
+// The stage is the main drawing of krgview's page. Each node appears as a machine with one seat (a slot) per
+// CPU, and each active process as a brick whose width shows the CPU demand.
+//
+// All bricks share one layer and one coordinate system, so a migrating process keeps its element and only
+// gets a new CSS translation. The stage updates the DOM directly, without Preact, because most elements do
+// not change between updates.
 import type { NodeRow, ProcessRow } from '../../wire';
 import { MIN_BUSY_DEMAND, sum } from '../model/cluster';
 import { Brick, type Box, type Load } from './brick';
@@ -19,27 +23,32 @@ import { Machine } from './machine';
 import { Hysteresis } from './hysteresis';
 import { drawTrail, type Trail } from './trail';
 
-/** What is to be shown. */
+/** The data that the stage draws. */
 export interface View {
   readonly nodes: readonly NodeRow[];
   readonly processes: readonly ProcessRow[];
   readonly picked: ReadonlySet<number>;
-  /** Which are not dimmed; undefined: all. */
+  /** Selects the processes that are not dimmed. If undefined, the filter dims no process. */
   readonly filter: ((process: ProcessRow) => boolean) | undefined;
-  /** The one in the order of Tab. */
+  /** The PID of the only brick that the Tab key reaches. */
   readonly focus: number | undefined;
   readonly isHistory: boolean;
   readonly name: (node: number) => string;
   readonly color: (home: number) => string;
 }
 
-// On small machines they would be a tangle.
+// The maximum number of migration trails per update, by machine size. Between small machines, trails would
+// only be clutter.
 const MAX_TRAILS: Readonly<Record<Size, number>> = { xl: 12, l: 12, m: 8, s: 0, xs: 0 };
-/** Each is a layer of its own while it is on its way; the others are simply there. */
+/**
+ * The maximum number of concurrent migration animations, each of which needs its own compositing layer.
+ * Further bricks jump to their new node.
+ */
 const MAX_FLIGHTS = 16;
-/** Bricks; from then on only those that change machines glide. */
+/** Above this number of bricks, only the bricks that change nodes are animated. */
 const MANY_BRICKS = 150;
 
+/** Draws the machines and bricks into a container element, and redraws them when the container is resized. */
 export class Stage {
   readonly layer = element('div', 'layer');
   readonly machines = new Map<number, Machine>();
@@ -65,7 +74,8 @@ export class Stage {
   constructor(readonly container: HTMLElement) {
     this.layer.append(this.#floor);
     container.append(this.layer);
-    // Asked while drawing, the host would have the whole page laid out in the middle of a change.
+    // Cache the container's size. Reading the size while drawing would force a reflow of the whole page in
+    // the middle of an update.
     new ResizeObserver(([entry]) => {
       if (entry === undefined) return;
       this.#bounds = entry.contentRect;
@@ -102,7 +112,7 @@ export class Stage {
       };
       const machine = this.#machine(node.id);
       machine.draw(node, { x, y }, machineGrid, seat, facts);
-      machine.plate.tabIndex = index === 0 ? 0 : -1; // arrows lead to the others
+      machine.plate.tabIndex = index === 0 ? 0 : -1; // the arrow keys reach the other nameplates
     });
     for (const [id, machine] of this.machines)
       if (!this.spots.has(id)) {
@@ -113,7 +123,7 @@ export class Stage {
     this.#isFresh = false;
   }
 
-  /** The node at a point of the layer. */
+  /** Returns the ID of the node at a point, given in pixels relative to `layer`. */
   nodeAt(x: number, y: number): number | undefined {
     if (this.grid === undefined) return undefined;
     const { gap, w, h } = this.grid;
@@ -124,7 +134,7 @@ export class Stage {
     return undefined;
   }
 
-  /** The nearest brick or title of a machine in the direction of an arrow key. */
+  /** Returns the nearest brick or nameplate in the direction of an arrow key. */
   neighbor(focused: Element | null, key: string): HTMLElement | undefined {
     const [dx, dy] = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1] }[key] ?? [0, 1];
     const middle = ({ x, y, w, h }: Box): [number, number] => [x + w / 2, y + h / 2];
@@ -178,7 +188,8 @@ export class Stage {
     return { grid: { ...machineGrid, h, top: Math.max(0, Math.round((height - h) * 0.55)) }, seat };
   }
 
-  // In the order in which they came to the node, so that nobody changes places while nothing happens.
+  // Groups the active processes by node, in order of arrival on the node, so that bricks keep their positions
+  // while nothing changes.
   #byNode(processes: readonly ProcessRow[]): Map<number, ProcessRow[]> {
     const byNode = new Map<number, ProcessRow[]>();
     const arrivals = this.#arrivals;
@@ -261,10 +272,10 @@ export class Stage {
   }
 }
 
-/** Loads with their places on a machine, from its upper left corner. */
+/** The bricks of one machine, with positions relative to the machine's top left corner. */
 interface Arranged {
   readonly boxes: readonly { readonly load: Load; readonly box: Box }[];
-  /** Something has no seat. */
+  /** True if some bricks exceed the node's capacity and lie above the seats. */
   readonly isAbove: boolean;
 }
 
@@ -304,7 +315,7 @@ function piled(loads: readonly Load[], { h, size }: Grid, seat: Seat): Arranged 
   return { boxes, isAbove: false };
 }
 
-// What is too small to be seen alone is shown as one block for each colour.
+// Merges bricks that are too small to see individually into one block per color.
 function merged(loads: readonly Load[]): Load[] {
   const blocks = new Map<string, Load>();
   for (const { color, node, demand } of loads) {

@@ -1,4 +1,4 @@
-// The thin arc behind a brick that changes machines.
+// The thin arc that krgview's stage draws behind a migrating process, from the source node to the target.
 const SVG = 'http://www.w3.org/2000/svg';
 const SEEN_MS = 1_700;
 
@@ -8,7 +8,10 @@ export interface Trail {
   readonly color: string;
 }
 
-/** A picture of its own, no larger than it must be: what is drawn anew for each frame is all of it. */
+/**
+ * Adds a trail to `layer` for a short time. Each trail is a separate SVG element of minimal size, because the
+ * browser repaints the whole element in every animation frame.
+ */
 export function drawTrail(layer: HTMLElement, { from: [x1, y1], to: [x2, y2], color }: Trail): void {
   const svg = document.createElementNS(SVG, 'svg');
   const path = document.createElementNS(SVG, 'path');

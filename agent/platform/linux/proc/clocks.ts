@@ -1,49 +1,59 @@
-// The clocks that a process sees. They count on where it goes, on a node that was started at another time.
+// Reads the monotonic and boot-time clocks that a process sees, including its time namespace offsets. These
+// clocks must continue smoothly when the process migrates to a node that booted at a different time.
 import type { Clocks__Output } from '../../../../proto';
 import { attempt, readStat, readUptimeMs, TICK_MS } from './proc';
 import { readProcFile } from './read-text';
 
-/** Clocks, or how far they are from those of the kernel, in microseconds. */
+/**
+ * Values of CLOCK_MONOTONIC and CLOCK_BOOTTIME, or their offsets from the kernel's clocks, in microseconds.
+ */
 export type ClocksUs = Clocks__Output;
 
-/** Of a unit whose source does not tell. */
+/** The fallback if the source node of a migration reports no clocks. */
 export const NO_CLOCKS: ClocksUs = { monotonicUs: 0, boottimeUs: 0 };
 
-/** When this node was started, in ms since 1970. A container is when its first process is. */
+/**
+ * Returns the Unix time in milliseconds at which this node booted. Uses the start of PID 1, which is also
+ * correct in a container.
+ */
 export function bootTimeMs(): number {
   return startedMs(readStat(1)?.startTicks ?? 0);
 }
 
-/** When a process was started, in ms since 1970, by the ticks that /proc/PID/stat has. */
+/** Converts the start time in /proc/PID/stat, in clock ticks since boot, to Unix time in milliseconds. */
 export function startedMs(startTicks: number): number {
   return Date.now() - readUptimeMs() + startTicks * TICK_MS;
 }
 
-/** Those of a process now, or a moment later: they must never go back. */
+/**
+ * Returns the current clocks of a process. The values may be slightly ahead but are never behind, because the
+ * clocks must not go backward.
+ */
 export function clocksOf(outerPid: number): ClocksUs {
   const clocks = addClocks(kernelClocks(), offsetsOf(outerPid));
-  return { ...clocks, boottimeUs: clocks.boottimeUs + 1000 * TICK_MS }; // the kernel's text is as old as that
+  return { ...clocks, boottimeUs: clocks.boottimeUs + 1000 * TICK_MS }; // /proc/uptime can lag by one tick
 }
 
-/** How far clocks that stand like this now are from those of this node's kernel. */
+/** Returns the offsets from this node's kernel clocks with which a process would now see `clocks`. */
 export function offsetsFrom(clocks: ClocksUs): ClocksUs {
   return addClocks(clocks, kernelClocks(), -1);
 }
 
-/** Those offsets with which neither clock is behind. */
+/** Returns `offsets`, unless either of its clocks would be behind `other`. In that case, returns `other`. */
 export function laterOffsets(offsets: ClocksUs, other: ClocksUs): ClocksUs {
   const isBehind = offsets.monotonicUs < other.monotonicUs || offsets.boottimeUs < other.boottimeUs;
   return isBehind ? other : offsets;
 }
 
-// The agent may itself have clocks of its own.
+// Subtracts the agent's own offsets, because the agent may run in a time namespace itself.
 function kernelClocks(): ClocksUs {
   const monotonicUs = Number(process.hrtime.bigint() / 1000n);
   return addClocks({ monotonicUs, boottimeUs: Math.round(1000 * readUptimeMs()) }, offsetsOf('self'), -1);
 }
 
 function offsetsOf(pid: number | 'self'): ClocksUs {
-  const text = attempt(() => readProcFile(`/proc/${pid}/timens_offsets`)) ?? ''; // the kernel may not have any
+  // the kernel may lack time namespaces
+  const text = attempt(() => readProcFile(`/proc/${pid}/timens_offsets`)) ?? '';
   const offsetOf = (clock: string): number => {
     const [, seconds = 0, nanoseconds = 0] = new RegExp(`^${clock} +(-?\\d+) +(\\d+)`, 'm').exec(text) ?? [];
     return 1e6 * Number(seconds) + Math.round(Number(nanoseconds) / 1000);

@@ -1,21 +1,28 @@
-// Whose rights processes have: users, groups and capabilities as the kernel tells them. Pure.
+// Derives the credentials (user, groups and Linux capabilities) of a process tree from /proc/PID/status. The
+// agent uses the result to decide whether the tree can migrate, and as which user. Does no I/O.
 import type { UserCredentials__Output } from '../../../../proto';
 import { refusal, type Refusal } from '../../../../proto/errors';
 
-/** CAP_WAKE_ALARM, which systemd gives to everybody who sits at a machine: it opens nothing. */
+/**
+ * CAP_WAKE_ALARM, which systemd grants to every local login session. The capability gives no access to
+ * anything, so krg ignores it.
+ */
 export const HARMLESS_CAPABILITIES = 1n << 35n;
 
-/** Who that is to a file system. */
+/** The credentials that determine file access. */
 export type FileUser = Omit<UserCredentials__Output, 'bounding'>;
 
 export interface TreeUser {
-  /** The rights that all its processes have; null: they are root's. */
+  /** The credentials that all processes of the tree share. Null for root, or if the credentials differ. */
   readonly user: UserCredentials__Output | null;
-  /** Why it is nobody's alone, as a shell is that has started a setuid program. */
+  /**
+   * Set if the tree does not have the plain credentials of one user, for example because a shell has started
+   * a setuid program.
+   */
   readonly reason?: Refusal;
 }
 
-/** Whose a unit is, by /proc/PID/status of its processes. */
+/** Determines the user of a process tree from the /proc/PID/status texts of its processes. */
 export function treeUser(statuses: readonly string[]): TreeUser {
   if (statuses.every((status) => statusNumbers(status, 'Uid')[0] === 0)) return { user: null };
   const [user, ...others] = statuses.map(credentialsOf);
@@ -24,12 +31,16 @@ export function treeUser(statuses: readonly string[]): TreeUser {
   return statuses.some(hasCapabilities) ? { user, reason: refusal('extra-linux-capabilities') } : { user };
 }
 
-// CHOWN, DAC_OVERRIDE, DAC_READ_SEARCH, FOWNER, FSETID, LINUX_IMMUTABLE, MKNOD, SETFCAP: native/homefs/home/home.c
+// The capabilities that affect file access, as in native/homefs/home/home.c: CHOWN, DAC_OVERRIDE,
+// DAC_READ_SEARCH, FOWNER, FSETID, LINUX_IMMUTABLE, MKNOD and SETFCAP.
 const FILE_CAPABILITIES = 0x1fn | (1n << 9n) | (1n << 27n) | (1n << 31n);
 
 /**
- * Why processes of root's cannot be served root's files: to these not all of them are root, or not with all the
- * rights that this one has; undefined: they can.
+ * Checks whether a tree of root's may use homefs, the file server through which a migrated process accesses
+ * the files of its original node. The server would act with root's full file access. Every process must
+ * therefore have only root's user and group IDs, and all the file capabilities that the agent has.
+ *
+ * @returns the reason for a refusal, or undefined if the tree qualifies
  */
 export function rootHomefsRefusalReason(
   statuses: readonly string[],
@@ -45,7 +56,7 @@ export function rootHomefsRefusalReason(
     : 'the process runs as root but has dropped some file capabilities';
 }
 
-// Undefined: of several users or groups.
+// Returns undefined if the real, effective, saved and file system IDs are not all equal.
 function credentialsOf(status: string): UserCredentials__Output | undefined {
   const [uids, gids] = [new Set(statusNumbers(status, 'Uid')), new Set(statusNumbers(status, 'Gid'))];
   const [[uid = 0], [gid = 0]] = [[...uids], [...gids]];

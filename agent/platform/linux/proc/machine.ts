@@ -1,4 +1,5 @@
-// What /proc says of the machine as a whole; part of proc.ts.
+// Reads and writes the system-wide files of /proc for the agent: PID settings, file locks, memory, load and
+// CPU features. proc.ts covers the per-process files.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { attempt } from './proc';
@@ -9,15 +10,20 @@ const CAP_SYS_RESOURCE = 1n << 24n;
 const lastPid = new OpenProcFile('/proc/sys/kernel/ns_last_pid');
 const pressure = new OpenProcFile('/proc/pressure/memory');
 
+/** Returns the PID that the kernel last assigned in the agent's PID namespace. */
 export function readLastPid(): number {
   return Number(lastPid.read());
 }
 
+/** Makes the kernel continue assigning PIDs after `pid` in the agent's PID namespace. */
 export function writeLastPid(pid: number): void {
   writeFileSync('/proc/sys/kernel/ns_last_pid', String(pid));
 }
 
-/** One more than the largest PID of this namespace, or of the machine before Linux 6.14. */
+/**
+ * Returns pid_max, which is one more than the largest PID. The value is per PID namespace from Linux 6.14,
+ * and global before.
+ */
 export function readPidMax(): number {
   return Number(readFileSync('/proc/sys/kernel/pid_max', 'latin1'));
 }
@@ -26,7 +32,7 @@ export function writePidMax(limit: number): void {
   writeFileSync('/proc/sys/kernel/pid_max', String(limit));
 }
 
-/** Those that this kernel has, the first lowest. */
+/** Returns a mask of all Linux capabilities that this kernel supports, with capability 0 as bit 0. */
 export function readAllCapabilities(): bigint {
   return (1n << BigInt(readFileSync('/proc/sys/kernel/cap_last_cap', 'latin1').trim())) * 2n - 1n;
 }
@@ -36,14 +42,15 @@ export function readBootId(): string {
 }
 
 /**
- * To be awaited before anybody is frozen whose locks are to be read: the first to read them after a while waits until
- * each CPU has taken note, 10 ms and more. For 20 ms from then on nobody does.
+ * Await this function before freezing a process whose locks will be read, to keep a delay out of the
+ * downtime. The first read of /proc/locks after a pause waits for all CPUs to synchronize, which takes 10 ms
+ * or more. Reads within the next 20 ms do not wait.
  */
 export async function warmUpProcLocks(): Promise<void> {
   await readFile('/proc/locks').catch(() => undefined);
 }
 
-/** Who holds POSIX locks on files, by PID, and whether any is for writing. */
+/** Maps the PID of each holder of POSIX locks to whether any of its locks is a write lock. */
 export function readPosixLocks(): Map<number, boolean> {
   const text = attempt(() => readFileSync('/proc/locks', 'latin1')) ?? '';
   const holders = new Map<number, boolean>();
@@ -52,13 +59,13 @@ export function readPosixLocks(): Map<number, boolean> {
   return holders;
 }
 
-/** A POSIX lock on a single byte of a file, which is named as the kernel does: MAJOR:MINOR:INODE. */
+/** A POSIX lock on a single byte. `file` has the kernel's format MAJOR:MINOR:INODE. */
 export interface ByteLock {
   readonly pid: number;
   readonly file: string;
 }
 
-/** Who holds POSIX locks on this byte of files alone. */
+/** Returns the POSIX locks, on any file, that cover exactly the byte at `offset`. */
 export function readByteLocks(offset: number): ByteLock[] {
   const text = attempt(() => readFileSync('/proc/locks', 'latin1')) ?? '';
   const locks = text.matchAll(/^\d+: POSIX +\S+ +\S+ +(\d+) (\S+) (\d+) (\d+)$/gm);
@@ -67,14 +74,14 @@ export function readByteLocks(offset: number): ByteLock[] {
   );
 }
 
-/** Memory of the machine in bytes; the huge pages are those of the default size. */
+/** Returns the machine's memory statistics in bytes. Only huge pages of the default size are counted. */
 export function readMemory(): {
   totalBytes: number;
   availableBytes: number;
   unusedBytes: number;
   freeHugePagesBytes: number;
 } {
-  // by its name: a container's own may be mounted over it at any time
+  // Reopen the file each time, because a container's own meminfo can be mounted over the path at any time.
   const text = readProcFile('/proc/meminfo');
   const value = (name: string): number => numberAfter(text, name);
   return {
@@ -86,27 +93,27 @@ export function readMemory(): {
 }
 
 /**
- * Part of the last ten seconds in which some task waited for memory, in percent (PSI); undefined where the
- * kernel does not tell.
+ * Returns the percentage of the last ten seconds in which some thread was stalled on memory (PSI), or
+ * undefined if the kernel lacks PSI.
  */
 export function readMemoryPressure(): number | undefined {
   const percent = Number(/^some avg10=([\d.]+)/m.exec(attempt(() => pressure.read()) ?? '')?.[1] ?? NaN);
   return Number.isNaN(percent) ? undefined : percent;
 }
 
-/** Tasks that run or wait for a CPU at this moment, the asker left out. */
+/** Returns the number of threads that are running or waiting for a CPU, excluding the caller. */
 export function readRunnable(): number {
   return Number.parseInt(readProcFile('/proc/loadavg').split(' ')[3] ?? '', 10) - 1;
 }
 
-/** The CPUs that this process may use, a bit each. */
+/** Returns the CPU affinity of this process as a bit mask. */
 export function readAllowedCpus(): bigint {
   return BigInt(
     `0x${/^Cpus_allowed:\s*(\S+)$/m.exec(readProcFile('/proc/self/status'))?.[1]?.replaceAll(',', '') ?? ''}`,
   );
 }
 
-/** How many descriptors a process that we begin can have at most, if it asks for them. */
+/** Returns the highest descriptor limit that a child of the agent can set for itself. */
 export function readMaxDescriptors(): number {
   const effectiveCapabilities = /^CapEff:\s*(\S+)$/m.exec(readProcFile('/proc/self/status'))?.[1] ?? '0';
   if ((BigInt(`0x${effectiveCapabilities}`) & CAP_SYS_RESOURCE) !== 0n)
@@ -114,7 +121,10 @@ export function readMaxDescriptors(): number {
   return Number(/^Max open files\s+\S+\s+(\d+)/m.exec(readProcFile('/proc/self/limits'))?.[1] ?? Infinity);
 }
 
-/** CPU feature flags of the first CPU: a body needs at least those of the machine it was born on. */
+/**
+ * Returns the feature flags of the first CPU. A migrated process needs at least the features of the machine
+ * where it started.
+ */
 export function readCpuFeatures(): string[] {
   return (/^flags\s*:\s*(.*)$/m.exec(readFileSync('/proc/cpuinfo', 'latin1'))?.[1] ?? '').split(' ');
 }

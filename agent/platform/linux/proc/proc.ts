@@ -1,9 +1,11 @@
-// The only folder that knows /proc: reads it and returns plain values. What has vanished reads as undefined.
+// Reads the per-process files of /proc and returns plain values. This directory contains the agent's /proc
+// parsers. Unless stated otherwise, a function returns undefined or an empty result if the process has
+// exited.
 import { lstatSync, opendirSync, readFileSync, readdirSync, readlinkSync, statSync } from 'node:fs';
 import { textOf } from '../../../../proto/byte-text';
 import { OpenProcFile, readProcFile } from './read-text';
 
-/** One line of /proc/PID/stat; times in clock ticks (USER_HZ, always 100 on Linux), sizes as named. */
+/** Selected fields of /proc/PID/stat. Times are in clock ticks (USER_HZ, which is always 100 on Linux). */
 export interface ProcStat {
   readonly pid: number;
   readonly comm: string;
@@ -21,43 +23,58 @@ export interface ProcStat {
   readonly rssBytes: number;
 }
 
-/** What /proc/PID/status adds. `nsPids` runs from the reader's PID namespace to the innermost. */
+/**
+ * Selected fields of /proc/PID/status. `nsPids` runs from the reader's PID namespace to the innermost
+ * namespace.
+ */
 export interface ProcStatus {
   readonly nsPids: readonly number[];
   readonly tracerPid: number;
   readonly uid: number;
-  /** Of all its threads: whether any is in strict mode, and the largest number of filters on one. */
+  /** Covers all threads: whether any thread is in strict mode, and the largest filter count of any thread. */
   readonly seccomp: { readonly strict: boolean; readonly filters: number };
   readonly hugePagesBytes: number;
-  /** Memory no file backs, swapped out or not; shared memory that is present. */
+  /** Anonymous memory, including swapped pages. `sharedBytes` counts only resident shared memory. */
   readonly anonymousBytes: number;
   readonly sharedBytes: number;
   readonly lockedBytes: number;
 }
 
-/** A TCP, UDP or ping socket, or a connection with a service in /run. */
+/** A TCP, UDP or ping socket, or a Unix socket connection to a service that listens below /run. */
 export interface NetworkSocket {
-  /** Such as 10.0.0.1:80, or [::1]:80; empty: a service's. The port of a ping socket is the number it asks by. */
+  /**
+   * The local address, such as 10.0.0.1:80 or [::1]:80. Empty for a service connection. The port of a ping
+   * socket is its ICMP echo identifier.
+   */
   readonly local: string;
-  /** Of a connection, else empty; of a service's the inode of the socket at its other end. */
+  /**
+   * The peer's address, or empty if the socket is not connected. For a service connection, the inode of the
+   * peer socket.
+   */
   readonly remote: string;
-  /** Of a connection: whether the program has closed its half. A ping socket is made anew where the program goes; `lost`: who was at its other end was left behind. */
+  /**
+   * The special states, if any:
+   * - `closed`: the program has shut down its side of the connection.
+   * - `connecting`: the connection is not established yet.
+   * - `ping`: a ping socket, which is recreated on the target node.
+   * - `lost`: the peer no longer exists, as after a restart from a checkpoint.
+   */
   readonly state: '' | 'closed' | 'connecting' | 'ping' | 'lost';
 }
 
-/** One of TCP or UDP that has a port. */
+/** A TCP or UDP socket that is bound to a port. */
 export interface InternetSocket extends NetworkSocket {
-  /** In a sentence. */
+  /** A noun phrase for error messages. */
   readonly description: string;
 }
 
 /**
- * An open descriptor: link text, device and inode, flags of the open file (octal in fdinfo), offset, mount.
- * Asked of native/user-files.ts, for a file system may let whoever asks for it wait.
+ * An open descriptor, with fields from its /proc link, fdinfo and stat(2). The values come from
+ * agent/platform/native/user-files.ts, because stat(2) can block on an unresponsive file system.
  */
 export interface ProcFd {
   readonly fd: number;
-  /** A name in /proc that leads to the very file, whatever its own name leads to now. */
+  /** A /proc link that leads to the open file itself, even if the file's path now names another file. */
   readonly procPath: string;
   readonly link: string;
   readonly inode: number;
@@ -65,23 +82,32 @@ export interface ProcFd {
   readonly dev: number;
   readonly mode: number;
   readonly flags: number;
-  /** Of a TCP connection: how many bytes have gone over it, a short message counted as many. */
+  /**
+   * The file offset. For a TCP connection, the bytes transferred, with each short segment weighted as many
+   * bytes.
+   */
   readonly pos: number;
-  /** Of a socket 1 if it is of TCP or UDP, neither bound nor connected, and nothing is unread. */
+  /**
+   * The file size. For a socket, 1 means an unused TCP or UDP socket: not bound, not connected and without
+   * unread data.
+   */
   readonly size: number;
   readonly mountId: number;
   readonly ttyIndex: number;
-  /** What is on the disk of it. */
+  /** The disk space that the file occupies. */
   readonly allocatedBytes: number;
-  /** How many names the file has. */
+  /** The number of hard links. */
   readonly linkCount: number;
-  /** Of a socket of TCP or UDP that has a port. */
+  /** Set for a TCP or UDP socket that is bound to a port. */
   readonly internet?: InternetSocket | undefined;
-  /** Kinds of the locks held through this descriptor: FLOCK, POSIX, OFDLCK, LEASE. */
+  /** The kinds of locks held through this descriptor: FLOCK, POSIX, OFDLCK or LEASE. */
   readonly locks: readonly string[];
 }
 
-/** A mapping of a process that has a file behind it, or is shared; `at` as of a descriptor. */
+/**
+ * A file-backed or shared memory mapping. `procPath` is the link in /proc/PID/map_files that leads to the
+ * mapped file.
+ */
 export interface ProcMap {
   readonly procPath: string;
   readonly perms: string;
@@ -97,16 +123,16 @@ const NOBODY = 65_534;
 const NO_USER = 0xffff_ffff;
 const uptime = new OpenProcFile('/proc/uptime');
 
-/** What `read` returns, or undefined when it throws. */
+/** Returns the result of `read`, or undefined if `read` throws. */
 export function attempt<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch {
-    return undefined; // the process ended while it was being read: as if it had not been there
+    return undefined; // typically, the process exited during the read
   }
 }
 
-/** The first of each process group; those that have ended are in none. */
+/** Keeps the first process of each process group, and drops processes that have exited. */
 export function onePerProcessGroup<T extends { readonly outerPid: number }>(processes: readonly T[]): T[] {
   const groups = new Set<number | undefined>([undefined]);
   return processes.filter(({ outerPid }) => {
@@ -117,7 +143,7 @@ export function onePerProcessGroup<T extends { readonly outerPid: number }>(proc
   });
 }
 
-/** Every PID of the reader's namespace. */
+/** Lists all PIDs in the caller's PID namespace. */
 export function listPids(): number[] {
   return readdirSync('/proc')
     .map(Number)
@@ -125,7 +151,8 @@ export function listPids(): number[] {
 }
 
 /**
- * Parses one line of a stat file; the name may contain spaces and parentheses, so it is cut at the last one.
+ * Parses a /proc/PID/stat line. The command name can contain spaces and parentheses, so the name extends to
+ * the last closing parenthesis.
  */
 export function parseStat(text: string): ProcStat {
   const open = text.indexOf('(');
@@ -134,7 +161,7 @@ export function parseStat(text: string): ProcStat {
     .slice(close + 2)
     .trim()
     .split(' ');
-  // proc(5) counts fields from 1; the third is first here
+  // proc(5) numbers the fields from 1, and the array starts at field 3.
   const number = (index: number): number => Number(field[index - 3]);
   return {
     pid: Number(text.slice(0, open)),
@@ -158,12 +185,12 @@ export function readStat(pid: number): ProcStat | undefined {
   return attempt(() => parseStat(readProcFile(`/proc/${pid}/stat`)));
 }
 
-/** The threads of a process; none when it has ended. */
+/** Lists the thread IDs of a process. The list is empty if the process has exited. */
 export function listTasks(pid: number): number[] {
   return attempt(() => readdirSync(`/proc/${pid}/task`).map(Number)) ?? [];
 }
 
-/** All of /proc/PID/status; undefined when it has ended. */
+/** Returns the text of /proc/PID/status, or undefined if the process has exited. */
 export function readStatusText(pid: number): string | undefined {
   return attempt(() => readProcFile(`/proc/${pid}/status`));
 }
@@ -187,8 +214,8 @@ export function readStatus(pid: number): ProcStatus | undefined {
 }
 
 /**
- * The thread that traces a process; 0: none, or the process has ended. Many are asked for the sake of one, so
- * nothing else is parsed.
+ * Returns the ID of the thread that traces a process, or 0 if the process is not traced or has exited. Parses
+ * only this field, because callers scan many processes to find one tracee.
  */
 export function readTracer(pid: number): number {
   const text = readStatusText(pid) ?? '';
@@ -197,15 +224,18 @@ export function readTracer(pid: number): number {
 }
 
 /**
- * The process a thread belongs to, by their numbers in the PID namespace of a /proc: this one's, or that of
- * another process's mounts.
+ * Returns the PID of the process to which thread `tid` belongs. Both numbers are those of the /proc that
+ * process `pid` has mounted, which may show another PID namespace.
  */
 export function readThreadGroup(pid: number | 'self', tid: number): number | undefined {
   const text = attempt(() => readProcFile(`${rootOf(pid)}/proc/${tid}/status`));
   return text === undefined ? undefined : Number(/^Tgid:\t(\d+)$/m.exec(text)?.[1] ?? 0);
 }
 
-/** Whose files a process may open: its user, group and other groups for files; nobody's when it has ended. */
+/**
+ * Returns the file system user, file system group and supplementary groups of a process. Returns the user
+ * `nobody` if the process has exited.
+ */
 export function readFileCredentials(pid: number): { uid: number; gid: number; groups: number[] } {
   const text = attempt(() => readProcFile(`/proc/${pid}/status`)) ?? '';
   const numbers = (name: string): number[] =>
@@ -217,24 +247,27 @@ export function readFileCredentials(pid: number): { uid: number; gid: number; gr
   return { uid: numbers('Uid')[3] ?? NOBODY, gid: numbers('Gid')[3] ?? NOBODY, groups: numbers('Groups') };
 }
 
-/** Who logged in for it, of which the kernel keeps account; undefined: nobody, as for what the system starts. */
+/** Returns the audit login UID of a process, or undefined if there is none, as for a system service. */
 export function readLoginUser(pid: number): number | undefined {
   const uid = Number(attempt(() => readProcFile(`/proc/${pid}/loginuid`)) ?? NO_USER);
   return uid === NO_USER ? undefined : uid;
 }
 
-/** Whether its own user may not look into its memory: the kernel gives its files to root then. */
+/**
+ * Whether a process of user `uid` is non-dumpable, so that the user cannot read its memory. The kernel makes
+ * root the owner of the /proc files of such a process.
+ */
 export function isNonDumpable(pid: number, uid: number): boolean {
   const owner = attempt(() => lstatSync(`/proc/${pid}/status`).uid);
   return owner !== undefined && owner !== uid;
 }
 
-/** The process group of a process as its own PID namespace numbers it; 0 when it has ended. */
+/** Returns the process group ID in the process's own PID namespace, or 0 if the process has exited. */
 export function readInnerGroup(pid: number): number {
   return Number(/^NSpgid:.*?(\d+)$/m.exec(readStatusText(pid) ?? '')?.[1] ?? 0);
 }
 
-// Filters belong to a thread; that of the process says nothing of the others.
+// Seccomp filters are per thread, so the main thread's status does not cover the other threads.
 function readSeccomp(pid: number, text: string): { strict: boolean; filters: number } {
   const threadStatuses = /^Threads:\t1$/m.test(text)
     ? []
@@ -250,52 +283,71 @@ function readSeccomp(pid: number, text: string): { strict: boolean; filters: num
 }
 
 /**
- * The arguments of a process of krg's own, or of one that is frozen; the kernel waits for its memory. Those of
- * others native/memory-texts.ts tells.
+ * Returns the command line of a process. The read blocks while the process's memory is locked, so use this
+ * function only for krg's own processes and frozen processes. For other processes, use
+ * agent/platform/native/proc-memory-reader.ts.
  */
 export function readArgs(pid: number): string[] {
   const text = attempt(() => readProcFile(`/proc/${pid}/cmdline`, 'utf8')) ?? '';
   return text === '' ? [] : text.replace(/\0$/, '').split('\0');
 }
 
-/** Target of one of the links exe, cwd, root, ns/pid, ns/net, ns/mnt... of a process; in bytes as byte-text.ts has them. */
+/**
+ * Returns the target of a link in /proc/PID, such as exe, cwd, root or ns/pid. Bytes that are not UTF-8 are
+ * escaped as in byte-text.ts.
+ */
 export function readProcLink(pid: number | 'self', name: string): string | undefined {
   return attempt(() => textOf(readlinkSync(`/proc/${pid}/${name}`, 'buffer')));
 }
 
-/** Whether there is such a link in /proc, wherever it leads: whose it is has not ended, and has it open. */
+/**
+ * Whether a link in /proc exists, regardless of its target. An existing link shows that the process is alive
+ * and still has the file open.
+ */
 export function hasLink(name: string): boolean {
   return attempt(() => readlinkSync(name)) !== undefined;
 }
 
-/** Whether a process is a deputy, listening or not. */
+/**
+ * Whether a process runs krg-deputy, the relay that replaces a migrated process on its original node. The
+ * deputy may not be listening yet.
+ */
 export function isDeputy(pid: number): boolean {
   return /\/krg-deputy( \(deleted\))?$/.test(readProcLink(pid, 'exe') ?? '');
 }
 
-/** The working directory of a process and the name in /proc that leads to it; undefined when it has ended. */
+/**
+ * Returns the working directory of a process and the /proc link to that directory, or undefined if the
+ * process has exited.
+ */
 export function readWorkingDirectory(pid: number): { path: string; procPath: string } | undefined {
   const path = readProcLink(pid, 'cwd');
   return path === undefined ? undefined : { path, procPath: `/proc/${pid}/cwd` };
 }
 
-/** The directory that is / for a process, with its mounts; empty for the reader's own. */
+/**
+ * Returns the prefix under which a process's root directory and mounts are visible. The prefix is empty for
+ * 'self'.
+ */
 export function rootOf(pid: number | 'self'): string {
   return pid === 'self' ? '' : `/proc/${pid}/root`;
 }
 
-/** Path of a process inside the cgroup v2 hierarchy, as the reader's cgroup namespace sees it. */
+/** Returns the cgroup v2 path of a process, relative to the caller's cgroup namespace. */
 export function readCgroupPath(pid: number | 'self'): string | undefined {
   const text = attempt(() => readProcFile(`/proc/${pid}/cgroup`, 'names')) ?? '';
   return /^0::(.*)$/m.exec(text)?.[1];
 }
 
-/** Whether locks are held through a descriptor; false when it is closed. */
+/** Whether any file lock is held through a descriptor. Returns false for a closed descriptor. */
 export function holdsLocks(pid: number, fd: number): boolean {
   return /^lock:/m.test(attempt(() => readProcFile(`/proc/${pid}/fdinfo/${fd}`)) ?? '');
 }
 
-/** What an epoll descriptor watches: the descriptor by which it was told, and the inode. */
+/**
+ * Lists the targets of an epoll descriptor: the descriptor number with which each target was registered, and
+ * its inode.
+ */
 export function readEpollTargets(pid: number, fd: number): { readonly fd: number; readonly inode: number }[] {
   const info = attempt(() => readProcFile(`/proc/${pid}/fdinfo/${fd}`)) ?? '';
   return [...info.matchAll(/^tfd: *(\d+) .* ino:([0-9a-f]+) /gm)].map(([, watched, inode = '']) => ({
@@ -304,13 +356,14 @@ export function readEpollTargets(pid: number, fd: number): { readonly fd: number
   }));
 }
 
-/** Whether a lock on this byte alone was taken through the descriptor. */
+/** Whether a lock on exactly the byte at `offset` is held through the descriptor. */
 export function hasLockAt(pid: number, fd: number, type: 'READ' | 'WRITE', offset: number): boolean {
   const info = attempt(() => readProcFile(`/proc/${pid}/fdinfo/${fd}`)) ?? '';
   return new RegExp(`^lock:.* ${type} .* ${offset} ${offset}$`, 'm').test(info);
 }
 
-// The kernel tells their number since Linux 6.2. Whoever has very many shall not hold up who looks.
+// Lists at most `MAX_FDS` descriptors, so that a process with very many descriptors cannot stall the agent.
+// Since Linux 6.2, the size of the fd directory is the number of descriptors.
 function listFds(pid: number): string[] {
   const path = `/proc/${pid}/fd`;
   const count = statSync(path).size;
@@ -326,15 +379,17 @@ function listFds(pid: number): string[] {
   }
 }
 
-/** Whether it has any: of a process with many it is not the last that is found. */
+/**
+ * Whether any of the first 4096 descriptors of a process is a socket. The search stops at the first socket.
+ */
 export function hasSocket(pid: number): boolean {
   const names = attempt(() => listFds(pid)) ?? [];
   return names.some((name) => readProcLink(pid, `fd/${name}`)?.startsWith('socket:[') === true);
 }
 
 /**
- * Only the link texts of a process's descriptors, of the first 4096: the cheap question "who else holds this
- * pipe?". No file system is asked for that.
+ * Returns the link targets of the first 4096 descriptors of a process. This is a cheap way to find the other
+ * holders of a pipe, and never accesses the underlying file systems.
  */
 export function readFdLinks(pid: number): { fd: number; link: string }[] {
   const names = attempt(() => listFds(pid)) ?? [];
@@ -344,13 +399,15 @@ export function readFdLinks(pid: number): { fd: number; link: string }[] {
   }));
 }
 
-/** Whether a descriptor is open for reading and for writing, which are the permissions of its link. */
+/**
+ * Returns the access mode of a descriptor, which /proc shows as the permission bits of the descriptor's link.
+ */
 export function readFdAccess(pid: number, fd: number): { reads: boolean; writes: boolean } {
   const mode = attempt(() => lstatSync(`/proc/${pid}/fd/${fd}`).mode) ?? 0;
   return { reads: (mode & 0o400) !== 0, writes: (mode & 0o200) !== 0 };
 }
 
-/** Parses a maps file of this process; nameless mappings have an empty path. */
+/** Parses the text of /proc/PID/maps. Anonymous mappings have an empty path. */
 export function parseMaps(text: string, pid: number): ProcMap[] {
   const line = /^0*(\w+)-0*(\w+) (\S+) \S+ (\S+) (\d+) *(.*)$/gm;
   return [...text.matchAll(line)].map((match) => ({
@@ -362,29 +419,33 @@ export function parseMaps(text: string, pid: number): ProcMap[] {
   }));
 }
 
-/** The text of maps or, with flags, of smaps, for which the kernel walks all the memory. */
+/**
+ * Returns the text of /proc/PID/maps, or of smaps if `withFlags` is true. smaps is slow, because the kernel
+ * walks all of the process's memory.
+ */
 export function readMapsText(pid: number, withFlags: boolean): string {
   return attempt(() => readFileSync(`/proc/${pid}/${withFlags ? 'smaps' : 'maps'}`, 'utf8')) ?? '';
 }
 
-/** A mount as mountinfo has it (proc(5)). */
+/** One line of /proc/PID/mountinfo; see proc(5). */
 export interface Mount {
-  /** The number of the mount it stands on. */
+  /** The ID of the parent mount. */
   readonly parent: number;
   readonly path: string;
   readonly type: string;
   readonly source: string;
-  /** The directory of the file system that is seen there. */
+  /** The directory within the file system that forms the root of this mount. */
   readonly root: string;
   /** major:minor */
   readonly device: string;
 }
 
-/** The mounts that a process sees, by their numbers; those that others cover are among them. */
+/** Returns the mounts of a process by mount ID, including mounts that other mounts cover. */
 export function readMounts(pid: number | 'self' = 'self'): Map<number, Mount> {
   return parseMounts(attempt(() => readFileSync(`/proc/${pid}/mountinfo`, 'utf8')) ?? '');
 }
 
+/** Parses the text of a mountinfo file into a map by mount ID. */
 export function parseMounts(text: string): Map<number, Mount> {
   const line = /^(\d+) (\d+) (\S+) (\S+) (\S+) .*? - (\S+) (\S*) /gm;
   return new Map(
@@ -395,25 +456,28 @@ export function parseMounts(text: string): Map<number, Mount> {
   );
 }
 
-// Spaces, tabs, line ends and backslashes stand there as \040 and the like.
+// mountinfo escapes spaces, tabs, newlines and backslashes in octal, such as \040.
 function unescapeOctal(text: string): string {
   return text.replace(/\\([0-7]{3})/g, (_, code: string) => String.fromCharCode(Number.parseInt(code, 8)));
 }
 
 /**
- * Mount point of the cgroup v2 hierarchy: /sys/fs/cgroup on most systems, /sys/fs/cgroup/unified on hybrid
- * ones.
+ * Returns the mount point of the cgroup v2 hierarchy: /sys/fs/cgroup on most systems, and
+ * /sys/fs/cgroup/unified on hybrid systems.
  */
 export function findCgroup2Mount(): string | undefined {
   const text = readFileSync('/proc/self/mountinfo', 'utf8');
   const lines = text.split('\n').filter((line) => / - cgroup2 /.test(line));
-  return lines.at(-1)?.split(' ')[4]; // the last one mounted there is the one seen
+  return lines.at(-1)?.split(' ')[4]; // a later mount covers an earlier mount
 }
 
-/** No Unix sockets: whoever gives one a name with a line break forges lines of the table. */
+/**
+ * The socket tables that krg reads from /proc/PID/net. The Unix socket table is excluded, because a user can
+ * forge lines with a socket name that contains a newline.
+ */
 export type SocketFamily = 'raw' | 'raw6' | 'icmp' | 'icmp6' | 'packet' | 'netlink';
 
-/** The raw lines of a table of /proc/PID/net, without its heading. */
+/** Returns the lines of a socket table in /proc/PID/net, without the header. */
 export function readSocketTable(pid: number, family: SocketFamily): string[] {
   const text = attempt(() => readFileSync(`/proc/${pid}/net/${family}`, 'latin1')) ?? '';
   return text
@@ -422,12 +486,15 @@ export function readSocketTable(pid: number, family: SocketFamily): string[] {
     .filter((line) => line !== '');
 }
 
-/** Milliseconds since boot, on which process start times are counted. */
+/** Returns the milliseconds since boot. Process start times use the same clock. */
 export function readUptimeMs(): number {
   return 1000 * Number.parseFloat(uptime.read());
 }
 
-/** Whether a process is krgrun, and so neither its command yet nor the deputy that it was told to become. */
+/**
+ * Whether a process is still running the launcher krgrun, and has not yet executed the user's command or
+ * krg-deputy.
+ */
 export function isKrgrun(pid: number): boolean {
   return /\/krgrun( \(deleted\))?$/.test(readProcLink(pid, 'exe') ?? '');
 }

@@ -1,18 +1,22 @@
-// What the kernel says of a process that is about to become a program; part of proc.ts.
+// Reads the /proc files that describe the credentials and limits of a process. For remote exec, the agent
+// uses this snapshot to start a program on another node with the same settings as the requesting process.
 import { readFileSync } from 'node:fs';
 import { attempt, readProcLink } from './proc';
 
-/** Texts of /proc/PID; `cwd` without an end such as " (deleted)" taken off. */
+/** The raw texts of files in /proc/PID. `cwd` is the unmodified link target, and can end in " (deleted)". */
 export interface ProcessSnapshot {
   readonly stat: string;
   readonly limits: string;
   readonly oomScoreAdj: string;
   readonly cwd: string;
-  /** Read last: a process that was its user's alone until then was so before. */
+  /**
+   * Read last. If the status shows that the process still has only its user's credentials, the same was true
+   * when the other files were read.
+   */
   readonly status: string;
 }
 
-/** Undefined when it has ended. */
+/** Returns undefined if the process has exited. */
 export function readProcessSnapshot(pid: number): ProcessSnapshot | undefined {
   const read = (name: string): string => readFileSync(`/proc/${pid}/${name}`, 'latin1');
   return attempt(() => ({

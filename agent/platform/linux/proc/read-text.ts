@@ -1,17 +1,17 @@
-// Reads small files of /proc with one shared buffer; part of proc.ts. readFileSync makes one of 64 KiB for
-// each, which an agent that reads hundreds a second pays for.
+// Reads small /proc files through one shared buffer. readFileSync allocates 64 KiB for each such file, which
+// is expensive for an agent that reads hundreds of files per second.
 import { closeSync, openSync, readSync } from 'node:fs';
 import { textOf } from '../../../../proto/byte-text';
 
-/** `names`: as byte-text.ts has them. */
+/** `names` decodes UTF-8 and escapes all other bytes, as in byte-text.ts. */
 type Encoding = 'latin1' | 'utf8' | 'names';
 
 const BUFFER_BYTES = 65_536;
 const sharedBuffer = Buffer.allocUnsafeSlow(BUFFER_BYTES);
 
 /**
- * The text of a file that the kernel hands out whole in one read, as it does all that are one record (stat,
- * status, cgroup...). Throws as openSync does.
+ * Reads a file that the kernel returns completely in one read, which is true of single-record files such as
+ * stat, status and cgroup. Throws if the file cannot be opened or read.
  */
 export function readProcFile(path: string, encoding: Encoding = 'latin1'): string {
   const file = openSync(path, 'r');
@@ -23,7 +23,8 @@ export function readProcFile(path: string, encoding: Encoding = 'latin1'): strin
 }
 
 /**
- * A file of the machine that is read every second: opened once. Throws as openSync does where there is none.
+ * A system-wide /proc file that is polled every second, and is therefore opened only once. `read` throws if
+ * the file does not exist.
  */
 export class OpenProcFile {
   private file: number | undefined;
@@ -35,7 +36,10 @@ export class OpenProcFile {
   }
 }
 
-/** The number behind `name` and a colon where a line begins with it, as in meminfo; 0 without one. */
+/**
+ * Returns the number on the line that starts with `name` and a colon, as in /proc/meminfo. Returns 0 if there
+ * is no such line.
+ */
 export function numberAfter(text: string, name: string): number {
   const at = text.startsWith(`${name}:`) ? 0 : text.indexOf(`\n${name}:`) + 1;
   return at === 0 && !text.startsWith(`${name}:`)
@@ -43,7 +47,7 @@ export function numberAfter(text: string, name: string): number {
     : Number.parseInt(text.slice(at + name.length + 1, at + name.length + 24), 10) || 0;
 }
 
-/** The same of a file that is kept open. */
+/** Reads an already open single-record /proc file from offset 0, with a single read. */
 export function readOpenFile(file: number, encoding: Encoding = 'latin1'): string {
   const size = readSync(file, sharedBuffer, 0, BUFFER_BYTES, 0);
   return encoding === 'names'
@@ -52,7 +56,8 @@ export function readOpenFile(file: number, encoding: Encoding = 'latin1'): strin
 }
 
 /**
- * The text of a file that may need more than one read, as bytes that are characters. Throws as openSync does.
+ * Reads a file that may need several reads, and decodes the bytes as latin1. Throws if the file cannot be
+ * opened or read.
  */
 export function readLongProcFile(path: string): string {
   const file = openSync(path, 'r');

@@ -1,25 +1,25 @@
-// Whether a process has run since somebody looked, by how often its first thread was given a CPU; part of
-// proc.ts. The file is kept open: one read a look, and a PID used again is not taken for the old one.
+// Reads /proc/PID/schedstat, from which the agent cheaply detects whether a process has run since the last
+// poll. The file counts how often the main thread was scheduled. Each file stays open, so a poll costs one
+// read, and a reused PID is not mistaken for the old process.
 import { closeSync, openSync } from 'node:fs';
 import { attempt } from './proc';
 import { readOpenFile, readProcFile } from './read-text';
 
-// of the descriptors an agent may have; of processes beyond that the file is opened each time
+// Limits this module's share of the agent's descriptors. For further processes, the file is reopened on each
+// poll.
 const MAX_OPEN_FILES = 1024;
 
+/** A cache of open schedstat files, indexed by the PID in the agent's namespace. */
 export class SchedstatReader {
   private readonly files = new Map<number, number>();
 
-  /**
-   * What the scheduler has counted for the first thread of a process so far, as text; undefined when it has
-   * ended.
-   */
+  /** Returns the schedstat text of a process's main thread, or undefined if the process has exited. */
   read(outerPid: number): string | undefined {
     const openFile = this.files.get(outerPid);
     if (openFile !== undefined) {
       const text = attempt(() => readOpenFile(openFile));
       if (text !== undefined) return text;
-      this.close(outerPid); // it has ended; another may have its PID by now
+      this.close(outerPid); // the process exited, and its PID may have been reused
     }
     return this.files.size < MAX_OPEN_FILES
       ? this.open(outerPid)
@@ -33,12 +33,12 @@ export class SchedstatReader {
     return attempt(() => readOpenFile(file));
   }
 
-  /** Lets go of the files of all processes but these. */
+  /** Closes the files of all processes that are not keys of `outerPids`. */
   closeAllExcept(outerPids: ReadonlyMap<number, unknown>): void {
     for (const outerPid of this.files.keys()) if (!outerPids.has(outerPid)) this.close(outerPid);
   }
 
-  /** How many files are kept open. */
+  /** The number of open files. */
   get size(): number {
     return this.files.size;
   }

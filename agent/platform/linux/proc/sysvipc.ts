@@ -1,17 +1,21 @@
-// What /proc knows of System V IPC in the agent's own IPC namespace; part of proc.ts.
+// Finds the processes that use System V IPC in the agent's IPC namespace, from /proc/sysvipc. The agent
+// checks this before a migration.
 import { readFileSync } from 'node:fs';
 import { attempt } from './proc';
 
 /**
- * Tables of /proc/sysvipc, and the columns in which they name processes: creator and last user, last sender
- * and receiver.
+ * Each entry has a table in /proc/sysvipc, a description, and the columns that contain PIDs: the creator and
+ * last user of shared memory, and the last sender and receiver of a queue.
  */
 const TABLES = [
   ['shm', 'System V shared memory', [4, 5]],
   ['msg', 'a System V message queue', [5, 6]],
 ] as const;
 
-/** What System V IPC remembers of processes. Semaphores remember none. PIDs as the agent sees them. */
+/**
+ * Maps each PID that a System V IPC object mentions to a description of the object. The PIDs are in the
+ * agent's namespace. The semaphore table contains no PIDs.
+ */
 export function readIpcUsers(): Map<number, string> {
   const users = new Map<number, string>();
   for (const [table, name, columns] of TABLES) {

@@ -1,11 +1,12 @@
-// What /proc knows of single threads; part of proc.ts. A vanished thread reads as undefined.
+// Reads the per-thread files of /proc for the agent: CPU times, signal masks and the current system call. A
+// function returns undefined if the thread has exited.
 import { readFileSync } from 'node:fs';
 import { attempt, listTasks, type ProcStat } from './proc';
 import { readProcFile } from './read-text';
 
 /**
- * What the scheduler counted for a thread: nanoseconds on a CPU and waiting for one, and how often it was
- * given one.
+ * The kernel's scheduler statistics for a thread: nanoseconds spent running and waiting for a CPU, and the
+ * number of times that the thread was scheduled.
  */
 export interface ThreadTimes {
   readonly tid: number;
@@ -14,7 +15,10 @@ export interface ThreadTimes {
   readonly runs: number;
 }
 
-/** The threads of a process (sched-stats.rst); empty when it has ended or the kernel does not count. */
+/**
+ * Returns the statistics of each thread of a process (see the kernel's sched-stats.rst). The result is empty
+ * if the process has exited or the kernel keeps no statistics.
+ */
 export function readRunTimes(stat: ProcStat): ThreadTimes[] {
   const tids = stat.threads > 1 ? listTasks(stat.pid) : [stat.pid];
   return tids.map((tid) => readThreadTimes(stat.pid, tid)).filter((times) => times !== undefined);
@@ -24,15 +28,15 @@ export function readThreadTimes(pid: number, tid: number): ThreadTimes | undefin
   return attempt(() => parseThreadTimes(tid, readProcFile(`/proc/${pid}/task/${tid}/schedstat`)));
 }
 
-/** The text of a schedstat file. */
+/** Parses the text of a schedstat file. */
 export function parseThreadTimes(tid: number, text: string): ThreadTimes {
   const [cpuNs = 0, waitNs = 0, runs = 0] = text.split(' ').map(Number);
   return { tid, cpuNs, waitNs, runs };
 }
 
 /**
- * Signals of a thread as masks, signal 1 lowest; `pending`: for it or its process. `innerTid`: its number in
- * its own PID namespace.
+ * Returns the signal masks of a thread, with signal 1 as bit 0. `pending` covers both the thread and its
+ * process. `innerTid` is the thread's ID in its own PID namespace.
  */
 export function readSignals(
   pid: number,
@@ -52,8 +56,8 @@ export function readSignals(
 }
 
 /**
- * Bytes a process has read and written so far, in files, pipes and sockets alike; undefined when it has
- * ended.
+ * Returns the total bytes that a process has read and written through files, pipes and sockets, or undefined
+ * if the process has exited.
  */
 export function readIoBytes(pid: number): number | undefined {
   const text = attempt(() => readProcFile(`/proc/${pid}/io`));
@@ -62,19 +66,24 @@ export function readIoBytes(pid: number): number | undefined {
     : Number(/^rchar: (\d+)/m.exec(text)?.[1] ?? 0) + Number(/^wchar: (\d+)/m.exec(text)?.[1] ?? 0);
 }
 
-/** A system call that a thread is in, its six arguments, and where its stack and its program are. */
+/**
+ * The system call in which a thread is blocked. `args` has the six arguments, followed by the stack pointer
+ * and the instruction pointer.
+ */
 export interface ThreadSyscall {
   readonly number: number;
   readonly args: readonly bigint[];
 }
 
 const OFF_CPU_TRIES = 200;
-const SLEEP_CELL = new Int32Array(new SharedArrayBuffer(4)); // waited at for 1 ms
+const SLEEP_CELL = new Int32Array(new SharedArrayBuffer(4)); // for a synchronous sleep with Atomics.wait
 
 /**
- * The system call that a frozen thread is in; undefined when it is in none. The kernel counts a thread as
- * frozen a moment before it leaves its CPU, and does not tell the call until then. On a busy machine that
- * takes milliseconds, in which it needs the CPU that we would look with. `looks`: at most; 1 for one that runs.
+ * Returns the system call in which a frozen thread is blocked, or undefined if there is none.
+ *
+ * The kernel counts a thread as frozen shortly before the thread leaves its CPU, and reports "running" until
+ * then. On a busy machine this lasts milliseconds, and the thread may need the caller's CPU. The function
+ * therefore sleeps for 1 ms between at most `maxAttempts` reads. Pass 1 for a thread that is not frozen.
  */
 export function readThreadSyscall(
   pid: number,

@@ -1,12 +1,12 @@
-// The files of /proc that the cluster's /proc shows; part of proc.ts. A list of what is allowed, because the
-// next kernel may have one more file that blocks or writes when it is read.
+// Reads the local /proc files that appear in krg's cluster-wide /proc (docs/design/pids-and-proc.md). The
+// files are allowlisted, because a future kernel may add a file that blocks or has side effects when read.
 import { lstatSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { attempt, listTasks } from './proc';
 import { readProcFile, readLongProcFile } from './read-text';
 
 /**
- * Files of a process, and of its threads, beyond stat, status and cmdline; the order is that of the numbers
- * they travel under.
+ * The per-process and per-thread files, in addition to stat, status and cmdline. The order matters, because
+ * messages between nodes identify a file by its index.
  */
 export const VIEW_FILES = [
   'wchan',
@@ -23,25 +23,28 @@ export const VIEW_FILES = [
   'environ',
   'io',
 ] as const;
-/** Links of a process. */
+/** The per-process symbolic links. */
 export const VIEW_LINKS = ['exe', 'cwd', 'root'] as const;
 /**
- * Those that the kernel tells the user of the process alone, and root. Of `wchan` others get a zero.
+ * The entries that the kernel shows only to the process's owner and to root. Other users read 0 from `wchan`.
  */
 export const PRIVATE_FILES: readonly string[] = ['environ', 'io', 'wchan', 'exe', 'cwd', 'root'];
-/** Files of the machine that everybody gets, and those for who asks for more. */
+/** The system-wide files that are always sent. `EXTRA_MACHINE_FILES` are sent only on request. */
 export const MACHINE_FILES = ['stat', 'meminfo', 'loadavg', 'uptime'] as const;
 export const EXTRA_MACHINE_FILES = ['cpuinfo', 'vmstat'] as const;
 
-/** A file of a process as bytes that are characters (latin1); undefined when there is none. */
+/**
+ * Returns a file of a process or thread, decoded as latin1, or undefined if the file does not exist. For a
+ * link, returns the target. For `fd`, returns one line per descriptor.
+ */
 export function readViewText(pid: number, name: string, tid = pid): string | undefined {
   const folder = tid === pid ? `/proc/${pid}` : `/proc/${pid}/task/${tid}`;
-  // most of all that is read
+  // These two files account for most reads, so they are tested first.
   if (name === 'stat' || name === 'status') return attempt(() => readProcFile(`${folder}/${name}`));
   if ((VIEW_LINKS as readonly string[]).includes(name))
     return attempt(() => readlinkSync(`${folder}/${name}`));
   if (name === 'fd') return attempt(() => listDescriptors(folder));
-  // Of these the kernel hands out more than one page: read to their end.
+  // These files can exceed one page and need several reads.
   if (name === 'environ' || name === 'cmdline') return attempt(() => readLongProcFile(`${folder}/${name}`));
   return attempt(() => readProcFile(`${folder}/${name}`));
 }
@@ -52,17 +55,17 @@ function listDescriptors(folder: string): string {
     .join('');
 }
 
-/** Whose a file of a process is: the kernel gives those of a process that may not be dumped to root. */
+/** Returns the owner of a file in /proc/PID. The owner is root if the process is non-dumpable. */
 export function readViewOwner(pid: number, name: string): { uid: number; gid: number } | undefined {
   return attempt(() => lstatSync(`/proc/${pid}/${name}`));
 }
 
-/** The threads of a process but the first. */
+/** Lists the threads of a process, except the main thread. */
 export function listOtherThreads(pid: number): number[] {
   return listTasks(pid).filter((tid) => tid !== pid);
 }
 
-/** A file of the machine; empty where the kernel has none. */
+/** Returns a system-wide file of /proc, or an empty string if the kernel has no such file. */
 export function readMachineText(name: string): string {
   return attempt(() => readFileSync(`/proc/${name}`, 'latin1')) ?? '';
 }
