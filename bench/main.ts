@@ -1,5 +1,5 @@
-// npm run bench [-- NAME...]: runs the figures that are named, or all but those that take too long, and
-// prints the one table.
+// Entry point of `npm run bench [-- NAME...]`. Runs the named benchmarks, or the default set, which omits the
+// slowest benchmarks. Prints a table of all results. See docs/reference/performance.md.
 import { benchGossip } from './measures/gossip';
 import { benchDistantFork } from './measures/remote-exec';
 import { benchDirtying, dirtyingTargetRow } from './measures/dirtying';
@@ -29,10 +29,13 @@ import { benchWatch, watchTargetRow } from './measures/watch';
 
 interface Benchmark {
   readonly run: (budgetMs: number) => Promise<void> | void;
-  /** Its part of the forty minutes; a round that has begun is ended, and one round is always done. */
+  /**
+   * The benchmark's time budget, out of about 40 minutes for the default set. The budget is soft: a round in
+   * progress is completed, and at least one round always runs.
+   */
   readonly seconds: number;
   readonly runsByDefault: boolean;
-  /** Its rows where it fails. */
+  /** The rows to publish, without values, if the benchmark throws. */
   readonly targetRows?: readonly Row[];
 }
 
@@ -72,7 +75,8 @@ const TOTAL_S = Object.values(benchmarks).reduce(
   0,
 );
 
-// One figure that fails does not keep the others from being measured.
+// Runs one benchmark and returns whether it succeeded. An error is published as the result instead of being
+// thrown, so that the remaining benchmarks still run.
 async function runBenchmark(
   name: string,
   { run, seconds, targetRows = [{ what: name, unit: '' }] }: Benchmark,
@@ -98,8 +102,10 @@ async function runBenchmark(
 }
 
 /**
- * Exit 2 for a name that is no figure, 1 when one could not be measured. KRG_BENCH_SECONDS stretches or
- * shortens all.
+ * Runs the named benchmarks. KRG_BENCH_SECONDS sets the total time of the default set, and scales every
+ * benchmark's budget accordingly.
+ *
+ * @returns the exit code: 2 for an unknown benchmark name, 1 if a benchmark failed, otherwise 0
  */
 export async function main(names: readonly string[]): Promise<number> {
   const unknown = names.find((name) => benchmarks[name] === undefined);

@@ -1,12 +1,13 @@
-// The rules of the tree that no linter knows, each a function from files to the paths that break it. The
-// second half proves on made-up files that each rule can fail.
+// Checks the repository conventions that no linter enforces. Each rule is a function that takes the
+// repository's files and returns the paths that violate the rule. The second half of this file uses made-up
+// files to prove that each rule can fail.
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, extname, join } from 'node:path';
 
 interface SourceFile {
-  readonly path: string; // from the root of the tree, with slashes
+  readonly path: string; // relative to the repository root, with forward slashes
   readonly text: string;
   readonly executable: boolean;
 }
@@ -21,7 +22,7 @@ const readTree = (folder = ''): SourceFile[] =>
     const path = folder === '' ? entry.name : `${folder}/${entry.name}`;
     if (ignoredPaths.has(path)) return [];
     if (entry.isDirectory()) return readTree(path);
-    // what it names is judged where it stands
+    // Do not follow a symbolic link: its target is checked at its own path.
     if (entry.isSymbolicLink()) return [{ path, text: '', executable: true }];
     if (!entry.isFile()) return [];
     const executable = (statSync(join(root, path)).mode & 0o100) !== 0;
@@ -56,7 +57,8 @@ const catchAllFileNames: Rule = (files) =>
         (/(^|\/)index\.ts$/.test(path) && path !== 'proto/index.ts')),
   );
 
-// A task is its file's default export, and those of the tests are among the victims.
+// Fixtures are exempt, because they include JavaScript tasks, and a task must be the default export of its
+// file.
 const defaultExports: Rule = (files) =>
   pathsWhere(
     files,
@@ -74,7 +76,10 @@ const notExecutable: Rule = (files) =>
       !file.executable,
   );
 
-/** Files that name one of `hosts`, which are where this machine gets its packages from, in an address. */
+/**
+ * Returns the files that contain a URL with one of the `hosts`, which are this machine's package registries
+ * and mirrors.
+ */
 const registryAddresses = (files: readonly SourceFile[], hosts: readonly string[]): string[] =>
   pathsWhere(files, ({ text }) =>
     hosts.some((host) => text.includes(`://${host}`) || text.includes(`@${host}/`)),
@@ -118,13 +123,13 @@ const readIfPresent = (path: string): string => {
   try {
     return readFileSync(path, 'utf8');
   } catch {
-    return ''; // a machine without this file has no address in it
+    return ''; // a missing configuration file names no hosts
   }
 };
 
 /**
- * The hosts this machine's package managers are configured with: apt, npm and pip. Looked up, never written
- * down.
+ * Returns the hosts that apt, npm and pip are configured to use on this machine. The hosts are looked up at
+ * run time, because they must not appear in the repository.
  */
 const configuredHosts = (): string[] => {
   const aptLists = '/etc/apt/sources.list.d';
@@ -152,24 +157,24 @@ const configuredHosts = (): string[] => {
 };
 
 const rules: Readonly<Record<string, Rule>> = {
-  'file names are kebab-case': notKebabCase,
-  'no file is a drawer for everything': catchAllFileNames,
-  'nothing is exported by default': defaultExports,
-  'what is meant to be run is executable': notExecutable,
-  'CHANGELOG.md has a heading for what is unreleased or for a version': changelogMissing,
-  'no test is switched off or singled out': disabledTests,
-  'every command has a manual page': commandsWithoutManual,
-  'every source file opens with a comment saying what it is for': withoutOpeningComment,
+  'uses kebab-case file names': notKebabCase,
+  'has no catch-all files such as utils.ts or index.ts': catchAllFileNames,
+  'has no default exports': defaultExports,
+  'marks commands and scripts as executable': notExecutable,
+  'has an Unreleased or version heading in CHANGELOG.md': changelogMissing,
+  'has no skipped or focused tests': disabledTests,
+  'has a manual page for every command': commandsWithoutManual,
+  'starts every source file with a comment': withoutOpeningComment,
 };
 
-describe('the tree', () => {
+describe('the repository', () => {
   const tree = readTree();
 
   test.each(Object.entries(rules))('%s', (_name, rule) => {
     expect(rule(tree)).toEqual([]);
   });
 
-  test('no file names where this machine gets its packages from', () => {
+  test("contains no URL of this machine's package registries", () => {
     expect(registryAddresses(tree, configuredHosts())).toEqual([]);
   });
 });
@@ -179,7 +184,7 @@ const file = (path: string, text = '// For a test.\n', executable = false): Sour
   text,
   executable,
 });
-// in two parts, or this file would break the rule itself
+// Built from two parts, because the literal string would make this file violate the disabledTests rule.
 const skipped = 'test.'.concat("skip('later', () => {});");
 
 const ruleCases: ReadonlyArray<[string, Rule, SourceFile, SourceFile]> = [
@@ -222,9 +227,9 @@ const ruleCases: ReadonlyArray<[string, Rule, SourceFile, SourceFile]> = [
   ],
 ];
 
-describe('the rules themselves', () => {
+describe('the convention rules', () => {
   test.each(ruleCases)(
-    '%s objects to what breaks it and to nothing else',
+    '%s reports a violating file and accepts a conforming file',
     (_name, rule, violating, conforming) => {
       const expectedPath = rule === changelogMissing ? 'CHANGELOG.md' : violating.path;
       expect(rule([violating])).toEqual([expectedPath]);
@@ -237,7 +242,7 @@ describe('the rules themselves', () => {
     expect(commandsWithoutManual([file('bin/krgd'), file('docs/reference/man/krgd.8')])).toEqual([]);
   });
 
-  test('an address of a configured host is found, a mention of another is not', () => {
+  test('reports a URL only if its host is a configured registry', () => {
     const address = file('README.md', 'see https://packages.example.org/debian');
     expect(registryAddresses([address], ['packages.example.org'])).toEqual(['README.md']);
     expect(registryAddresses([address], ['example.com'])).toEqual([]);

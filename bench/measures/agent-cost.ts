@@ -1,32 +1,39 @@
-// What the agent of a node costs over some seconds.
+// Measures the CPU, memory and network usage of an agent (krgd), or of any other process in a lab node, over
+// a few seconds.
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { BenchLab } from './lab';
 
 export interface AgentCost {
   readonly cpuPercent: number;
   readonly rssMb: number;
-  /** What of that is no file's. */
+  /** The anonymous (not file-backed) part of the RSS. */
   readonly ownMb: number;
-  /** Bytes a second over the node's interface, headers included; nobody else of the node talks. */
+  /**
+   * Bytes per second on the node's network interface, including headers. No other process on the node uses
+   * the network during the measurement.
+   */
   readonly sentPerS: number;
   readonly receivedPerS: number;
 }
 
-// Only the agent is a child of the node's first process with that command line.
+// A shell expression for the agent's PID. No other child of the node's PID 1 has this command line.
 const AGENT_PID = '$(pgrep -P 1 -f agent/main.js)';
 
-// Time on a CPU of all its threads, in ns, resident and anonymous KiB, and what the interface has received and
-// sent.
+// Prints five numbers for process $p: the CPU time of all threads in ns, the resident KiB, the anonymous KiB,
+// and the bytes received and sent by the node's interface.
 const SAMPLE_SCRIPT = String.raw`cat /proc/$p/task/*/schedstat | awk '{ns += $1} END {printf "%.0f ", ns}'
 awk '/^(VmRSS|RssAnon)/ {printf "%d ", $2}' /proc/$p/status
 sed -n "s/^ *eth0: *//p" /proc/net/dev | awk '{print $1, $9}'`;
 
-/** The agent of n1 over `seconds`. */
+/** Measures the resource usage of the agent on n1 for `seconds`. */
 export function measureAgentCost(lab: BenchLab, seconds: number): Promise<AgentCost> {
   return measureProcessCost(lab, 'n1', AGENT_PID, seconds);
 }
 
-/** The same of any process; `pid` is a word for the shell. */
+/**
+ * Measures the resource usage of a process on `node` for `seconds`. `pid` is a number or a shell expression
+ * that expands to the PID.
+ */
 export async function measureProcessCost(
   lab: BenchLab,
   node: string,

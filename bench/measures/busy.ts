@@ -1,4 +1,5 @@
-// The gap of a program that works all the time and has much memory (bench/fixtures/busy.py), beside plain CRIU.
+// Benchmark: the migration downtime of a CPU-bound Python program with a large heap (bench/fixtures/busy.py),
+// compared with a plain CRIU dump and restore.
 import { criuCommandOf, dumpAndRestoreScript } from '../peers/plain-criu';
 import { formatSpread, spreadOf, formatTable } from '../report/format';
 import type { PauseSummary } from '../report/pauses';
@@ -23,7 +24,7 @@ function targetRow({ sizeMib, maxMs }: (typeof SIZES)[number]): Row {
   };
 }
 
-/** The rows without their figures. */
+/** The result rows with their targets, before values are measured. */
 export const busyTargetRows: readonly Row[] = SIZES.map(targetRow);
 
 async function measure(
@@ -46,7 +47,7 @@ async function measure(
   return { krg, plain };
 }
 
-/** Each size for which there is memory. */
+/** Runs the benchmark for each memory size that fits in the machine's free memory. */
 export async function benchBusy(budgetMs: number): Promise<void> {
   const runConditions = describeConditions();
   const endMs = performance.now() + budgetMs;

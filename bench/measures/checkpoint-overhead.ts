@@ -1,5 +1,5 @@
-// What a program loses by being saved all day long: the CPU time of a save and the time that it stands still, over the
-// interval at which krg would save it.
+// Benchmark: the fraction of its time that a program loses to periodic checkpoints. The fraction is the CPU
+// time plus the downtime of one checkpoint, divided by the checkpoint interval that krg would choose.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -15,13 +15,15 @@ import { repeatUntil, sizeSkipReason, warmUpMemory } from './migrations';
 const SIZE_MIB = 1024;
 const DIRTY_FRACTION_PER_MINUTE = 0.05;
 const ESTIMATED_DOWNTIME_MS = 80;
-const PERIOD_MS = 30_000; // in which it changes what it would from save to save
+// Length of one measurement period. To save time, the fixture dirties as much memory in two periods as a real
+// program would in a whole checkpoint interval.
+const PERIOD_MS = 30_000;
 const CHECKPOINT_DIR = '/run/krg-bench-share';
 
 const intervalMs = (downtimeMs: number): number => checkpointIntervalMs(downtimeMs, { upMs: 0, failures: 0 });
 const changedMib = (DIRTY_FRACTION_PER_MINUTE * SIZE_MIB * intervalMs(ESTIMATED_DOWNTIME_MS)) / 60_000;
 
-/** The rows without their figures. */
+/** The result rows with their targets, before values are measured. */
 export const checkpointOverheadTargetRows: readonly [Row, Row] = [
   { what: `CPU time per checkpoint, 1 GiB of which ${Math.round(changedMib)} MiB have changed`, unit: 's' },
   { what: 'run time lost to periodic checkpoints, %', unit: '', target: { kind: 'below', value: 1 } },
@@ -32,13 +34,16 @@ interface Cost {
   readonly downtimeMs: number;
 }
 
-// Of all that runs in its node.
+// Returns the total CPU time used so far by all processes on n1.
 function nodeCpuMs(lab: BenchLab): number {
   const file = join(cgroup2Mount(), `krglab-${lab.name}`, 'n1', 'cpu.stat');
   return Number(/^usage_usec (\d+)$/m.exec(readFileSync(file, 'utf8'))?.[1] ?? NaN) / 1000;
 }
 
-/** Two periods, at the end of one of which it is saved: by how much that one costs more. */
+/**
+ * Measures one period without a checkpoint and one period with a checkpoint. Returns the difference in CPU
+ * time, and the checkpoint's downtime.
+ */
 async function measureCheckpointCost(lab: BenchLab, fixture: DowntimeFixture): Promise<Cost> {
   const period = async (work: () => Promise<void>): Promise<Cost> => {
     const beforeMs = nodeCpuMs(lab);
@@ -55,7 +60,10 @@ async function measureCheckpointCost(lab: BenchLab, fixture: DowntimeFixture): P
   return { cpuMs: withCheckpoint.cpuMs - baseline.cpuMs, downtimeMs: withCheckpoint.downtimeMs };
 }
 
-/** Saves upon earlier ones, as those of a job are. */
+/**
+ * Runs the benchmark. Every measured checkpoint is incremental, like the periodic checkpoints of a
+ * fault-tolerant job.
+ */
 export async function benchCheckpointOverhead(budgetMs: number): Promise<void> {
   const runConditions = describeConditions();
   const endMs = performance.now() + budgetMs;

@@ -1,4 +1,5 @@
-// For how long a program stands still while it is saved, beside plain CRIU, which writes all its memory meanwhile.
+// Benchmark: the downtime of a process during a checkpoint. The baseline is plain CRIU, which keeps the
+// process frozen while writing all of its memory.
 import { spreadOf } from '../report/format';
 import { describeConditions, publish } from '../report/results';
 import { ratios, type Row } from '../report/rows';
@@ -23,7 +24,7 @@ function targetRowsFor(sizeMib: number): { readonly downtimeRow: Row; readonly r
   };
 }
 
-/** The rows without their figures. */
+/** The result rows with their targets, before values are measured. */
 export const checkpointTargetRows: readonly Row[] = SIZES_MIB.map(targetRowsFor).flatMap(
   ({ downtimeRow, ratioRow }) => [downtimeRow, ratioRow],
 );
@@ -60,7 +61,10 @@ async function measure(lab: BenchLab, sizeMib: number, endMs: number): Promise<R
   ];
 }
 
-/** Each size for which there are memory and time. KRG_BENCH_MIB limits the sizes. */
+/**
+ * Runs the benchmark for each size that fits in free memory, and divides the time budget among the sizes.
+ * KRG_BENCH_MIB sets the largest size.
+ */
 export async function benchCheckpoint(budgetMs: number): Promise<void> {
   const runConditions = describeConditions();
   const endMs = performance.now() + budgetMs;

@@ -1,4 +1,5 @@
-// The gap of a program that writes to its memory all the time, beside the same one idle, in turns.
+// Benchmark: the migration downtime of a program that continuously dirties its memory, relative to the
+// downtime of the same program when idle.
 import { formatSpread, spreadOf } from '../report/format';
 import { DowntimeFixture } from './downtime-fixture';
 import { BenchLab } from './lab';
@@ -9,14 +10,16 @@ import { ratios, type Row } from '../report/rows';
 const SIZE_MIB = 256;
 const DIRTY_MB_S = 200;
 
-/** The row without its figure. */
+/** The result row with its target, before the value is measured. */
 export const dirtyingTargetRow: Row = {
   what: `downtime while writing ${DIRTY_MB_S} MB/s, relative to idle, ${SIZE_MIB} MiB`,
   unit: '',
   target: { kind: 'below', value: 2 },
 };
 
-/** Pairs of moves, an idle one and a writing one; the ratio of each pair. */
+/**
+ * Migrates an idle fixture and a writing fixture in each round, and reports the ratio of the two downtimes.
+ */
 export async function benchDirtying(budgetMs: number): Promise<void> {
   const runConditions = describeConditions();
   const endMs = performance.now() + budgetMs;

@@ -1,23 +1,25 @@
-// The victim of the gap and its kin (bench/fixtures/gap.c): starts it in a node and reads what it has noted of
-// its own holes.
+// Driver for the fixtures that log their own pauses (bench/fixtures/gap.c and busy.py). The downtime
+// benchmarks use this module to start a fixture on a lab node and to read its pause log.
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { readPausesFrom, readPauseLogHeader, summarizePauses, type PauseSummary } from '../report/pauses';
 import { pollUntil, type BenchLab } from './lab';
 
 const FILL_TIMEOUT_MS = 120_000;
-const SETTLED_HEARTBEATS = 200; // it has been seen running for so long before and after each move
+// The fixture must log this many heartbeats (about one per millisecond) before and after each measured
+// action.
+const SETTLED_HEARTBEATS = 200;
 
 export interface MemoryProfile {
   readonly sizeMib: number;
-  /** MB of its pages it writes to every second. */
+  /** The rate at which the fixture dirties pages, in MB/s. */
   readonly dirtyMbS?: number;
   readonly order?: 'sequential' | 'random';
-  /** Of so many pages one is not zero. */
+  /** One page in this many holds random data; the other pages hold zeros. */
   readonly nonZeroPageInterval?: number;
 }
 
-/** The arguments that follow the file of notes. */
+/** Returns the fixture's command-line arguments that follow the path of the pause log. */
 export function fixtureArguments({
   sizeMib,
   dirtyMbS = 0,
@@ -27,6 +29,7 @@ export function fixtureArguments({
   return [String(sizeMib), String(dirtyMbS), order === 'random' ? 'r' : 's', String(nonZeroPageInterval)];
 }
 
+/** A running fixture process that logs every interval in which it did not run. */
 export class DowntimeFixture {
   private constructor(
     readonly pid: number,
@@ -34,7 +37,10 @@ export class DowntimeFixture {
     private readonly lab: BenchLab,
   ) {}
 
-  /** Starts it as a session of its own, without streams; it is ready when its memory is full. */
+  /**
+   * Starts the fixture in a new session, with /dev/null as its standard streams. Resolves when the fixture
+   * has filled its memory.
+   */
   static async start(
     lab: BenchLab,
     program: string,
@@ -49,7 +55,10 @@ export class DowntimeFixture {
     return DowntimeFixture.attach(lab, pauseLog);
   }
 
-  /** One that somebody else has started. */
+  /**
+   * Attaches to a fixture that the caller has started, for example in a container. Resolves when the fixture
+   * has filled its memory.
+   */
   static async attach(lab: BenchLab, pauseLog: string): Promise<DowntimeFixture> {
     const pid = await pollUntil(
       () => (existsSync(pauseLog) ? readPauseLogHeader(readFileSync(pauseLog)).pid || undefined : undefined),
@@ -58,7 +67,10 @@ export class DowntimeFixture {
     return new DowntimeFixture(pid, pauseLog, lab);
   }
 
-  /** The holes from just before `move` until it has run well afterwards. */
+  /**
+   * Runs `action` and summarizes the pauses from just before the action until the fixture runs steadily
+   * again.
+   */
   async measurePausesDuring(action: () => Promise<void>): Promise<PauseSummary> {
     await this.waitUntilRunning();
     const before = this.readCounters().pauseCount;
@@ -68,12 +80,12 @@ export class DowntimeFixture {
     return summarizePauses(readPausesFrom(readFileSync(this.pauseLog), before), finishedAtMs);
   }
 
-  /** Its resident bytes, as the node it runs on sees them. */
+  /** Returns the fixture's RSS in bytes. `node` must be the node on which the fixture currently runs. */
   async residentBytes(node = 'n1'): Promise<number> {
     return 1024 * Number(await this.lab.shell(node, `awk '/^VmRSS/ {print $2}' /proc/${this.pid}/status`));
   }
 
-  /** Ends it from home and waits until it is gone there. */
+  /** Kills the fixture from its home node, n1, and waits until the PID has disappeared on n1. */
   async kill(): Promise<void> {
     await this.lab.shell('n1', `kill -9 ${this.pid}; while [ -e /proc/${this.pid} ]; do sleep 0.1; done`);
   }

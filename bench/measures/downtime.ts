@@ -1,5 +1,5 @@
-// The gap: for how long a program does not run while it is moved, as it sees itself, over the size of its
-// memory; beside it plain CRIU and podman.
+// Benchmark: migration downtime as a function of memory size, as observed by the migrated program. The
+// baselines are plain CRIU and podman.
 import { formatNumber } from '../report/format';
 import { downtimeReport, type DowntimeCase } from '../report/downtime-report';
 import { DowntimeFixture, type MemoryProfile } from './downtime-fixture';
@@ -10,8 +10,9 @@ import { measurePodmanDowntime } from '../peers/podman';
 import { describeConditions, publish, publishPicture } from '../report/results';
 import { formatFailure } from '../report/rows';
 
-const SIZES_MIB = [16, 256, 1024, 4096]; // the one that takes longest at the end
-const MAX_PODMAN_MIB = 1024; // it needs four times that in archives and folders, and five times as long
+const SIZES_MIB = [16, 256, 1024, 4096]; // the slowest size runs last
+// Podman needs four times the memory size for archives and directories, and takes five times as long.
+const MAX_PODMAN_MIB = 1024;
 
 interface Tools {
   readonly lab: BenchLab;
@@ -51,8 +52,8 @@ async function measure(
   return { sizeMib: memory.sizeMib, krg, plain, podman };
 }
 
-// How long one move and one round of the peer will take, by the largest size so far: both grow with the
-// memory.
+// Estimates the duration of one migration plus one round of plain CRIU. Both grow with memory size, so the
+// estimate scales the times of the largest size measured so far.
 function estimateRoundMs(cases: readonly DowntimeCase[], sizeMib: number): number {
   const previous = cases.at(-1);
   if (previous === undefined) return 0;
@@ -64,7 +65,10 @@ function estimateRoundMs(cases: readonly DowntimeCase[], sizeMib: number): numbe
   );
 }
 
-/** Measures every size for which there are memory and time. KRG_BENCH_MIB limits the sizes. */
+/**
+ * Runs the benchmark for each size that fits in free memory and in the time budget. KRG_BENCH_MIB sets the
+ * largest size.
+ */
 export async function benchDowntime(budgetMs: number): Promise<void> {
   const runConditions = describeConditions();
   const limitMib = Number(process.env['KRG_BENCH_MIB'] ?? Infinity);
@@ -98,7 +102,7 @@ export async function benchDowntime(budgetMs: number): Promise<void> {
             await measure(tools, { sizeMib }, performance.now() + remainingMs / (sizes.length - index)),
           );
         } catch (error) {
-          skipped.set(sizeMib, formatFailure(error)); // the smaller sizes are not lost by it
+          skipped.set(sizeMib, formatFailure(error)); // keep the results of the smaller sizes
         }
       }
     }

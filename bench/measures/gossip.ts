@@ -1,16 +1,18 @@
-// What the agents' talk about loads and life costs, with three nodes: while all idle, and while one is busy
-// and news are in a hurry.
+// Benchmark: the CPU and network cost of gossip (load reports and failure detection) in a three-node cluster.
+// The cost is measured with all nodes idle, and with one busy node, which makes the agents gossip at their
+// fast rate.
 import { formatSpread, spreadOf, formatTable, type Spread } from '../report/format';
 import { BenchLab } from './lab';
 import { measureAgentCost, type AgentCost } from './agent-cost';
 import { describeConditions, publish } from '../report/results';
 import type { Row } from '../report/rows';
 
-// the load that others are told rises at once, and they are in a hurry as soon as they hear of it
+// A short wait is enough: a node's reported load rises immediately, and the other agents switch to the fast
+// gossip rate as soon as they receive the report.
 const SETTLE_MS = 5000;
 const SECONDS = 10;
 const SAMPLE_COUNT = 3;
-const MAX_BYTES_PER_S = 3000; // a second, each way: the agents' share of a link of a cluster of three
+const MAX_BYTES_PER_S = 3000; // target for the agents' traffic in each direction, with three nodes
 
 interface GossipCost {
   readonly cpuPercent: Spread;
@@ -31,8 +33,8 @@ async function measureGossipCost(lab: BenchLab): Promise<GossipCost> {
 }
 
 /**
- * Bytes are those of n1's interface; n2 is the busy one, so that the agent of n1 has its CPU to itself in
- * both.
+ * Runs the benchmark. All metrics are taken on n1. The busy loop runs on n2, so that the agent on n1 has its
+ * CPU to itself in both measurements.
  */
 export async function benchGossip(): Promise<void> {
   const runConditions = describeConditions();

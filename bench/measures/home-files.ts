@@ -1,5 +1,7 @@
-// What programs away pay for having their home's files: the same work on n1, whose disk it is, and on n2, which has
-// another; without a wire between them and with one. And how much longer they stand still in a move.
+// Benchmark: the cost of accessing the home node's files from a remote node, through the homefs FUSE file
+// system. The same workloads run on the home node n1, which owns the files, and on n2, which has a separate
+// disk. The remote runs are repeated with added network latency. The benchmark also measures how much
+// separate disks add to migration downtime.
 import { formatSpread, spreadOf, formatTable } from '../report/format';
 import { describeConditions, publish } from '../report/results';
 import { formatDifference, type Row, type Target } from '../report/rows';
@@ -8,19 +10,22 @@ import { repeatUntil } from './migrations';
 
 const WORK_DIR = '/root/home-files';
 const FILE_COUNT = 100_000;
-const ROUND_TRIP_MS = 0.2; // there and back
+const ROUND_TRIP_MS = 0.2; // network latency added with netem
 const COLD_CACHE_NOTE = 'Each run uses a new sandbox with a cold cache.';
-/** Otherwise a room stays for a minute after its last program. */
+/**
+ * Makes the agent discard a sandbox, and with it the file cache, as soon as the sandbox's last process exits.
+ * By default an unused sandbox is kept for a minute.
+ */
 const DISABLE_CACHE_SCRIPT =
   "sed -i 's/^cache_ttl_s.*/cache_ttl_s = 0/' /run/krg/krg.toml; kill -HUP $(pgrep -P 1 -f agent/main.js)";
 const NO_NETEM_REASON = 'not measured: this kernel has no netem';
-const WORK_SHARE = 0.7; // of the time; the rest is for moves
+const WORK_SHARE = 0.7; // fraction of the budget for file workloads; the rest is for migrations
 
 interface Workload {
   readonly name: string;
   readonly what: string;
   readonly unit: string;
-  /** Without a wire. */
+  /** The target for the remote run without added latency. */
   readonly target?: Target;
 }
 
@@ -48,7 +53,7 @@ async function runWorkloads(lab: BenchLab, isRemote: boolean): Promise<Measureme
   );
 }
 
-/** False: this kernel has no netem. */
+/** Adds ROUND_TRIP_MS of latency between n1 and n2. Returns false if the kernel has no netem. */
 async function addLatency(lab: BenchLab): Promise<boolean> {
   const delay = `tc qdisc replace dev eth0 root netem delay ${ROUND_TRIP_MS / 2}ms 2>&1 || true`;
   return (await lab.shell('n1', delay)) + (await lab.shell('n2', delay)) === '';
@@ -61,7 +66,7 @@ async function removeLatency(lab: BenchLab): Promise<void> {
 interface Round {
   readonly home: Measurements;
   readonly away: Measurements;
-  /** Undefined: there is no wire. */
+  /** The remote run with added latency; undefined if the kernel has no netem. */
   readonly far: Measurements | undefined;
 }
 
@@ -80,7 +85,7 @@ async function measureWorkloads(endMs: number): Promise<Round[]> {
   });
 }
 
-/** For how long python stood still in each move from home to n2, in ms. */
+/** Returns the downtime in ms of each migration of a Python process from its home node to n2. */
 async function measureDowntimes(disks: 'own' | 'shared', endMs: number): Promise<number[]> {
   return BenchLab.with(['--disks', disks, '--balance', 'off'], async (lab) => {
     const read = async (): Promise<number[]> =>
@@ -110,7 +115,10 @@ async function measureDowntimes(disks: 'own' | 'shared', endMs: number): Promise
 const pick = (all: readonly (Measurements | undefined)[], name: string): number[] =>
   all.flatMap((item) => item?.get(name) ?? []);
 
-/** Two labs after each other: one whose nodes have disks of their own, one whose nodes share one. */
+/**
+ * Runs the workloads in a lab with a disk per node. Then measures the downtime twice: with a disk per node,
+ * and with a shared disk.
+ */
 export async function benchHomeFiles(budgetMs: number): Promise<void> {
   const runConditions = describeConditions();
   const startMs = performance.now();

@@ -1,4 +1,6 @@
-// How often a program waits for its home's files in a room, and how long it takes beside the same on the disk.
+// Benchmark of homefs, the FUSE file system that serves the home node's files to a sandbox on a remote node.
+// Counts the round trips to the home node that typical workloads need, and compares the run times with those
+// on the local disk.
 import { chmodSync, chownSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -21,7 +23,7 @@ db = sqlite3.connect("b.db", isolation_level=None)
 db.execute("create table t (a, b)")
 for i in range(100): db.execute("insert into t values (?, ?)", (i, "x" * 100))`;
 
-/** In this order: what one has read the next finds. */
+/** The order matters, because each workload benefits from the files that earlier workloads have cached. */
 const workloads: ReadonlyArray<{ what: string; script: string; maxRoundTrips?: number }> = [
   { what: 'empty python program, cold cache', script: python('pass') },
   { what: 'python with ssl, json and asyncio', script: python('import ssl, json, asyncio') },
@@ -58,7 +60,10 @@ function makeDirectory(parent: string, name: string): string {
   return path;
 }
 
-/** Both ends on this machine, without agents: what a wire adds is its delay for each time somebody waits. */
+/**
+ * Runs both ends of homefs on this machine, without agents. A real network would add its latency once for
+ * each counted round trip.
+ */
 export async function benchHomefs(): Promise<void> {
   const runConditions = describeConditions();
   const parent = mkdtempSync(join(tmpdir(), 'krg-bench-room-'));

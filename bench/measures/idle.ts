@@ -1,4 +1,5 @@
-// What an agent costs that has nothing to do, in a cluster of three, beside a Node.js that only wakes up.
+// Benchmark: the CPU and memory usage of an idle agent in a three-node cluster. The baseline is a Node.js
+// process that only runs an empty timer.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatSpread, spreadOf, formatTable, type Spread } from '../report/format';
 import { describeConditions, publish } from '../report/results';
@@ -8,7 +9,7 @@ import { BenchLab } from './lab';
 
 const PROCESSES = 200;
 const SECONDS = 10;
-// What a start leaves is collected, and what runs often is compiled, by then.
+// Time for V8 to collect the garbage from startup and to compile the hot code.
 const SETTLE_MS = 30_000;
 const BASELINE_NAME = 'bare Node.js, ten wakeups per second';
 const BASELINE_SCRIPT = 'setInterval(() => {}, 100)';
@@ -24,10 +25,10 @@ const MEMORY: Row = {
   target: { kind: 'at most', value: 25 },
 };
 
-/** The rows without their figures. */
+/** The result rows with their targets, before values are measured. */
 export const idleTargetRows: readonly Row[] = [CPU, MEMORY];
 
-/** The agent of n1 and its peer over the same seconds. */
+/** Measures the agent on n1 and the baseline process on n2 concurrently. */
 export async function benchIdle(): Promise<void> {
   const runConditions = describeConditions();
   const agent: AgentCost[] = [];

@@ -1,5 +1,5 @@
-// A lab for one bench: started under a name of its own, stopped whatever happens, also when the bench is
-// interrupted.
+// A lab (a cluster of virtual nodes on this machine, started by krglab) for one benchmark. The lab has a
+// unique name, and is stopped even if the benchmark fails or is interrupted.
 import { execFile, execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -13,14 +13,18 @@ const TIMEOUT_MS = 600_000;
 const POLL_TIMEOUT_MS = 20_000;
 const POLL_INTERVAL_MS = 20;
 
-/** A file of bench/fixtures. All nodes have krg's own files, also those with a disk of their own. */
+/**
+ * Returns the path of a file in bench/fixtures. The path is valid on all nodes, because even nodes with a
+ * separate disk share krg's source tree.
+ */
 export function fixturePath(name: string): string {
   return join(REPO_ROOT, 'bench', 'fixtures', name);
 }
 
+/** A handle for running commands on the nodes of a lab. Use BenchLab.with() to start and stop the lab. */
 export class BenchLab {
   readonly name = `bench-${process.pid}`;
-  /** Seen by all nodes; goes with the lab. */
+  /** A temporary directory that all nodes of a shared-disk lab can access. Removed with the lab. */
   readonly directory = mkdtempSync(join(tmpdir(), 'krg-bench-'));
 
   async krglab(args: readonly string[]): Promise<string> {
@@ -28,7 +32,7 @@ export class BenchLab {
       .stdout;
   }
 
-  /** Runs a command in a node to its end; rejects when it fails. Its stdout. */
+  /** Runs a command on a node and returns its stdout. Rejects if the command fails. */
   exec(node: string, argv: readonly string[]): Promise<string> {
     return this.krglab(['exec', node, '--', ...argv]);
   }
@@ -37,14 +41,14 @@ export class BenchLab {
     return this.exec(node, ['bash', '-c', script]);
   }
 
-  /** Starts a command in a node and leaves it running; its stdin and stdout are the caller's. */
+  /** Starts a command on a node without waiting. The command's stdin and stdout are pipes to the caller. */
   spawn(node: string, argv: readonly string[]): ChildProcess {
     return spawn(KRGLAB, ['--name', this.name, 'exec', node, '--', ...argv], {
       stdio: ['pipe', 'pipe', 'inherit'],
     });
   }
 
-  /** Compiles one of bench/fixtures, with `flags`, and returns the program's path. */
+  /** Compiles bench/fixtures/NAME.c with the extra gcc `flags`, and returns the path of the executable. */
   compile(name: string, ...flags: readonly string[]): string {
     const program = join(this.directory, [name, ...flags].join(''));
     execFileSync('gcc', [
@@ -60,7 +64,10 @@ export class BenchLab {
     return program;
   }
 
-  /** Runs `body` with a lab of two nodes. `flags` as krglab start takes them. */
+  /**
+   * Starts a lab, runs `body`, and stops the lab. The default is two nodes with a shared disk; `flags` are
+   * further options for `krglab start`.
+   */
   static async with<T>(flags: readonly string[], body: (lab: BenchLab) => Promise<T>): Promise<T> {
     const lab = new BenchLab();
     const interrupted = (): never => {
@@ -69,7 +76,8 @@ export class BenchLab {
     };
     process.once('SIGINT', interrupted).once('SIGTERM', interrupted);
     try {
-      // its programs lie on the machine; what files cost by the network is measured by itself
+      // Use a shared disk, because the compiled fixtures are in a directory of this machine. The cost of file
+      // access over the network has its own benchmarks.
       await lab.krglab(['start', '--nodes', '2', '--disks', 'shared', ...flags]);
       return await body(lab);
     } finally {
@@ -82,13 +90,13 @@ export class BenchLab {
     try {
       execFileSync(KRGLAB, ['--name', this.name, 'stop'], { stdio: 'ignore' });
     } catch {
-      // it did not even start
+      // The lab never started, so there is nothing to stop.
     }
     rmSync(this.directory, { recursive: true, force: true });
   }
 }
 
-/** Asks again until there is an answer; rejects after `limitMs`. */
+/** Calls `poll` until the result is not undefined, and returns the result. Rejects after `timeoutMs`. */
 export async function pollUntil<T>(
   poll: () => Promise<T | undefined> | T | undefined,
   timeoutMs = POLL_TIMEOUT_MS,

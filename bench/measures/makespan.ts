@@ -1,5 +1,6 @@
-// Makespan of the demo's six loops on two nodes with a CPU and a disk each: started on n1 and balanced, beside
-// all on one node, and beside three started on each by hand, which is what the two CPUs are worth.
+// Benchmark: the makespan (time until the last process ends) of the demo's six CPU-bound loops, on two nodes
+// with one CPU and one disk each. All loops start on n1 and krg balances them. The baselines are all loops on
+// one node, and three loops started on each node by hand, which is the best that the two CPUs can achieve.
 import { calibrate, expectedOutput, loopProgram, LOOPS } from '../../lab/demo/loops';
 import { formatNumber, spreadOf, formatTable } from '../report/format';
 import { describeConditions, publish } from '../report/results';
@@ -20,10 +21,11 @@ const SPEEDUP_ROW: Row = {
   target: { kind: 'at most', value: 0.58 },
 };
 
-/** The rows without their figures. */
+/** The result rows with their targets, before values are measured. */
 export const makespanTargetRows: readonly Row[] = [EFFICIENCY_ROW, SPEEDUP_ROW];
 
-// Seconds from the first start to the last end, in a lab that has seen none of these programs.
+// Returns the seconds from the first loop's start to the last loop's exit. Each run uses a fresh lab, so the
+// nodes know nothing about these programs from earlier runs.
 async function measureMakespan(
   balance: 'on' | 'off',
   rounds: number,
@@ -42,7 +44,7 @@ async function measureMakespan(
   });
 }
 
-/** The three in turns. */
+/** Runs the three configurations (one node, balanced, split by hand) in rotation. */
 export async function benchMakespan(): Promise<void> {
   const runConditions = describeConditions();
   const rounds = await calibrate(LOOP_SECONDS * 1000, new AbortController().signal);

@@ -1,15 +1,21 @@
-// What the figures about memory share: moving a victim there and back, doing that seven times while the time
-// lasts, and warming the machine's memory.
+// Helpers for the benchmarks that migrate large fixtures: migrating back and forth, repeating rounds within a
+// time budget, and warming up the machine's memory.
 import { freemem } from 'node:os';
 import { DowntimeFixture } from './downtime-fixture';
 import type { BenchLab } from './lab';
 import { ROUNDS } from '../report/rows';
 import { readTrace, type Trace } from '../report/trace';
 
-/** Of the victim's memory at once, at most: the program, its images at both ends, the restored program. */
+/**
+ * Peak memory use of a migration, as a multiple of the fixture's size. The peak covers the original process,
+ * the images on both nodes and the restored process.
+ */
 export const MAX_MEMORY_COPIES = 4.5;
 
-/** At least one, up to seven while the time lasts. */
+/**
+ * Runs up to ROUNDS rounds and returns their results. Starts no new round after `deadlineMs` (a
+ * performance.now() value), but always runs at least one.
+ */
 export async function repeatUntil<T>(
   deadlineMs: number,
   runRound: (round: number) => Promise<T>,
@@ -20,7 +26,10 @@ export async function repeatUntil<T>(
   return results;
 }
 
-/** Moves it to n2 in even rounds and back in odd ones; over when its memory has left the source too. */
+/**
+ * Migrates `pid` to n2 in even rounds and back to n1 in odd rounds. Resolves with the parsed `migrate
+ * --trace` output once all memory has left the source.
+ */
 export async function migrateAlternating(
   lab: BenchLab,
   pid: number,
@@ -33,8 +42,9 @@ export async function migrateAlternating(
 }
 
 /**
- * A virtual machine gets its memory from the host when it is first touched, which is slow: whoever is
- * measured first must not pay for that alone. Fills as much as the moves will use and gives it back.
+ * Touches and then frees as much memory as the migrations will use. A virtual machine obtains each page from
+ * its host on first touch, which is slow. Without the warm-up, the first measurement would pay that cost
+ * alone.
  */
 export async function warmUpMemory(lab: BenchLab, program: string, sizeMib: number): Promise<void> {
   await (
@@ -42,7 +52,10 @@ export async function warmUpMemory(lab: BenchLab, program: string, sizeMib: numb
   ).kill();
 }
 
-/** Why a victim of that size is not measured here, for want of memory or by KRG_BENCH_MIB; undefined when it is. */
+/**
+ * Returns the reason to skip a fixture of this size (too little free memory, or the limit KRG_BENCH_MIB), or
+ * undefined if the size can be measured.
+ */
 export function sizeSkipReason(sizeMib: number): string | undefined {
   const limitMib = Number(process.env['KRG_BENCH_MIB'] ?? Infinity);
   if (sizeMib > limitMib) return `skipped: KRG_BENCH_MIB is ${limitMib}`;

@@ -1,5 +1,5 @@
-// Moving many small processes off a node, and the peer: plain criu dump and restore of as many, one after
-// another.
+// Part of the `overhead` benchmark: the time to drain a node, that is, to migrate many small processes off
+// the node. The baseline is a plain CRIU dump and restore of the same number of processes, one after another.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -8,9 +8,9 @@ import { pollUntil, type BenchLab } from './lab';
 import { criuCommandOf, dumpAndRestoreScript } from '../peers/plain-criu';
 
 const COUNT = 50;
-const SETTLE_MS = 1000; // they have said their PIDs before they are what they will be
+const SETTLE_MS = 1000; // each process writes its PID before it executes the final command
 
-/** Seconds. */
+/** The duration of each method, in seconds. */
 export type DrainTimes = Readonly<Record<'expel' | 'migrate' | 'plain', number>>;
 
 async function startSleepers(lab: BenchLab, command: string): Promise<number[]> {
@@ -25,7 +25,8 @@ async function startSleepers(lab: BenchLab, command: string): Promise<number[]> 
   });
 }
 
-// Rejects unless all run on `node` afterwards.
+// Starts COUNT processes that run `command`, and returns the seconds that `script` takes. Rejects unless all
+// of the processes run on `node` afterwards.
 async function timeDrain(
   lab: BenchLab,
   node: string,
@@ -45,10 +46,10 @@ async function timeDrain(
   return ms / 1000;
 }
 
-/** With the command, with `migrate` one after another, and the peer. */
+/** Times three methods: `krgadm nodes expel`, one `migrate` command per process, and plain CRIU. */
 export async function measureDrainTimes(lab: BenchLab): Promise<DrainTimes> {
   const criu = await criuCommandOf(lab, 'n1');
-  const migratableCommand = 'krgrun sleep 10000'; // so that they may leave by themselves
+  const migratableCommand = 'krgrun sleep 10000'; // krgrun permits automatic migration
   return {
     expel: await timeDrain(lab, 'n2', migratableCommand, () => 'krgadm nodes expel'),
     migrate: await timeDrain(

@@ -1,12 +1,12 @@
-// The speed of a CPU-bound body: one that was moved to n2 and one that was started there do the same work in
-// turns on the same CPU.
+// Part of the `overhead` benchmark: the CPU speed of a guest (a migrated process). A process migrated to n2
+// and a process started on n2 take turns running the same work on the same CPU.
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { spreadOf, type Spread } from '../report/format';
 import { pollUntil, type BenchLab } from './lab';
 
 const CALIBRATION_ROUNDS = 100_000_000;
-const BATCH_MS = 1500; // long against a tick of the scheduler
+const BATCH_MS = 1500; // much longer than a kernel scheduler tick
 const BATCH_COUNT = 7;
 
 class Worker {
@@ -25,7 +25,7 @@ until [ -s ${file}.pid ]; do sleep 0.01; done; cat ${file}.pid`,
     return new Worker(Number(pid), file);
   }
 
-  /** Has it done a piece; milliseconds. */
+  /** Makes the worker run one batch, and returns the batch's duration in milliseconds. */
   async runBatch(): Promise<number> {
     const before = this.times().length;
     writeFileSync(this.file, '');
@@ -43,7 +43,10 @@ until [ -s ${file}.pid ]; do sleep 0.01; done; cat ${file}.pid`,
   }
 }
 
-/** Milliseconds of the same piece, native and moved, and the ratio of each pair. */
+/**
+ * Returns the batch durations in milliseconds of the local and the migrated worker, and the ratio
+ * local/migrated for each pair of batches.
+ */
 export async function measureGuestSpeed(
   lab: BenchLab,
 ): Promise<{ local: Spread; migrated: Spread; ratio: Spread }> {

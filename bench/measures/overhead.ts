@@ -1,4 +1,5 @@
-// What krg costs besides the gap: running elsewhere, and emptying a node.
+// Benchmark: two costs of krg other than downtime. Measures the CPU speed of a process on a remote node, and
+// the time to drain a node.
 import { formatSpread, spreadOf, formatTable, type Spread } from '../report/format';
 import { BenchLab } from './lab';
 import { repeatUntil } from './migrations';
@@ -58,7 +59,7 @@ async function measureDrain(lab: BenchLab, endMs: number): Promise<ReportSection
   };
 }
 
-/** One lab for both. */
+/** Runs both measurements in one lab. */
 export async function benchOverhead(budgetMs: number): Promise<void> {
   const runConditions = describeConditions();
   const endMs = performance.now() + budgetMs;

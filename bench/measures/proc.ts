@@ -1,5 +1,6 @@
-// What it costs to look at the whole cluster: krgps -ef beside a plain ps -ef over as many processes of one
-// machine, in turns; top and pstree, too.
+// Benchmark: the cost of listing the processes of the whole cluster. Compares krgps, krgtop and krgpstree
+// with ps, top and pstree on a single machine that has the same number of processes. The krg command and the
+// plain command run alternately.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { formatSpread, spreadOf, formatTable } from '../report/format';
 import { BenchLab } from './lab';
@@ -12,8 +13,8 @@ const NODES = ['n1', 'n2'] as const;
 const MIN_ROUNDS = 7;
 
 /**
- * Commands compared, krg's and the plain one. The third way is ps over the view that lives, for which it is
- * not meant.
+ * Pairs of a krg command and its plain equivalent. The second pair runs the ordinary ps on the live FUSE
+ * mount /run/krg/proc, which is not designed for such bulk reads.
  */
 const PAIRS = [
   ['krgps -ef', 'ps -ef'],
@@ -25,11 +26,11 @@ const PAIRS = [
 const LIVE_PROC_COMMAND =
   'unshare -m sh -c "mount --bind /proc /run/krg/proc/.krg/real; mount --rbind /run/krg/proc /proc; exec ps -ef"';
 
-// A line is run, and how long it took is the answer, in microseconds.
+// A shell loop that runs each input line as a command and prints the elapsed microseconds.
 const TIMING_SCRIPT =
   'while read -r line; do a=$EPOCHREALTIME; eval "$line" >/dev/null; b=$EPOCHREALTIME; echo $(( ${b/./} - ${a/./} )); done';
 
-/** The row of one size without its figure. */
+/** One result row per process count, with its target, before values are measured. */
 export const procTargetRows: readonly Row[] = SIZES.map((size) => ({
   what: `krgps -ef relative to plain ps -ef, ${size} processes`,
   unit: '',
@@ -47,7 +48,7 @@ class Stopwatch {
     });
   }
 
-  /** Milliseconds that a line of shell took. */
+  /** Runs a shell command line and returns the elapsed milliseconds. */
   async run(line: string): Promise<number> {
     this.text = '';
     this.shell.stdin?.write(`${line}\n`);
@@ -73,7 +74,8 @@ interface Round {
 const startSleepersScript = (count: number): string =>
   `for i in $(seq ${count}); do setsid -f sleep 100000 </dev/null >/dev/null 2>&1; done`;
 
-// In a PID namespace of their own on the machine, so that the plain tools see them and nobody else.
+// Starts `count` sleeping processes and a timing shell in a new PID namespace outside the lab, so that the
+// plain tools see only those processes.
 function startBaselineNamespace(count: number): ChildProcess {
   const script = `for i in $(seq ${count}); do sleep 100000 >/dev/null & done; ${TIMING_SCRIPT}`;
   return spawn('unshare', ['--pid', '--fork', '--mount-proc', '--kill-child', 'bash', '-c', script], {
@@ -91,7 +93,7 @@ async function measure(size: number, budgetMs: number): Promise<Map<string, Roun
       const endMs = performance.now() + budgetMs / PAIRS.length;
       const found = rounds.get(name) ?? [];
       const line = name.startsWith('krg') ? name : LIVE_PROC_COMMAND;
-      await krg.run(line); // what is read once only
+      await krg.run(line); // warm up, to exclude data that is read only once
       while (found.length < MIN_ROUNDS || performance.now() < endMs)
         found.push({ krg: await krg.run(line), plain: await plain.run(command) });
     }
@@ -101,7 +103,7 @@ async function measure(size: number, budgetMs: number): Promise<Map<string, Roun
   });
 }
 
-/** Medians of runs in turns; the row is the median of their ratios. */
+/** Runs the benchmark. Each result row is the median of the per-round ratios of krgps to ps. */
 export async function benchProc(budgetMs: number): Promise<void> {
   const runConditions = describeConditions();
   const rows: Row[] = [];

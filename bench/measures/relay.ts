@@ -1,5 +1,6 @@
-// What a pipe carries, and how long a line takes, through a `cat` that was moved; beside it `ssh NODE cat`, a
-// TLS socket that does the same, and a `cat` that was not moved.
+// Benchmark of the stream relay, which connects a migrated process to its pipes and terminal on the home
+// node. Measures throughput and round-trip latency through a migrated `cat`. The baselines are `ssh NODE
+// cat`, a TLS echo socket, and a local `cat`.
 import { existsSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { formatSpread, spreadOf, formatTable } from '../report/format';
@@ -9,8 +10,8 @@ import { ROUNDS, type Row } from '../report/rows';
 import { startSsh, type SshPeer } from '../peers/ssh-peer';
 
 const BYTES = 1 << 28;
-const LINES = 200; // in a round
-const BUDGET_MS = 150_000; // a round that has begun is ended
+const LINES = 200; // lines per latency measurement
+const BUDGET_MS = 150_000; // a round in progress is completed
 const ADDRESS = '10.77.0.2';
 const PORT = 7999;
 const SSH_PORT = 7922;
@@ -21,7 +22,7 @@ const THROUGH_TLS = [process.execPath, PEER, 'through', ADDRESS, String(PORT)];
 type Prepare = (pid: number) => Promise<void>;
 const skipMigration: Prepare = async () => undefined;
 
-// MB/s from the first byte written before the command to the last read behind it.
+// Pipes BYTES bytes through `command`. Returns MB/s, timed from the first byte written to the last byte read.
 async function measureThroughput(
   lab: BenchLab,
   command: readonly string[],
@@ -37,7 +38,7 @@ async function measureThroughput(
     'n1',
     `${feeder} | sh -c 'echo $$ > ${directory}/pid; exec "$@"' sh ${command.join(' ')} | (wc -c > ${directory}/bytes; date +%s%N > ${directory}/end)`,
   );
-  ended.catch(() => undefined); // reported below
+  ended.catch(() => undefined); // the `await ended` below reports a failure
   await prepare(await pollUntil(() => read('pid')));
   writeFileSync(join(directory, 'go'), '');
   await ended;
@@ -46,7 +47,7 @@ async function measureThroughput(
   return BYTES / 1e6 / (((read('end') ?? NaN) - (read('start') ?? NaN)) / 1e9);
 }
 
-// The median of LINES lines there and back, in milliseconds.
+// Sends LINES lines through `command`, and returns the median round-trip time in milliseconds.
 async function measureLatency(
   lab: BenchLab,
   kind: 'pipe' | 'tty',
@@ -70,7 +71,7 @@ async function measureLatency(
   return spreadOf(times).median;
 }
 
-// What stands between the two programs, and what was seen of it.
+// One way to carry data from the writer to the reader, and the samples measured for that way.
 interface Transport {
   readonly name: string;
   readonly command: readonly string[];
@@ -130,7 +131,8 @@ async function runRounds(lab: BenchLab, all: readonly Transport[]): Promise<numb
   return oneWay;
 }
 
-// The first way against the others.
+// Builds a result row. The first transport (the migrated cat) supplies the value, and the other transports
+// are the baselines.
 function row(
   what: string,
   unit: string,
@@ -207,7 +209,7 @@ async function measure(lab: BenchLab): Promise<{ text: string; rows: Row[] }> {
   };
 }
 
-/** Seven rounds of each while the time lasts, in turns. */
+/** Runs up to ROUNDS rounds within BUDGET_MS. Each round measures every transport once. */
 export async function benchRelay(): Promise<void> {
   const runConditions = describeConditions();
   const { text, rows: compared } = await BenchLab.with(['--balance', 'off'], measure);

@@ -1,5 +1,7 @@
-// What DISTANT_FORK costs a command that stays and one that goes, and what it is worth: make -j8 of a C
-// project on one node and, in the same lab, on two.
+// Benchmark of the DISTANT_FORK capability, which lets krg start a program on another node when a process
+// calls execve (remote exec). Measures the overhead for a command that stays local and for a command that is
+// launched remotely. Also measures the benefit, by running `make -j8` on a C project with one node and with
+// two nodes of the same lab.
 import { join } from 'node:path';
 import { fetchDebianSource } from '../peers/debian-source';
 import { formatSpread, spreadOf, formatTable, type Spread } from '../report/format';
@@ -7,10 +9,10 @@ import { BenchLab, pollUntil } from './lab';
 import { describeConditions, publish } from '../report/results';
 import { formatFailure, type Baseline, type Row } from '../report/rows';
 
-const COUNT = 40; // starts in a row
-const ROUNDS = 7; // in turns, so that all see the same machine
-const WORK_MS = 400; // CPU time of a command that goes
-const PACKAGE = 'lua5.4'; // some thirty files, built by plain make without a configure script
+const COUNT = 40; // consecutive runs per round
+const ROUNDS = 7; // the variants alternate, so all see the same machine load
+const WORK_MS = 400; // CPU time of the command that is launched remotely
+const PACKAGE = 'lua5.4'; // about 30 files, built by plain make without a configure script
 const BUILD = 'make -s -j8 posix';
 const GRANT_CAPABILITIES = 'krgcapset -d +CAN_MIGRATE,DISTANT_FORK';
 
@@ -30,7 +32,7 @@ async function timeLaunches(lab: BenchLab, node: string, count: number, command:
 async function measureLocalExec(lab: BenchLab): Promise<ReportSection> {
   const observed: Record<'native' | 'distant' | 'beside', number[]> = { native: [], distant: [], beside: [] };
   for (let round = 0; round < ROUNDS; round++) {
-    // nobody has the capability there
+    // No process on n2 has the DISTANT_FORK capability.
     observed.native.push(...(await timeLaunches(lab, 'n2', COUNT, 'exec SPAWN true')));
     observed.distant.push(
       ...(await timeLaunches(lab, 'n1', COUNT, `${GRANT_CAPABILITIES}; exec SPAWN true`)),
@@ -68,7 +70,8 @@ async function measureLocalExec(lab: BenchLab): Promise<ReportSection> {
   };
 }
 
-// n1 is kept busy, so that what is known to compute for long goes to n2.
+// Keeps n1 busy, so that the scheduler launches the command on n2 once it has learned that the command
+// computes for a long time.
 async function measureRemoteExec(lab: BenchLab): Promise<ReportSection> {
   const work = `${lab.compile('compute')} ${WORK_MS}`;
   const loops = [0, 1].map(() => lab.spawn('n1', ['sh', '-c', 'while :; do :; done']));
@@ -128,7 +131,8 @@ async function measureBuild(lab: BenchLab, endMs: number): Promise<ReportSection
     const why = `cannot fetch the sources: ${formatFailure(error)}`;
     return { text: `${what}: skipped, ${why}`, rows: [{ what, unit: '', why }] };
   }
-  await build(lab, source, `krgrun ${BUILD}`); // so that names are known, and files in memory
+  // Warm-up: the scheduler learns the CPU time of each program name, and the files enter the page cache.
+  await build(lab, source, `krgrun ${BUILD}`);
   const oneNode: number[] = [];
   const twoNodes: number[] = [];
   for (let round = 0; round < ROUNDS && (round === 0 || performance.now() < endMs); round++) {
@@ -150,7 +154,7 @@ async function measureBuild(lab: BenchLab, endMs: number): Promise<ReportSection
   return { text, rows: [{ what, unit: '', target: { kind: 'below', value: 1 }, value: ratio, peers }] };
 }
 
-/** One lab for all, a CPU for each node. */
+/** Runs all three measurements in one lab with one CPU per node. */
 export async function benchDistantFork(budgetMs: number): Promise<void> {
   const endMs = performance.now() + budgetMs;
   const runConditions = describeConditions();

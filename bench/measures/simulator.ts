@@ -1,10 +1,11 @@
-// What a simulated minute of 10,000 nodes costs, beside one of 1,000.
+// Benchmark: the CPU time that the scheduler simulator needs for one simulated minute of 10,000 nodes, with
+// 1,000 nodes as the baseline.
 import { spreadOf, type Spread } from '../report/format';
 import { describeConditions, publish } from '../report/results';
 import type { Row } from '../report/rows';
 import { speedCells } from '../scheduler/speed';
 
-/** The row without its figure. */
+/** The result row with its target, before the value is measured. */
 export const simulatorTargetRow: Row = {
   what: 'simulating 10,000 nodes for one minute',
   unit: 's of CPU',
@@ -15,7 +16,7 @@ function cpuSeconds(nodes: number): Spread {
   return spreadOf(speedCells([nodes], [1]).map((cell) => cell.run().figures['cpu'] ?? NaN));
 }
 
-/** One seed of each, in this process. */
+/** Simulates each cluster size once, with a single seed, in this process. */
 export function benchSimulator(): void {
   const runConditions = describeConditions();
   const peers = [{ name: '1,000 nodes', value: cpuSeconds(1_000) }];

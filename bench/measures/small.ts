@@ -1,5 +1,5 @@
-// The move of a small program: how long `migrate` takes and for how long the program stands still, on idle
-// nodes and on busy ones; beside it plain CRIU.
+// Benchmark: migration of a small process. Measures the duration of the `migrate` command and the downtime,
+// on idle and on busy nodes. The baseline is plain CRIU.
 import { criuCommandOf, dumpAndRestoreScript } from '../peers/plain-criu';
 import { spreadOf } from '../report/format';
 import { describeConditions, publish } from '../report/results';
@@ -9,7 +9,7 @@ import { BenchLab } from './lab';
 import { timeCommand } from './start-times';
 
 const MEMORY = { sizeMib: 1 };
-const MIGRATION_COUNT = 20; // even: it ends where it began
+const MIGRATION_COUNT = 20; // even, so the process ends on its home node
 const LOOPS_PER_NODE = 2;
 
 function targetRow(what: string, maxMs: number): Row {
@@ -20,7 +20,7 @@ const COMMAND = targetRow('total time of the migrate command, small program', 25
 const DOWNTIME = targetRow('downtime of a small program', 35);
 const BUSY_DOWNTIME = targetRow('downtime of a small program, busy programs on both nodes', 60);
 
-/** The rows without their figures. */
+/** The result rows with their targets, before values are measured. */
 export const smallTargetRows: readonly Row[] = [COMMAND, DOWNTIME, BUSY_DOWNTIME];
 
 interface MigrationTimes {
@@ -66,7 +66,7 @@ function row(template: Row, pairs: readonly Pair[], metric: keyof MigrationTimes
   };
 }
 
-/** Moves and their peer in turns, first on idle nodes. */
+/** Alternates between migrations and plain CRIU, first on idle nodes and then on busy nodes. */
 export async function benchSmall(): Promise<void> {
   const runConditions = describeConditions();
   const rows = await BenchLab.with(['--balance', 'off'], async (lab) => {

@@ -1,5 +1,5 @@
-// What crosses the wire of a program most of whose memory is zeros, over what it has resident; beside it what
-// plain CRIU writes.
+// Benchmark: the bytes sent to migrate a process whose memory is mostly zero pages, as a fraction of its RSS.
+// The baseline is the size of plain CRIU's images.
 import { formatSpread, spreadOf, formatTable } from '../report/format';
 import { DowntimeFixture } from './downtime-fixture';
 import { BenchLab } from './lab';
@@ -9,12 +9,13 @@ import { describeConditions, publish } from '../report/results';
 import type { Row } from '../report/rows';
 
 const SIZE_MIB = 256;
-const NON_ZERO_PAGE_INTERVAL = 64; // of so many pages one is not zero: 4 MiB of 256
+const NON_ZERO_PAGE_INTERVAL = 64; // one page in 64 is non-zero: 4 MiB of 256 MiB
 const MAX_RATIO = 0.05;
-// /sys shows the machine's interfaces, not the node's
+// Prints the bytes sent by the node's interface. Reads /proc/net/dev, because /sys shows the interfaces of
+// the machine, not those of the lab node.
 const SENT_BYTES_SCRIPT = `sed -n 's/^ *eth0: *//p' /proc/net/dev | awk '{print $9}'`;
 
-/** The row without its figure. */
+/** The result row with its target, before the value is measured. */
 export const sparseTargetRow: Row = {
   what: `ratio of bytes sent to resident bytes, one page in ${NON_ZERO_PAGE_INTERVAL} not zero`,
   unit: '',
@@ -27,7 +28,7 @@ interface Round {
   readonly plain: number;
 }
 
-// A fresh victim for each: one that was moved may have fewer pages resident than before.
+// Each round uses a fresh fixture, because a process may have fewer resident pages after a migration.
 async function runRound(lab: BenchLab, program: string, criu: string): Promise<Round> {
   const fixture = await DowntimeFixture.start(lab, program, {
     sizeMib: SIZE_MIB,
@@ -42,7 +43,10 @@ async function runRound(lab: BenchLab, program: string, criu: string): Promise<R
   return { resident, sent, plain };
 }
 
-/** Bytes that left n1's network interface during the move, its control messages and gossip included. */
+/**
+ * Counts all bytes that leave n1's network interface during the migration, including control messages and
+ * gossip.
+ */
 export async function benchSparse(budgetMs: number): Promise<void> {
   const runConditions = describeConditions();
   const endMs = performance.now() + budgetMs;

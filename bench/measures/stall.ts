@@ -1,5 +1,5 @@
-// Longest later stall: while the memory of a moved program follows, how long one touch of it takes at worst.
-// Sequentially and at random.
+// Benchmark: the longest stall during post-copy. In post-copy, a migrated process resumes before its memory
+// has arrived, and stalls whenever it touches a missing page. Measured for sequential and for random access.
 import { formatSpread, spreadOf } from '../report/format';
 import { DowntimeFixture } from './downtime-fixture';
 import type { PauseSummary } from '../report/pauses';
@@ -9,17 +9,21 @@ import { describeConditions, publish } from '../report/results';
 import type { Baseline, Row } from '../report/rows';
 
 const SIZE_MIB = Math.min(1024, Number(process.env['KRG_BENCH_MIB'] ?? Infinity));
-// 50 pages a millisecond, a fifth of a CPU at most: the holes are to be the memory's, not the scheduler's
+// About 50 pages per millisecond, which takes at most a fifth of a CPU. The rate is low so that pauses come
+// from missing pages and not from competition for the CPU.
 const TOUCHED_MB_S = 200;
 const MAX_STALL_MS = 15;
-const MEMORY_STEP = 'memory'; // what migrate --trace calls the time in which memory follows
+const MEMORY_STEP = 'memory'; // name of the post-copy step in `migrate --trace`
 const ORDERS = ['sequential', 'random'] as const;
 
 interface Stalls {
   readonly migrationPauses: PauseSummary[];
-  /** How many of them had memory that followed the running program. */
+  /** The number of migrations that actually used post-copy. */
   readonly postCopyCount: number;
-  /** The longest hole of the same victim in as long a time without a move: what the machine itself costs. */
+  /**
+   * The fixture's longest pause in an equally long period without a migration. This is the machine's
+   * background noise.
+   */
   readonly baselineMs: number[];
 }
 
@@ -65,11 +69,11 @@ function targetRow(order: string): Row {
   };
 }
 
-/** The rows without their figures. */
+/** The result rows with their targets, before values are measured. */
 export const stallTargetRows: readonly Row[] = ORDERS.map(targetRow);
 
-// Where no memory followed, a program that is complete when it goes on has nothing to wait for: its later
-// holes are no figure.
+// Reports a value only if every migration used post-copy. A process that resumes with all of its memory has
+// no page to wait for, so its later pauses are not stalls.
 function row(order: string, { migrationPauses, postCopyCount, baselineMs }: Stalls): Row {
   const stalls = spreadOf(migrationPauses.map((pauses) => pauses.stallMs));
   const peers: Baseline[] = [
@@ -88,7 +92,10 @@ function row(order: string, { migrationPauses, postCopyCount, baselineMs }: Stal
   return { ...targetRow(order), ...measurement, peers };
 }
 
-/** Both orders; the longest hole that began after the gap and before the source had given the memory up. */
+/**
+ * Measures both access orders. The result is the longest pause that began after the downtime and before the
+ * source had released the memory.
+ */
 export async function benchStall(budgetMs: number): Promise<void> {
   const runConditions = describeConditions();
   const endMs = performance.now() + budgetMs;

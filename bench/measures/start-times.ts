@@ -1,10 +1,13 @@
-// How long commands take in n1, from before the fork to after the wait (bench/fixtures/spawn.c).
+// Times commands on lab node n1, from before fork() to after waitpid(), using bench/fixtures/spawn.c.
 import type { BenchLab } from './lab';
 
 const COUNT = 50;
-const ROUNDS = 5; // in turns, so that all see the same machine
+const ROUNDS = 5; // the commands alternate, so all see the same machine load
 
-/** Milliseconds of each of `count` runs; `spawn` is the compiled program. Rejects when one fails. */
+/**
+ * Runs `command` `count` times and returns each duration in milliseconds. `spawn` is the path of the compiled
+ * spawn.c. Rejects if a run fails.
+ */
 export async function timeCommand(
   lab: BenchLab,
   spawn: string,
@@ -18,7 +21,7 @@ export async function timeCommand(
     .map((line) => Number(line) / 1e6);
 }
 
-/** Milliseconds of fifty runs of each of these. */
+/** Runs each command COUNT times. Returns one array of durations in milliseconds per command. */
 export async function measureStartTimes(
   lab: BenchLab,
   commands: ReadonlyArray<readonly string[]>,

@@ -1,5 +1,6 @@
-// For how long a task stands still when it moves, as it sees it itself; beside it a plain program with the
-// same state, which the CRIU engine moves.
+// Part of the `tasks` benchmark: the migration downtime of a task (a JavaScript program that declares its
+// state and migrates without CRIU), as observed by the task. The baseline is an ordinary Node.js process with
+// the same state, migrated with CRIU.
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { formatSpread, spreadOf, formatTable } from '../report/format';
@@ -13,7 +14,7 @@ const MB = 1e6;
 interface Case {
   readonly what: string;
   readonly bytes: number;
-  /** Of these it keeps writing to so many. */
+  /** The part of the state that the program keeps modifying. */
   readonly dirtyBytes: number;
   readonly targetMs: number;
 }
@@ -30,19 +31,22 @@ const targetRow = ({ what, targetMs }: Case): Row => ({
   target: { kind: 'at most', value: targetMs },
 });
 
-/** The rows without their figures. */
+/** The result rows with their targets, before values are measured. */
 export const taskMigrationTargetRows: readonly Row[] = cases.map(targetRow);
 
 interface Downtimes {
-  /** ms of each move. */
+  /** The downtime of each migration. */
   readonly downtimesMs: readonly number[];
-  /** The longest that the task stood still before it, for a state that was sent ahead; 0: there was none. */
+  /**
+   * For each migration, the longest earlier pause in which the task's state was captured for pre-copy; 0 if
+   * there was no such pause.
+   */
   readonly preCopyPausesMs: readonly number[];
 }
 
 /**
- * Moves one program there and back until the time is over. `command` gets the file of its notes, and both its
- * sizes.
+ * Starts `command` and migrates the process back and forth until `untilMs`. The command receives three more
+ * arguments: the path of its pause log, the state size and the modified size.
  */
 async function measureMigrations(
   lab: BenchLab,
@@ -85,7 +89,7 @@ async function measureMigrations(
   };
 }
 
-/** Rows and a table of all cases, within a budget. */
+/** Measures all cases within `budgetMs`, and returns the result rows and a Markdown table. */
 export async function measureTaskMigrations(
   budgetMs: number,
 ): Promise<{ readonly rows: Row[]; readonly text: string }> {
@@ -121,7 +125,7 @@ export async function measureTaskMigrations(
           formatSpread(criuDowntimes, true),
         ]);
       } catch (error) {
-        rows.push({ ...targetRow(testCase), why: formatFailure(error) }); // the others are not lost by it
+        rows.push({ ...targetRow(testCase), why: formatFailure(error) }); // continue with the other cases
       }
     }
   });

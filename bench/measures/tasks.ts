@@ -1,5 +1,6 @@
-// What tasks cost: asking ctx.due() in a loop, writing and reading states, and whether each Node.js there is
-// reads what the others write.
+// Benchmark of tasks (JavaScript programs that declare their state and migrate without CRIU). Measures the
+// cost of calling ctx.due() in a loop, the speed of serializing and deserializing state, and the migration
+// downtime. Also checks that checkpoints are portable between Node.js versions.
 import { SharedControl } from '../../task/shared-control';
 import {
   HEADER_BYTES,
@@ -25,7 +26,7 @@ const dueTargetRow: Row = {
   target: { kind: 'below', value: 20 },
 };
 
-/** The rows without their figures. */
+/** The result rows with their targets, before values are measured. */
 export const tasksTargetRows: readonly Row[] = [dueTargetRow, ...taskMigrationTargetRows];
 
 const states: Readonly<Record<string, () => unknown>> = {
@@ -38,7 +39,8 @@ const states: Readonly<Record<string, () => unknown>> = {
 
 const cpuMs = (): number => process.cpuUsage().user / 1000;
 
-// Two loops that differ in the question alone, in turns; by CPU time, for nothing in them waits.
+// Returns the nanoseconds per ctx.due() call, from two consecutive loops that differ only in that call. The
+// loops never block, so they are timed by CPU time.
 function measureDueCallNs(): number {
   const shared = new SharedControl();
   const context = { due: shared.due };
@@ -63,7 +65,10 @@ interface Speeds {
   readonly reads: Spread;
 }
 
-/** In MB/s: the state into bytes, their seal, and back with all that is checked before. */
+/**
+ * Measures three speeds in MB/s: serializing the state, signing the checkpoint, and verifying plus
+ * deserializing the checkpoint.
+ */
 function measureSpeeds(state: unknown, budgetMs: number): Speeds {
   const format = new StateFormat();
   const key = deriveKey(Buffer.alloc(32), 'bench');
@@ -87,7 +92,10 @@ function measureSpeeds(state: unknown, budgetMs: number): Speeds {
   return { bytes, writes: speed(0), seals: speed(1), reads: speed(2) };
 }
 
-/** Medians; loops and states in this process, versions in runners of their own, moves in a lab. */
+/**
+ * Runs the benchmark. The ctx.due() loops and the serialization run in this process, the version check in
+ * separate task runner processes, and the migrations in a lab.
+ */
 export async function benchTasks(budgetMs: number): Promise<void> {
   const runConditions = describeConditions();
   const dueCallNs = spreadOf(Array.from({ length: MIN_ROUNDS }, measureDueCallNs));

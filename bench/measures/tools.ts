@@ -1,5 +1,5 @@
-// What people type many times a day, from Enter to the prompt: tools that only ask, and programs that krgrun
-// begins, each beside what one machine has for it.
+// Benchmark: the latency of everyday commands, from Enter to the next prompt. Covers query tools such as
+// krgps, and programs launched with krgrun. Each baseline is the equivalent command on a single machine.
 import { spreadOf } from '../report/format';
 import { describeConditions, publish } from '../report/results';
 import type { Row } from '../report/rows';
@@ -21,10 +21,10 @@ function targetRow({ command, maxMs }: (typeof COMMANDS)[number]): Row {
   return { what: command, unit: 'ms', target: { kind: 'at most', value: maxMs } };
 }
 
-/** The rows without their figures. */
+/** The result rows with their targets, before values are measured. */
 export const toolsTargetRows: readonly Row[] = COMMANDS.map(targetRow);
 
-/** All commands and their peers in turns, in a lab of three nodes. */
+/** Runs all commands and their baselines in rotation, in a three-node lab. */
 export async function benchTools(): Promise<void> {
   const runConditions = describeConditions();
   const lines = [...new Set(COMMANDS.flatMap(({ command, peer }) => [command, peer]))];

@@ -1,5 +1,5 @@
-// The whole transfer: 1 GiB from the request until the source has given its memory up, over what one TLS
-// socket carries in the same round.
+// Benchmark: memory transfer throughput. Times the migration of 1 GiB from the request until the source has
+// released the memory. The result is relative to the throughput of one bare TLS socket in the same round.
 import { formatSpread, spreadOf, formatTable } from '../report/format';
 import { DowntimeFixture } from './downtime-fixture';
 import { BenchLab } from './lab';
@@ -12,7 +12,7 @@ const SIZE_MIB = Math.min(1024, Number(process.env['KRG_BENCH_MIB'] ?? Infinity)
 const BYTES = SIZE_MIB * 2 ** 20;
 const MIN_RATIO = 0.7;
 
-/** The row without its figure. */
+/** The result row with its target, before the value is measured. */
 export const transferTargetRow: Row = {
   what: `throughput of migrating ${SIZE_MIB} MiB, relative to one TLS socket`,
   unit: '',
@@ -23,11 +23,11 @@ interface Round {
   readonly krg: number;
   readonly node: number;
   readonly openssl: number | undefined;
-  /** What the processes of the source still have of it when the move is said to be over. */
+  /** The fixture's memory that processes on the source still hold when `migrate` returns. */
   readonly remainingMib: number;
 }
 
-// Anonymous memory of all processes of a node.
+// Returns the total anonymous RSS of all processes on a node.
 async function anonymousMib(lab: BenchLab, node: string): Promise<number> {
   return Number(
     await lab.shell(
@@ -85,7 +85,10 @@ function report(rounds: readonly Round[]): { body: string; row: Row } {
   return { body, row: { ...transferTargetRow, value: spreadOf(ratios(krg, node)), peers } };
 }
 
-/** Rounds of one move, one TLS socket and one pair of openssl's programs. */
+/**
+ * Runs the benchmark. Each round measures a Node.js TLS socket, openssl's s_client and s_server, and one
+ * migration.
+ */
 export async function benchTransfer(budgetMs: number): Promise<void> {
   const runConditions = describeConditions();
   const endMs = performance.now() + budgetMs;

@@ -1,4 +1,5 @@
-// How smooth the page of krgview is with a large cluster: its frames beside those of an empty page, in turns.
+// Benchmark: the frame rate of krgview's web page for a large simulated cluster, relative to the frame rate
+// of an empty page.
 import type { Page } from 'playwright-core';
 import { join } from 'node:path';
 import { skipReason, openBrowser } from '../../test/view/browser';
@@ -9,19 +10,19 @@ import { describeConditions, publish } from '../report/results';
 import type { Row } from '../report/rows';
 
 const NODES = 60;
-/** Beside some 700 that compute. */
+/** The number of idle processes, in addition to about 700 busy ones. */
 const IDLE = 2_300;
 const ROUND_MS = 2_000;
 const MIN_ROUNDS = 7;
 
-/** The row without its figure. */
+/** The result row with its target, before the value is measured. */
 export const viewTargetRow: Row = {
   what: 'krgview, 60 nodes and 3,000 processes: frame rate relative to an empty page',
   unit: '',
   target: { kind: 'at least', value: 0.9 },
 };
 
-/** Medians of rounds in turns; the row is the median of their ratios. */
+/** Measures the two pages alternately. The result row is the median of the per-round ratios. */
 export async function benchView(budgetMs: number): Promise<void> {
   if (skipReason !== undefined) return publish('view', skipReason, [{ ...viewTargetRow, why: skipReason }]);
   const runConditions = describeConditions();
@@ -56,7 +57,10 @@ export async function benchView(budgetMs: number): Promise<void> {
   }
 }
 
-/** Frames a second; a page that is not in front has none. */
+/**
+ * Returns the page's frames per second. Brings the page to the front first, because a background page renders
+ * no frames.
+ */
 async function measureFrameRate(page: Page): Promise<number> {
   await page.bringToFront();
   return page.evaluate(

@@ -1,4 +1,5 @@
-// What it costs the agents that somebody watches the cluster all day, and that nobody does.
+// Benchmark: the agent's CPU usage with and without a client that continuously watches the cluster, as an
+// open krgview page does.
 import { connect } from '../../cli/standalone/client';
 import { formatSpread, spreadOf, formatTable, type Spread } from '../report/format';
 import { describeConditions, publish } from '../report/results';
@@ -10,10 +11,10 @@ const SLEEPING = 3000;
 const BUSY = 20;
 const SECONDS = 30;
 const SAMPLE_COUNT = 3;
-const SETTLE_MS = 15_000; // after the last page the agents go on telling for ten seconds
+const SETTLE_MS = 15_000; // agents keep sending updates for 10 s after the last watcher leaves
 const START_TIMEOUT_MS = 300_000;
 
-/** Of the table, where it could not be measured. */
+/** The result row with its target, before the value is measured. */
 export const watchTargetRow: Row = {
   what: `extra agent CPU use with krgview open, ${SLEEPING} processes`,
   unit: '% of a CPU',
@@ -22,7 +23,7 @@ export const watchTargetRow: Row = {
 
 const sleep = (ms: number): Promise<unknown> => new Promise((resolve) => setTimeout(resolve, ms));
 
-// Watches on n1 until it is stopped.
+// Runs `body` while a watch is open on the agent that listens on `socket`.
 async function whileWatching<T>(socket: string, body: () => Promise<T>): Promise<T> {
   const agent = connect(socket);
   const stop = new AbortController();
@@ -41,7 +42,10 @@ async function socketOf(lab: BenchLab, node: string): Promise<string> {
   return `/proc/${line.split(/ +/)[3]}/root/run/krg/krgd.sock`;
 }
 
-/** 3,000 processes sleep on n1 and 20 compute; the page is at n1, then at n2, whose agent asks n1. */
+/**
+ * Measures the agent on n1, which has 3,000 sleeping and 20 busy processes. The watcher connects first to n1,
+ * and then to n2, whose agent gets the updates from n1.
+ */
 export async function benchWatch(): Promise<void> {
   const runConditions = describeConditions();
   await BenchLab.with(['--balance', 'off'], async (lab) => {

@@ -1,5 +1,6 @@
-// The upstream source of one Debian package, from the mirrors this machine is set up for, without touching
-// its own lists: apt gets a state of its own for it.
+// Downloads the upstream source of a Debian package, which the remote-exec benchmark compiles. Uses the
+// mirrors configured on this machine, but gives apt a private state directory so that the machine's package
+// lists stay untouched.
 import { execFile } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,7 +11,7 @@ const SOURCES_LIST = '/etc/apt/sources.list';
 const SOURCES_LIST_DIR = '/etc/apt/sources.list.d';
 const TIMEOUT_MS = 120_000;
 
-// The same places, asked for sources.
+// Copies the machine's apt source lists into `directory`/parts, turning each `deb` entry into `deb-src`.
 function writeSourceLists(directory: string): void {
   const parts = existsSync(SOURCES_LIST_DIR)
     ? readdirSync(SOURCES_LIST_DIR).map((name) => join(SOURCES_LIST_DIR, name))
@@ -27,7 +28,8 @@ function writeSourceLists(directory: string): void {
 }
 
 /**
- * Unpacks the upstream source of `name` into `directory`/source and returns that; rejects with what apt said.
+ * Unpacks the upstream source of the package `name` into `directory`/source, and returns that path. Rejects
+ * with apt's error output on failure.
  */
 export async function fetchDebianSource(name: string, directory: string): Promise<string> {
   const source = join(directory, 'source');

@@ -1,5 +1,5 @@
-// What the network between two nodes carries one way through TLS: one socket of Node.js, and openssl's own
-// two programs.
+// Baselines for the `transfer` benchmark: one-way TLS throughput between two lab nodes, measured with a
+// Node.js socket and with openssl's s_client and s_server.
 import { existsSync, mkdtempSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pollUntil, type BenchLab } from '../measures/lab';
@@ -10,7 +10,7 @@ const OPENSSL_PORT = 7997;
 const PEER = join(__dirname, 'tls-peer.js');
 const TLS = '/run/krg/tls';
 
-/** The listening ends on n2, and what n1 can send them. */
+/** Runs TLS servers on n2, and measures how fast n1 can send data to them. */
 export class TlsLinks {
   private constructor(
     private readonly lab: BenchLab,
@@ -30,7 +30,7 @@ export class TlsLinks {
     return new TlsLinks(lab, () => server.kill(), hasOpenssl);
   }
 
-  /** MB/s of one TLS socket of Node.js, until the other end has everything. */
+  /** Returns the MB/s of one Node.js TLS socket, timed until the receiver has all bytes. */
   async node(bytes: number): Promise<number> {
     return Number(
       await this.lab.exec('n1', [process.execPath, PEER, 'send', ADDRESS, String(NODE_PORT), String(bytes)]),
@@ -38,9 +38,11 @@ export class TlsLinks {
   }
 
   /**
-   * MB/s of `openssl s_client` into `openssl s_server`, from its start, the handshake included, to the last
-   * byte counted. The server's own input is one that neither ends nor has anything: at its end it would look
-   * at nothing else. Undefined where openssl is not installed.
+   * Returns the MB/s from `openssl s_client` to `openssl s_server`, or undefined if openssl is not installed.
+   * The time runs from the client's start, including the handshake, to the last byte received.
+   *
+   * The server's stdin is a FIFO that never has data and never reaches EOF. After an EOF on stdin, s_server
+   * would stop reading the socket.
    */
   async openssl(bytes: number): Promise<number | undefined> {
     if (!this.hasOpenssl) return undefined;
@@ -49,7 +51,7 @@ export class TlsLinks {
       'n2',
       `mkfifo ${directory}/quiet; openssl s_server -accept ${OPENSSL_PORT} -cert ${TLS}/cert.pem -key ${TLS}/key.pem -tls1_3 -ciphersuites TLS_AES_128_GCM_SHA256 -quiet -naccept 1 <>${directory}/quiet 2>${directory}/errors | (head -c ${bytes} | wc -c >${directory}/bytes; date +%s%N >${directory}/end)`,
     );
-    server.catch(() => undefined); // the byte count tells
+    server.catch(() => undefined); // a failure is reported after the transfer
     await this.lab.shell('n2', `until ss -Hltn 'sport = :${OPENSSL_PORT}' | grep -q .; do sleep 0.02; done`);
     const startNs = Number(
       (

@@ -1,17 +1,17 @@
-// The peer of a move: plain `criu dump` and `criu restore` of the same program, one after the other in one
-// node, images in its /run (tmpfs).
+// The baseline for migrations and checkpoints: plain `criu dump` and `criu restore` of the same program on a
+// single lab node, with the images in the node's /run (tmpfs).
 import type { BenchLab } from '../measures/lab';
 
 const IMAGES = '/run/krg-bench-images';
 
-/** The CRIU that the node's agent uses. */
+/** Returns the CRIU command that the node's agent is configured to use. */
 export async function criuCommandOf(lab: BenchLab, node: string): Promise<string> {
   return /^command = "(.*)"$/m.exec(await lab.exec(node, ['cat', '/run/krg/krg.toml']))?.[1] ?? 'criu';
 }
 
 /**
- * A script that takes each of these processes through both, as one would by hand; all CPUs, as two nodes have
- * them.
+ * Returns a shell script that dumps and then restores each process in turn, as a user would by hand. The
+ * script may use all CPUs of the machine, because a migration can use the CPUs of two nodes.
  */
 export function dumpAndRestoreScript(criu: string, pids: readonly number[]): string {
   return [
@@ -20,14 +20,14 @@ export function dumpAndRestoreScript(criu: string, pids: readonly number[]): str
     `mkdir -p ${IMAGES}`,
     `for pid in ${pids.join(' ')}; do`,
     `  ${criu} dump -t $pid -D ${IMAGES} -o dump.log --manage-cgroups=ignore </dev/null >/dev/null 2>&1`,
-    '  while [ -e /proc/$pid ]; do :; done', // its parent must have reaped it
+    '  while [ -e /proc/$pid ]; do :; done', // the PID is free only after the parent has reaped the process
     `  ${criu} restore -d -D ${IMAGES} -o restore.log --manage-cgroups=ignore </dev/null >/dev/null 2>&1`,
     `  rm -f ${IMAGES}/*`,
     'done',
   ].join('\n');
 }
 
-/** A script that writes all images of a process, which goes on afterwards. */
+/** Returns a shell script that dumps a process and leaves the process running. */
 function dumpScript(criu: string, pid: number): string {
   return [
     'set -e',
@@ -36,14 +36,17 @@ function dumpScript(criu: string, pid: number): string {
   ].join('\n');
 }
 
-/** The bytes of those. */
+/** Dumps a process with plain CRIU, and returns the total size of the images in bytes. */
 export async function imageBytes(lab: BenchLab, criu: string, pid: number): Promise<number> {
   return Number(
     await lab.shell('n1', `${dumpScript(criu, pid)}\ncat ${IMAGES}/*.img | wc -c\nrm -rf ${IMAGES}`),
   );
 }
 
-/** The peer of a save. */
+/**
+ * Returns the baseline script for a checkpoint: a dump that leaves the process running, followed by removal
+ * of the images.
+ */
 export function plainCheckpointScript(criu: string, pid: number): string {
   return `${dumpScript(criu, pid)}\nrm -rf ${IMAGES}`;
 }

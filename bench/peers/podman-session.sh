@@ -1,9 +1,17 @@
 #!/usr/bin/env bash
-# podman-session: one container with a program in it, checkpointed from one podman store and restored in another, as between two hosts. Run in a
-# mount namespace of its own: what it mounts over /usr, /etc and the cgroups is seen by nobody else, and its stores go with the scratch folder.
-#   podman-session UNPACKED CRIU SCRATCH PROGRAM NOTES-FOLDER ARGUMENT...
-# UNPACKED: folder with the unpacked packages, or - for the machine's own podman. Says ready, then for each line of its input does one move and says
-# moved; at the end of the input it removes the container. Anything that fails is one line "cannot: ..." on stdout and status 1.
+# The podman baseline of the downtime benchmark, started on a lab node by podman.ts. Runs PROGRAM in a
+# container, checkpoints the container in one podman store and restores it in another, as if between two hosts.
+#
+#   podman-session.sh UNPACKED CRIU SCRATCH PROGRAM NOTES-FOLDER ARGUMENT...
+#
+# UNPACKED is a directory with podman's unpacked packages, or - to use the installed podman. The stores are
+# created in SCRATCH. NOTES-FOLDER is mounted in the container, for the program's pause log.
+#
+# Run this script in a separate mount namespace, because it mounts over /usr, /etc and /sys/fs/cgroup.
+#
+# The script prints "ready" and the tool versions. Each line on stdin then triggers one checkpoint and restore,
+# after which the script prints "moved". At EOF the script removes the container. On any failure, the script
+# prints one line "cannot: ..." to stdout and exits with status 1.
 set -u -o pipefail
 unpacked=$1 criu=$2 scratch=$3 program=$4 notes=$5
 shift 5
@@ -16,14 +24,15 @@ cannot() {
   exit 1
 }
 
-# try WHAT COMMAND...
+# try WHAT COMMAND...: runs the command silently. On failure, reports WHAT and exits.
 try() {
   local what=$1
   shift
   "$@" >"$scratch/output" 2>&1 </dev/null || cannot "$what"
 }
 
-# on STORE ARGUMENT...: podman with that store. cgroupfs, since no systemd runs in a node; vfs, since overlay on overlay does not work everywhere.
+# on STORE ARGUMENT...: runs podman with the named store. Uses cgroupfs because lab nodes do not run systemd,
+# and the vfs storage driver because overlayfs on top of overlayfs does not work everywhere.
 on() {
   local store=$scratch/$1
   shift
@@ -35,16 +44,17 @@ prepare() {
   mount --make-rprivate / || return
   if [ "$unpacked" != - ]; then
     mount -t overlay overlay -o "lowerdir=$unpacked/usr:/usr" /usr && mount -t overlay overlay -o "lowerdir=$unpacked/etc:/etc" /etc || return
-    # What the package's maintainer script would have linked; CRIU locks the container's network with it.
+    # Create the links that the package's maintainer script would have created. CRIU uses these tools to
+    # lock the container's network.
     for tool in iptables-restore ip6tables-restore; do ln -sf /usr/sbin/xtables-nft-multi "$scratch/bin/$tool"; done
   fi
-  ln -sf "$criu" "$scratch/bin/criu" # Debian 12's own does not work on newer kernels
-  mount -t cgroup2 none /sys/fs/cgroup # alone, also where version 1 is beside it
+  ln -sf "$criu" "$scratch/bin/criu" # Debian 12's CRIU does not work on newer kernels
+  mount -t cgroup2 none /sys/fs/cgroup # expose only cgroup v2, even on a hybrid v1/v2 system
 }
 
 import_image() { tar -C "$(dirname "$program")" -c "$(basename "$program")" | on a import - victim && on a save victim >"$scratch/image" && on b load -i "$scratch/image"; }
 
-# The limits are off because in a node no controller is delegated.
+# The PID limit is disabled because no cgroup controller is delegated to a lab node.
 start() {
   on a run -d --name victim --network none --pids-limit 0 --security-opt seccomp=unconfined -v "$notes:/notes" victim:latest \
     "/$(basename "$program")" /notes/podman "$@"

@@ -1,5 +1,6 @@
-// The second peer of the gap: podman checkpoints a container with the same victim into an archive and
-// restores it from there, once.
+// The second baseline of the downtime benchmark. Podman checkpoints a container that runs the same fixture
+// into an archive, and restores the container from the archive, once per size. podman-session.sh runs the
+// podman commands on a lab node.
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { createInterface, type Interface } from 'node:readline';
 import { join } from 'node:path';
@@ -7,10 +8,10 @@ import { DowntimeFixture, fixtureArguments, type MemoryProfile } from '../measur
 import type { BenchLab } from '../measures/lab';
 
 const SESSION = join(__dirname, '../../../bench/peers/podman-session.sh');
-const TIMEOUT_S = '600'; // one move of 1 GiB takes it 10 to 60 s
+const TIMEOUT_S = '600'; // podman takes 10 to 60 s for 1 GiB
 const PODMAN_ROOT_FILE = join(__dirname, '../../podman-root'); // written by scripts/setup-bench
 
-/** The gap in milliseconds, or why there is none. */
+/** The downtime in milliseconds and the tool versions, or the reason why nothing was measured. */
 export type PodmanDowntime = { readonly ms: number; readonly versions: string } | { readonly why: string };
 
 async function readLine(lines: AsyncIterator<string>): Promise<string> {
@@ -18,7 +19,7 @@ async function readLine(lines: AsyncIterator<string>): Promise<string> {
   return next.done === true ? 'cannot: the podman session exited without output' : next.value;
 }
 
-// Undefined where a line says that it went wrong.
+// Returns the failure that a reply from podman-session.sh reports, or undefined if the reply reports none.
 function parseFailure(reply: string): { readonly why: string } | undefined {
   return reply.startsWith('cannot: ') ? { why: reply.replace(/^cannot: /, 'not measured: ') } : undefined;
 }
@@ -44,8 +45,8 @@ async function measureInSession(
 }
 
 /**
- * One checkpoint and restore of that memory; `program` must be static, for it is all that is in the
- * container.
+ * Measures one podman checkpoint and restore of a fixture with the given memory profile. `program` must be
+ * statically linked, because the container holds no other file.
  */
 export async function measurePodmanDowntime(
   lab: BenchLab,
@@ -73,7 +74,7 @@ export async function measurePodmanDowntime(
   const ended = new Promise((resolve) => child.once('close', resolve));
   if (child.stdin === null || child.stdout === null)
     throw new Error('the podman session has no stdin or stdout');
-  child.stdin.on('error', () => undefined); // it has said why it went
+  child.stdin.on('error', () => undefined); // if the script has exited, it has already printed the reason
   try {
     return await measureInSession(
       lab,

@@ -1,5 +1,5 @@
-// The peer everybody knows: `ssh` to a server of our own in a lab node, with keys of our own. Touches no file
-// outside the lab's directory.
+// The ssh baseline for the benchmarks. Starts a private sshd on a lab node, with freshly generated keys. All
+// keys and configuration files are in the lab's temporary directory.
 import { execFileSync, type ChildProcess } from 'node:child_process';
 import { accessSync, constants, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,9 +8,9 @@ import { pollUntil, type BenchLab } from '../measures/lab';
 const SERVER = '/usr/sbin/sshd';
 
 export interface SshPeer {
-  /** The beginning of a command line that runs its end on the other node. */
+  /** A command prefix. Arguments appended to the prefix run as a command on the server's node. */
   readonly command: readonly string[];
-  /** The same with a terminal there. */
+  /** A command prefix like `command` that also allocates a terminal on the server's node. */
   readonly terminalCommand: readonly string[];
   close(): void;
 }
@@ -55,7 +55,8 @@ function clientCommand(lab: BenchLab, port: number): string[] {
   ];
 }
 
-// A server that does not start says so on stderr and ends.
+// Polls until an ssh login succeeds. An sshd that cannot start logs the reason to stderr and exits, which
+// ends the wait with an error.
 async function waitUntilReady(
   lab: BenchLab,
   server: ChildProcess,
@@ -70,7 +71,7 @@ async function waitUntilReady(
   });
 }
 
-/** Starts the server in `node`; undefined, and a line that says so, where there is none to start. */
+/** Starts sshd on `node`. If sshd is not installed, prints a warning and returns undefined. */
 export async function startSsh(
   lab: BenchLab,
   node: string,

@@ -1,4 +1,6 @@
-// The peer of a relayed pipe, run in a node: one TLS socket between two nodes, with their own certificates.
+// A baseline program for the relay and transfer benchmarks, which runs on lab nodes. The program sends data
+// over one TLS socket between two nodes, using the nodes' own certificates. The command line is described at
+// the end of this file.
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { connect, createServer, type TLSSocket } from 'node:tls';
@@ -32,7 +34,8 @@ function discardAndCount(socket: TLSSocket): void {
 }
 
 async function open(address: string, port: number, kind: 'e' | 's'): Promise<TLSSocket> {
-  // The certificate is signed by the lab's own authority; its name is not the address.
+  // Skip the host name check: the certificate is signed by the lab's CA, but does not name the node's IP
+  // address.
   const socket = connect({ ...readCredentials(), host: address, port, checkServerIdentity: () => undefined });
   await once(socket, 'secureConnect');
   socket.setNoDelay(true).write(kind);
@@ -58,11 +61,12 @@ async function send(address: string, port: number, total: number): Promise<void>
 }
 
 /**
- * The command line:
- *   serve PORT               echoes connections that begin with e; swallows those that begin with s and
- *                            sends the count of bytes at the end
- *   through ADDRESS PORT     stdin to the other node and back to stdout: what `ssh NODE cat` does
- *   send ADDRESS PORT BYTES  one way; prints MB/s until the other side has everything
+ * Usage:
+ *
+ *   serve PORT               Echoes a connection whose first byte is `e`. If the first byte is `s`,
+ *                            discards the data and replies with the byte count at the end.
+ *   through ADDRESS PORT     Sends stdin to the server and the echo to stdout, like `ssh NODE cat`.
+ *   send ADDRESS PORT BYTES  Sends BYTES one way. Prints MB/s, timed until the server has all bytes.
  */
 const [mode, ...rest] = process.argv.slice(2);
 const numbers = rest.map(Number);

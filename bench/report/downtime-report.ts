@@ -1,4 +1,5 @@
-// The gap as rows, text and pictures. Pure.
+// Turns the measurements of the downtime benchmark into result rows, Markdown text and SVG plots. Does no
+// I/O.
 import { formatNumber, formatSpread, spreadOf, formatTable, type Spread } from './format';
 import type { PauseSummary } from './pauses';
 import { logPlot, type Series } from './log-plot';
@@ -14,7 +15,7 @@ const TARGETS_MS: ReadonlyMap<number, number> = new Map([
   [4096, 150],
 ]);
 
-/** What was measured of one size. */
+/** The measurements for one memory size. */
 export interface DowntimeCase {
   readonly sizeMib: number;
   readonly krg: ReadonlyArray<PauseSummary & { readonly trace: Trace }>;
@@ -46,7 +47,7 @@ function targetRow(sizeMib: number): Row {
   };
 }
 
-/** The rows without their figures. */
+/** The result rows with their targets, before values are measured. */
 export const downtimeTargetRows: readonly Row[] = [...TARGETS_MS.keys()].map(targetRow);
 
 function row(sizeMib: number, result: DowntimeCase | undefined, why: string): Row {
@@ -113,7 +114,7 @@ function series(cases: readonly DowntimeCase[]): Series[] {
   ].filter(({ points }) => points.length > 0);
 }
 
-/** `left`: sizes without a figure, and why. */
+/** Builds the report. `skipped` maps each size in MiB that was not measured to the reason. */
 export function downtimeReport(
   cases: readonly DowntimeCase[],
   skipped: ReadonlyMap<number, string>,

@@ -1,4 +1,4 @@
-// A plot with both axes logarithmic, as SVG. Pure.
+// Renders a log-log plot as SVG, for the downtime report. Does no I/O.
 import { box, escapeXml, line, svgDocument, text } from './svg';
 
 export interface Series {
@@ -27,7 +27,8 @@ const TOP = 40;
 const BOTTOM = 345;
 
 /**
- * Each point is a median with a bar from the least to the greatest; the horizontal lines are powers of ten.
+ * Returns the SVG document. Each point is a median with an error bar from the minimum to the maximum. The
+ * horizontal grid lines are at powers of ten.
  */
 export function logPlot({ title, xLabel, yLabel, series }: Plot): string {
   const points = series.flatMap((item) => item.points);

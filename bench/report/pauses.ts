@@ -1,29 +1,36 @@
-// What a victim noted of its own holes, and which of them are what of a move. Pure.
+// Parses the pause log of a benchmark fixture (bench/fixtures/gap.c), and classifies the pauses around a
+// migration as downtime or later stalls. A pause is an interval in which the fixture did not run. Does no
+// I/O.
 
 export interface Pause {
-  /** Milliseconds since 1970, at its end. */
+  /** The end of the pause, in milliseconds since the Unix epoch. */
   readonly endMs: number;
   readonly realMs: number;
-  /** As the program's CLOCK_MONOTONIC shows it: CRIU lets that one go on from the dump. */
+  /**
+   * The length according to the fixture's CLOCK_MONOTONIC. This understates downtime, because CRIU makes that
+   * clock continue from the moment of the dump.
+   */
   readonly monotonicMs: number;
 }
 
-/** The holes around one move. */
+/** A summary of the pauses around one migration. */
 export interface PauseSummary {
-  /** The gap: the longest of all. */
+  /** The longest pause, which is taken as the downtime. */
   readonly longestMs: number;
   readonly secondLongestMs: number;
   readonly monotonicMs: number;
-  /** The longest of those that began after the gap and before `moved`; 0 when there was none. */
+  /**
+   * The longest pause that began after the downtime and before the migration finished; 0 if there was none.
+   */
   readonly stallMs: number;
 }
 
-/** bench/fixtures/gap.c */
+/** The layout of the pause log. Must match bench/fixtures/gap.c. */
 const RING_SIZE = 4096;
 const HEADER_BYTES = 24;
 const PAUSE_BYTES = 24;
 
-/** The notes of a victim; nothing but zeros while it has not begun to write them. */
+/** Parses the header of a pause log. All fields are zero until the fixture has written the header. */
 export function readPauseLogHeader(pauseLog: Buffer): {
   readonly pid: number;
   readonly heartbeats: number;
@@ -36,7 +43,10 @@ export function readPauseLogHeader(pauseLog: Buffer): {
   return { pid, heartbeats, pauseCount };
 }
 
-/** The holes from number `first` on; of more than the ring holds, the last. */
+/**
+ * Returns the logged pauses, starting at index `first`. If the ring buffer has overflowed, returns only the
+ * most recent RING_SIZE pauses.
+ */
 export function readPausesFrom(pauseLog: Buffer, first: number): Pause[] {
   const { pauseCount } = readPauseLogHeader(pauseLog);
   const start = Math.max(first, pauseCount - RING_SIZE);
@@ -48,8 +58,8 @@ export function readPausesFrom(pauseLog: Buffer, first: number): Pause[] {
 }
 
 /**
- * Which is the gap, and which came after it; `movedMs`: since 1970, when all of the move, the memory
- * included, was over.
+ * Identifies the downtime and the stalls that followed the downtime. `finishedAtMs` is the time, in ms since
+ * the Unix epoch, at which the migration finished, including the memory transfer.
  */
 export function summarizePauses(pauses: readonly Pause[], finishedAtMs: number): PauseSummary {
   const [downtime, second] = [...pauses].sort((left, right) => right.realMs - left.realMs);

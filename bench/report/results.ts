@@ -1,5 +1,6 @@
-// bench/results: latest.json has for each figure what its last run found; latest.md is made from it: the one
-// table, why targets are missed, then a section for each figure with its own conditions.
+// Stores benchmark results in bench/results. latest.json holds the result of each benchmark's most recent
+// run. latest.md is generated from latest.json, and contains a summary table, explanations of missed targets,
+// and one section per benchmark with the conditions of its run.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { availableParallelism, cpus, loadavg, release, totalmem } from 'node:os';
 import { join } from 'node:path';
@@ -10,15 +11,18 @@ const RESULTS = join(__dirname, '../../../bench/results');
 const MARKDOWN_PATH = join(RESULTS, 'latest.md');
 const JSON_PATH = join(RESULTS, 'latest.json');
 
-/** What the last run of one figure found. */
+/** The result of the most recent run of one benchmark. */
 export interface Section {
   readonly name: string;
-  /** Begins with the conditions. */
+  /** Markdown text that starts with the run conditions (see describeConditions). */
   readonly body: string;
   readonly rows: readonly Row[];
 }
 
-/** The sections with that one replaced; a new one goes where `order` puts it. Pure. */
+/**
+ * Returns a copy of `sections` in which `section` replaces any section of the same name. The copy is sorted
+ * by `order`, with unlisted names last.
+ */
 export function withSection(
   sections: readonly Section[],
   section: Section,
@@ -31,7 +35,7 @@ export function withSection(
   );
 }
 
-/** All of latest.md. Pure. */
+/** Returns the complete text of latest.md. */
 export function report(sections: readonly Section[]): string {
   const rows = sections.flatMap((section) => section.rows);
   const head =
@@ -48,7 +52,10 @@ export function report(sections: readonly Section[]): string {
     .replace(/\n+$/, '\n');
 }
 
-/** What a figure must be read with: date, machine, kernel and how busy it was when the bench began. */
+/**
+ * Describes the conditions of a run: date, hardware, kernel, Node.js version and current load average. Call
+ * this at the start of a benchmark.
+ */
 export function describeConditions(): string {
   const [load = 0] = loadavg();
   return (
@@ -57,14 +64,14 @@ export function describeConditions(): string {
   );
 }
 
-/** The sections written down so far. */
+/** Returns the sections stored in latest.json, or an empty array if the file does not exist. */
 export function readSections(): Section[] {
   const text = readFileOrEmpty(JSON_PATH);
-  // JSON has no NaN and writes null
+  // JSON.stringify() writes NaN as null, so convert null back to NaN.
   return text === '' ? [] : (JSON.parse(text, (_key, value: unknown) => value ?? NaN) as Section[]);
 }
 
-/** Prints the section and its rows and writes both down. */
+/** Prints a benchmark's report and result rows, and stores both in latest.json and latest.md. */
 export function publish(name: string, body: string, rows: readonly Row[] = []): void {
   process.stdout.write(`${name}\n\n${body.trim()}\n\n${rows.length === 0 ? '' : `${rowTable(rows)}\n`}`);
   mkdirSync(RESULTS, { recursive: true });
@@ -73,7 +80,7 @@ export function publish(name: string, body: string, rows: readonly Row[] = []): 
   writeFileSync(MARKDOWN_PATH, report(sections));
 }
 
-/** The order of the figures in the table and on the page. */
+/** The order of the benchmarks in the summary table and in the sections of latest.md. */
 export const ORDER = [
   'tools',
   'small',
@@ -98,6 +105,7 @@ export const ORDER = [
   'distant',
 ] as const;
 
+/** Writes an SVG plot to the file `name` in bench/results. */
 export function publishPicture(name: string, svg: string): void {
   mkdirSync(RESULTS, { recursive: true });
   writeFileSync(join(RESULTS, name), svg);
@@ -107,6 +115,6 @@ function readFileOrEmpty(path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch {
-    return ''; // the first bench of this tree
+    return ''; // no benchmark has run in this checkout yet
   }
 }

@@ -1,16 +1,19 @@
-// The rows of the one table: what was measured, what it should be, whether it is, and what stands beside it.
-// Pure.
+// The rows of the benchmark summary table. A row holds a measured value, its target and its baselines. This
+// module decides whether a target is met, and formats the table. Does no I/O.
 import { formatNumber, formatSpread, formatTable, type Spread } from './format';
 
-/** Fewer rounds than this make no median; the verdict says how many there were. */
+/** The number of rounds needed for a reliable median. A verdict based on fewer rounds shows the count. */
 export const ROUNDS = 7;
 
-/** What a figure should be. `within`: at most `off` above or below. */
+/** The target for a metric. `within` allows a deviation of at most `off` in either direction. */
 export type Target =
   | { readonly kind: 'at most' | 'below' | 'at least'; readonly value: number }
   | { readonly kind: 'within'; readonly value: number; readonly off: number };
 
-/** Somebody else who does the same in the same run; `why` says why there is no figure of his. */
+/**
+ * Another tool or method that did the same work in the same run. If `value` is missing, `why` gives the
+ * reason.
+ */
 export interface Baseline {
   readonly name: string;
   readonly value?: Spread;
@@ -19,22 +22,22 @@ export interface Baseline {
 
 export interface Row {
   readonly what: string;
-  /** ms, s, MB/s; empty for a ratio. */
+  /** For example ms, s or MB/s; empty for a ratio. */
   readonly unit: string;
-  /** Without one `why` says what prevented it. */
+  /** The measured value. If the value is missing, `why` gives the reason. */
   readonly value?: Spread;
   readonly why?: string;
   readonly target?: Target;
   readonly peers?: readonly Baseline[];
 }
 
-/** Why a figure is missing, of what went wrong: the last line that was said. */
+/** Formats an error for a row's `why` field, using the last line of the error message. */
 export function formatFailure(error: unknown): string {
   const why = error instanceof Error ? error.message : String(error);
   return `${FAILED}${(why.trim().split('\n').at(-1) ?? '').slice(0, 160)}`;
 }
 
-/** Whether something went wrong with the figure, other than being left out. */
+/** Returns whether the row's measurement failed, as opposed to being skipped. */
 export function hasFailed({ why }: Row): boolean {
   return why?.startsWith(FAILED) === true;
 }
@@ -55,8 +58,9 @@ function meets(value: number, target: Target): boolean {
 }
 
 /**
- * Whether the median reaches the target: `yes`, `no`, with the number of rounds where they are few; `not
- * measured`; a dash without a target.
+ * Returns `yes` or `no`, depending on whether the median meets the target, followed by the count if there
+ * were fewer than ROUNDS rounds. Returns `not measured` for a row without a value, and `-` for a row without
+ * a target.
  */
 export function verdict({ value, target }: Row): string {
   if (value === undefined || value.count === 0 || !Number.isFinite(value.median)) return 'not measured';
@@ -65,7 +69,7 @@ export function verdict({ value, target }: Row): string {
   return value.count < ROUNDS ? `${result} (n=${value.count})` : result;
 }
 
-/** Whether it was measured, and is not what it should be. */
+/** Returns whether the row has a measured value that misses its target. */
 export function isMissed(row: Row): boolean {
   return /^no( \(|$)/.test(verdict(row));
 }
@@ -88,7 +92,7 @@ function formatBaselines({ peers = [], unit }: Row): string {
   return peers.map(({ name, value, why }) => `${name} ${formatValue(value, why, unit)}`).join('; ');
 }
 
-/** All rows as one table in Markdown. */
+/** Formats the rows as a Markdown table. */
 export function rowTable(rows: readonly Row[]): string {
   return formatTable(
     ['metric', 'target', 'reached', 'krg: median (min-max)', 'baselines from the same run'],
@@ -102,7 +106,10 @@ export function rowTable(rows: readonly Row[]): string {
   );
 }
 
-/** How many targets are reached, and which are not; a figure that failed counts as a target. */
+/**
+ * Returns a paragraph that counts the targets met, and lists those that were missed or not measured. A failed
+ * or skipped row counts as a target even if the row has none.
+ */
 export function summary(rows: readonly Row[]): string {
   const withTarget = rows.filter(
     (row) => row.target !== undefined || (row.value === undefined && row.why !== undefined),
@@ -114,12 +121,12 @@ export function summary(rows: readonly Row[]): string {
   return `${withTarget.filter((row) => verdict(row).startsWith('yes')).length} of ${withTarget.length} targets reached.${list('Missed', isMissed)}${list('Not measured', (row) => verdict(row) === 'not measured')}`;
 }
 
-/** The ratio of two series, round by round, for a row whose figure is one. */
+/** Divides two series of measurements round by round. */
 export function ratios(numerators: readonly number[], denominators: readonly number[]): number[] {
   return numerators.slice(0, denominators.length).map((value, index) => value / (denominators[index] ?? NaN));
 }
 
-/** `+12.3`: what one costs more than the other, with its sign. */
+/** Formats a difference with an explicit sign, such as `+12.3`. */
 export function formatDifference(value: number): string {
   return `${value < 0 ? '' : '+'}${formatNumber(value)}`;
 }

@@ -1,5 +1,6 @@
-// Why a target is missed, and what would come next, by the words of its row. What was measured is said so; the rest
-// is what the mechanism suggests.
+// Hand-written explanations for latest.md: why a benchmark target is missed, and what to try next. The keys
+// are the labels of the result rows. An explanation says so when it rests on a measurement; the other
+// explanations are inferred from the design.
 import { isMissed, type Row } from './rows';
 
 interface Shortfall {
@@ -91,7 +92,10 @@ const SHORTFALLS: Readonly<Record<string, Shortfall>> = {
   },
 };
 
-/** The part of latest.md about the rows that miss their targets, as paragraphs; none where all are reached. */
+/**
+ * Returns the Markdown blocks of latest.md that explain the missed targets, or an empty array if no target is
+ * missed.
+ */
 export function shortfalls(rows: readonly Row[]): string[] {
   const lines = rows.filter(isMissed).map(({ what }) => {
     const shortfall = SHORTFALLS[what];

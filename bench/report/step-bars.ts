@@ -1,5 +1,5 @@
-// The steps of moves as bars, one a move, each as long as the others: which part of its time went where. As
-// SVG. Pure.
+// Renders migration traces as an SVG chart with one stacked bar per migration. All bars have the same length,
+// and each segment shows one step's share of the total time. Does no I/O.
 import { box, svgDocument, text } from './svg';
 import type { Trace } from './trace';
 
@@ -36,9 +36,12 @@ const PALETTE = [
   '#fabfd2',
   '#79706e',
 ];
-const MIN_LABEL_WIDTH = 46; // a part narrower than that has only its colour
+const MIN_LABEL_WIDTH = 46; // narrower segments get no label
 
-/** Each part is as wide as its share of the move; the memory that follows a running program comes last. */
+/**
+ * Returns the SVG document. Segments follow the order of the steps in the trace, so the post-copy memory
+ * transfer comes last.
+ */
 export function stepBars(title: string, bars: readonly Bar[]): string {
   const names = [...new Set(bars.flatMap(({ trace }) => trace.steps.map((step) => step.name)))];
   const color = (name: string): string => PALETTE[names.indexOf(name) % PALETTE.length] ?? '#888';

@@ -1,16 +1,15 @@
-// The few shapes the plots are drawn with. Pure.
+// SVG primitives for the benchmark plots. Each function returns markup as a string.
 
-/** Text that means itself in SVG. */
+/** Escapes a string for use as the text content of an SVG element. */
 export function escapeXml(content: string): string {
   return content.replace(/&/g, '&amp;').replace(/</g, '&lt;');
 }
 
-/** A line from one point to another. */
 export function line(x1: number, y1: number, x2: number, y2: number, color: string): string {
   return `<line x1="${x1}" y1="${y1}" x2="${x2}" y2="${y2}" stroke="${color}"/>`;
 }
 
-/** Words at a point: it is their start, middle or end. */
+/** Draws text. `anchor` selects which part of the text is placed at (x, y). */
 export function text(
   x: number,
   y: number,
@@ -21,12 +20,12 @@ export function text(
   return `<text x="${x}" y="${y}" text-anchor="${anchor}"${size === 12 ? '' : ` font-size="${size}"`}>${escapeXml(content)}</text>`;
 }
 
-/** A box. */
+/** Draws a filled rectangle. */
 export function box(x: number, y: number, width: number, height: number, color: string): string {
   return `<rect x="${x}" y="${y}" width="${width}" height="${height}" fill="${color}"/>`;
 }
 
-/** The whole picture on white. */
+/** Wraps the shapes in a complete SVG document with a white background. */
 export function svgDocument(width: number, height: number, shapes: readonly string[]): string {
   return [
     `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${width} ${height}" font-family="sans-serif" font-size="12">`,

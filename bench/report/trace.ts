@@ -1,10 +1,14 @@
-// What `migrate --trace` printed, read back: the steps of a move with what each counts. Pure.
+// Parses the output of `migrate --trace`, which lists the steps of a migration and their durations. Does no
+// I/O.
 
 export interface TraceStep {
   readonly name: string;
   readonly node: string;
   readonly ms: number;
-  /** Its share of the whole: less than `ms` says for a step that ran beside another. */
+  /**
+   * The step's share of the total time. The share is smaller than `ms` implies if the step overlapped another
+   * step.
+   */
   readonly percent: number;
 }
 
@@ -12,11 +16,11 @@ export interface Trace {
   readonly text: string;
   readonly steps: readonly TraceStep[];
   readonly totalMs: number;
-  /** How the memory travelled: copy, postcopy or precopy; empty where it was not said. */
+  /** The memory transfer mode: copy, postcopy or precopy. Empty if the output names no mode. */
   readonly mode: string;
 }
 
-/** Reads the table; what is no line of it is passed over. */
+/** Parses the table of steps, and ignores lines that do not belong to the table. */
 export function readTrace(text: string): Trace {
   const lines = [...text.matchAll(/^(\S+(?: \S+)*?)\s+(\S+)\s+(\d+\.\d+)\s+(?:(\d+\.\d+)%|-)$/gm)].map(
     ([, name = '', node = '', ms, percent]) => ({
@@ -34,7 +38,10 @@ export function readTrace(text: string): Trace {
   };
 }
 
-/** That of several which lies in the middle by its figure; undefined of none. */
+/**
+ * Returns the item with the median `metric` (the lower of the two middle items for an even count), or
+ * undefined for an empty array.
+ */
 export function medianOf<T>(all: readonly T[], metric: (item: T) => number): T | undefined {
   return [...all].sort((left, right) => metric(left) - metric(right))[Math.floor((all.length - 1) / 2)];
 }

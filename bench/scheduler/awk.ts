@@ -1,5 +1,6 @@
-// Figure awk: four loops a node, all started on the first one at once, as everybody tries it. Makespan over
-// the bound, and when they are level.
+// The `awk` experiment of the scheduler benchmark, which simulates the usual first test of a cluster: four
+// CPU-bound loops per node, all started on the first node. Measures the makespan relative to its lower bound,
+// and the time until the loops are evenly distributed.
 import type { ClusterWatch } from '../../test/sim/engine/api';
 import { simulate } from '../../test/sim/engine/simulate';
 import { awk } from '../../test/sim/workloads/catalog';
@@ -11,17 +12,21 @@ import { costMetrics } from './slowdown-run';
 export const AWK_SETTINGS = ['none', 'mosix', 'balance', 'placed'] as const;
 
 const SAMPLE_INTERVAL_MS = 500;
-/** Until then the nodes get to know each other; then a shell starts a loop a millisecond. */
+/** The nodes discover each other until this time. A shell then starts one loop per millisecond. */
 const START_MS = 5_000;
 const START_INTERVAL_MS = 1;
-/** A run that takes more than this many times the bound is ended; its makespan is infinite. */
+/** A run is aborted after this multiple of the lower bound, and its makespan counts as infinite. */
 const TIMEOUT_FACTOR = 6;
 
-/** Length of a loop: a minute, or ten where even sharing them out takes minutes. */
+/**
+ * Returns the CPU seconds of one loop: one minute, or ten minutes in clusters so large that distributing the
+ * loops alone takes minutes.
+ */
 export function loopSeconds(nodes: number): number {
   return nodes >= 1_000 ? 600 : 60;
 }
 
+/** Returns the cells (simulation runs) of the `awk` experiment for every cluster size, policy and seed. */
 export function awkCells(sizes: readonly number[], seeds: readonly number[]): Cell[] {
   return sizes.flatMap((nodes) =>
     AWK_SETTINGS.filter((setting) => setting !== 'none' || nodes <= 3).flatMap((setting) =>
@@ -68,7 +73,7 @@ function runAwk(nodes: number, setting: (typeof AWK_SETTINGS)[number], seed: num
     watch: { everyMs: SAMPLE_INTERVAL_MS, observe },
   });
   const makespan = result.unfinished > 0 ? Infinity : result.makespanSeconds - START_MS / 1000;
-  // Level counts from when all have been started.
+  // The cluster can count as balanced only after all loops have started.
   const firstBalanced = spread.find(
     ({ atMs, difference }) => atMs >= arrivals.length * START_INTERVAL_MS && difference <= 1,
   );
@@ -86,7 +91,7 @@ function runAwk(nodes: number, setting: (typeof AWK_SETTINGS)[number], seed: num
   };
 }
 
-// At most 200 points of a curve are kept.
+// Reduces a curve to at most 200 points.
 function downsample(values: readonly number[]): number[] {
   const stride = Math.ceil(values.length / 200);
   return values.filter((_, index) => index % stride === 0);

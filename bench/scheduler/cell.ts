@@ -1,24 +1,31 @@
-// A cell: one simulation of one figure, at one size, with one seed. Types and the names of cells.
+// Types and lookup functions for the cells of the scheduler benchmark (`npm run bench:scheduler`). A cell is
+// one simulation run, identified by its experiment, setting, cluster size and random seed.
 
-/** What a run found: figures by name, and raw samples where percentiles over all runs are wanted. */
+/**
+ * The output of a run: named metrics (`figures`), and raw samples for percentiles that are computed across
+ * all runs.
+ */
 export interface Measurements {
   readonly figures: Readonly<Record<string, number>>;
   readonly samples?: Readonly<Record<string, readonly number[]>>;
 }
 
 export interface Cell {
-  /** The figure it belongs to. */
+  /** The name of the experiment that the cell belongs to. */
   readonly figure: string;
-  /** What is compared: a policy, a load, a loss rate. Cells that differ only in their seed have the same. */
+  /**
+   * The variant under comparison, such as a policy, a load or a loss rate. Cells that differ only in their
+   * seed have the same setting.
+   */
   readonly setting: string;
   readonly nodes: number;
   readonly seed: number;
-  /** About how long it takes, in seconds on an idle machine: the cheap ones go first. */
+  /** The estimated run time on an idle machine. Cheap cells run first. */
   readonly costSeconds: number;
   readonly run: () => Measurements;
 }
 
-/** A stored result of a cell. */
+/** The stored result of a cell. */
 export interface CellResult extends Measurements {
   readonly key: string;
   readonly figure: string;
@@ -26,13 +33,19 @@ export interface CellResult extends Measurements {
   readonly nodes: number;
   readonly seed: number;
   readonly wallSeconds: number;
-  /** Most memory its process had, in MB. */
+  /** The peak RSS of the process that ran the cell. */
   readonly rssMb: number;
-  /** Why there are no figures: a checker found something wrong, with the line that replays it. */
+  /**
+   * Set if the run failed and has no metrics, for example because an invariant check failed. Includes the
+   * command line that reproduces the failure.
+   */
   readonly failed?: string;
 }
 
-/** Unique among all cells; what a run of hours is continued by. */
+/**
+ * Returns the cell's unique key. An interrupted benchmark uses the keys to skip the cells that already have
+ * results.
+ */
 export function keyOf({
   figure,
   setting,
@@ -42,7 +55,7 @@ export function keyOf({
   return `${figure}/${setting}/${nodes}/${seed}`;
 }
 
-/** The results of one figure and setting at one size, by seed. */
+/** Returns the successful results for one experiment, setting and cluster size, sorted by seed. */
 export function selectResults(
   results: readonly CellResult[],
   figure: string,
@@ -60,7 +73,7 @@ export function selectResults(
     .sort((left, right) => left.seed - right.seed);
 }
 
-/** One figure of several runs, in the order of their seeds. */
+/** Returns the metric `name` from each result, or NaN where a result lacks the metric. */
 export function metricColumn(results: readonly CellResult[], name: string): number[] {
   return results.map(({ figures }) => figures[name] ?? NaN);
 }

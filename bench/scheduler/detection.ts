@@ -1,12 +1,16 @@
-// Figure detection: how soon a lost computer and a lost agent are noticed, how often a living one is taken
-// for dead, and how fast the word gets around.
+// The `detection` experiment of the scheduler benchmark, which simulates the SWIM failure detector. Measures
+// how soon a crashed machine or a crashed agent is detected, how often a live node is declared dead, and how
+// fast all nodes learn of a failure.
 import type { Fault, Result } from '../../test/sim/engine/api';
 import { simulate } from '../../test/sim/engine/simulate';
 import { mulberry32 } from '../../test/helpers/random';
 import type { Cell, Measurements } from './cell';
 import { costMetrics } from './slowdown-run';
 
-/** Share of messages lost; share of the nodes that stand still for up to so long once in half a minute. */
+/**
+ * Background faults during a run. `loss` is the fraction of messages lost. In every 30 s, the fraction
+ * `stalledShare` of the nodes stalls once, for up to `stallMs`.
+ */
 export interface FaultProfile {
   readonly name: string;
   readonly loss: number;
@@ -26,17 +30,21 @@ export const FAULT_PROFILES: readonly FaultProfile[] = [
 
 const SETTLE_MS = 5_000;
 const STALL_INTERVAL_MS = 30_000;
-const DETECTION_WAIT_MS = 25_000; // longer than a death takes to be known to all, at any size
+const DETECTION_WAIT_MS = 25_000; // longer than all nodes need to learn of a failure, at any size
 
 interface CrashPlan {
-  /** Crashes one after another, each with its own time to be noticed and to come back. */
+  /**
+   * The number of consecutive crashes. Crashes are `everyMs` apart, and a crashed node returns after
+   * `backAfterMs`, if set.
+   */
   readonly crashes: number;
   readonly everyMs: number;
   readonly backAfterMs?: number;
   readonly seconds: number;
 }
 
-// A small cluster can lose one node at a time; of a large one many may go and stay away.
+// A small cluster can spare only one node at a time, so each node returns before the next crash. A large
+// cluster can lose many nodes for good.
 function crashPlanFor(nodes: number): CrashPlan {
   if (nodes <= 3)
     return { crashes: 20, everyMs: 40_000, backAfterMs: 25_000, seconds: (SETTLE_MS + 20 * 40_000) / 1000 };
@@ -45,6 +53,10 @@ function crashPlanFor(nodes: number): CrashPlan {
   return { crashes: 10, everyMs: 1_500, seconds: (SETTLE_MS + 10 * 1_500 + DETECTION_WAIT_MS) / 1000 };
 }
 
+/**
+ * Returns the cells (simulation runs) of the `detection` experiment. Clusters of more than 1,000 nodes use
+ * only some of the fault profiles.
+ */
 export function detectionCells(sizes: readonly number[], seeds: readonly number[]): Cell[] {
   const cell = (setting: string, nodes: number, seed: number, run: () => Measurements): Cell => ({
     figure: 'detection',
@@ -113,8 +125,8 @@ function crashes(
 }
 
 /**
- * That share of the nodes stands still once in half a minute, for up to `stallMs`; who does is drawn anew
- * each time.
+ * Returns stall faults, sorted by time. In every 30 s interval, the fraction `share` of the nodes stalls
+ * once, for between 100 ms and `stallMs`. The nodes are chosen at random for each interval.
  */
 export function stallFaults(
   nodes: number,

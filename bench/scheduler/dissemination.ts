@@ -1,11 +1,14 @@
-// Figure spread: rounds in which one change becomes known to all, with the product's board and 5 % of the
-// messages lost.
+// The `spread` experiment of the scheduler benchmark. Counts the gossip rounds until one update has reached
+// all nodes, using krg's real load table, with no message loss and with 5% loss.
 import { roundsToDisseminate } from '../../test/sim/theory/dissemination';
 import { mulberry32 } from '../../test/helpers/random';
 import type { Cell } from './cell';
 
-const RUNS_PER_SEED = 2; // twenty seeds make the forty runs of the target
+const RUNS_PER_SEED = 2; // with 20 seeds, this gives the 40 runs that the target assumes
 
+/**
+ * Returns the cells (simulation runs) of the `spread` experiment for every cluster size, loss rate and seed.
+ */
 export function disseminationCells(sizes: readonly number[], seeds: readonly number[]): Cell[] {
   return sizes.flatMap((nodes) =>
     [0, 0.05].flatMap((loss) =>

@@ -1,5 +1,6 @@
-// Twelve busy loops of unequal length, and the ways to get them done on the two nodes of a lab. Each way
-// returns the seconds from the first start to the last end.
+// The workload of the scheduler's lab benchmark (lab.ts): twelve CPU-bound loops of unequal length, and
+// several strategies for running the loops on two lab nodes. Each strategy returns the makespan, which is the
+// seconds from the first start to the last exit.
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { mulberry32 } from '../../test/helpers/random';
@@ -11,21 +12,26 @@ import { REPO_ROOT } from './store';
 const LOOPS = 12;
 
 /**
- * CPU seconds of each: lifetimes 1/T from 3 to 36 s, drawn once with seed 1 so that every run has the same.
+ * Returns the CPU seconds of each loop. The lengths follow a Pareto distribution (tail 1/T) between 3 and 36
+ * s. The seed is fixed, so every run uses the same lengths.
  */
 export function loopLengths(): number[] {
   const [rng, lifetimes] = [mulberry32(1), pareto(1, 3, 36)];
   return Array.from({ length: LOOPS }, () => lifetimes.draw(rng));
 }
 
-/** All work on two CPUs, or the longest alone: no schedule is shorter. */
+/**
+ * Returns a lower bound for the makespan on two CPUs: half of the total work, or the longest loop, whichever
+ * is greater.
+ */
 export function lowerBoundSeconds(seconds: readonly number[]): number {
   return Math.max(seconds.reduce((sum, value) => sum + value, 0) / 2, ...seconds);
 }
 
 /**
- * The best split without migration: longest first, each to the node that has less (Graham 1969: within 7/6 of
- * the best for two).
+ * Returns a near-optimal static assignment of loop indexes to the two nodes. The loops are assigned longest
+ * first, each to the node with less work. For two nodes, this rule is within 7/6 of the optimum (Graham
+ * 1969).
  */
 export function bestSplit(seconds: readonly number[]): [number[], number[]] {
   const nodes: [number[], number[]] = [[], []];
@@ -38,10 +44,11 @@ export function bestSplit(seconds: readonly number[]): [number[], number[]] {
   return nodes;
 }
 
+/** Runs the loops in a lab. Each `run...` method is one strategy, and returns the makespan in seconds. */
 export class Loops {
   private readonly rounds: readonly number[];
 
-  /** `roundsASecond`: of the outer loop, on a CPU of a node while both nodes compute. */
+  /** `roundsPerSecond` is the result of calibrate(). `lengths` are the CPU seconds of the loops. */
   constructor(
     private readonly lab: BenchLab,
     roundsPerSecond: number,
@@ -50,7 +57,10 @@ export class Loops {
     this.rounds = lengths.map((seconds) => Math.round(seconds * roundsPerSecond));
   }
 
-  /** Rounds a second of one loop on each node at the same time: the mean of the two. */
+  /**
+   * Returns the speed of a loop in outer iterations per second, averaged over both nodes while both nodes
+   * compute.
+   */
   static async calibrate(lab: BenchLab): Promise<number> {
     const rounds = 12_000;
     const durations = await Promise.all(
@@ -59,17 +69,20 @@ export class Loops {
     return rounds / (durations.reduce((sum, seconds) => sum + seconds, 0) / durations.length);
   }
 
-  /** All on n1, may move; krg does the rest. */
+  /** Starts all loops on n1 with CAN_MIGRATE, and leaves the balancing to krg. */
   runOnOneNode(): Promise<number> {
     return this.run('n1', ['krgcapset -d +CAN_MIGRATE', ...this.backgroundScript(this.allIndexes())]);
   }
 
-  /** All through krgrun, so that each is born where there is room. */
+  /**
+   * Starts all loops with `krgrun --best`, so that each loop is launched on the node with the most free
+   * capacity.
+   */
   runWithKrgrun(): Promise<number> {
     return this.run('n1', this.backgroundScript(this.allIndexes(), 'krgrun --best '));
   }
 
-  /** Each on a node that is fixed before it begins. */
+  /** Starts each loop on a predetermined node. `nodes` holds the loop indexes for n1 and for n2. */
   async runSplit(nodes: readonly (readonly number[])[]): Promise<number> {
     return measureSeconds(async () => {
       await Promise.all(
@@ -78,7 +91,10 @@ export class Loops {
     });
   }
 
-  /** GNU parallel over ssh: `slots` at once on each node, the next one where a slot is free. */
+  /**
+   * Runs the loops with GNU parallel over ssh. Each node runs `slots` loops concurrently, and the next loop
+   * starts wherever a slot becomes free.
+   */
   runWithParallel(program: string, ssh: SshPeer, slots: number): Promise<number> {
     const jobs = join(this.lab.directory, 'jobs');
     writeFileSync(jobs, `${this.rounds.map((rounds) => loopCommand(rounds)).join('\n')}\n`);
@@ -99,7 +115,8 @@ export class Loops {
     return [...indexes.map((index) => `${prefix}${loopCommand(this.rounds[index] ?? 0)} &`), 'wait'];
   }
 
-  // Every loop says that it ended well; one that did not would make the figure worthless.
+  // Runs a script and returns the elapsed seconds. Checks that every loop printed `done`, because a loop that
+  // ended early would invalidate the measurement.
   private async run(node: string, lines: readonly string[]): Promise<number> {
     const expectedCount = lines.filter((text) => text.endsWith('&')).length || LOOPS;
     let output = '';
@@ -113,7 +130,7 @@ export class Loops {
   }
 }
 
-/** Where scripts/setup-bench found GNU parallel; undefined when there is none. */
+/** Returns the GNU parallel command that scripts/setup-bench found, or undefined if there is none. */
 export function findGnuParallel(): string | undefined {
   const rootFile = join(REPO_ROOT, 'dist', 'parallel-root');
   if (!existsSync(rootFile)) return undefined;

@@ -1,5 +1,6 @@
-// The real thing: two lab nodes of one CPU each, real processes, CRIU and gossip. Twelve loops against static
-// spreading, and what an idle agent costs.
+// The part of the scheduler benchmark that is not simulated (`npm run bench:scheduler -- lab`). Uses two lab
+// nodes with one CPU each, real processes, CRIU and gossip. Compares krg's balancing of twelve loops with
+// static assignments, and measures the resource usage of an idle agent.
 import { formatSpread, spreadOf, formatTable } from '../report/format';
 import { BenchLab } from '../measures/lab';
 import { measureAgentCost, type AgentCost } from '../measures/agent-cost';
@@ -10,7 +11,7 @@ import { readTrace } from '../report/trace';
 import { bestSplit, lowerBoundSeconds, loopLengths, Loops, findGnuParallel } from './lab-loops';
 import { publishLab } from './publish';
 
-const ADDRESS = '10.77.0.2'; // of n2 in a lab
+const ADDRESS = '10.77.0.2'; // n2's address in a lab
 const SSH_PORT = 2223;
 const IDLE_SECONDS = 30;
 const IDLE_RUNS = 3;
@@ -22,9 +23,10 @@ interface Strategy {
 }
 
 /**
- * One run of each way, after another on the same nodes; ratios, since the machine may be busy. `scale`: of
- * the loops' lengths, to try it out; then nothing is written. It takes some 8 minutes, and says what it is
- * at.
+ * Runs each strategy once, one after another on the same nodes. The results are ratios, because the machine
+ * may be busy. Takes about 8 minutes, and logs progress to stderr.
+ *
+ * `scale` multiplies the loop lengths for a quick trial. The results are stored only if `scale` is 1.
  */
 export async function benchLab(scale: number): Promise<void> {
   const conditionsText = `${describeConditions()}${scale === 1 ? '' : `; loops of ${scale} times the normal length; trial run, results not saved`}`;
@@ -34,7 +36,7 @@ export async function benchLab(scale: number): Promise<void> {
   process.stdout.write(`${conditionsText}\n\n${text}\n`);
 }
 
-// What is being done, for whoever waits; not part of the figures.
+// Progress goes to stderr, because progress is not part of the results.
 function logProgress(line: string): void {
   process.stderr.write(`bench: ${line}\n`);
 }
@@ -143,7 +145,8 @@ function peers(runs: Loops, ssh: SshPeer | undefined): Strategy[] {
   ];
 }
 
-// With balancing off nothing happens by itself.
+// Measures the commit time of a migration and the resource usage of an idle agent. Balancing is off, so
+// nothing migrates automatically.
 async function benchIdleAgent(): Promise<ReportSection> {
   return BenchLab.with(['--balance', 'off'], async (lab) => {
     logProgress(`${COMMIT_SAMPLES} migrations, and ${IDLE_RUNS * IDLE_SECONDS} s of idling ...`);

@@ -1,4 +1,5 @@
-// A plot of lines with bars for their uncertainty, axes linear or logarithmic, as SVG. Pure.
+// Renders a line plot with error bars as SVG, for the scheduler benchmark. Each axis can be linear or
+// logarithmic. Does no I/O.
 import { box, escapeXml, line, svgDocument, text } from '../report/svg';
 
 export interface Line {
@@ -10,9 +11,9 @@ export interface Line {
     readonly low?: number;
     readonly high?: number;
   }>;
-  /** Dots where something was measured; a curve of very many points has none. */
+  /** Whether to mark each point with a dot (default true). Disable this for dense curves. */
   readonly dots?: boolean;
-  /** Dashes: what theory or an oracle says. */
+  /** Dashed lines show theoretical or ideal values. */
   readonly dashed?: boolean;
 }
 
@@ -23,15 +24,19 @@ export interface LinePlot {
   readonly lines: readonly Line[];
   readonly logX?: boolean;
   readonly logY?: boolean;
-  /** Where the axis begins; the least value without it. */
+  /**
+   * A value that the y axis must include, typically its origin. By default the axis starts near the smallest
+   * value.
+   */
   readonly fromY?: number;
 }
 
-/** Colours that people with any kind of sight can tell apart (Okabe and Ito). */
+/** A colorblind-safe palette (Okabe and Ito). */
 export const COLORS = ['#0072b2', '#d55e00', '#009e73', '#cc79a7', '#e69f00', '#56b4e9', '#000000'] as const;
 
 const [WIDTH, HEIGHT, LEFT, RIGHT, TOP, BOTTOM] = [680, 420, 70, 500, 40, 365];
 
+/** Returns the plot as an SVG document. Points with non-finite coordinates are omitted. */
 export function renderLinePlot(plot: LinePlot): string {
   const points = plot.lines
     .flatMap((series) => series.points)
@@ -105,7 +110,7 @@ function logTicks(min: number, max: number): number[] {
   );
 }
 
-// About six round steps.
+// Returns about six evenly spaced ticks at round values that cover the range.
 function linearTicks(min: number, max: number): number[] {
   const rough = (max - min || Math.abs(max) || 1) / 5;
   const power = 10 ** Math.floor(Math.log10(rough));

@@ -1,5 +1,11 @@
-// npm run bench:scheduler [-- FIGURE[/SETTING[/NODES[/SEED]]]... | lab | show | same] (docs/scheduling.md):
-// simulates what is not simulated yet, as long as there is time, and writes bench/results/scheduler.md anew.
+// Entry point of the scheduler benchmark (see docs/reference/performance.md):
+//
+//   npm run bench:scheduler [-- EXPERIMENT[/SETTING[/NODES[/SEED]]]... | lab | show | same]
+//
+// Runs the cells (simulation runs) that have no stored result yet, until the time budget is spent, and
+// regenerates bench/results/scheduler.md. `lab` measures real agents instead. `show` only regenerates the
+// report. `same` rechecks a sample of the results stored by an older version of the code, and keeps those
+// results if the sample is unchanged.
 import { allCells, experimentNames, SEEDS, SIZES } from './cells';
 import { keyOf, type Cell } from './cell';
 import { benchLab } from './lab';
@@ -11,7 +17,8 @@ import { countVerdicts } from './table';
 
 const DEFAULT_SECONDS = 1_800;
 
-// A number above 0 from the environment; anything else is said and ends the program.
+// Reads a positive number from an environment variable. Any other value throws a RangeError, which ends the
+// program with exit code 2.
 function positiveNumberFromEnv(name: string, defaultValue: number): number {
   const value = Number(process.env[name] ?? defaultValue);
   if (value > 0) return value;
@@ -20,12 +27,15 @@ function positiveNumberFromEnv(name: string, defaultValue: number): number {
   );
 }
 
-// By its figure, or by the beginning of its key.
+// Returns whether `name` is the cell's experiment name, or a longer prefix of the cell's key.
 function matchesCell(cell: Cell, name: string): boolean {
   return `${keyOf(cell)}/`.startsWith(`${name}/`);
 }
 
-/** Up to this size cells are run again to see whether they find the same: a minute or so each. */
+/**
+ * The largest cluster size for which `same` reruns cells to compare the results. Such a cell takes up to
+ * about a minute.
+ */
 const MAX_RECHECK_NODES = 100;
 
 async function adoptStoredResults(cells: readonly Cell[], store: ResultStore): Promise<boolean> {
@@ -40,7 +50,12 @@ async function adoptStoredResults(cells: readonly Cell[], store: ResultStore): P
   return changed.length === 0;
 }
 
-/** Exit 2 for a name that is no figure or a setting that is no number, 1 when something failed. */
+/**
+ * Runs the selected cells and publishes the report.
+ *
+ * @returns the exit code: 2 for an unknown experiment name, 1 if a cell or a recheck failed, otherwise 0
+ * @throws {RangeError} if a KRG_BENCH_* variable is not a positive number
+ */
 export async function main(names: readonly string[]): Promise<number> {
   const cells = allCells();
   const validNames = [...experimentNames(cells), 'lab', 'show', 'same'];
@@ -59,7 +74,7 @@ export async function main(names: readonly string[]): Promise<number> {
     seeds: positiveNumberFromEnv('KRG_BENCH_SEEDS', SEEDS),
   };
   if (names.includes('lab')) await benchLab(positiveNumberFromEnv('KRG_BENCH_LOOP_SCALE', 1));
-  // whatever simulations found is left alone
+  // If only `lab` was requested, leave the simulation results untouched.
   if (names.length > 0 && names.every((name) => name === 'lab')) return 0;
   const code = codeHash();
   const store = new ResultStore(code);

@@ -1,5 +1,6 @@
-// How figures of the table are got from the results of cells: means over seeds, pairs, percentiles over all
-// seeds. Pure.
+// Aggregations that compute the values in the scheduler benchmark's table from the results of cells
+// (simulation runs): means over seeds, paired comparisons and pooled percentiles. In every function, `name`
+// is the experiment's name. Does no I/O.
 import { mulberry32 } from '../../test/helpers/random';
 import { metricColumn, selectResults, type CellResult } from './cell';
 import type { Metric } from './metric';
@@ -7,7 +8,7 @@ import { estimate, meanOf, pairedRatio, percentile, type Estimate } from './stat
 
 type Measure = Metric['measure'];
 
-/** The mean of one figure over the seeds. */
+/** Measures the mean of one metric over all seeds, multiplied by `factor`. */
 export function meanMetric(name: string, setting: string, metricName: string, factor = 1): Measure {
   return (results, nodes) =>
     unlessEmpty(
@@ -17,7 +18,7 @@ export function meanMetric(name: string, setting: string, metricName: string, fa
     );
 }
 
-/** The ratio of two figures of the same runs, seed by seed. */
+/** Measures the ratio of two metrics of the same runs, paired by seed. */
 export function ratioWithinRuns(
   name: string,
   setting: string,
@@ -30,7 +31,10 @@ export function ratioWithinRuns(
   };
 }
 
-/** `combine` of one figure under two settings, seed by seed: both had the same births. */
+/**
+ * Measures the mean of `combine`, applied to one metric under two settings. Runs are paired by seed, because
+ * equal seeds produce the same process arrivals.
+ */
 export function pairedMetric(
   name: string,
   first: string,
@@ -52,7 +56,7 @@ export function pairedMetric(
   };
 }
 
-/** The greatest of one figure over all runs. */
+/** Measures the maximum of one metric over all runs. */
 export function maxMetric(name: string, setting: string, metricName: string): Measure {
   return (results, nodes) =>
     exactEstimate(metricColumn(selectResults(results, name, setting, nodes), metricName), (values) =>
@@ -60,7 +64,9 @@ export function maxMetric(name: string, setting: string, metricName: string): Me
     );
 }
 
-/** The sum of one figure over all runs, over the sum of another. */
+/**
+ * Measures the sum of one metric over all runs divided by the sum of another metric, multiplied by `factor`.
+ */
 export function rate(
   name: string,
   setting: string,
@@ -79,8 +85,8 @@ export function rate(
 }
 
 /**
- * A percentile of all samples of all runs, divided by `by`; its interval by drawing runs anew (bootstrap, 400
- * times).
+ * Measures a percentile of the pooled samples of all runs, divided by `divisor`. The 95% confidence interval
+ * comes from a bootstrap that resamples whole runs 400 times.
  */
 export function pooledPercentile(
   name: string,
@@ -114,7 +120,7 @@ export function pooledPercentile(
   };
 }
 
-/** The greatest of all samples of all runs. */
+/** Measures the largest sample of all runs. */
 export function maxSample(name: string, setting: string, metricName: string): Measure {
   return (results, nodes) =>
     exactEstimate(
@@ -136,7 +142,7 @@ function unlessEmpty(candidate: Estimate): Estimate | undefined {
   return candidate.count === 0 ? undefined : candidate;
 }
 
-/** The mean over all runs of a figure, for a plot. */
+/** Returns the mean of one metric over all seeds as a plain number, for a plot. */
 export function meanOfMetric(
   results: readonly CellResult[],
   name: string,

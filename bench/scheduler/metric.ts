@@ -1,5 +1,6 @@
-// A line of the table: a figure that has a target at each size, how it is got from the cells, and the
-// verdict. Pure.
+// A metric is one row of the scheduler benchmark's table. A metric has a target for each cluster size, and a
+// function that computes the value from the simulation results. This module decides whether a target is met,
+// and formats the table entry. Does no I/O.
 import type { CellResult } from './cell';
 import type { Estimate } from './statistics';
 
@@ -11,16 +12,17 @@ export interface Target {
 export interface Metric {
   readonly name: string;
   readonly unit: string;
-  /** By number of nodes; sizes that are missing have none. */
+  /** The targets by number of nodes. A size that is not listed has no target. */
   readonly targets: Readonly<Record<number, number>>;
   readonly kind: Target['kind'];
-  /** Undefined where nothing was run. */
+  /** Returns undefined if no run exists for this size. */
   readonly measure: (results: readonly CellResult[], nodes: number) => Estimate | undefined;
 }
 
-/** `open`: the interval holds the target, so that more runs could turn the verdict. */
+/** Whether a target is met; `-` means that there is no target. */
 export type Verdict = 'yes' | 'no' | 'not measured' | '-';
 
+/** Compares the measured mean with the metric's target for a cluster of `nodes` nodes. */
 export function verdict({ targets, kind }: Metric, nodes: number, measured: Estimate | undefined): Verdict {
   const target = targets[nodes];
   if (measured === undefined || measured.count === 0 || Number.isNaN(measured.mean))
@@ -29,13 +31,16 @@ export function verdict({ targets, kind }: Metric, nodes: number, measured: Esti
   return (kind === 'at most' ? measured.mean <= target : measured.mean >= target) ? 'yes' : 'no';
 }
 
-/** Whether the interval holds the target, so that more runs could turn the verdict. */
+/**
+ * Returns whether the confidence interval contains the target, in which case more runs could change the
+ * verdict.
+ */
 export function isInconclusive({ targets }: Metric, nodes: number, measured: Estimate | undefined): boolean {
   const target = targets[nodes];
   return target !== undefined && measured !== undefined && measured.low < target && target < measured.high;
 }
 
-/** `1.032 [1.028, 1.036] (at most 1.03) no?, 20 runs`. */
+/** Formats one table entry: the mean, the confidence interval, the target and the verdict. */
 export function formatCell(metric: Metric, nodes: number, measured: Estimate | undefined): string {
   const target = metric.targets[nodes];
   const targetText = target === undefined ? '' : ` (${metric.kind === 'at most' ? '≤' : '≥'} ${target})`;
@@ -51,7 +56,10 @@ export function formatCell(metric: Metric, nodes: number, measured: Estimate | u
   return `${formatNumber(measured.mean)}${interval}${targetText}${verdictText}, n=${measured.count}`;
 }
 
-/** Four digits that matter, without an exponent. */
+/**
+ * Formats a number without an exponent: four significant digits, three below 1, and a whole number from 1,000
+ * upward.
+ */
 export function formatNumber(value: number): string {
   if (value === Infinity) return '∞';
   if (!Number.isFinite(value)) return '-';

@@ -1,5 +1,6 @@
-// Runs one cell in a process of its own and prints what it found as JSON: `node one-cell.js KEY`. So cells do
-// not share memory, and one that fails takes nobody along.
+// Runs one cell (simulation run) of the scheduler benchmark and prints the result as JSON: `node one-cell.js
+// KEY`. run-cells.ts starts one such process per cell, so that cells share no memory and a crash affects only
+// one cell.
 import { allCells } from './cells';
 import { keyOf, type CellResult } from './cell';
 

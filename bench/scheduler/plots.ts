@@ -1,4 +1,5 @@
-// The plots of docs/scheduling.md, from the results of cells. Pure.
+// Builds the SVG plots of the scheduler benchmark (bench/results/scheduler-*.svg) from the results of its
+// cells (simulation runs). Does no I/O.
 import { meanAgeOfTable, youngerInTable } from '../../test/sim/theory/closed-forms';
 import { metricColumn, selectResults, type CellResult } from './cell';
 import { COLORS, renderLinePlot, type Line } from './line-plot';
@@ -14,6 +15,7 @@ const POLICY_LABELS = {
   placed: 'balance',
 } as const;
 
+/** Plots mean slowdown against utilization (rho) for each policy and for the oracle, an ideal scheduler. */
 export function slowdownPlot(results: readonly CellResult[], nodes: number): string {
   const lines: Line[] = POLICIES.map((policy, index) => ({
     name: POLICY_LABELS[policy],
@@ -43,7 +45,10 @@ export function slowdownPlot(results: readonly CellResult[], nodes: number): str
   });
 }
 
-/** How unequal the nodes are over time after four loops a node were started on the first. */
+/**
+ * Plots the difference in process count between the fullest and the emptiest node over time, after four loops
+ * per node were started on the first node.
+ */
 export function awkPlot(results: readonly CellResult[], nodes: number): string {
   const lines = (['mosix', 'balance', 'placed'] as const).flatMap((setting, index): Line[] => {
     const [run] = selectResults(results, 'awk', setting, nodes);
@@ -69,6 +74,10 @@ export function awkPlot(results: readonly CellResult[], nodes: number): string {
   });
 }
 
+/**
+ * Plots the cumulative distribution of the age of the load reports that scheduling decisions used, for each
+ * cluster size.
+ */
 export function agePlot(results: readonly CellResult[], sizes: readonly number[]): string {
   const lines = sizes.map((nodes, index): Line => {
     const ages = selectResults(results, 'slowdown', settingOf('placed', 0.7), nodes).flatMap(
@@ -94,6 +103,7 @@ function quantiles(values: readonly number[]): { x: number; y: number }[] {
   return Array.from({ length: 101 }, (_, index) => ({ x: percentile(values, index / 100), y: index / 100 }));
 }
 
+/** Plots percentiles of the failure detection time against cluster size, with 1% message loss. */
 export function detectionPlot(results: readonly CellResult[], sizes: readonly number[]): string {
   const line = (name: string, sampleName: string, fraction: number, index: number): Line => ({
     name,
@@ -129,6 +139,7 @@ export function detectionPlot(results: readonly CellResult[], sizes: readonly nu
   });
 }
 
+/** Plots mean slowdown against the gossip interval, which determines how stale the load reports are. */
 export function herdPlot(results: readonly CellResult[]): string {
   const line = (name: string, placed: string, index: number): Line => ({
     name,
@@ -162,7 +173,8 @@ export function herdPlot(results: readonly CellResult[]): string {
 }
 
 /**
- * What theory says of a board of 256 nodes by window: beside the test that the product's board does the same.
+ * Plots the theoretical age distribution of the entries in a 256-node load table, for three gossip window
+ * sizes. A separate test checks that krg's real load table matches the theory.
  */
 export function theoryPlot(): string {
   const lines = [8, 32, 64].map((window, index): Line => ({

@@ -1,5 +1,5 @@
-// Writes bench/results/scheduler.md, scheduler.json and the plots from what the cells found and what the lab
-// measured.
+// Writes the report of the scheduler benchmark (bench/results/scheduler.md, scheduler.json and the plots)
+// from the simulation results and the lab measurements.
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describeConditions } from '../report/results';
@@ -26,7 +26,10 @@ const REPORT_PATH = join(RESULTS_DIR, 'scheduler.md');
 const DATA_PATH = join(RESULTS_DIR, 'scheduler.json');
 const LAB_HEADING = '## Lab measurements';
 
-/** What the lab found last; it is measured apart from the simulations. */
+/**
+ * The most recent measurements with real agents (see lab.ts), which are taken and stored separately from the
+ * simulations.
+ */
 export interface LabSection {
   readonly conditions: string;
   readonly text: string;
@@ -34,13 +37,14 @@ export interface LabSection {
 }
 
 /**
- * Keeps what the lab found, and puts it into the page in place of what it found before; the figures of
- * simulations stay as they are.
+ * Stores the lab measurements and replaces the lab section of the report. The simulation results in the
+ * report are left unchanged.
  */
 export function publishLab(section: LabSection): void {
   mkdirSync(RESULTS_DIR, { recursive: true });
   writeFileSync(LAB_PATH, `${JSON.stringify(section, null, 1)}\n`);
-  if (!existsSync(REPORT_PATH) || !existsSync(DATA_PATH)) return; // all is written when the first simulations are
+  // publishAll() creates both files after the first simulations
+  if (!existsSync(REPORT_PATH) || !existsSync(DATA_PATH)) return;
   writeFileSync(REPORT_PATH, replaceLabSection(readFileSync(REPORT_PATH, 'utf8'), section));
   writeFileSync(
     DATA_PATH,
@@ -48,7 +52,7 @@ export function publishLab(section: LabSection): void {
   );
 }
 
-/** The page with another last section. */
+/** Returns the report `page` with a new lab section, which is always the last section. */
 export function replaceLabSection(page: string, section: LabSection): string {
   return `${[...page.split(`\n${LAB_HEADING}`).slice(0, 1), ...labLines(section)].join('\n').trim()}\n`;
 }
@@ -66,11 +70,14 @@ function readLabSection(): LabSection | undefined {
   try {
     return JSON.parse(readFileSync(LAB_PATH, 'utf8')) as LabSection;
   } catch {
-    return undefined; // npm run bench:scheduler -- lab has not been run in this tree
+    return undefined; // `npm run bench:scheduler -- lab` has not been run in this checkout
   }
 }
 
-/** Everything that is known, as one page; returns it. */
+/**
+ * Writes the complete report and all plots, and returns the report's Markdown. `code` is the hash of the
+ * simulated source code, and `remaining` is the number of cells (simulation runs) without a result.
+ */
 export function publishAll(results: readonly CellResult[], code: string, remaining: number): string {
   mkdirSync(RESULTS_DIR, { recursive: true });
   const plots = {
@@ -135,7 +142,8 @@ function sections(results: readonly CellResult[], code: string, remaining: numbe
   ];
 }
 
-// Every cell is run with the engine's checkers on: a violation ends the cell.
+// Summarizes the invariant violations. Every cell runs with the simulator's invariant checks enabled, and a
+// violation fails the cell.
 function safetySummary(results: readonly CellResult[]): string {
   const events = metricColumn(results, 'events')
     .filter(Number.isFinite)

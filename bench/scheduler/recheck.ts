@@ -1,15 +1,15 @@
-// Whether results of other code hold for the present one: the quickest cells are run again, and must find the
-// same.
+// Checks whether simulation results stored by an older version of the code are still valid. The fastest cells
+// (simulation runs) are run again and must produce identical results.
 import { keyOf, type Cell, type CellResult } from './cell';
 import { runInSubprocess } from './run-cells';
 import { jsonReplacer } from './store';
 
-/** Figures of the machine, not of the simulation. */
+/** Metrics that describe the machine running the simulator, and therefore differ between identical runs. */
 const MACHINE_DEPENDENT_METRICS = new Set(['wall', 'cpu', 'wallPerVirtual', 'heapPerNodeKb']);
 
 /**
- * Runs the quickest stored cell of each setting and of each size up to `mostNodes` again; returns the keys of
- * those that find something else now.
+ * Reruns the fastest stored cell of each setting and of each cluster size up to `maxNodes`. Returns the keys
+ * of the cells whose results have changed.
  */
 export async function findChangedCells(
   cells: readonly Cell[],
@@ -39,7 +39,7 @@ function fastestPerGroup(results: readonly CellResult[]): CellResult[] {
   return [...new Set(best.values())];
 }
 
-/** All that a run found and the next one must find as well, as text. */
+/** Serializes the deterministic part of a result, for comparison with a rerun. */
 export function fingerprint({
   figures,
   samples,

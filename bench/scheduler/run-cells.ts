@@ -1,4 +1,5 @@
-// Runs cells until they or the time are over, several at once, each in a process of its own.
+// Runs the cells (simulation runs) of the scheduler benchmark until all are done or the time budget is spent.
+// Each cell runs in a separate process, and several cells can run concurrently.
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { keyOf, type Cell, type CellResult } from './cell';
@@ -6,18 +7,22 @@ import { jsonReviver, type ResultStore } from './store';
 
 export interface Budget {
   readonly seconds: number;
-  /** Cells at once; one a CPU is the most that makes sense. */
+  /** The number of concurrent cells. More than one per CPU gains nothing. */
   readonly workers: number;
 }
 
 export interface Outcome {
   readonly ran: number;
   readonly failed: readonly CellResult[];
-  /** Cells for which there was no time. */
+  /** The number of cells that did not fit in the time budget. */
   readonly remaining: number;
 }
 
-/** A cell of which another seed took longer than what is left is not begun. One that was begun is ended. */
+/**
+ * Runs the cells that have no stored result, and adds the results to `store`. A cell is skipped if another
+ * seed of the same setting took longer than the remaining time. A cell that has started always runs to
+ * completion.
+ */
 export async function runCells(
   cells: readonly Cell[],
   store: ResultStore,
@@ -53,9 +58,13 @@ function groupKey({ figure, setting, nodes }: Pick<Cell, 'figure' | 'setting' | 
 }
 
 const HEAP_MB = 6_144;
-const SEMI_SPACE_MB = 64; // most of what nodes say is forgotten at once (scripts/sim)
+// a large V8 young generation, because most simulated messages are short-lived (see scripts/sim)
+const SEMI_SPACE_MB = 64;
 
-/** What a cell finds, or why it failed. */
+/**
+ * Runs a cell in a child process. If the child fails, the result has no metrics and `failed` gives the
+ * reason.
+ */
 export async function runInSubprocess(cell: Cell): Promise<CellResult> {
   const { figure, setting, nodes, seed } = cell;
   const key = keyOf(cell);

@@ -1,4 +1,6 @@
-// One run of a steady workload under one policy, beside the oracle on the very same births, as figures.
+// Simulates a steady stream of process arrivals under one scheduling policy, and computes the metrics of the
+// run. The main metric is slowdown: a process's elapsed time divided by its CPU time. The reference is the
+// oracle, an ideal scheduler that is given exactly the same arrivals.
 import type { PolicyConfig, PolicyName } from '../../scheduler/config/config';
 import type { ExitRecord, Fault, MigrationModel, MigrationRecord, Result } from '../../test/sim/engine/api';
 import { simulate } from '../../test/sim/engine/simulate';
@@ -13,10 +15,11 @@ export interface SteadyRunOptions {
   readonly workload: Workload;
   readonly policy: PolicyName;
   readonly policyConfig?: Partial<PolicyConfig>;
-  /** Through krgrun, so that births are placed. */
+  /** Whether processes start through krgrun, so that the scheduler chooses their initial node. */
   readonly placed: boolean;
   /**
-   * Births from `warmUpSeconds` to `countSeconds` count; the workload must go on for some time after that.
+   * Only processes that start between `warmUpSeconds` and `countSeconds` are measured. The workload must
+   * continue for some time after `countSeconds`.
    */
   readonly warmUpSeconds: number;
   readonly countSeconds: number;
@@ -29,12 +32,13 @@ export interface SteadyRunOptions {
 }
 
 /**
- * A move is thrashing when the process had come less than 10 s before, ping-pong when it goes back within 30
- * s.
+ * A migration counts as thrashing if the process arrived less than 10 s earlier, and as ping-pong if the
+ * process returns to its previous node within 30 s.
  */
 const THRASH_MS = 10_000;
 const PING_PONG_MS = 30_000;
 
+/** Runs one simulation, and returns slowdown, migration and overhead metrics. */
 export function runSteadyWorkload(run: SteadyRunOptions): Measurements {
   const arrivals: Arrival[] = [];
   const result = simulate({
@@ -75,7 +79,7 @@ export function runSteadyWorkload(run: SteadyRunOptions): Measurements {
   };
 }
 
-// A hundred and one of them, in s: enough for a curve.
+// Reduces the ages to 101 quantiles in seconds, which is enough to plot the distribution.
 function ageQuantiles(agesMs: readonly number[]): number[] {
   const sorted = Float64Array.from(agesMs).sort();
   return sorted.length === 0
@@ -114,7 +118,10 @@ function migrationMetrics(
   };
 }
 
-/** What it took: messages, questions, and how old the news was that decisions were made by. */
+/**
+ * Returns the overhead metrics of a run, including gossip traffic, reservation and work-stealing requests,
+ * and the age of the load reports that decisions used.
+ */
 export function costMetrics({
   counters,
   reportAgesMs,

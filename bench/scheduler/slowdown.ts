@@ -1,5 +1,6 @@
-// Figure slowdown: mean slowdown over the oracle by policy, load and size. Its cells; table.ts says what
-// should come out.
+// The `slowdown` experiment of the scheduler benchmark. Measures mean slowdown (elapsed time divided by CPU
+// time) relative to an ideal scheduler, by policy, utilization (rho) and cluster size. This module defines
+// the cells (simulation runs); targets.ts has the targets.
 import { HBD } from '../../test/sim/workloads/lifetimes';
 import { hbd } from '../../test/sim/workloads/catalog';
 import { nodeShapes } from '../../test/sim/workloads/workload';
@@ -9,41 +10,44 @@ import { runSteadyWorkload } from './slowdown-run';
 export const RHOS = [0.5, 0.7, 0.9] as const;
 
 /**
- * `placed`: births are placed and processes move, which is what an administrator gets. `balance`: processes
- * move, births stay where they are.
+ * The policies under comparison. `placed` is the `balance` policy with both initial placement and migration,
+ * which is what an administrator gets. Here, `balance` means migration only: every process starts on its home
+ * node.
  */
 export const POLICIES = ['none', 'mosix', 'balance', 'placed'] as const;
 export type BenchPolicy = (typeof POLICIES)[number];
 
 /**
- * A process stands still for half a second in a move, as in the derivation of the targets; krg's own moves
- * take a tenth of that.
+ * The simulated downtime of a migration. The targets were derived with this value; real migrations take about
+ * a tenth as long.
  */
 export const DOWNTIME_MS = 500;
 
-/** Twenty mean lives: until then the cluster still fills up. */
+/** Twenty mean process lifetimes, which the cluster needs to reach a steady state. */
 const WARM_UP_SECONDS = Math.ceil(20 * HBD.mean);
 
 /**
- * How long births count after that, by size: ten thousand nodes have as many births in a minute as three in
- * two days.
+ * Returns the length of the measurement window after the warm-up. Large clusters need less time: 10,000 nodes
+ * start as many processes in a minute as three nodes do in two days.
  */
 export function countedSeconds(nodes: number): number {
   return nodes <= 3 ? 7_200 : nodes <= 100 ? 600 : nodes <= 1_000 ? 120 : 60;
 }
 
 /**
- * How long the run goes on, with births, so that those that count can end: who has not by then is missing,
- * and the table of policies says how many.
+ * Returns how long the run continues after the measurement window, so that the measured processes can finish
+ * while new processes still arrive. The policy table reports the processes that did not finish as "missing".
  */
 function tailSeconds(nodes: number): number {
   return nodes <= 100 ? 600 : nodes <= 1_000 ? 200 : 60;
 }
 
+/** Returns the setting name for a policy and a utilization, such as `placed-0.7`. */
 export function settingOf(policy: BenchPolicy, rho: number): string {
   return `${policy}-${rho}`;
 }
 
+/** Returns the cells of the `slowdown` experiment for every cluster size, utilization, policy and seed. */
 export function slowdownCells(sizes: readonly number[], seeds: readonly number[]): Cell[] {
   return sizes.flatMap((nodes) =>
     RHOS.flatMap((rho) =>

@@ -1,5 +1,6 @@
-// Figure speed: how long it takes to simulate 10,000 nodes for a minute, gossip and failure detection
-// included, and what that says of an agent.
+// The `speed` experiment of the scheduler benchmark. Measures the time and memory needed to simulate 10,000
+// nodes for one minute, including gossip and failure detection. The cost per node indicates what the same
+// logic costs a real agent.
 import { hbd } from '../../test/sim/workloads/catalog';
 import { nodeShapes, placed } from '../../test/sim/workloads/workload';
 import { simulate } from '../../test/sim/engine/simulate';
@@ -8,6 +9,7 @@ import { costMetrics } from './slowdown-run';
 
 const SECONDS = 60;
 
+/** Returns the cells (simulation runs) of the `speed` experiment, using at most the first three seeds. */
 export function speedCells(sizes: readonly number[], seeds: readonly number[]): Cell[] {
   return sizes.flatMap((nodes) =>
     seeds.slice(0, 3).map((seed): Cell => ({

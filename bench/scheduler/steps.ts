@@ -1,5 +1,5 @@
-// What one step of the pure state machines costs, in microseconds of CPU: `node dist/bench/scheduler/steps.js
-// [seconds]`.
+// Microbenchmark: the CPU time, in microseconds, of one step of the SWIM failure detector and of the load
+// gossip. Both are pure state machines. Usage: `node dist/bench/scheduler/steps.js [SECONDS]`
 import { formatTable } from '../report/format';
 import { mulberry32 } from '../../test/helpers/random';
 import { mergeLoadTable, selectEntries } from '../../scheduler/load-exchange/load-table';
@@ -12,7 +12,10 @@ import { membershipStep } from '../../agent/cluster/swim/failure-detector';
 import { createMembership, type MembershipState } from '../../agent/cluster/swim/state';
 
 const NODES = 10_000;
-/** So many nodes hold a state of their own, so that memory is not always at hand, as in a simulation. */
+/**
+ * The number of nodes with a separate state. Cycling through many states causes cache misses, as in a real
+ * simulation.
+ */
 const STATES = 1_000;
 const BATCH = 1_000;
 
@@ -20,8 +23,8 @@ const rng = mulberry32(7);
 const randomBelow = (bound: number): number => Math.floor(rng() * bound);
 
 /**
- * Microseconds of this process's CPU time for one call. The table of figures is about one core, not about the
- * wall.
+ * Returns the CPU microseconds per `call`, measured over `seconds` of CPU time. The benchmark's targets refer
+ * to the time of one core, not to wall-clock time.
  */
 function measureCpuMicroseconds(seconds: number, call: (iteration: number) => void): number {
   for (let iteration = 0; iteration < BATCH; iteration += 1) call(iteration);
@@ -58,7 +61,8 @@ function createStates(): MembershipState[] {
 }
 
 /**
- * A round of probes: each node's tick when it is due, the ping answered by one node, the ack taken in by it.
+ * Returns a function that performs one SWIM probe. The next node handles its due timer tick, a random other
+ * node answers the ping, and the first node processes the ack.
  */
 function probeRound(states: MembershipState[]): (iteration: number) => void {
   const step = (index: number, event: MembershipEvent, now: number): ReturnType<typeof membershipStep> => {
@@ -104,14 +108,17 @@ const report = (nodeId: number, seq: number, sampledAtMs: number): LoadEntry => 
   sampledAtMs,
 });
 
-/** One message of the board gossip: selected by one node and merged by another. */
+/**
+ * Returns a function that performs one load gossip message: one node selects entries from its load table, and
+ * another node merges the entries.
+ */
 function gossip(): (iteration: number) => void {
   const tables = Array.from({ length: STATES }, (): LoadTable => new Map());
   const ownEntries = Array.from({ length: STATES }, (_, index) => report(index + 1, 1, 0));
   let now = 0;
   let sent = 0;
   return () => {
-    now += 100 / STATES; // five exchanges a second and node, two messages each
+    now += 100 / STATES; // each node makes five exchanges per second, of two messages each
     sent += 1;
     const from = randomBelow(STATES);
     const to = randomBelow(STATES);

@@ -1,5 +1,6 @@
-// Results of cells, kept so that a run of hours can be ended at any time and continued:
-// bench/results/scheduler-cells.json. The hash of the code tells those of other code apart.
+// Stores the results of cells (simulation runs) in bench/results/scheduler-cells.json, so that a benchmark
+// run of several hours can be interrupted and resumed. A hash of the simulator's source code identifies
+// results that a different version produced.
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
@@ -10,8 +11,8 @@ export const RESULTS_DIR = join(REPO_ROOT, 'bench', 'results');
 const CELLS_PATH = join(RESULTS_DIR, 'scheduler-cells.json');
 
 /**
- * Simulates one cell: figures of one state of all that it reaches are not those of another. What only shows
- * them is not of it.
+ * The entry point that simulates a cell. A change to this file or to any of its imports invalidates the
+ * stored results. Code that only presents results is not imported from here, and can change freely.
  */
 const SIMULATION_ENTRY = 'bench/scheduler/one-cell.ts';
 const IMPORT_PATTERN = /^(?:import|export|}).* from '(\.[^']+)';/gm;
@@ -21,7 +22,7 @@ interface StoreFile {
   readonly done: readonly CellResult[];
 }
 
-/** Sixteen digits of what is simulated. */
+/** Returns a hash, as 16 hex digits, of all source files that can affect a simulation. */
 export function codeHash(): string {
   const hash = createHash('sha256');
   for (const path of transitiveSources(join(REPO_ROOT, SIMULATION_ENTRY)).sort())
@@ -29,7 +30,7 @@ export function codeHash(): string {
   return hash.digest('hex').slice(0, 16);
 }
 
-// A file and all it imports of this tree, directly or not.
+// Returns `start` and all files of this repository that `start` imports, directly or indirectly.
 function transitiveSources(start: string): string[] {
   const paths = new Set([start]);
   for (const path of paths) {
@@ -47,8 +48,12 @@ function resolveSourceFile(path: string): string {
   );
 }
 
+/** The stored results for one code hash. Every add() rewrites the file atomically. */
 export class ResultStore {
-  /** Results of other code: they would be mixed with those of this one. */
+  /**
+   * Results that were stored under a different code hash. They are kept apart, so that a report never mixes
+   * results from two versions.
+   */
   readonly staleResults: readonly CellResult[];
   private readonly done = new Map<string, CellResult>();
 
@@ -74,18 +79,21 @@ export class ResultStore {
   }
 }
 
-// A line a cell, so that a difference between two states of the file can be read.
+// Writes one line per cell, so that diffs of the file are readable.
 function serialize({ code, done }: StoreFile): string {
   return `{"code":${JSON.stringify(code)},"done":[\n${done.map((result) => JSON.stringify(result, jsonReplacer)).join(',\n')}\n]}\n`;
 }
 
-/** JSON has no Infinity; six digits are enough. */
+/**
+ * A JSON.stringify() replacer that rounds numbers to six significant digits, and writes NaN and infinities as
+ * strings because JSON cannot represent them.
+ */
 export function jsonReplacer(_key: string, value: unknown): unknown {
   if (typeof value !== 'number') return value;
   return Number.isFinite(value) ? Number(value.toPrecision(6)) : String(value);
 }
 
-/** What `rounded` wrote, as it was. */
+/** A JSON.parse() reviver that restores the NaN and infinite values that jsonReplacer() wrote as strings. */
 export function jsonReviver(_key: string, value: unknown): unknown {
   return value === 'Infinity' ? Infinity : value === '-Infinity' ? -Infinity : value === 'NaN' ? NaN : value;
 }
@@ -94,6 +102,6 @@ function readStoreFile(): StoreFile {
   try {
     return JSON.parse(readFileSync(CELLS_PATH, 'utf8'), jsonReviver) as StoreFile;
   } catch {
-    return { code: '', done: [] }; // the first run of this tree
+    return { code: '', done: [] }; // no results are stored in this checkout yet
   }
 }

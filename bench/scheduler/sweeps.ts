@@ -1,5 +1,8 @@
-// Figures herd, sampling, freeze and rules: how the outcome depends on the freshness of news and of a node's
-// own figures, on what a move costs, and on each rule by itself. 100 nodes.
+// The parameter sweeps of the scheduler benchmark, all on 100 simulated nodes:
+// - `herd` varies the gossip interval, and so the age of other nodes' load reports.
+// - `sampling` varies how often a node measures its own load.
+// - `freeze` varies the downtime of a migration.
+// - `rules` disables one scheduler rule at a time.
 import { hbd } from '../../test/sim/workloads/catalog';
 import { nodeShapes } from '../../test/sim/workloads/workload';
 import type { Cell } from './cell';
@@ -12,12 +15,16 @@ export const SAMPLE_INTERVALS_MS = [100, 200, 500, 1_000] as const;
 export const DOWNTIMES_MS = [60, 500, 2_000, 10_000] as const;
 export const SWEEP_RHO = 0.8;
 
-/** What is taken out, by the name of its switch. */
+/** The PolicyConfig switches that the `rules` sweep disables, one at a time. */
 export const RULES = ['strictHysteresis', 'reserve', 'backoff', 'pull'] as const;
 
-/** News younger than this many gossip periods is used: as the default, ten of 200 ms. */
+/**
+ * The scheduler uses load reports up to this many gossip intervals old. The default configuration has the
+ * same ratio: 2 s for an interval of 200 ms.
+ */
 const FRESH_PERIODS = 10;
 
+/** Returns the cells (simulation runs) of all four sweeps, each with and without initial placement. */
 export function sweepCells(seeds: readonly number[]): Cell[] {
   const placementModes = [true, false] as const;
   return seeds.flatMap((seed) => [

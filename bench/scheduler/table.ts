@@ -1,5 +1,5 @@
-// All that is published of the simulations, as Markdown: the table of targets, policies side by side, the
-// grid of detection, sweeps, workloads. Pure.
+// Formats the simulation results of the scheduler benchmark as Markdown tables: targets, policy comparison,
+// failure detection, parameter sweeps and workloads. Does no I/O.
 import { formatTable } from '../report/format';
 import { metricColumn, selectResults, type CellResult } from './cell';
 import { AWK_SETTINGS } from './awk';
@@ -12,7 +12,7 @@ import { DOWNTIMES_MS, GOSSIP_INTERVALS_MS, NODES, RULES, SAMPLE_INTERVALS_MS } 
 import { METRICS } from './targets';
 import { BATCH_WORKLOADS, STEADY_WORKLOADS, COMPARISON_NODES } from './workload-comparison';
 
-/** `yes`, `no` and what was not measured, counted. */
+/** Counts the targets that were met, missed and not measured, and lists the names of the missed targets. */
 export function countVerdicts(
   results: readonly CellResult[],
   sizes: readonly number[],
@@ -32,6 +32,7 @@ export function countVerdicts(
   };
 }
 
+/** Tabulates every metric with its target and verdict, with one column per cluster size. */
 export function targetTable(results: readonly CellResult[], sizes: readonly number[]): string {
   return formatTable(
     ['metric', ...sizes.map((nodes) => `N = ${nodes.toLocaleString('en-US')}`)],
@@ -43,7 +44,8 @@ export function targetTable(results: readonly CellResult[], sizes: readonly numb
 }
 
 /**
- * Mean slowdown of each policy, with the 99th percentile and moves per process, and the oracle beside them.
+ * Tabulates each policy's mean slowdown, 99th percentile slowdown and migrations per process, next to the
+ * slowdown of the oracle (an ideal scheduler).
  */
 export function policyTable(results: readonly CellResult[], sizes: readonly number[]): string {
   const cell = (policy: (typeof POLICIES)[number], rho: number, nodes: number): string => {
@@ -74,6 +76,7 @@ export function policyTable(results: readonly CellResult[], sizes: readonly numb
   );
 }
 
+/** Tabulates failure detection times and false positives, by cluster size and fault profile. */
 export function detectionTable(results: readonly CellResult[], sizes: readonly number[]): string {
   const rows = sizes.flatMap((nodes) =>
     FAULT_PROFILES.map(({ name }) => {
@@ -124,6 +127,7 @@ export function detectionTable(results: readonly CellResult[], sizes: readonly n
   );
 }
 
+/** Tabulates the `awk` experiment, in which all loops start on one node, by cluster size and policy. */
 export function awkTable(results: readonly CellResult[], sizes: readonly number[]): string {
   const rows = sizes.flatMap((nodes) =>
     AWK_SETTINGS.map((setting) => {
@@ -157,7 +161,10 @@ export function awkTable(results: readonly CellResult[], sizes: readonly number[
   );
 }
 
-/** One sweep: a row a setting, births placed and not. */
+/**
+ * Tabulates one parameter sweep. Each row is a parameter value, with results both with and without initial
+ * placement.
+ */
 export function sweepTable(
   results: readonly CellResult[],
   figure: 'herd' | 'sampling' | 'freeze' | 'rules',
@@ -201,6 +208,10 @@ export function sweepTable(
   );
 }
 
+/**
+ * Tabulates the workload comparison: each policy's result relative to the oracle (an ideal scheduler), for
+ * each workload.
+ */
 export function tourTable(results: readonly CellResult[]): string {
   const ratio = (workload: string, policy: string): string => {
     const runs = selectResults(results, 'tour', `${workload}-${policy}`, COMPARISON_NODES);

@@ -1,4 +1,5 @@
-// The table: what was to be reached at 3, 100, 1,000 and 10,000 nodes, and how each is measured. Data.
+// The metrics of the scheduler benchmark: the target of each metric at 3, 100, 1,000 and 10,000 nodes, and
+// how the metric is computed from the simulation results.
 import {
   meanMetric,
   maxMetric,

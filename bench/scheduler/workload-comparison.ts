@@ -1,5 +1,6 @@
-// Figure tour: every workload from a to j on 100 nodes, under every policy, beside the oracle. Crowds and
-// bursts are judged by their makespan.
+// The `tour` experiment of the scheduler benchmark. Runs ten workloads on 100 simulated nodes under every
+// policy, and compares each result with the oracle (an ideal scheduler). Steady workloads are compared by
+// mean slowdown, and batch workloads by makespan.
 import { churn, nodesFor, WORKLOADS } from '../../test/sim/workloads/catalog';
 import { lowerBoundMs, oracle } from '../../test/sim/workloads/oracle';
 import { placed, type Arrival, type Workload } from '../../test/sim/workloads/workload';
@@ -12,7 +13,9 @@ import { costMetrics, runSteadyWorkload } from './slowdown-run';
 
 export const COMPARISON_NODES = 100;
 
-/** Those whose births go on; the others are a number at once. */
+/**
+ * Workloads in which processes keep arriving. In contrast, a batch workload has a fixed number of processes.
+ */
 export const STEADY_WORKLOADS = [
   'hbd',
   'interactive',
@@ -25,6 +28,7 @@ export const STEADY_WORKLOADS = [
 ] as const;
 export const BATCH_WORKLOADS = ['flash-crowd', 'bursts'] as const;
 
+/** Returns the cells (simulation runs) of the `tour` experiment for every workload, policy and seed. */
 export function comparisonCells(seeds: readonly number[]): Cell[] {
   return [...STEADY_WORKLOADS, ...BATCH_WORKLOADS].flatMap((workload) =>
     POLICIES.flatMap((policy) =>
@@ -67,7 +71,7 @@ function runSteady(name: string, policy: BenchPolicy, seed: number): Measurement
   });
 }
 
-/** Until then the nodes get to know each other. */
+/** The workload starts at this time, after the nodes have discovered each other. */
 const START_MS = 5_000;
 
 function runBatch(name: string, policy: BenchPolicy, seed: number): Measurements {

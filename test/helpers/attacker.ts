@@ -1,11 +1,18 @@
-// An unprivileged user of a lab's nodes, who tries what he may not.
+// Helpers for security tests. They run commands on the nodes of a lab (a virtual test cluster) as an
+// unprivileged user who attempts forbidden operations.
 import type { ExecOptions, Lab } from './lab';
 import type { CommandResult, TestProcess } from './running';
 
-/** The first user of every Debian machine, and so the likeliest to exist on several. */
+/**
+ * The attacker's UID. Debian gives this UID to the first user, so it is the UID most likely to exist on
+ * several machines.
+ */
 export const ATTACKER = 1000;
 
-/** What a command begins with that has a user's rights. */
+/**
+ * Returns a command prefix that runs a command with `uid` as its UID and GID, and with no supplementary
+ * groups.
+ */
 export const setprivFor = (uid: number): string[] => [
   'setpriv',
   '--reuid',
@@ -16,7 +23,7 @@ export const setprivFor = (uid: number): string[] => [
   '--',
 ];
 
-/** Runs a line of bash in a node with a user's rights, to its end. */
+/** Runs a bash command line on a node as an unprivileged user, and waits for the result. */
 export async function asUser(
   lab: Lab,
   node: string,
@@ -26,7 +33,7 @@ export async function asUser(
   return await lab.exec(node, [...setprivFor(uid), 'bash', '-c', line], { cwd: '/', ...options });
 }
 
-/** Starts a line of bash in a node with a user's rights. */
+/** Starts a bash command line on a node as an unprivileged user, without waiting. */
 export function startAsUser(lab: Lab, node: string, line: string, uid = ATTACKER): TestProcess {
   return lab.spawn(node, [...setprivFor(uid), 'bash', '-c', line], { stdin: '', cwd: '/' });
 }

@@ -1,5 +1,6 @@
-// Runs one script twice in a lab: left alone, and with its `hop PID NODE` lines moving processes. What it
-// prints must be the same.
+// Checks that migration is transparent to a shell script. The script runs twice in a lab (a virtual test
+// cluster): once with its `hop PID NODE` commands doing nothing, and once with those commands migrating
+// processes. The test then compares the two outputs.
 import type { Lab } from './lab';
 
 const TIMEOUT_MS = 50_000;
@@ -16,8 +17,11 @@ export interface Comparison {
 }
 
 /**
- * Runs the script of bash in a node. In it `hop PID NODE...` moves, from node to node; a refused move ends it
- * with 99 and the tool's sentence. `until_file FILE` waits for a file that is not empty.
+ * Runs a bash script on `node` without and with migrations, and returns each run's output followed by its
+ * exit status. The script can call two shell functions:
+ * - `hop PID NODE...` migrates the process to each node in turn. If a migration is refused, the script prints
+ *   the error of `migrate` and exits with status 99.
+ * - `until_file FILE` waits until the file exists and is not empty.
  */
 export async function compareWithMigration(lab: Lab, script: string, node = 'n1'): Promise<Comparison> {
   const run = async (hopScript: string): Promise<string> => {

@@ -1,5 +1,6 @@
-// One move that meets a fault of its own making, instead of being held: a program that is exchanged for one
-// that fails, a full disk.
+// Crash test helper for a single migration that runs into a fault prepared in advance, such as a helper
+// program replaced by one that fails, or a full disk. In contrast, crash-matrix.ts pauses migrations at
+// failpoints and injects the fault during the pause.
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import type { CrashLab } from './crash-lab';
@@ -10,13 +11,16 @@ import { JournalFixture } from './crash-fixtures';
 export interface Attempt {
   readonly move: MigrationKind;
   readonly expected: Outcome;
-  /** Prepares the fault, once the victim runs at the source. */
+  /** Sets up the fault. Called when the fixture is running on the source node. */
   readonly before: (fixture: JournalFixture) => Promise<void> | void;
-  /** Takes it back, once the move has come to its end. */
+  /** Removes the fault. Called after the migration has ended. */
   readonly after: () => Promise<void> | void;
 }
 
-/** Starts a victim, moves it into the fault and tells what became of it. */
+/**
+ * Starts a fixture process, sets up the fault, attempts the migration, and returns what happened to the
+ * process.
+ */
 export async function attemptMigration(
   crashLab: CrashLab,
   program: string,

@@ -1,5 +1,6 @@
-// Programs that count into a journal while something breaks: one shell in n1 is the parent of them all and
-// writes down what it hears of each, as any script would.
+// The processes that the crash tests migrate. Each runs test/fixtures/journal.c, which appends a counter and
+// the current node name to a journal file. A shell on n1 starts the processes and records the output and exit
+// status of each, so a test sees exactly what an ordinary parent script would see.
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { readJournal, type JournalReading } from './crash-journal';
@@ -9,8 +10,9 @@ import { eventually, tryMigrate } from './migration';
 
 const START_TIMEOUT_MS = 30_000;
 
+/** A handle for one running journal process. */
 export class JournalFixture {
-  /** What the last move came to; undefined while it waits. */
+  /** The result of the most recent migration; undefined while the migration is in progress. */
   migrationResult: Result<MigrateReply__Output> | undefined;
 
   private constructor(
@@ -19,7 +21,9 @@ export class JournalFixture {
     private readonly path: string,
   ) {}
 
-  /** Starts one program for each name; they share one parent shell. */
+  /**
+   * Starts one process per name from a single shell on n1, and waits until each has written a journal entry.
+   */
   static async startAll(
     lab: Lab,
     program: string,
@@ -52,18 +56,24 @@ export class JournalFixture {
     return readJournal(readFileOrEmpty(`${this.path}.journal`));
   }
 
-  /** What its parent has seen: its output, and at the end a line with its status. */
+  /**
+   * What the parent shell has recorded: the process's stdout, followed by a `status N` line after the process
+   * has exited.
+   */
   get parentOutput(): string {
     return readFileOrEmpty(`${this.path}.out`);
   }
 
-  /** Its wait status as a shell says it; undefined while its parent still waits. */
+  /**
+   * The exit status as the shell reports it (128 + N for signal N); undefined while the parent is still
+   * waiting.
+   */
   get status(): number | undefined {
     const match = /status (\d+)\n$/.exec(this.parentOutput);
     return match === null ? undefined : Number(match[1]);
   }
 
-  /** Has its home move it, and returns at once. */
+  /** Requests a migration from the home node without waiting. The result appears in `migrationResult`. */
   startMigration(lab: Lab, target: string): void {
     this.migrationResult = undefined;
     void tryMigrate(lab, this.pid, target).then((done) => {
@@ -71,7 +81,7 @@ export class JournalFixture {
     });
   }
 
-  /** Asks it to end. */
+  /** Creates the stop file, which makes the process exit normally. */
   requestExit(): void {
     if (!existsSync(`${this.path}.stop`)) writeFileSync(`${this.path}.stop`, '');
   }
@@ -81,6 +91,6 @@ function readFileOrEmpty(path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch {
-    return ''; // not written yet
+    return ''; // the file does not exist yet
   }
 }

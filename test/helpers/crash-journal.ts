@@ -1,19 +1,22 @@
-// Reads what test/fixtures/journal.c wrote: whether any count is missing or came twice, and where it ran.
-// Pure.
+// Parses the journal that the crash test fixture test/fixtures/journal.c writes. Each line holds a counter
+// value and a node name. A missing or repeated value means that a migration lost or duplicated part of the
+// execution. Does no I/O.
 
 export interface JournalReading {
-  /** The highest count; 0 for an empty journal. */
+  /** The last valid counter value; 0 for an empty journal. */
   readonly lastCount: number;
-  /** The nodes it ran on, in order, each stay once. */
+  /** The nodes on which the process ran, in order, with one entry per stay. */
   readonly visitedNodes: readonly string[];
-  /** The first gap, repetition or torn line, in words. */
+  /** A description of the first skipped value, repeated value or malformed line. */
   readonly fault?: string;
 }
 
-/** Judges a journal. Its last line may be half written when it is read while the victim writes. */
+/**
+ * Parses and validates a journal. Ignores an incomplete last line, because the fixture may still be writing.
+ */
 export function readJournal(text: string): JournalReading {
   const lines = text.split('\n');
-  lines.pop(); // empty, or a line that is being written
+  lines.pop(); // empty, or an incomplete line
   const visitedNodes: string[] = [];
   let lastCount = 0;
   for (const line of lines) {
@@ -28,7 +31,7 @@ export function readJournal(text: string): JournalReading {
   return { lastCount, visitedNodes };
 }
 
-/** What a victim that ended by itself must have printed into its pipe, given its last count. */
+/** Returns the stdout expected from a fixture that counted to `lastCount` and then exited normally. */
 export function expectedOutput(lastCount: number): string {
   const fifties = Array.from(
     { length: Math.floor(lastCount / 50) },

@@ -1,4 +1,5 @@
-// A lab whose agents can be held at the named points of a move and whose programs can be killed one by one.
+// A three-node lab (virtual test cluster) for the crash tests. A test can pause an agent at a failpoint,
+// which is a named step of a migration, and can kill individual agents, helper programs or whole nodes.
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { startLab, type Lab, type LabOptions } from './lab';
@@ -6,13 +7,14 @@ import { eventually } from './migration';
 import { NodeShell } from './node-shell';
 import { sharedLab } from './shared-lab';
 
-const RESTART_TIMEOUT_MS = 30_000; // krg-init starts an agent again within a second; the rest is a busy machine
-const CLEANUP_TIMEOUT_MS = 25_000; // a krg-pages whose agent died before it connected waits 10 s for it
+// krg-init restarts an agent within a second; the rest allows for a busy machine
+const RESTART_TIMEOUT_MS = 30_000;
+const CLEANUP_TIMEOUT_MS = 25_000; // krg-pages waits 10 s for an agent that died before connecting
 const FIND_AGENT = "pgrep -o -f '^[^ ]*/node .*dist/agent/main.js --config'";
 
 /**
- * What must be gone once no unit is away: records, images, natives, CRIU, cgroups, and the victims
- * themselves.
+ * A shell command that lists everything that must be gone once no process tree is remote: state records, CRIU
+ * images, krg's helper programs, CRIU, cgroups, and the fixture processes.
  */
 const FIND_LEFTOVERS = [
   'find /run/krg/state/homes /run/krg/state/guests /run/krg/state/frozen /run/krg/state/following /run/krg/images -mindepth 1',
@@ -20,6 +22,7 @@ const FIND_LEFTOVERS = [
   "find /sys/fs/cgroup -type d -path '*krg/guests/*' -o -type d -path '*krg/freeze/*'",
 ].join('; ');
 
+/** Controls the lab of a crash test file. Call ensureReady() before each scenario. */
 export class CrashLab {
   readonly nodes = ['n1', 'n2', 'n3'];
   private readonly shells = new Map<string, NodeShell>();
@@ -27,11 +30,11 @@ export class CrashLab {
   private isClean = true;
 
   /**
-   * `lostAfterS`: after how long an unreachable host or home is taken for dead; default the agent's own. `disks` and
-   * `scratch`: as `startLab` has them. Without any, the lab is one that test files share.
+   * `options` are passed to startLab(). Without options, the tests use the lab that is shared between test
+   * files (see shared-lab.ts).
    */
   constructor(private readonly options?: Pick<LabOptions, 'deadAfterS' | 'disks' | 'scratch'>) {
-    process.env.KRG_FAILPOINTS = '1'; // the lab passes variables of krg on to its agents, at every boot
+    process.env.KRG_FAILPOINTS = '1'; // the lab passes KRG_* variables to its agents at every boot
   }
 
   get lab(): Lab {
@@ -39,7 +42,10 @@ export class CrashLab {
     return this.current;
   }
 
-  /** A lab without anything left in it: the one that runs, or a new one when something is left there. */
+  /**
+   * Ensures that a clean lab is running. Reuses the current lab only if findLeftovers() found nothing after
+   * the previous scenario.
+   */
   async ensureReady(): Promise<void> {
     const usable = this.current !== undefined && this.isClean;
     this.isClean = false;
@@ -63,20 +69,23 @@ export class CrashLab {
     return shell;
   }
 
-  /** A file of a node's own /run/krg, seen from here; undefined while the node is off. */
+  /**
+   * Returns the path under which the test can access a file in a node's private /run/krg. The path exists
+   * only while the node is powered on.
+   */
   private file(node: string, path: string): string {
     return join('/proc', String(this.lab.initPid(node)), 'root/run/krg', path);
   }
 
-  /** From now on that node's agent does `action` when it comes to `point`. */
+  /** Arms a failpoint: from now on, the node's agent performs `action` whenever it reaches `failpoint`. */
   arm(node: string, failpoint: string, action = 'pause'): void {
     mkdirSync(this.file(node, 'failpoints'), { recursive: true });
-    // of an agent that was killed there
+    // Remove a stale marker left by an agent that was killed at this failpoint.
     rmSync(this.file(node, `failpoints/${failpoint}.reached`), { force: true });
     writeFileSync(this.file(node, `failpoints/${failpoint}`), action);
   }
 
-  /** Ends what `arm` began at one point. */
+  /** Disarms one failpoint, which also releases an agent that is paused there. */
   disarm(node: string, failpoint: string): void {
     rmSync(this.file(node, `failpoints/${failpoint}`), { force: true });
   }
@@ -85,12 +94,18 @@ export class CrashLab {
     return existsSync(this.file(node, `failpoints/${failpoint}.reached`));
   }
 
-  /** Whether images of a unit lie in a node: they go when the agent there has seen it run. */
+  /**
+   * Returns whether a node holds CRIU images of the process tree `pid`. The target's agent deletes the images
+   * once it has seen the restored tree run.
+   */
   hasImages(node: string, pid: number): boolean {
     return readdirSync(this.file(node, 'images')).some((name) => name.startsWith(`${pid}.`));
   }
 
-  /** Lets go of everything that is held in a node; one that is off holds nothing. */
+  /**
+   * Disarms all failpoints of a node, which releases all paused migrations. Does nothing if the node is
+   * powered off.
+   */
   private release(node: string): void {
     const directory = this.file(node, 'failpoints');
     for (const name of existsSync(directory) ? readdirSync(directory) : []) {
@@ -103,17 +118,20 @@ export class CrashLab {
   }
 
   /**
-   * Kills the agent of a node, and nothing else there. Resolves with the PID it had. What it saw is not what
-   * the next one sees.
+   * Kills a node's agent, and no other process, with SIGKILL. Also removes the agent's `ready` file, because
+   * the list of nodes in that file does not apply to the next agent.
+   *
+   * @returns the PID of the killed agent
    */
   async killAgent(node: string): Promise<string> {
-    // it stands still first, or `ready` might be that of the next one by the time it is removed
+    // Stop the agent and remove `ready` before the kill. If the kill came first, the restarted agent might
+    // already have written a new `ready` file by the time of the removal.
     return this.shell(node).run(
       `pid=$(${FIND_AGENT}) && kill -STOP $pid && rm -f /run/krg/ready && kill -9 $pid && echo $pid`,
     );
   }
 
-  /** Waits until a node's agent is another one than `old` and sees all other nodes. */
+  /** Waits until the node runs an agent with a PID other than `oldPid`, and that agent sees all nodes. */
   async waitForAgentRestart(node: string, oldPid: string): Promise<void> {
     await eventually(
       () => this.shell(node).run(FIND_AGENT),
@@ -135,7 +153,7 @@ export class CrashLab {
     await this.lab.kill(node);
     await this.shell(node)
       .close()
-      .catch(() => undefined); // it went with the node
+      .catch(() => undefined); // the shell died with the node
   }
 
   async boot(node: string): Promise<void> {
@@ -144,8 +162,8 @@ export class CrashLab {
   }
 
   /**
-   * Kills every process of a node whose command line matches, and waits until they are gone; resolves with
-   * how many there were.
+   * Kills every process on a node whose command line matches `pattern`, and waits until all are gone. Returns
+   * the number of processes killed.
    */
   async killMatching(node: string, pattern: string): Promise<number> {
     const killed = await this.shell(node).run(
@@ -158,13 +176,19 @@ export class CrashLab {
     return killed.split('\n').filter((line) => line !== '').length;
   }
 
-  /** Lines of the cluster's log that say that a program was ended from outside. */
+  /**
+   * Returns the lines of the cluster log which report that a process was lost with its node or was killed on
+   * its home node.
+   */
   async terminationLogLines(from = 'n1'): Promise<string[]> {
     const log = await this.shell(from).run('krgadm log');
     return log.split('\n').filter((line) => /was lost on|was killed on its home node/.test(line));
   }
 
-  /** What is left of any unit on any node, a line each; waits for it to become nothing. */
+  /**
+   * Waits for all traces of migrated process trees to disappear from all nodes. Returns the traces that
+   * remain after the timeout, one per line, or an empty string if the lab is clean.
+   */
   async findLeftovers(): Promise<string> {
     const all = async (): Promise<string> => {
       const found = await Promise.all(
@@ -187,6 +211,6 @@ function readFileOrEmpty(path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch {
-    return ''; // not written yet
+    return ''; // the file does not exist yet
   }
 }

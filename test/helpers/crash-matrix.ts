@@ -1,5 +1,9 @@
-// One event at all moments of a move: a victim is held at each, the event happens once, and every victim
-// tells what became of it. The last moment is armed first, so that each later victim stops at an earlier one.
+// Runs one row of the crash matrix (docs/reference/crash-matrix.md), which tests one failure event at every
+// failpoint (named step) of a migration. One fixture process is migrated and paused per failpoint. The event
+// is then triggered once, and the fate of every fixture is recorded.
+//
+// The failpoints are armed from last to first. Each migration can therefore pass the earlier failpoints,
+// which are not armed yet, and the next migration pauses at an earlier one.
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { expectedOutput, type JournalReading } from './crash-journal';
@@ -19,48 +23,53 @@ import { eventually, migrateTo } from './migration';
 const FAILPOINT_TIMEOUT_MS = 30_000;
 const SETTLE_TIMEOUT_MS = 60_000;
 const MIGRATE_TIMEOUT_MS = 90_000;
-const MIN_PROGRESS = 10; // so many counts more are no remainder in a buffer
+// more journal entries than this prove that the process runs, and are not just buffered writes
+const MIN_PROGRESS = 10;
 const AFTER_RESUME: ReadonlySet<MigrationFailpoint> = new Set([
   'source-injecting',
   'source-ended',
   'home-done',
 ]);
-const CONCURRENCY = 4; // moves; more only wait for each other on a small machine
+const CONCURRENCY = 4; // concurrent migrations; on a small machine, more would only slow each other down
 
-/** A victim and the move it is held in. */
+/** A fixture whose migration is paused at a failpoint. */
 export interface PausedMigration extends Cell {
   readonly fixture: JournalFixture;
 }
 
-/** What became of one victim; a test compares it with what should have. */
+/** What happened to one fixture. expectOutcome() compares this with the expected outcome. */
 export interface Observation {
   readonly pid: number;
   readonly outcome: Outcome | 'stuck';
   readonly fault: string | undefined;
-  /** How often it changed nodes beyond the moves that were made. */
+  /** The number of node changes in the journal beyond those that the requested migrations explain. */
   readonly extraMigrations: number;
   readonly status: number | undefined;
-  /** Whether its parent has read exactly what it wrote: all of it, or when it was killed nothing else. */
+  /**
+   * Whether the parent read exactly what the fixture wrote: the complete output, or a prefix of the output if
+   * the fixture was killed.
+   */
   readonly isOutputCorrect: boolean;
-  /** What its home said of the move; undefined when nothing came. */
+  /** The home node's reply to the migration request; undefined if no reply arrived. */
   readonly reply: JournalFixture['migrationResult'];
-  /** What the log says about its end. */
+  /** The lines of the cluster log that report the fixture's termination. */
   readonly log: readonly string[];
 }
 
 export interface Scenario {
   readonly migration: MigrationKind;
   readonly cells: readonly Cell[];
-  /** What must run in the lab before the programs. */
+  /** Sets up the lab before the fixtures start. */
   readonly prepare?: () => Promise<void>;
   /**
-   * The event, and putting right what a person would: agents come back by themselves, power and cables do
-   * not. Must release.
+   * Triggers the failure, and then makes the repairs that an operator would make. Agents restart
+   * automatically, but this function must boot nodes and heal partitions. The function must also release the
+   * paused migrations.
    */
   readonly event: (paused: readonly PausedMigration[]) => Promise<void>;
 }
 
-/** Plays a scenario. The map has what was seen at every moment of it. */
+/** Runs a scenario, and returns the observation for each of its failpoints. */
 export async function runScenario(
   crashLab: CrashLab,
   program: string,
@@ -100,7 +109,7 @@ export async function runScenario(
   );
 }
 
-/** Moves victims to n2, to be moved on from there. */
+/** Migrates the fixtures to n2, which is the source node of an `onward` migration. */
 export async function migrateToSource(
   crashLab: CrashLab,
   fixtures: readonly JournalFixture[],
@@ -129,8 +138,9 @@ async function pauseAtFailpoint(
   );
   if (fixture.migrationResult !== undefined)
     throw new Error(`${cell.failpoint} was not reached: ${errorMessageOf(fixture.migrationResult)}`);
-  // After the commit source and target go on side by side: it must have passed all that is armed next, or it
-  // is taken for the next victim.
+  // After the commit, the source and the target proceed concurrently. Wait until the target has finished with
+  // this fixture. Otherwise this migration could still reach a target failpoint that is armed next, and would
+  // be mistaken for the next fixture's migration.
   const target = nodeOf(migration, 'target');
   if (AFTER_RESUME.has(cell.failpoint))
     await eventually(
@@ -141,7 +151,10 @@ async function pauseAtFailpoint(
   return { ...cell, fixture };
 }
 
-/** Waits until it is clear what became of a victim, lets it end, and tells. */
+/**
+ * Waits until the fate of a fixture is clear, makes the fixture exit if it is still running, and returns the
+ * observation.
+ */
 export async function observe(
   crashLab: CrashLab,
   migration: MigrationKind,
@@ -176,7 +189,8 @@ export async function observe(
   return buildObservation(fixture, migration, locationOf(fixture.journal));
 }
 
-// Its parent went with its home; what counts is that it runs nowhere any more.
+// The parent shell died with the home node, so there is no exit status to check. Instead, wait until no
+// fixture runs on any node.
 async function isGone(crashLab: CrashLab): Promise<boolean> {
   const alive = async (): Promise<string> =>
     (await Promise.all(crashLab.nodes.map((node) => crashLab.shell(node).run(`pgrep -x journal`)))).join('');
@@ -209,9 +223,12 @@ function buildObservation(
 }
 
 /**
- * What `seen` must be for a cell. `migrateKnows`: the agent that coordinated lived, so the tool's answer must
- * be the truth. `isLogged`: the end of a program has one line in the log; a user's own kill of one that is
- * not away has none.
+ * Asserts that an observation matches the expected outcome of a cell of the crash matrix.
+ *
+ * @param isReplyReliable true if the coordinating agent survived, in which case its reply must match the real
+ *   outcome
+ * @param isLogged true if a killed process must have exactly one line in the cluster log. No line is logged
+ *   when a user kills a process that is still on its home node.
  */
 export function expectOutcome(
   cell: Pick<Cell, 'expected'>,
@@ -236,7 +253,7 @@ export function expectOutcome(
 function expectConsistentReply(observed: Observation, isReplyReliable: boolean): void {
   if (observed.reply === undefined) return expect(isReplyReliable).toBe(false);
   const { ok: isMigrated } = observed.reply;
-  // one sentence, and none of gRPC's
+  // The error must be a single line, and must not be a raw gRPC status such as "14 UNAVAILABLE:".
   if (!isMigrated) expect(errorMessageOf(observed.reply)).toMatch(/^(?!.*\d [A-Z_]{6,}:)[^\n]*\S$/);
   if (isReplyReliable && observed.outcome === 'source') expect(isMigrated).toBe(false);
   if (isReplyReliable && observed.outcome === 'target')

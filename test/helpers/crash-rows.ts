@@ -1,5 +1,13 @@
-// The rows of the table in docs/migration.md: which event, in which move, and a letter for each moment. The
-// tests play them, and a unit test compares the page with them. Pure.
+// The rows of the crash matrix in docs/reference/crash-matrix.md. A row names a failure event and a kind of
+// migration, and has one letter per failpoint (named step of the migration) for the expected outcome:
+// - S: the process continues on the source.
+// - T: the process continues on the target.
+// - e: the process continues on either node.
+// - K: the process is killed.
+// - G: the process is gone, together with its parent.
+// - A dash: the event cannot occur at this failpoint.
+//
+// The crash tests run these rows, and a unit test checks that the page matches them.
 import { MIGRATION_FAILPOINTS, type MigrationKind, type Role } from './crash-table';
 
 export type KillTarget =
@@ -26,7 +34,7 @@ export interface KillRow {
   readonly row: string;
 }
 
-/** kill -9 of an agent. On a first move the home is the source. */
+/** An agent is killed with SIGKILL. In a first migration, the home node is also the source. */
 export const AGENT_KILLED: readonly AgentRow[] = [
   { migration: 'first', role: 'home', row: 'SSSS SSSS SSS TTT TTT' },
   { migration: 'first', role: 'target', row: 'eSSS SSSS SSS TTT TTT' },
@@ -35,7 +43,7 @@ export const AGENT_KILLED: readonly AgentRow[] = [
   { migration: 'onward', role: 'target', row: 'eSSS SSSS SSS TTT TTT' },
 ];
 
-/** Power loss of a node, which boots again. */
+/** A node loses power and then boots again. */
 export const POWER_LOST: readonly AgentRow[] = [
   { migration: 'first', role: 'home', row: 'GGGG GGGG GGG GGG GGG' },
   { migration: 'first', role: 'target', row: 'eSSS SSSS SSS KKK KKK' },
@@ -44,7 +52,10 @@ export const POWER_LOST: readonly AgentRow[] = [
   { migration: 'onward', role: 'target', row: 'eSSS SSSS SSS KKK KKK' },
 ];
 
-/** The network between two nodes is cut, both ways or one way, for longer than calls wait, and healed. */
+/**
+ * The network between two nodes is partitioned, in one or both directions, for longer than the RPC timeouts.
+ * The partition then heals.
+ */
 export const TEMPORARY_PARTITION: readonly PartitionRow[] = [
   { migration: 'first', between: ['home', 'target'], row: 'SSSS SSSS SSS TTT TTT' },
   { migration: 'onward', between: ['home', 'source'], row: 'SSSS SSST TTT TTT TTT' },
@@ -52,7 +63,10 @@ export const TEMPORARY_PARTITION: readonly PartitionRow[] = [
   { migration: 'onward', between: ['home', 'target'], row: 'SSSS SSSS SSS TTT TTT' },
 ];
 
-/** The same, not healed before host and home have given each other up. */
+/**
+ * The network between two nodes stays partitioned until the home node and the remote node have declared each
+ * other dead.
+ */
 export const LASTING_PARTITION: readonly PartitionRow[] = [
   { migration: 'first', between: ['home', 'target'], row: 'SSSS SSSS SSS KKK KKK' },
   { migration: 'onward', between: ['home', 'source'], row: 'KKKK KKKT TTT TTT TTT' },
@@ -60,8 +74,9 @@ export const LASTING_PARTITION: readonly PartitionRow[] = [
 ];
 
 /**
- * kill -9 of what is no agent; `process at home`: what `kill -9 PID` hits there, the program, its frozen copy
- * or its deputy.
+ * A process other than an agent is killed with SIGKILL. `process at home` is whichever process has the
+ * fixture's PID on the home node at that step: the running original, the frozen original, or the deputy (the
+ * relay that replaces a migrated process).
  */
 export const HELPER_KILLED: readonly KillRow[] = [
   { migration: 'first', killTarget: "target's criu", row: '---- ---- -SS KK- ---' },
@@ -75,7 +90,7 @@ export const HELPER_KILLED: readonly KillRow[] = [
   { migration: 'onward', killTarget: 'process at home', row: 'KKKK KKKK KKK KKK KKK' },
 ];
 
-/** The table as the page shows it. */
+/** Returns the crash matrix as the Markdown table that docs/reference/crash-matrix.md must contain. */
 export function markdownTable(): string {
   const line = (event: string, row: string): string =>
     `| ${event} | ${[...row.replaceAll(' ', '')].join(' | ')} |`;

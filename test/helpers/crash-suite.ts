@@ -1,12 +1,13 @@
-// The tests of one event at all moments of a move. The event is played once for all of them, since each
-// play takes as long as the move and the recovery from it.
+// Declares the Jest tests for one row of the crash matrix, which tests one failure event at every failpoint
+// (named step) of a migration. The event is triggered once for all tests of the row, because each run takes
+// as long as a migration plus the recovery.
 import type { CrashLab } from './crash-lab';
 import type { Observation } from './crash-matrix';
 import type { Cell, MigrationFailpoint } from './crash-table';
 import { sample } from './sample';
 
 const SCENARIO_TIMEOUT_MS = 240_000;
-const SAMPLED = 3; // moments of a row
+const SAMPLED = 3; // failpoints tested per row, unless KRG_LONG is set
 
 export interface CrashSuite {
   readonly cells: readonly Cell[];
@@ -14,7 +15,9 @@ export interface CrashSuite {
   readonly check: (cell: Cell, observed: Observation | undefined) => void;
 }
 
-/** Declares a test for each moment, and one that nothing is left of any unit. */
+/**
+ * Declares one test per sampled failpoint, and a final test that no process tree has left anything behind.
+ */
 export function testEachFailpoint(crashLab: CrashLab, { cells: all, run, check }: CrashSuite): void {
   const cells = sample(all, SAMPLED);
   let observed: ReadonlyMap<MigrationFailpoint, Observation>;

@@ -1,8 +1,11 @@
-// The table of docs/migration.md as data: what becomes of a program when something dies at a given moment of
-// its move. Pure.
+// Types and helpers for the crash matrix (docs/reference/crash-matrix.md), which specifies what happens to a
+// process when something fails at a given step of its migration. The rows are in crash-rows.ts.
 import type { Failpoint } from '../../agent/platform/daemon/failpoints';
 
-/** The moments of a move in order: the names of the agents' failpoints. */
+/**
+ * The failpoints of a migration, in order. A failpoint is a named step at which a test can pause an agent.
+ * The prefix is the role of the node whose agent reaches the step.
+ */
 export const MIGRATION_FAILPOINTS = [
   'home-described',
   'target-prepared',
@@ -25,13 +28,19 @@ export const MIGRATION_FAILPOINTS = [
 
 export type MigrationFailpoint = (typeof MIGRATION_FAILPOINTS)[number];
 
-/** A unit's first move, from its home n1 to n2; or its next one, from n2 to n3. */
+/**
+ * `first` migrates a process tree from its home node n1 to n2. `onward` migrates an already remote tree from
+ * n2 to n3.
+ */
 export type MigrationKind = 'first' | 'onward';
 export type Role = 'home' | 'source' | 'target';
 
 /**
- * What becomes of a program: it goes on at the source or at the target (`either` where both are right,
- * depending on who is faster), its parent sees it killed, or it is gone everywhere and its parent with it.
+ * The fate of a process after a failure:
+ * - `source`, `target`: the process continues on that node.
+ * - `either`: both nodes are correct, depending on a race.
+ * - `killed`: the parent sees the process die from SIGKILL.
+ * - `gone`: the process exists on no node, and its parent has died too.
  */
 export type Outcome = 'source' | 'target' | 'either' | 'killed' | 'gone';
 
@@ -48,7 +57,10 @@ export interface Cell {
   readonly expected: Outcome;
 }
 
-/** The cells of a row: one letter a moment, blanks ignored; `-` where there is nothing that could die. */
+/**
+ * Parses a row of the matrix, which has one letter per failpoint (see LETTERS). Spaces are ignored. A `-`
+ * produces no cell, and marks a failpoint at which the process to kill does not exist.
+ */
 export function cellsOf(row: string): Cell[] {
   const letters = [...row.replaceAll(' ', '')];
   if (letters.length !== MIGRATION_FAILPOINTS.length)
@@ -59,6 +71,7 @@ export function cellsOf(row: string): Cell[] {
   });
 }
 
+/** Returns the name of the lab node that has `role` in this kind of migration. */
 export function nodeOf(migration: MigrationKind, role: Role): string {
   if (role === 'home') return 'n1';
   const first = role === 'source' ? 'n1' : 'n2';
@@ -66,7 +79,7 @@ export function nodeOf(migration: MigrationKind, role: Role): string {
   return migration === 'first' ? first : onward;
 }
 
-/** The node whose agent comes to a moment. */
+/** Returns the name of the lab node whose agent reaches `failpoint`. */
 export function nodeOfFailpoint(migration: MigrationKind, failpoint: MigrationFailpoint): string {
   return nodeOf(migration, failpoint.slice(0, failpoint.indexOf('-')) as Role);
 }

@@ -1,6 +1,9 @@
-// Waiting for what comes about by itself.
+// A polling helper for tests that wait for an asynchronous condition.
 
-/** Asks again until the answer satisfies; fails with the last answer after `limitMs`. */
+/**
+ * Calls `poll` every 50 ms until the value satisfies `predicate`, and returns that value. After `timeoutMs`,
+ * rejects with an error that shows the last value.
+ */
 export async function eventually<T>(
   poll: () => Promise<T>,
   predicate: (value: T) => boolean,

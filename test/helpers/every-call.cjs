@@ -1,5 +1,8 @@
-// Asks an agent everything there is to ask, with the certificate of the node where this runs, and prints which calls
-// were refused as JSON: `node every-call.cjs ADDRESS PID`. Each message says as much as it has fields for.
+// Authorization probe for security tests. Usage: node every-call.cjs ADDRESS PID
+//
+// Calls every node-to-node RPC on the agent at ADDRESS, using the certificate of the node on which this
+// script runs. Prints the names of the RPCs that failed with PERMISSION_DENIED, as JSON. All requests are
+// built from one object; each message type takes the fields that it defines.
 'use strict';
 
 const { readFileSync } = require('node:fs');
@@ -35,7 +38,8 @@ function isRefused(path, bytes) {
     const onHeaders = (headers) => {
       if (headers['grpc-status'] !== undefined) end(Number(headers['grpc-status']) === PERMISSION_DENIED);
     };
-    setTimeout(() => end(false), REPLY_TIMEOUT_MS).unref(); // a stream that goes on
+    // a streaming call that stays open was not refused
+    setTimeout(() => end(false), REPLY_TIMEOUT_MS).unref();
     stream
       .on('response', onHeaders)
       .on('trailers', onHeaders)

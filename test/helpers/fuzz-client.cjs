@@ -1,5 +1,8 @@
-// Says nonsense to the agents of a lab, as whoever runs this or, with their addresses, as another node, and
-// prints the answers as JSON: `node fuzz-client.cjs COUNT SEED [ADDRESS...]`.
+// RPC fuzzer for the agents of a lab. Usage: node fuzz-client.cjs COUNT SEED [ADDRESS...]
+//
+// Without addresses, sends random requests to the local agent's Unix sockets as the current user. With
+// addresses, sends random requests to those agents over TLS, using this node's certificate. Prints the number
+// of replies of each kind as JSON.
 'use strict';
 
 const { readFileSync } = require('node:fs');
@@ -10,21 +13,23 @@ const fc = require('fast-check');
 const definitions = require('../../proto/generated/krg.json').nested.krg.nested;
 const { packageDefinition } = require('../../dist/proto');
 
-const ACTOR = { uid: 60001, gid: 60001, pid: 0 }; // in whose name a node asks: nobody's
+// the user on whose behalf a node makes requests; no account has this ID
+const ACTOR = { uid: 60001, gid: 60001, pid: 0 };
 const CONCURRENCY = 64;
-const REPLY_TIMEOUT_MS = 250; // some wait for what never comes
+const REPLY_TIMEOUT_MS = 250; // some requests wait for an event that never occurs
 const MAX_BATCH_SIZE = 1000;
 const [, , count, seed, ...addresses] = process.argv;
 const isNode = addresses.length > 0;
-// In these whoever may ask is obeyed, and nodes end, are removed or emptied, files of this machine written,
-// processes killed. They are left to users, who are refused.
+// RPCs to skip because an authorized caller would be obeyed: these RPCs power off, remove or drain nodes,
+// write files on this machine, or kill processes. Only unprivileged users fuzz all RPCs, because their calls
+// are refused.
 const HARMFUL = isNode
   ? ['Power']
   : process.getuid() === 0
     ? ['Power', 'Remove', 'Drain', 'Control', 'Checkpoint']
     : [];
 
-// Mostly what could be, so that most messages are read to their end and some are believed.
+// Picks plausible values most of the time, so that most messages pass parsing and some also pass validation.
 const mostly = (usual, unusual) =>
   fc.oneof({ weight: 60, arbitrary: usual }, { weight: 1, arbitrary: unusual });
 const commonStrings = fc.constantFrom(
@@ -65,7 +70,8 @@ const text = mostly(
   commonStrings,
   fc.oneof(
     fc.constantFrom('a\0b', 'x'.repeat(200_000), '\ud800'),
-    // fast-check's own strings of all characters take two seconds to prepare
+    // Build Unicode strings by hand, because fast-check's own full-Unicode generator takes two seconds to
+    // initialize.
     fc.array(fc.nat(0x10ffff), { maxLength: 40 }).map((points) => String.fromCodePoint(...points)),
   ),
 );
@@ -87,8 +93,11 @@ const plain = {
   sint32: fc.constantFrom(0, -1, 2 ** 31 - 1),
   uint64: mostly(fc.constantFrom(0, 1, 4096, 2 ** 30), fc.constantFrom(2 ** 40, 2 ** 53, 2 ** 63)),
 };
-const SHORT = { uint32: 0, double: 0 }; // so many of them that they are as much as a message may have
-const REQUIRED_FIELDS = /^(pid|tree|description|migrationId)$/; // without these nothing is done
+// Types with a short encoding. Their oversized arrays need many more elements to approach the message size
+// limit.
+const SHORT = { uint32: 0, double: 0 };
+// always present, because the agent does nothing without these fields
+const REQUIRED_FIELDS = /^(pid|tree|description|migrationId)$/;
 const arbitraryCache = new Map();
 
 function messageArbitrary(type) {
@@ -117,7 +126,7 @@ function messageArbitrary(type) {
   return arbitraryCache.get(type);
 }
 
-// Now and then a message is cut or has wrong bytes in it.
+// Corrupts one message in five, by overwriting a byte and sometimes truncating the message there.
 const corruption = fc.oneof(
   { weight: 4, arbitrary: fc.constant(undefined) },
   { weight: 1, arbitrary: fc.tuple(fc.nat(100), fc.nat(255)) },
@@ -156,7 +165,7 @@ function sendCall(session, path, messages) {
       .on('trailers', onHeaders)
       .on('error', () => {
         increment('broken');
-        session.destroy(); // it may have had too much, and would take nothing more
+        session.destroy(); // the session may have exceeded a limit and would reject all further calls
       })
       .on('close', () => {
         clearTimeout(timer);
@@ -187,7 +196,7 @@ function sessionTo(address) {
     .on('error', () => increment('session ended'));
 }
 
-// All there is on the port of nodes, or on the socket of the tools.
+// All RPCs that the agent serves on the node-to-node port, or on the Unix socket for command-line tools.
 const methods = (isNode ? ['Peer', 'TaskHost'] : ['Local', 'Tasks']).flatMap((service) =>
   Object.entries(definitions[service].methods)
     .filter(([name]) => !HARMFUL.includes(name))
@@ -223,7 +232,10 @@ async function fuzzRpcs(address, number, offset) {
   session.destroy();
 }
 
-/** Opens a connection, says something that may be anything, and waits until it is closed, or closes it. */
+/**
+ * Writes arbitrary data to a new connection, and waits until the agent closes the connection. Closes the
+ * connection itself after a timeout.
+ */
 function sendRaw(socket, pieces) {
   return new Promise((resolve) => {
     socket

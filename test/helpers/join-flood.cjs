@@ -1,5 +1,8 @@
-// node join-flood.cjs HOST PORT AUTHORITY COUNT: asks so often to be let into a cluster, with words that draw on a
-// terminal. Prints as JSON what it heard when as many are left as may wait; falls silent when its input ends.
+// Floods a cluster with join requests. Usage: node join-flood.cjs HOST PORT AUTHORITY COUNT
+//
+// Sends one request with an invalid name and then COUNT more, all containing terminal escape sequences. When
+// only MAX_PENDING requests remain unanswered, prints how often each reply was received, as JSON. At EOF on
+// stdin, the script stops itself with SIGSTOP to simulate a client that has gone silent.
 'use strict';
 
 const { createJoinClient, identifyServer } = require('../../dist/agent/cluster/membership/join-cluster');

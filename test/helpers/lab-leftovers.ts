@@ -1,9 +1,13 @@
-// What a lab could leave behind on the machine: processes, cgroups, folders, links.
+// Finds the resources that a lab (a virtual test cluster) could leak on the machine: processes, cgroups,
+// directories and network interfaces.
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** Everything that bears a lab's name, a line each; empty when nothing is left. */
+/**
+ * Lists the processes, the cgroup and the state directory of the named lab. The list is empty if the lab has
+ * left nothing behind.
+ */
 export function leftoversOf(lab: string): string[] {
   const directory = join('/run', `krglab-${lab}`);
   const processes = processesOf(lab).map((line) => `process ${line}`);
@@ -11,7 +15,7 @@ export function leftoversOf(lab: string): string[] {
   return [...processes, ...cgroups, ...(existsSync(directory) ? [`folder ${directory}`] : [])];
 }
 
-/** The cgroups of a lab, as paths below its own. */
+/** Lists a lab's cgroups, as paths relative to the lab's top-level cgroup. */
 export function cgroupsOf(lab: string): string[] {
   const descendants = (path: string): string[] =>
     readdirSync(join(cgroupOf(lab), path), { withFileTypes: true })
@@ -20,7 +24,7 @@ export function cgroupsOf(lab: string): string[] {
   return descendants('');
 }
 
-/** The network links of the machine itself. */
+/** Lists the names of the machine's own network interfaces, sorted. */
 export function hostLinks(): string[] {
   return spawnSync('ip', ['-brief', 'link'], { encoding: 'utf8' })
     .stdout.split('\n')
@@ -35,8 +39,9 @@ function cgroupOf(lab: string): string {
   return join(mount, `krglab-${lab}`);
 }
 
-// By cgroup and by command line: the one shows what the node ran, the other what waits for it outside.
-// Without a command line it is a zombie or about to be one: it holds nothing any more.
+// The cgroup identifies the processes inside the nodes, and the command line identifies the processes that
+// wait for a node from outside. A process with an empty command line is a zombie or is exiting, and is
+// ignored because it no longer holds resources.
 function processesOf(lab: string): string[] {
   return readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
@@ -53,6 +58,6 @@ function read(path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch {
-    return ''; // the process has ended since
+    return ''; // the process has exited in the meantime
   }
 }

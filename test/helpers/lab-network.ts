@@ -1,4 +1,5 @@
-// Small servers and clients to see which packets get through between the nodes of a lab.
+// Small TCP and UDP servers and clients that test which packets get through between the nodes of a lab (a
+// virtual test cluster).
 import type { Lab } from './lab';
 import type { TestProcess } from './running';
 
@@ -6,8 +7,8 @@ export const ADDRESS = { n1: '10.77.0.1', n2: '10.77.0.2', n3: '10.77.0.3' } as 
 export type NodeName = keyof typeof ADDRESS;
 
 /**
- * Delivery takes microseconds even with ARP, on a busy machine milliseconds: what has not come by now was
- * lost.
+ * A packet counts as lost after this time. Delivery normally takes microseconds, even with ARP, and
+ * milliseconds on a busy machine.
  */
 const LOSS_TIMEOUT_MS = 500;
 
@@ -26,24 +27,24 @@ const SEND = `
 const socket = require('node:dgram').createSocket('udp4');
 socket.send(process.argv[2], 9000, process.argv[1], () => socket.close());`;
 
-/** Listens in a node, TCP and UDP; every datagram that arrives is printed as "got TEXT.". */
+/** Starts a TCP and UDP server on a node. The server prints "got TEXT." for every datagram. */
 export async function serve(lab: Lab, node: NodeName): Promise<TestProcess> {
   const server = lab.spawn(node, ['node', '-e', SERVE]);
   await server.waitForOutput(/listening/);
   return server;
 }
 
-/** Whether a TCP connection from one node to another that serves comes about. */
+/** Returns whether `from` can open a TCP connection to `to`, which must be running serve(). */
 export async function canConnect(lab: Lab, from: NodeName, to: NodeName): Promise<boolean> {
   return (await lab.output(from, ['node', '-e', CONNECT, ADDRESS[to]])) === 'connected';
 }
 
-/** Sends one datagram. */
+/** Sends one UDP datagram to the server on `to`. */
 export async function sendTo(lab: Lab, from: NodeName, to: NodeName, text: string): Promise<void> {
   await lab.output(from, ['node', '-e', SEND, ADDRESS[to], text]);
 }
 
-/** Whether the datagram has come, or comes within the time after which it counts as lost. */
+/** Returns whether the server has received the datagram `text`, waiting up to LOSS_TIMEOUT_MS. */
 export async function hasArrived(server: TestProcess, text: string): Promise<boolean> {
   return server.waitForOutput(new RegExp(`got ${text}\\.`), LOSS_TIMEOUT_MS).then(
     () => true,

@@ -1,5 +1,6 @@
-// A lab for a test: starts it through bin/krglab, runs commands in its nodes, and sees to it that nothing of
-// it outlives the test, not even when the test is killed.
+// Test access to a lab: a cluster of virtual nodes on this machine, each a set of namespaces that runs the
+// real agent. This module starts a lab with bin/krglab, runs commands on its nodes, and ensures that the lab
+// is removed even if the test is killed. See docs/development/lab.md.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,49 +11,64 @@ import { scratchRoot } from './scratch';
 import { TestProcess, type CommandResult } from './running';
 
 const ROOT = join(__dirname, '../..');
-/** The program itself. */
+/** The path of the krglab command. */
 export const KRGLAB = join(ROOT, 'bin/krglab');
 const KRG_ENTER = join(ROOT, 'native/build/krg-lab-enter');
 
-/** Starting waits up to 30 s for the agents by itself; on top of that a busy machine. */
+/** `krglab start` itself waits up to 30 s for the agents; the rest allows for a busy machine. */
 const LIFECYCLE_TIMEOUT_MS = 60_000;
 const EXEC_TIMEOUT_MS = 30_000;
 
 export interface LabOptions {
-  /** Default 2. */
+  /** The number of nodes; default 2. */
   readonly nodes?: number;
-  /** Default false: a test that says nothing about balancing must not have its processes moved about. */
+  /** Enables automatic migration. Default false, so that processes migrate only when a test asks. */
   readonly balance?: boolean;
-  /** Such as `0,1`; default all. */
+  /** The CPUs to distribute among the nodes, such as `0,1`; default all. */
   readonly cpus?: string;
-  /** Default true; without, nodes are namespaces only. */
+  /** Default true. If false, the nodes are only namespaces and run no agent. */
   readonly agent?: boolean;
   /**
-   * Default false; with, nodes are as machines before krg: `krgadm init` and `krgadm join` make them a
-   * cluster.
+   * Default false. If true, the nodes start unconfigured, and the test forms the cluster with `krgadm init`
+   * and `krgadm join`.
    */
   readonly bare?: boolean;
-  /** Default what KRG_DISKS says, else `own`: each node has a disk of its own; `shared`: all have the machine's files. */
-  /** Default false; with, each node boots the system in its root, and nothing of this tree is there. */
+  /**
+   * Default false. If true, each node boots systemd from its entry in `roots`, and has no access to this
+   * source tree.
+   */
   readonly systemd?: boolean;
+  /**
+   * `own` gives each node a separate disk; `shared` gives all nodes the machine's files. The default is
+   * $KRG_DISKS, or else `own`.
+   */
   readonly disks?: 'own' | 'shared';
-  /** Which nodes have the test's scratch directories where disks are their own: default n1, where its programs are at home. */
+  /**
+   * With separate disks, selects the nodes that can access the test's scratch directories. The default,
+   * `home`, means only n1, where tests start their processes.
+   */
   readonly scratch?: 'home' | 'everywhere';
-  /** Directories whose files nodes have on disks of their own, such as `n2=/srv/debian`. */
+  /** Alternative root file systems for nodes with separate disks, such as `n2=/srv/debian`. */
   readonly roots?: readonly string[];
-  /** Directories of the machine that nodes use beside their own disks, such as `n1=/srv/data`; default those of `scratch`. */
+  /**
+   * Directories of the machine to mount in a node, such as `n1=/srv/data`. Overrides the mounts that
+   * `scratch` selects.
+   */
   readonly shares?: readonly string[];
-  /** Seconds by which each node's uptime is ahead of the one before; default 0. */
+  /** The seconds by which each node's uptime exceeds that of the previous node; default 0. */
   readonly clockOffset?: number;
   readonly name?: string;
-  /** Seconds after which a silent node is taken for dead; default 60. */
+  /** The seconds after which an unresponsive node is declared dead; default 60. */
   readonly deadAfterS?: number;
-  /** How memory travels in moves that do not say it; default what KRG_MODE says, else auto. */
+  /**
+   * The memory transfer mode for migrations that do not specify one. The default is $KRG_MODE, or else
+   * `auto`.
+   */
   readonly mode?: string;
 }
 
 export interface ExecOptions {
-  /** What the command reads; default nothing. */
+  /** The text to write to the command's stdin; by default there is no input. */
   readonly stdin?: string;
   readonly timeoutMs?: number;
   readonly cwd?: string;
@@ -60,11 +76,14 @@ export interface ExecOptions {
 }
 
 const runningLabs = new Set<Lab>();
-/** What cluster-environment.cjs keeps from one file of a worker to the next: a lab may outlive its file, and its name too. */
+/**
+ * State that scripts/jest/cluster-environment.cjs preserves across the test files of one Jest worker. A lab
+ * can outlive the file that started it, so the counter for lab names must persist too.
+ */
 const workerState = (globalThis as { krgKept?: { started: number } }).krgKept ?? { started: 0 };
 
-// Nodes get CPUs in turn, and most happens on the first node: those of test files that run side by side begin
-// with different ones.
+// Rotates the CPU list by the Jest worker ID. Nodes are assigned CPUs in list order, and n1 does most of the
+// work, so concurrent test files should put n1 on different CPUs.
 function rotateCpus(list: string | undefined): string {
   const cpus = list === undefined ? usableCpus() : expandCpus(list);
   const first = (Number(process.env['JEST_WORKER_ID'] ?? 1) - 1) % cpus.length;
@@ -104,7 +123,10 @@ function diskFlags({ nodes = 2, disks, roots = [], scratch = 'home', shares }: L
   ];
 }
 
-/** Starts a lab under a name of its own; it is stopped after the file's last test at the latest. */
+/**
+ * Starts a lab, by default under a unique name. Unless the test stops the lab earlier, the lab is stopped
+ * after the last test of the file.
+ */
 export async function startLab(
   options: LabOptions = {},
   lab = new Lab(options.name ?? freshLabName()),
@@ -121,7 +143,7 @@ export async function startLab(
   return lab;
 }
 
-/** Runs `body` with a lab and stops the lab whatever happens. */
+/** Starts a lab, runs `body`, and stops the lab even if `body` throws. */
 export async function withLab<T>(options: LabOptions, body: (lab: Lab) => Promise<T>): Promise<T> {
   const lab = await startLab(options);
   try {
@@ -131,12 +153,12 @@ export async function withLab<T>(options: LabOptions, body: (lab: Lab) => Promis
   }
 }
 
-/** A name no other test file or worker uses. */
+/** Returns a lab name that no other test file or Jest worker uses. */
 export function freshLabName(): string {
   return `krgt${process.pid}-${(workerState.started += 1)}`;
 }
 
-/** Starts krglab itself; for tests of krglab. */
+/** Starts the krglab command with arbitrary arguments, for tests of krglab itself. */
 export function spawnKrglab(args: readonly string[], options: ExecOptions = {}): TestProcess {
   if (!existsSync(join(ROOT, 'dist/lab/main.js')))
     throw new Error('dist/lab/main.js is missing: run "npm run build" first');
@@ -147,31 +169,37 @@ export function spawnKrglab(args: readonly string[], options: ExecOptions = {}):
   });
 }
 
+/** A handle for one lab, with methods to run commands on its nodes and to inject faults. */
 export class Lab {
   constructor(
     readonly name: string,
     protected guardian?: ChildProcess,
   ) {}
 
-  /** Has it stopped after the file's last test at the latest. */
+  /** Registers the lab to be stopped after the last test of the file. */
   register(): void {
     runningLabs.add(this);
   }
 
-  /** Runs a command in a node to its end. */
+  /** Runs a command on a node and waits for the result. A nonzero exit status is not an error. */
   async exec(node: string, argv: readonly string[], options: ExecOptions = {}): Promise<CommandResult> {
     return this.spawn(node, argv, { stdin: '', ...options }).result(options.timeoutMs ?? EXEC_TIMEOUT_MS);
   }
 
-  /** Like `exec`; throws unless the command succeeds. Its stdout, without the last line end. */
+  /**
+   * Runs a command on a node and returns its stdout without the final newline. Throws if the command fails.
+   */
   async output(node: string, argv: readonly string[], options: ExecOptions = {}): Promise<string> {
     return stdoutOrThrow(`${argv.join(' ')} in ${node}`, await this.exec(node, argv, options));
   }
 
-  /** Starts a command in a node; its stdin stays open unless `stdin` is given. */
+  /**
+   * Starts a command on a node without waiting. The command's stdin stays open unless `options.stdin` is
+   * given.
+   */
   spawn(node: string, argv: readonly string[], options: ExecOptions = {}): TestProcess {
     const enterArgs = this.#enterArguments(node, argv, options.cwd);
-    // it says why not
+    // The node cannot be entered directly, so let `krglab exec` report the reason.
     if (enterArgs === undefined) return spawnKrglab(this.#execArguments(node, argv), options);
     return new TestProcess(KRG_ENTER, enterArgs, {
       cwd: options.cwd ?? ROOT,
@@ -181,12 +209,15 @@ export class Lab {
     });
   }
 
-  /** The command line that runs a program in a node, for a terminal emulator to start. */
+  /**
+   * Returns a shell command prefix that runs a program on a node, for use in a terminal emulator such as
+   * tmux.
+   */
   execCommand(node: string): string {
     return [KRGLAB, ...this.#execArguments(node, [])].join(' ');
   }
 
-  /** Power loss. */
+  /** Simulates a power loss on a node. */
   async kill(node: string): Promise<void> {
     await this.runKrglab(['kill', node]);
   }
@@ -199,7 +230,7 @@ export class Lab {
     await this.runKrglab(['partition', from, to, ...(options.oneWay === true ? ['--one-way'] : [])]);
   }
 
-  /** Ends the cuts between two nodes, or all. */
+  /** Removes the partition between two nodes, or all partitions if no nodes are given. */
   async heal(from?: string, to?: string): Promise<void> {
     await this.runKrglab(['heal', ...[from, to].filter((node) => node !== undefined)]);
   }
@@ -217,7 +248,7 @@ export class Lab {
     this.stopWatchdog();
   }
 
-  /** The PID of a node's first process as the machine sees it. */
+  /** Returns the PID of a node's init process, in the machine's PID namespace. */
   initPid(node: string): number {
     const init = JSON.parse(readFileSync(join('/run', `krglab-${this.name}`, node, 'init.json'), 'utf8')) as {
       pid: number;
@@ -225,7 +256,7 @@ export class Lab {
     return init.pid;
   }
 
-  /** A krglab command about this lab; throws unless it succeeds. */
+  /** Runs a krglab subcommand on this lab and returns its stdout. Throws if the subcommand fails. */
   async runKrglab(args: readonly string[]): Promise<string> {
     const result = await spawnKrglab(['--name', this.name, ...args], { stdin: '' }).result(
       LIFECYCLE_TIMEOUT_MS,
@@ -234,9 +265,10 @@ export class Lab {
   }
 
   /**
-   * A process that stops the lab when this one is gone, however it went: its stdin ends. Whoever ends a whole
-   * run by SIGTERM (scripts/lib/survivors.sh) does not end it. It looks twice, because a start that was under
-   * way may come into being after the first look.
+   * Starts a watchdog process that stops the lab if the test process dies in any way, which the watchdog
+   * detects as EOF on stdin. The watchdog ignores SIGTERM, so it survives when scripts/lib/survivors.sh
+   * terminates a whole test run. The watchdog runs `krglab stop` twice, because a start that was in progress
+   * may create the lab after the first attempt.
    */
   startWatchdog(): void {
     const script = 'trap "" TERM; read -r _ && exit; for _ in 1 2; do "$0" --name "$1" stop; sleep 2; done';
@@ -253,8 +285,9 @@ export class Lab {
     this.guardian = undefined;
   }
 
-  // What krglab exec would start: without a Node.js of its own for each command of a test, of which there are
-  // thousands.
+  // Returns the arguments with which `krglab exec` would run krg-lab-enter, or undefined if the node cannot
+  // be entered. Running krg-lab-enter directly avoids starting Node.js for each of the thousands of commands
+  // in a test run.
   #enterArguments(node: string, argv: readonly string[], cwd = ROOT): string[] | undefined {
     try {
       return enterArguments(openLab(this.name), node, argv, cwd);

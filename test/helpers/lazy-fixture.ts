@@ -1,9 +1,11 @@
-// A program with much memory whose every word is known (test/fixtures/lazy.c), below a shell in n1 that says
-// how it ended.
+// Driver for test/fixtures/lazy.c, the fixture of the post-copy tests. The fixture fills a large amount of
+// memory with predictable values, so that it can detect any wrong page after a migration. The fixture runs on
+// n1, under a shell that prints its exit status.
 import type { Lab } from './lab';
 import { pidOf } from './migration';
 import type { TestProcess } from './running';
 
+/** A handle for one running lazy.c process. */
 export class LazyFixture {
   private constructor(
     private readonly lab: Lab,
@@ -11,19 +13,25 @@ export class LazyFixture {
     readonly pid: number,
   ) {}
 
-  /** `what` it does when it is told to; `mib` of random memory. */
+  /**
+   * Starts the fixture with `mib` MiB of random memory, and waits until the memory is filled. `mode` names
+   * the action that the fixture performs on SIGUSR1 (see lazy.c).
+   */
   static async start(lab: Lab, program: string, mode: string, mib: number): Promise<LazyFixture> {
     const running = lab.spawn('n1', ['bash', '-c', `${program} ${mode} ${mib} random; echo "status $?"`]);
     await running.waitForOutput(/ready\n/, 60_000);
     return new LazyFixture(lab, running, await pidOf(lab, 'lazy'));
   }
 
-  /** Tells it to do what it does, at home as anybody would. */
+  /** Triggers the fixture's action by sending SIGUSR1 on the home node, as any user would. */
   async trigger(): Promise<void> {
     await this.lab.output('n1', ['kill', '-USR1', String(this.pid)]);
   }
 
-  /** What it says about its memory after that. */
+  /**
+   * Triggers the action and returns the fixture's verdict on its memory, which starts with `right` or
+   * `wrong`.
+   */
   async check(): Promise<string> {
     const from = this.running.stdout.length;
     await this.trigger();
@@ -32,7 +40,9 @@ export class LazyFixture {
       .trim();
   }
 
-  /** What its parent sees when it has ended: everything printed after "ready". */
+  /**
+   * Waits for the fixture to exit, and returns everything printed after "ready", including the exit status.
+   */
   async waitForExit(): Promise<string> {
     const { stdout } = await this.running.result(60_000);
     return stdout.replace(/^ready\n/, '').trim();

@@ -1,5 +1,8 @@
-// node local-calls.cjs PID MS: asks the agent of its node every question of the Local service about one process, with
-// messages that claim to be root, and prints as JSON what became of each; an answer to Await is waited for so long.
+// Authorization probe for security tests. Usage: node local-calls.cjs PID MS
+//
+// Calls every RPC of the local agent's Local service (the API of the command-line tools) on the process PID.
+// The requests falsely claim to come from root. Prints as JSON whether each call was permitted. MS is how
+// long to wait for a reply to AwaitExit.
 'use strict';
 
 const { connect } = require('../../dist/cli/standalone/client');
@@ -41,7 +44,7 @@ const calls = {
     Promise.race([
       agent.awaitExit(pid),
       new Promise((resolve) => setTimeout(resolve, awaitMs, { ok: true, value: {} })),
-    ]), // nobody ends it meanwhile
+    ]), // the process keeps running, so a timeout means that the call was permitted
 };
 
 const verdict = (reply) => {

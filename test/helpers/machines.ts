@@ -1,4 +1,5 @@
-// Separate machines for a test: labs whose nodes boot Debian with systemd, as two that a user has just installed.
+// Simulates separate machines for tests. Starts a lab (a virtual test cluster) whose nodes boot Debian with
+// systemd, like freshly installed machines without krg.
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,26 +8,31 @@ import { startLab, type ExecOptions, type Lab } from './lab';
 import type { TestProcess } from './running';
 import { scratchDirectory } from './scratch';
 
-/** Outside of the tree, and kept: fetching a Debian takes minutes. */
+/** A persistent cache outside the source tree, because bootstrapping Debian takes minutes. */
 const CACHE = '/var/cache/krg-tests';
-// What every installed Debian has, and minbase has not.
+// Packages that every normal Debian installation has, but debootstrap's minbase variant lacks.
 const PACKAGES = 'systemd,systemd-sysv,dbus,libpam-systemd,libkmod2,procps';
 const MACHINE_SETUP = [
   'useradd -m -s /bin/bash alice',
-  'systemctl mask apt-daily.timer apt-daily-upgrade.timer', // they take dpkg's lock whenever they like
-  'rm -f /var/lib/dbus/machine-id /etc/apt/sources.list', // each machine has an id of its own, and reaches no archive
+  // these timers take dpkg's lock at unpredictable times
+  'systemctl mask apt-daily.timer apt-daily-upgrade.timer',
+  // each machine needs a unique ID, and cannot reach a package archive
+  'rm -f /var/lib/dbus/machine-id /etc/apt/sources.list',
   ': >/etc/machine-id',
-  'echo force-unsafe-io >/etc/dpkg/dpkg.cfg.d/fast', // on a busy disk apt takes ten times as long otherwise
+  'echo force-unsafe-io >/etc/dpkg/dpkg.cfg.d/fast', // with fsync, apt takes ten times as long on a busy disk
 ].join(' && ');
 const BOOT_TIMEOUT_MS = 60_000;
 
-/** Why this machine cannot play several; undefined when it can. */
+/** Returns the reason why these tests cannot run on this machine, or undefined if they can. */
 export function machinesSkipReason(): string | undefined {
   if (process.getuid?.() !== 0) return 'only root can start machines';
   return existsSync('/usr/sbin/debootstrap') ? undefined : 'debootstrap is not installed';
 }
 
-/** Starts a machine for each suite of Debian, n1, n2 and so on. `files` is a directory that all of them can read. */
+/**
+ * Boots one machine (n1, n2, ...) per Debian suite in `suites`. The directory `files` is mounted on all of
+ * the machines.
+ */
 export async function startMachines(suites: readonly string[], files: string): Promise<Lab> {
   const nodes = suites.map((_, index) => `n${index + 1}`);
   const roots = suites.map((suite, index) => `n${index + 1}=${debianTree(suite)}`);
@@ -36,14 +42,14 @@ export async function startMachines(suites: readonly string[], files: string): P
   return lab;
 }
 
-/** Waits until systemd has started everything, without a failure. */
+/** Waits until systemd has started all units without a failure. */
 export async function waitForBoot(lab: Lab, node: string): Promise<void> {
   const state = (): Promise<string> =>
     lab.exec(node, ['systemctl', 'is-system-running'], { cwd: '/' }).then(({ stdout }) => stdout.trim());
   await eventually(state, (output) => output === 'running', BOOT_TIMEOUT_MS);
 }
 
-/** Starts a command line as if the user had logged in to the machine and typed it. */
+/** Starts a command line in a login shell of `user`, as if the user had logged in and typed the command. */
 export function login(
   lab: Lab,
   node: string,
@@ -54,19 +60,23 @@ export function login(
   return lab.spawn(node, ['su', '-l', user, '-c', command], { env: {}, cwd: '/', ...options });
 }
 
-/** A directory that machines can read, unlike one in /tmp, over which they have their own; and its removal. */
+/**
+ * Creates a temporary directory that can be shared with the machines, and returns the path and a cleanup
+ * function. A directory in /tmp would not work, because each machine mounts its own /tmp.
+ */
 export function machineFiles(): { path: string; remove: () => void } {
   mkdirSync(CACHE, { recursive: true });
   return scratchDirectory(CACHE);
 }
 
-// The files of a machine before anybody has used it.
+// Returns the root file system of a pristine Debian installation, and builds it with debootstrap on first
+// use.
 function debianTree(suite: string): string {
   const tree = join(CACHE, suite);
   if (existsSync(tree)) return tree;
   const { path, remove } = machineFiles();
   const fresh = join(path, suite);
-  // What debootstrap mounts and starts ends with it.
+  // Use new namespaces, so that debootstrap's mounts and child processes disappear when it exits.
   const unshareFlags = ['--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
   const make = 'debootstrap --variant=minbase --include="$1" "$2" "$3" && chroot "$3" sh -c "$4"';
   execFileSync('unshare', [...unshareFlags, 'sh', '-c', make, 'sh', PACKAGES, suite, fresh, MACHINE_SETUP], {

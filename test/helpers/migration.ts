@@ -1,4 +1,5 @@
-// What every migration test asks of a lab: where is it, move it there, which PID is it.
+// Helpers that most migration tests need: locating, migrating and finding processes in a lab (a virtual test
+// cluster), and compiling fixtures.
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,12 +12,17 @@ import { scratchDirectory } from './scratch';
 
 export { eventually, scratchDirectory };
 
-/** A command that says on which node of a lab it runs; the host name is its home's wherever that is. */
+/**
+ * A command that prints the lab node on which it runs. `hostname` would not work, because a migrated process
+ * sees the host name of its home node.
+ */
 export const PRINT_NODE = 'readlink /run/krg/node';
 
-const MAX_ATTEMPTS = 3; // an agent may have got no CPU for the two seconds in which it should answer
+const MAX_ATTEMPTS = 3; // on a busy machine, an agent can miss its 2 s deadline for a reply
 
-/** The node where a process runs, such as `n2`; empty when there is no such process. */
+/**
+ * Returns the node on which a process runs, such as `n2`, or an empty string if the process does not exist.
+ */
 export async function locateProcess(lab: Lab, pid: number, from = 'n1'): Promise<string> {
   for (let attempt = 1; ; attempt++) {
     const { processes, unreachable } = await listProcesses(lab, from, [pid]);
@@ -26,15 +32,16 @@ export async function locateProcess(lab: Lab, pid: number, from = 'n1'): Promise
   }
 }
 
-// Until it has become its command it is krgrun, and one that begins on another node is a move to there.
+// Returns whether a refusal only means that krgrun is still launching the program. Until krgrun executes the
+// program, the process is named krgrun, and a launch on another node counts as a migration in progress.
 function isStillLaunching(pid: number, { code, message }: Refusal): boolean {
   if (code === 'criu-dump-failed' || code === 'criu-restore-failed') return false;
   return code === 'migration-in-progress' || message.includes(`${pid} (krgrun)`);
 }
 
 /**
- * Moves a process and fails the test with the agent's own sentence if it does not move. One that krgrun has
- * just begun is waited for.
+ * Migrates a process, and throws an error with the agent's refusal message if the migration fails. Retries
+ * while krgrun is still launching the process.
  */
 export async function migrateTo(lab: Lab, pid: number, target: string, from = 'n1'): Promise<void> {
   const done = await eventually(
@@ -44,7 +51,10 @@ export async function migrateTo(lab: Lab, pid: number, target: string, from = 'n
   if (!done.ok) throw new Error(`migrate ${pid} ${target}: ${formatRefusal(done.error)}`);
 }
 
-/** Moves a process, as migrate(1) asks for it; the refusal when it did not move. */
+/**
+ * Sends the migration request that migrate(1) would send to the agent on `from`. Returns the reply or the
+ * refusal.
+ */
 export async function tryMigrate(
   lab: Lab,
   pid: number,
@@ -66,7 +76,7 @@ async function listProcesses(
   return list.ok ? list.value : { processes: [], unreachable: [] };
 }
 
-/** PID of the one process in the cluster whose name is `comm`, waiting for it to appear. */
+/** Waits until exactly one process in the cluster has the name `comm`, and returns its PID. */
 export async function pidOf(lab: Lab, comm: string, from = 'n1'): Promise<number> {
   const list = async (): Promise<number[]> =>
     (await listProcesses(lab, from, [])).processes
@@ -76,7 +86,7 @@ export async function pidOf(lab: Lab, comm: string, from = 'n1'): Promise<number
   return found[0] ?? 0;
 }
 
-/** Compiles one of test/fixtures/*.c and returns the path of the program. */
+/** Compiles test/fixtures/NAME.c into `directory`, and returns the path of the executable. */
 export function compileFixture(name: string, directory: string): string {
   const program = join(directory, name);
   execFileSync('gcc', [
@@ -92,7 +102,7 @@ export function compileFixture(name: string, directory: string): string {
   return program;
 }
 
-/** What a file says, without its last line end, once it has one. */
+/** Waits until a file ends with a newline, and returns the trimmed contents. */
 export async function waitForFileLine(path: string): Promise<string> {
   return (
     await eventually(
@@ -102,11 +112,11 @@ export async function waitForFileLine(path: string): Promise<string> {
   ).trim();
 }
 
-/** What a file says; empty when there is none. */
+/** Returns a file's contents, or an empty string if the file cannot be read. */
 export function readFileOrEmpty(path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch {
-    return ''; // not written yet
+    return ''; // the file does not exist yet
   }
 }

@@ -1,5 +1,7 @@
-// Networks that hosts give to programs, by hand, without agents: both krg-netproxy on this machine for each, and programs
-// whose sockets go from one to the next. What stands for a program is a new one in each place; krg moves it with CRIU.
+// Test harness for krg-netproxy, the relay that gives a process on a remote node the network of its home
+// node. The harness takes the place of the agents, and runs both ends of each proxy on this machine. Tests
+// can hand sockets from one proxied network to the next. A real migration moves the process with CRIU; here,
+// a new Python process takes over the socket in each network.
 import { execFile, spawn, type ChildProcess } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -9,15 +11,18 @@ import { promisify } from 'node:util';
 import { FRAME } from '../../agent/platform/native/frames';
 import { SandboxEndpoint, encodeStrings } from './sandbox';
 
-export const UID = 1234; // nobody else's here
+export const UID = 1234; // a UID that nothing else on this machine uses
 export const TREE_PID = 4242;
 const USER_FILES = join(__dirname, '../../native/build/krg-user-files');
 const run = promisify(execFile);
 
-/** krg-user-files, as an agent runs it. Rejects with what it says. */
+/** Runs krg-user-files as an agent would. Rejects with the program's error output on failure. */
 export const runUserFiles = async (...args: string[]): Promise<unknown> => run(USER_FILES, args);
 
-/** A network that a host gives to programs of this machine. */
+/**
+ * A network namespace that is connected to this machine's network through both ends of krg-netproxy, as a
+ * sandbox on a remote node would be. The `holder` process keeps the namespace alive.
+ */
 export class ProxiedNetwork {
   private constructor(
     readonly home: SandboxEndpoint,
@@ -45,7 +50,10 @@ export class ProxiedNetwork {
     return new ProxiedNetwork(home, remote, holder, homeSockets, remoteSockets);
   }
 
-  /** The home has decided where the unit is. */
+  /**
+   * Reports the outcome of a migration to the home end, as the home node's agent would. `hasArrived` is true
+   * if the process tree now runs in this network.
+   */
   settle(hasArrived: boolean, treePid = TREE_PID): void {
     const verdict = Buffer.alloc(5);
     verdict.writeUInt8(Number(hasArrived));
@@ -53,14 +61,17 @@ export class ProxiedNetwork {
     this.home.link.send(FRAME.migrationEnd, verdict);
   }
 
-  /** Waits for connections that only one side has closed, a minute at most, as a kernel does. */
+  /**
+   * Shuts down both ends. The ends first wait for half-closed connections, for at most a minute, as the
+   * kernel does.
+   */
   async close(): Promise<void> {
     await Promise.all([this.remote.end(), this.home.end()]);
     this.holder.kill('SIGKILL');
   }
 }
 
-/** A Python program that does what it is told, a line at a time, and answers with a line. */
+/** A Python process that evaluates one line of code at a time, and replies with one line. */
 export class Program {
   private buffered = '';
   private constructor(readonly process: ChildProcess) {
@@ -100,13 +111,18 @@ for line in sys.stdin:
   }
 }
 
-/** A program, the two ends of its connection `it` as krg-user-files wants them, and its far end, which is here. */
+/**
+ * A Program with a TCP connection in its Python variable `it`. `addresses` holds the local and the remote
+ * address in the format of krg-user-files. `peerSocket` is the other end of the connection, in the test
+ * process.
+ */
 export interface ConnectedProgram {
   readonly program: Program;
   readonly addresses: readonly string[];
   readonly peerSocket: Socket;
 }
 
+/** Starts a Program on the machine's own network, with a TCP connection to a server in the test process. */
 export async function startConnected(address = '127.0.0.1'): Promise<ConnectedProgram> {
   const server = createServer({ allowHalfOpen: true }).listen(0, address);
   await once(server, 'listening');
@@ -124,7 +140,10 @@ export async function startConnected(address = '127.0.0.1'): Promise<ConnectedPr
   };
 }
 
-/** Its socket `it` stays at home for it when it goes there. */
+/**
+ * Hands the program's socket `it` to the home end of `network`, which keeps the real connection open while
+ * the program runs in that network.
+ */
 export const lendSocket = async (program: Program, network: ProxiedNetwork): Promise<unknown> =>
   runUserFiles(
     'hand-over-local',
@@ -132,7 +151,10 @@ export const lendSocket = async (program: Program, network: ProxiedNetwork): Pro
     String(TREE_PID),
     `${program.pid}:${await program.evaluate('it.fileno()')}`,
   );
-/** Its socket `it` is ready to be had elsewhere. */
+/**
+ * Detaches the program's socket `it` from the network `from`, so that a program elsewhere can take over the
+ * connection. If `to` is given, passes the connection on to that network.
+ */
 export const detachSocket = async (
   program: Program,
   from: ProxiedNetwork,
@@ -143,7 +165,9 @@ export const detachSocket = async (
   if (to !== undefined) await runUserFiles('forward', from.homeSockets, to.homeSockets, String(TREE_PID));
 };
 
-/** A new program has the connection `it` of the last one, in that place. */
+/**
+ * Starts a new Program in `network` that takes over the connection `it` of `previous`, and kills `previous`.
+ */
 export async function takeOverSocket(
   previous: Program,
   network: ProxiedNetwork,

@@ -1,19 +1,23 @@
-// The tools' own way to the agent of a lab node, from outside the node: many requests without starting a
-// program for each.
+// Calls the agent of a lab node directly from the test process, through the Unix socket that the command-line
+// tools use. Tests can thus make many requests without starting a program for each.
 import { join } from 'node:path';
 import { connect } from '../../cli/standalone/client';
 import type { LocalAgent } from '../../cli/in-agent/agent-client';
 import type { ClusterChange__Output } from '../../proto';
 import type { Lab } from './lab';
 
-/** Opens the local socket of a node's agent through /proc; close it when done. */
+/**
+ * Connects to a node's agent through /proc/PID/root of the node's init process. The caller must close the
+ * connection.
+ */
 export function connectTo(lab: Lab, node: string): LocalAgent {
   return connect(join('/proc', String(lab.initPid(node)), 'root/run/krg/krgd.sock'));
 }
 
 /**
- * Asks a node's agent as the tools do, in a few milliseconds: a tool takes half a second of CPU to start.
- * What is typed and printed has tests of its own in test/cluster/cli.
+ * Runs `call` with a temporary connection to a node's agent. This takes a few milliseconds, whereas starting
+ * a command-line tool takes half a second of CPU time. The tools' arguments and output are tested separately,
+ * in test/cluster/cli.
  */
 export async function callAgent<Reply>(
   lab: Lab,
@@ -28,7 +32,9 @@ export async function callAgent<Reply>(
   }
 }
 
-/** What a node's agent first tells who watches the cluster: everything. */
+/**
+ * Opens a watch on a node's agent and returns the first update, which is a complete snapshot of the cluster.
+ */
 export function watchOnce(lab: Lab, node: string): Promise<ClusterChange__Output> {
   return callAgent(lab, node, (agent) => {
     const stop = new AbortController();
@@ -39,7 +45,7 @@ export function watchOnce(lab: Lab, node: string): Promise<ClusterChange__Output
   });
 }
 
-/** Resident memory of a node's agent in KiB. */
+/** Returns the RSS of a node's agent in KiB. */
 export async function agentRssKib(lab: Lab, node: string): Promise<number> {
   return Number(
     await lab.output(node, [

@@ -1,10 +1,11 @@
-// A shell that stays open in a node: a command costs milliseconds there instead of a krglab each. For short
-// commands only.
+// A persistent bash process on a node of a lab (a virtual test cluster). A command takes only milliseconds,
+// because no process has to enter the node for each command. Suitable only for short commands.
 import type { Lab } from './lab';
 import type { TestProcess } from './running';
 
 const COMMAND_TIMEOUT_MS = 60_000;
 
+/** Runs commands one at a time in a shell that is started on first use. */
 export class NodeShell {
   private shell: TestProcess | undefined;
   private count = 0;
@@ -16,8 +17,8 @@ export class NodeShell {
   ) {}
 
   /**
-   * Runs a line of bash in the node, after those before it; its stdout without the last line end, whatever
-   * its status.
+   * Runs a bash script on the node, after all previously queued scripts. Returns stdout without the final
+   * newline, and ignores the exit status and stderr.
    */
   run(script: string): Promise<string> {
     const result = this.queue.then(() => this.execute(script));
@@ -36,7 +37,7 @@ export class NodeShell {
     return shell.stdout.slice(from).replace(new RegExp(`\\n?\\n${marker}\\n[^]*$`), '');
   }
 
-  /** Ends the shell; the next command opens a new one, as after the node was booted. */
+  /** Ends the shell. The next command starts a new shell, which is needed after the node has rebooted. */
   async close(): Promise<void> {
     const { shell } = this;
     this.shell = undefined;

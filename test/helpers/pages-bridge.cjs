@@ -1,5 +1,9 @@
-// Joins a krg-pages in a lab node, by its address, to its own standard streams. In: lines "TYPE STRING..." (strings without
-// blanks), out: lines "TYPE HEX".
+// Connects stdin and stdout to the control socket of krg-pages, the program that transfers memory during a
+// migration. pages-transfer.ts runs this script inside a lab node, because the socket's abstract address is
+// not reachable from outside. Usage: node pages-bridge.cjs ADDRESS
+//
+// Each input line "TYPE STRING..." is sent as a frame; the strings cannot contain spaces. Each received frame
+// is printed as "TYPE HEX".
 'use strict';
 const { connect } = require('node:net');
 const { createInterface } = require('node:readline');
@@ -19,7 +23,7 @@ socket.on('close', () => {
   console.log('closed');
   process.exit(0);
 });
-socket.on('error', () => undefined); // close follows
+socket.on('error', () => undefined); // a 'close' event follows
 
 createInterface({ input: process.stdin })
   .on('line', (line) => {

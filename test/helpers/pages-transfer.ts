@@ -1,5 +1,7 @@
-// A move by hand, without agents: a victim in n1 is frozen, dumped without its memory, restored in n2, and
-// krg-pages carries the rest.
+// Test harness for krg-pages, the program that transfers CRIU images and memory between nodes. The harness
+// performs a post-copy migration step by step, in place of the agents. A fixture on n1 is frozen, dumped
+// without its large mappings, and restored on n2. `krg-pages serve` on n1 then sends the missing memory to
+// `krg-pages fetch` on n2.
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -21,10 +23,10 @@ const CRIU = existsSync(join(ROOT, 'dist/criu-command'))
   ? readFileSync(join(ROOT, 'dist/criu-command'), 'utf8').trim()
   : defaults.criu.command;
 const CGROUPS = '/sys/fs/cgroup/unified';
-const MIN_MAPPING_BYTES = 1 << 20; // smaller mappings travel in the images
+const MIN_MAPPING_BYTES = 1 << 20; // smaller mappings stay in the CRIU images
 const FRAME_TIMEOUT_MS = 30_000;
 
-/** Types of frames; docs/native-protocol.md. */
+/** The frame types of the krg-pages control protocol; see docs/reference/native-protocol.md. */
 export const PAGES = {
   listen: 64,
   listening: 65,
@@ -43,7 +45,9 @@ export const PAGES = {
   fatal: 78,
 } as const;
 
-/** Certificates of two nodes, as agents have them. */
+/**
+ * Writes a CA certificate, and a certificate and key for each of n1 and n2, like those that the agents use.
+ */
 export async function writeCertificates(directory: string): Promise<void> {
   const now = new Date();
   const authority = await createAuthority('test', now);
@@ -59,7 +63,7 @@ export async function writeCertificates(directory: string): Promise<void> {
   }
 }
 
-/** A line of bash that starts one. */
+/** Returns a shell command that starts krg-pages. `role` is `serve` or `fetch`. */
 export function startPages(role: string, id: string): string {
   return `KRG_ADDRESS=${pagesAddress(role, id)} ${NATIVE}/krg-pages ${role} ${id}`;
 }
@@ -68,7 +72,7 @@ function pagesAddress(role: string, id: string): string {
   return `krg-pages-${role}-${id}`.padEnd(107, '.');
 }
 
-/** One krg-pages and a connection to it, as an agent has one. */
+/** A control connection to one krg-pages process, like the connection that an agent holds. */
 export class PagesEndpoint {
   private constructor(
     readonly node: string,
@@ -85,7 +89,10 @@ export class PagesEndpoint {
     this.bridge.stdin.write(`${[type, ...strings].join(' ')}\n`);
   }
 
-  /** The first frame of a type, or the first behind what is there already. */
+  /**
+   * Waits for the first frame of `type` and returns its payload. With `fresh`, ignores frames received before
+   * this call. Rejects if krg-pages fails or closes the connection.
+   */
   async waitForFrame(type: number, options: { fresh?: boolean; timeoutMs?: number } = {}): Promise<Buffer> {
     const from = options.fresh === true ? this.bridge.stdout.length : 0;
     const pattern = new RegExp(`^${type} (.*)\n`, 'm');
@@ -111,13 +118,13 @@ export class PagesEndpoint {
     await this.bridge.waitForOutput(/^closed$/m, FRAME_TIMEOUT_MS);
   }
 
-  /** The agent goes; krg-pages stays. */
+  /** Closes the control connection, as if the agent had died. krg-pages keeps running. */
   disconnect(): void {
     this.bridge.stdin.end();
   }
 }
 
-/** What serve says in the end. */
+/** The statistics that `krg-pages serve` reports when the transfer is complete. */
 export interface ServeStats {
   readonly outcome: number;
   readonly servedBytes: number;
@@ -128,6 +135,7 @@ export interface ServeStats {
   readonly ms: number;
 }
 
+/** Parses the payload of the `complete` frame from `krg-pages serve`. */
 export function parseServeStats(frame: Buffer): ServeStats {
   const number = (index: number): number => Number(frame.readBigUInt64LE(1 + 8 * index));
   return {
@@ -143,11 +151,15 @@ export function parseServeStats(frame: Buffer): ServeStats {
 
 let transfers = 0;
 
+/**
+ * One migration from n1 to n2. The usual order of calls is startFixture(), connect(), dump(), restore(),
+ * waitForCompletion() and finish().
+ */
 export class Transfer {
   readonly id = `${process.pid}-${++transfers}`;
   readonly directory: string;
   pid = 0;
-  /** Put before the commands of the source. */
+  /** A prefix, such as variable assignments, for the commands that start krg-pages and CRIU on the source. */
   environment = '';
   serve!: PagesEndpoint;
   fetch!: PagesEndpoint;
@@ -182,7 +194,7 @@ export class Transfer {
     return `${CGROUPS}/pages-${side}-${this.id}`;
   }
 
-  /** Starts test/fixtures/lazy.c in n1; resolves when its memory is full. */
+  /** Starts test/fixtures/lazy.c on n1, and waits until the fixture has filled its memory. */
   async startFixture(program: string, mode: string, mib: number, contents: string): Promise<void> {
     const group = this.cgroup('source');
     const script = `echo $$ >${group}/cgroup.procs; echo $$ >${this.directory}/pid; exec ${program} ${mode} ${mib} ${contents}`;
@@ -201,7 +213,10 @@ export class Transfer {
     );
   }
 
-  /** Both krg-pages up, and joined; `before` the source knocks at the target's port. */
+  /**
+   * Starts krg-pages on both nodes and connects the two. `peer` is the certificate name that the target
+   * expects from the source. `before` runs when the target is listening, but before the source connects.
+   */
   async connect(peer = 'krg-node-1', before?: (port: number) => Promise<unknown>): Promise<void> {
     const token = randomBytes(32).toString('hex');
     const files = (node: string): string[] => [
@@ -221,7 +236,10 @@ export class Transfer {
     this.serve.send(PAGES.connect, ...files('n1'), 'peer=krg-node-2', 'host=10.77.0.2', `port=${port}`);
   }
 
-  /** Freezes the victim and dumps it without the memory that goes another way. Returns the ranges. */
+  /**
+   * Freezes the fixture and dumps it without its large anonymous mappings, which krg-pages transfers later.
+   * Returns the address ranges of those mappings.
+   */
   async dump(): Promise<string[]> {
     const group = this.cgroup('source');
     await this.source.run(
@@ -250,8 +268,8 @@ export class Transfer {
   }
 
   /**
-   * Restores it in n2; resolves when criu has let it go. With `release`, a named pipe, criu holds it until
-   * somebody has opened that for writing.
+   * Restores the fixture on n2, and resolves when CRIU has resumed the process. If `release` (the path of a
+   * FIFO) is given, CRIU keeps the restored process paused until the test writes to or closes the FIFO.
    */
   async restore(ranges: readonly string[], release?: string): Promise<void> {
     const group = this.cgroup('target');
@@ -275,7 +293,7 @@ export class Transfer {
       );
   }
 
-  /** Resolves when criu holds the restored victim. */
+  /** Waits until CRIU has restored the fixture and is keeping it paused (see `release` in restore()). */
   async waitUntilPaused(): Promise<void> {
     await eventually(
       () => Promise.resolve(existsSync(join(this.directory, 'holding'))),
@@ -283,7 +301,7 @@ export class Transfer {
     );
   }
 
-  /** Sends a signal to the restored victim. */
+  /** Sends a signal to the restored fixture on n2. */
   async sendSignal(signal: string): Promise<void> {
     await this.target.run(`kill -${signal} ${this.pid}`);
   }
@@ -297,7 +315,7 @@ export class Transfer {
     return parseServeStats(await this.serve.waitForFrame(PAGES.complete));
   }
 
-  /** As an agent after its restart. */
+  /** Opens new control connections to both krg-pages processes, as restarted agents would. */
   async reconnect(): Promise<void> {
     [this.serve, this.fetch] = await Promise.all([
       PagesEndpoint.connect(this.lab, 'n1', 'serve', this.id),
@@ -305,14 +323,14 @@ export class Transfer {
     ]);
   }
 
-  /** Both sides end, original and body too. */
+  /** Shuts down both krg-pages processes, and kills the original and the restored fixture. */
   async finish(): Promise<void> {
     for (const end of [this.serve, this.fetch]) end.send(PAGES.shutdown);
     await Promise.all([this.serve.waitForClose(), this.fetch.waitForClose()]);
     await this.clear();
   }
 
-  /** Nothing remains of original and body. */
+  /** Kills the original and the restored fixture, and removes their cgroups. */
   async clear(): Promise<void> {
     const remove = (group: string): string =>
       `test ! -d ${group} || { echo 1 >${group}/cgroup.kill; until rmdir ${group}; do :; done; }`;

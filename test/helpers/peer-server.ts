@@ -1,5 +1,6 @@
-// The server of an agent for other nodes, with its real TLS, guard and gRPC, which writes down what a call
-// would reach; and a client that asks it anything, as a stranger would.
+// Helpers for authorization tests of the agent's node-to-node gRPC server. The server uses the real TLS
+// setup, access checks and gRPC stack, but its dependencies are stubs that record which code a call reaches.
+// The client is a raw HTTP/2 client that can send any request with any certificate, like an attacker.
 import { EventEmitter } from 'node:events';
 import { connect as connectHttp, constants, type ClientHttp2Session } from 'node:http2';
 import { createServer, type AddressInfo } from 'node:net';
@@ -9,7 +10,7 @@ import { servePeers, type PeerServiceDeps } from '../../agent/api/services/peer-
 import type { PeerListener } from '../../agent/cluster/rpc/peer-listener';
 import type { TlsFiles } from '../../agent/cluster/rpc/peer-client';
 
-/** How a call ended: gRPC's status and words; or `closed`, without an answer. */
+/** The gRPC status code and message of a call. The status is `closed` if the stream ended without a reply. */
 export interface RpcStatus {
   readonly status: number | 'closed';
   readonly details: string;
@@ -19,11 +20,12 @@ interface Serialized {
   readonly requestSerialize: (message: object) => Buffer;
 }
 
-/** The methods of a service, from its definition, and how a request of each is written. */
+/** Returns the methods of a gRPC service by name, each with its request serializer. */
 export function methodsOf(service: 'Peer' | 'Local' | 'Join'): Readonly<Record<string, Serialized>> {
   return packageDefinition[`krg.${service}`] as unknown as Readonly<Record<string, Serialized>>;
 }
 
+/** Returns a TCP port on 127.0.0.1 that is currently unused. */
 export async function freePort(): Promise<number> {
   const probe = createServer();
   await new Promise<void>((resolve) => {
@@ -37,8 +39,8 @@ export async function freePort(): Promise<number> {
 }
 
 /**
- * Something that has every part and method. Calling any of them is told to `reach`, with its way there, and
- * fails at once.
+ * Returns a stub on which every property exists and is callable, except for the given `overrides`. A call
+ * reports its property path to `onCall`, and then fails immediately with the error "reached".
  */
 export function recordingProxy(onCall: (path: string) => void, path = '', overrides: object = {}): unknown {
   return new Proxy(
@@ -55,16 +57,19 @@ export function recordingProxy(onCall: (path: string) => void, path = '', overri
         const [first] = args,
           last = args.at(-1);
         if (typeof last === 'function')
-          (last as (error: object) => void)({ code: 13, details: 'reached' }); // the callback of a call
+          (last as (error: object) => void)({ code: 13, details: 'reached' }); // a unary RPC's callback
         else if (first instanceof EventEmitter)
-          first.emit('error', { code: 13, details: 'reached' }); // a stream
+          first.emit('error', { code: 13, details: 'reached' }); // a streaming RPC
         else throw new Error('reached');
       },
     },
   );
 }
 
-/** Serves as node 1 on a port of this machine. */
+/**
+ * Starts the server as node 1 on a local port. `parts` are real dependencies; all other dependencies are
+ * recording stubs.
+ */
 export async function serveStubAgent(
   port: number,
   tls: TlsFiles,
@@ -80,17 +85,17 @@ export async function serveStubAgent(
   return servePeers(recordingProxy(onCall, '', { agent, ...parts }) as PeerServiceDeps, tls);
 }
 
-/** A connection to it, which proves itself with these certificates or none. */
+/** Opens an HTTP/2 session to the server. `credentials` holds the client certificate, if any. */
 export function openSession(port: number, credentials: SecureContextOptions): ClientHttp2Session {
   const session = connectHttp(`https://127.0.0.1:${port}`, {
     secureContext: createSecureContext(credentials),
     checkServerIdentity: () => undefined,
   });
-  session.on('error', () => undefined); // every call on it hears the same
+  session.on('error', () => undefined); // each call on the session reports the failure itself
   return session;
 }
 
-/** Asks one thing and says no more. */
+/** Sends one request message, half-closes the stream, and returns the status of the call. */
 export function callUnary(session: ClientHttp2Session, path: string, message: Buffer): Promise<RpcStatus> {
   return new Promise((resolve) => {
     const {

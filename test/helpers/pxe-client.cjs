@@ -1,5 +1,8 @@
-// pxe-client FIRMWARE [--ipxe]: does what a machine does that boots from the network. It asks what to boot, by raw DHCP
-// messages (FIRMWARE is its number in RFC 4578), and fetches all that is named, by TFTP and HTTP. Prints JSON.
+// Simulates a machine that boots from the network, for the netboot tests. Usage: node pxe-client.cjs FIRMWARE
+// [--ipxe]
+//
+// FIRMWARE is a client architecture number from RFC 4578. The script asks for a boot file with raw DHCP
+// messages, downloads every file that the boot chain names over TFTP and HTTP, and prints the result as JSON.
 'use strict';
 const { createHash } = require('node:crypto');
 const { createSocket } = require('node:dgram');
@@ -9,9 +12,9 @@ const { networkInterfaces } = require('node:os');
 const [firmware, isIpxe] = [Number(process.argv[2]), process.argv[3] === '--ipxe'];
 const OWN_ADDRESS = networkInterfaces().eth0[0].address;
 const [DISCOVER, REQUEST] = [1, 3];
-const [MENU, BOOT_ITEM] = [9, 71]; // of option 43
+const [MENU, BOOT_ITEM] = [9, 71]; // PXE suboptions of DHCP option 43
 const BLOCK = 1408;
-const [WAIT_MS, POLL_INTERVAL_MS] = [8000, 20]; // firmware asks again sooner, and waits for longer
+const [WAIT_MS, POLL_INTERVAL_MS] = [8000, 20]; // real firmware retransmits sooner, and waits longer in total
 const IDLE_TIMEOUT_MS = 10_000;
 
 const option = (number, ...bytes) => Buffer.of(number, bytes.length, ...bytes);
@@ -20,12 +23,14 @@ const textOf = (bytes) => bytes.toString('latin1').split('\0')[0];
 function dhcpMessage(kind, ...more) {
   const head = Buffer.alloc(240);
   head.set([1, 1, 6, 0, 1, 2, 3, 4]);
-  head.writeUInt16BE(0x8000, 10); // answer to everybody
-  if (kind === REQUEST) head.set(OWN_ADDRESS.split('.').map(Number), 12); // by then it has an address
+  head.writeUInt16BE(0x8000, 10); // the broadcast flag
+  // ciaddr: a client has its address by the time of the request
+  if (kind === REQUEST) head.set(OWN_ADDRESS.split('.').map(Number), 12);
   head.set([2, 0, 0, 0, 0, 66], 28);
   head.writeUInt32BE(0x63825363, 236);
   const vendor = `PXEClient:Arch:${String(firmware).padStart(5, '0')}:UNDI:003016`;
-  const features = [19, 1, 1, firmware === 0 ? 24 : 36, 1, 1, 33, 1, 1]; // as an iPXE with HTTP has them
+  // the feature flags of an iPXE build with HTTP support
+  const features = [19, 1, 1, firmware === 0 ? 24 : 36, 1, 1, 33, 1, 1];
   return Buffer.concat([
     ...[
       head,
@@ -46,7 +51,7 @@ function optionsIn(bytes) {
   return options;
 }
 
-/** What comes after a question, until that is enough. */
+/** Sends a DHCP packet, and collects replies until `isEnough` returns true or WAIT_MS has passed. */
 async function sendAndCollect(packet, port, to, isEnough) {
   const answers = [];
   const sockets = [undefined, OWN_ADDRESS].map((address) =>
@@ -88,7 +93,10 @@ const fetchByTftp = (server, name) =>
     socket.send(Buffer.from(`\0\x01${name}\0octet\0blksize\0${BLOCK}\0`), 69, server);
   });
 
-/** As GRUB does: it knows the length only by this name. */
+/**
+ * Downloads a file the way GRUB does. GRUB recognizes the length header only with the exact spelling
+ * `Content-Length`.
+ */
 const fetchByHttp = (host, port, name) =>
   new Promise((resolve, reject) => {
     const chunks = [];
@@ -133,7 +141,7 @@ async function main() {
     return bytes.toString('latin1');
   };
   let script = await byTftp(answer.file);
-  // what shim asks for, and then GRUB
+  // The Secure Boot loader (shimx64.efi) fetches GRUB, and GRUB then fetches its configuration.
   if (answer.file === 'shimx64.efi') {
     await byTftp('grubx64.efi');
     script = await byTftp('grub/grub.cfg');

@@ -1,10 +1,12 @@
-// Runs a script twice, undisturbed and with its children moved about at random, and returns what each run
-// showed.
+// Checks that migration is transparent to a shell script. The script runs twice in a lab (a virtual test
+// cluster): once undisturbed, and once while its descendants are migrated at random. The test then compares
+// the two outputs.
 import { mkdirSync } from 'node:fs';
 import type { Lab } from './lab';
 
-// argv: seed, directory, program and arguments. Three at a time move descendants
-// of the program to random nodes while it runs; stderr tells how many moves were made, and the refusals.
+// A Python program with the arguments SEED DIRECTORY PROGRAM [ARG...]. While PROGRAM runs, three threads
+// migrate random descendants of PROGRAM to random nodes. At the end, the driver prints the number of
+// migrations and the distinct refusal messages to stderr.
 const MIGRATION_DRIVER = `
 import os, random, subprocess, sys, threading, time
 child = subprocess.Popen(sys.argv[3:], cwd=sys.argv[2], stderr=subprocess.STDOUT)
@@ -25,7 +27,7 @@ def mover(seed):
         done = subprocess.run(["migrate", str(choice(pids)), choice(["n1", "n2", "n3"])], capture_output=True, text=True)
         if done.returncode: refusals.add(done.stderr.strip().replace("\\n", " ").removeprefix("migrate: "))
         else: moves.append(1)
-        time.sleep(0.2) # who is moved all the time gets nothing done
+        time.sleep(0.2) # let the processes make progress between migrations
 movers = [threading.Thread(target=mover, args=(int(sys.argv[1]) * 10 + n,)) for n in range(3)]
 for one in movers: one.start()
 for one in movers: one.join()
@@ -35,19 +37,22 @@ sys.exit(child.returncode)`;
 
 export interface RunOutput {
   readonly code: number | null;
-  /** Standard output and standard error of the script. */
+  /** The script's stdout and stderr, combined. */
   readonly text: string;
 }
 
 export interface RunComparison {
   readonly baseline: RunOutput;
   readonly migrated: RunOutput;
-  /** How many moves were made, and the refusals there were. */
+  /** The number of successful migrations. */
   readonly migrationCount: number;
   readonly refusals: readonly string[];
 }
 
-/** Runs a bash script both ways at once in node n1, each in a directory of its own below `directory`. */
+/**
+ * Runs a bash script on n1 with and without migrations, concurrently. Each run has its own working directory
+ * under `directory`.
+ */
 export async function runWithAndWithoutMigrations(
   lab: Lab,
   directory: string,

@@ -1,6 +1,7 @@
-// A seeded random generator for tests, so that every run of a simulation can be repeated. Not for secrets.
+// A seeded pseudorandom generator that makes tests and simulations reproducible. Not cryptographically
+// secure.
 
-/** Mulberry32: numbers in [0, 1) from a 32-bit seed. */
+/** Returns a Mulberry32 generator, which produces numbers in [0, 1) from a 32-bit seed. */
 export function mulberry32(seed: number): () => number {
   let state = seed | 0;
   return () => {

@@ -1,4 +1,6 @@
-// Speaks FUSE by hand to a home's end, as a host could that somebody else has taken over.
+// A raw client for the home end of krg-homefs, the server that exports a home node's files to remote nodes as
+// FUSE messages over TLS. Tests use this client to send arbitrary requests, as a compromised remote node
+// could.
 import { once } from 'node:events';
 import { connect, type TLSSocket } from 'node:tls';
 
@@ -7,7 +9,7 @@ const HELLO_BYTES = 24;
 const HEADER_BYTES = 40;
 const REPLY_HEADER_BYTES = 16;
 
-/** Numbers of linux/fuse.h. */
+/** Request opcodes from linux/fuse.h. */
 export const FUSE = {
   lookup: 1,
   getattr: 3,
@@ -24,12 +26,15 @@ export const FUSE = {
   readdirplus: 44,
 } as const;
 
-/** What a home says by itself, by the numbers of linux/fuse.h. */
+/**
+ * The codes of the cache invalidations that the server sends unprompted (FUSE_NOTIFY_INVAL_* in
+ * linux/fuse.h).
+ */
 export const INVALIDATION = { inode: 2, entry: 3 } as const;
 
 export interface Invalidation {
   readonly code: number;
-  /** The file; of a name the directory. */
+  /** The FUSE node ID of the file, or of the parent directory for an entry invalidation. */
   readonly node: number;
 }
 
@@ -38,12 +43,13 @@ export interface FuseReply {
   readonly body: Buffer;
 }
 
+/** One connection to the file server. */
 export class RawFuse {
   private unique = 2n;
   private received = Buffer.alloc(0);
-  /** The process that asks. */
+  /** The caller's PID, which is sent in the header of each request. */
   pid = 0;
-  /** Those that came before the last answer. */
+  /** The invalidations received up to the most recent reply. */
   readonly invalidations: Invalidation[] = [];
 
   private constructor(readonly socket: TLSSocket) {
@@ -54,7 +60,10 @@ export class RawFuse {
     socket.on('error', () => socket.destroy()).on('close', () => socket.emit('more'));
   }
 
-  /** Rejects when the home does not let this one in. */
+  /**
+   * Connects with `token` as the TLS pre-shared key. Rejects if the server refuses the key or is serving a
+   * different session.
+   */
   static async connect(port: number, token: Buffer, session = 7n): Promise<RawFuse> {
     const socket = connect({
       port,
@@ -84,7 +93,7 @@ export class RawFuse {
     return taken;
   }
 
-  /** `length`: what the header says instead of the truth. */
+  /** Sends a request without waiting for a reply. Pass `length` to put a false length in the header. */
   send(opcode: number, node: number | bigint, body: Buffer, length = HEADER_BYTES + body.length): void {
     const header = Buffer.alloc(HEADER_BYTES);
     header.writeUInt32LE(length, 0);
@@ -95,7 +104,7 @@ export class RawFuse {
     this.socket.write(Buffer.concat([header, body]));
   }
 
-  /** The answer to one request. */
+  /** Sends a request and returns the reply. Records any invalidations that arrive first. */
   async request(opcode: number, node: number | bigint, body: Buffer): Promise<FuseReply> {
     this.send(opcode, node, body);
     for (;;) {
@@ -107,9 +116,9 @@ export class RawFuse {
     }
   }
 
-  /** The node of a path, 0 if there is none. */
+  /** Resolves a path on the home node to a FUSE node ID. Returns 0 if the path does not exist. */
   async lookupPath(path: string): Promise<number> {
-    let node = 1; // in which the home's / is found by name
+    let node = 1; // the FUSE root; its entry "home" is the home node's /
     for (const name of ['home', ...path.split('/').filter((part) => part !== '')]) {
       const { error, body } = await this.request(FUSE.lookup, node, Buffer.from(`${name}\0`));
       if (error !== 0) throw new Error(`${path}: ${error}`);

@@ -1,8 +1,9 @@
-// A host's end of a network that says whatever it is told, as one might that somebody else has written.
+// A raw client for the home end of krg-netproxy, the relay that gives processes on a remote node the network
+// of their home node. Tests use this client to send arbitrary messages, as a malicious remote node could.
 import { once } from 'node:events';
 import { connect, type TLSSocket } from 'node:tls';
 
-/** As native/netproxy/protocol.h has them. */
+/** Message types, as defined in native/netproxy/protocol.h. */
 export const MESSAGE = {
   hello: 1,
   connect: 2,
@@ -14,6 +15,10 @@ export const MESSAGE = {
   usedPorts: 21,
 } as const;
 
+/**
+ * One TLS connection to the home end. The connection multiplexes flows, which are numbered proxied
+ * connections.
+ */
 export class RawNetwork {
   private buffered = Buffer.alloc(0);
 
@@ -21,7 +26,10 @@ export class RawNetwork {
     socket.on('error', () => socket.destroy());
   }
 
-  /** What is said next of these flows, in their order: the first message of this type about each. */
+  /**
+   * Waits for the next message of `type` on each of the `flows`. Returns the payloads in the order of
+   * `flows`.
+   */
   async receive(type: number, flows: readonly number[]): Promise<Buffer[]> {
     const found = new Map<number, Buffer>();
     while (!flows.every((flow) => found.has(flow))) {
@@ -57,21 +65,23 @@ export class RawNetwork {
   }
 }
 
-/** Of a connection to a service in /run. */
+/**
+ * Encodes the endpoints for a connection to the service with the Unix socket `name` in the home node's /run.
+ */
 export function serviceEndpoints(name: string): Buffer {
   const address = Buffer.alloc(20);
   address.writeUInt8(1, 0);
   return Buffer.concat([address, address, Buffer.from(name)]);
 }
 
-/** A number of 64 bits. */
+/** Encodes a little-endian 64-bit integer. */
 export function encodeUint64(value: number): Buffer {
   const bytes = Buffer.alloc(8);
   bytes.writeBigUInt64LE(BigInt(value));
   return bytes;
 }
 
-/** Of a connection from any port to this one of 127.0.0.1. */
+/** Encodes the endpoints for a connection from any port to 127.0.0.1:`port`. */
 export function loopbackEndpoints(port: number): Buffer {
   const endpoints = [0, port].map((endpointPort) => {
     const address = Buffer.alloc(20);

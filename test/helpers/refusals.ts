@@ -1,5 +1,6 @@
-// What every test of refusals does: starts something that cannot move, asks, and sees that the answer is the
-// same everywhere and that nothing was touched.
+// Shared steps of the refusal tests. A test starts a process that cannot migrate and tries to migrate the
+// process. The helpers check that `migrate` and `krgps` give the same reason, and that the process was not
+// touched.
 import type { Lab } from './lab';
 import { eventually } from './migration';
 import type { TestProcess } from './running';
@@ -9,7 +10,10 @@ export interface Fixture {
   readonly child: TestProcess;
 }
 
-/** Starts a command in n1 that prints "ready PID" when it is as it shall be. */
+/**
+ * Starts a command on n1, and waits until the command prints "ready PID" to signal that its setup is
+ * complete.
+ */
 export async function startFixture(lab: Lab, argv: readonly string[]): Promise<Fixture> {
   const child = lab.spawn('n1', argv);
   const text = await eventually(
@@ -22,8 +26,8 @@ export async function startFixture(lab: Lab, argv: readonly string[]): Promise<F
 }
 
 /**
- * The sentence with which `migrate` refuses; fails unless krgps gives the same reason and the process is as
- * it was.
+ * Tries to migrate a process to n2, and returns the reason for the refusal. Fails the test unless krgps shows
+ * the same reason and the process is untouched.
  */
 export async function refusalOf(lab: Lab, pid: number): Promise<string> {
   const { migrateOutput, psReason } = await collectRefusal(lab, pid);
@@ -33,15 +37,18 @@ export async function refusalOf(lab: Lab, pid: number): Promise<string> {
   return psReason;
 }
 
-/** The same where the target refuses, which krgps cannot know. */
+/**
+ * Tries to migrate a process to n2, and returns the reason why n2 rejects the process. Unlike refusalOf(),
+ * expects that krgps does not show the reason, because krgps cannot predict a refusal by the target.
+ */
 export async function targetRefusalOf(lab: Lab, pid: number): Promise<string> {
   const { migrateOutput, psReason } = await collectRefusal(lab, pid);
   expect(psReason).toBe('manual only: it lacks CAN_MIGRATE');
   return migrateOutput.replace(`migrate: n2 cannot accept ${pid}: `, '');
 }
 
-// Start time and cgroup stay when nothing was tried: what is dumped gets into another cgroup. One command,
-// for each costs a while.
+// An unchanged start time and cgroup prove that no dump was attempted, because a dump moves the process to
+// another cgroup. All steps run in one shell command, because each command on a node is slow to start.
 async function collectRefusal(lab: Lab, pid: number): Promise<{ migrateOutput: string; psReason: string }> {
   const state = `cut -d' ' -f22 /proc/${pid}/stat; tail -1 /proc/${pid}/cgroup`;
   const script = `before=$(${state}); migrate ${pid} n2 2>&1; echo $?; krgps --no-headers -o cantmove -p ${pid}; [ "$before" = "$(${state})" ] && echo untouched`;
@@ -56,7 +63,10 @@ async function collectRefusal(lab: Lab, pid: number): Promise<{ migrateOutput: s
   return { migrateOutput, psReason: psReason.trim() };
 }
 
-/** Ends a victim by its PID at home. */
+/**
+ * Kills a fixture through its PID on the home node, and waits for the command that started the fixture to
+ * exit.
+ */
 export async function killFixture(lab: Lab, { pid, child }: Fixture): Promise<void> {
   await lab.exec('n1', ['kill', '-9', String(pid)]);
   child.kill('SIGTERM');

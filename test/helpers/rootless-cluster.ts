@@ -1,5 +1,6 @@
-// A cluster of an ordinary user: agents without root on this machine, made by the documented commands, each
-// with a home directory of its own, all gone afterwards.
+// A test cluster of rootless agents (`krgd --user`), which run as an ordinary user and migrate only
+// JavaScript tasks. All agents run on this machine, each with its own temporary home directory. The cluster
+// is set up with the documented commands, and is removed completely when stopped.
 import { chmodSync, chownSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -12,18 +13,18 @@ const START_TIMEOUT_MS = 30_000;
 const isRoot = process.getuid?.() === 0;
 const asUser = isRoot ? { uid: NOBODY, gid: NOBODY } : {};
 
-/** One agent and its home directory. */
+/** One rootless agent and its home directory. */
 export class RootlessNode {
   private agent: TestProcess | undefined;
 
-  /** `bin`: where the commands are. */
+  /** `bin` is the directory that contains krg's commands. */
   constructor(
     readonly name: string,
     readonly home: string,
     private readonly bin = BIN,
   ) {}
 
-  /** Starts a command of krg's that speaks to this node's agent. */
+  /** Starts a krg command that talks to this node's agent. */
   spawn(command: string, ...args: readonly string[]): TestProcess {
     return new TestProcess(join(this.bin, command), args, {
       cwd: this.home,
@@ -37,7 +38,7 @@ export class RootlessNode {
     return this.spawn(command, ...args).result();
   }
 
-  /** What a command prints, without the last line end; throws unless it succeeds. */
+  /** Runs a krg command and returns its stdout without trailing whitespace. Throws if the command fails. */
   async output(command: string, ...args: readonly string[]): Promise<string> {
     const { code, stdout, stderr } = await this.run(command, ...args);
     if (code !== 0)
@@ -57,7 +58,7 @@ export class RootlessNode {
     }
   }
 
-  /** Ends its agent, by default as a loss of power would. */
+  /** Stops the agent. The default signal, SIGKILL, simulates a power loss. */
   async stop(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     this.agent?.kill(signal);
     await this.agent?.result();
@@ -66,8 +67,8 @@ export class RootlessNode {
 }
 
 /**
- * Makes a cluster of `count` nodes, n1 to nN, and starts their agents; `bin`: where the commands are, if not
- * in this tree.
+ * Creates a cluster of `count` nodes, named n1 to nN, and starts their agents. `bin` is the directory that
+ * contains krg's commands; the default is bin/ of this source tree.
  */
 export async function startRootlessCluster(
   count: number,
@@ -102,7 +103,7 @@ export async function startRootlessCluster(
       await node.output('krgadm', ...line, ...options);
       await node.start();
     }
-    // a test that says nothing about balancing must not have its tasks moved about
+    // Disable balancing, so that tasks migrate only when a test asks.
     await nodes[0]?.output('krgadm', 'cluster', 'stop', '--stay');
   } catch (error) {
     await stop();
@@ -111,14 +112,14 @@ export async function startRootlessCluster(
   return { nodes, directory, stop };
 }
 
-/** Writes a file that the user of the cluster can read. */
+/** Writes a file that the cluster's user can read, and returns the file's path. */
 export function writeReadableFile(directory: string, name: string, text: string): string {
   const file = join(directory, name);
   writeFileSync(file, text, { mode: 0o644 });
   return file;
 }
 
-// Of which the next one is free as well, for machines that join.
+// Returns a free port whose successor is also free, because an agent accepts join requests on the next port.
 async function freePort(): Promise<number> {
   for (;;) {
     const port = 20_000 + Math.floor(Math.random() * 10_000);

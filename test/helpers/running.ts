@@ -1,5 +1,5 @@
-// A child process of a test: what it printed so far, and waiting, with a limit, for it to print something or
-// to end.
+// A wrapper for a child process of a test. The wrapper collects the child's output, and can wait, with a
+// timeout, for specific output or for the child to exit.
 import { spawn, type ChildProcess } from 'node:child_process';
 import type { Writable } from 'node:stream';
 
@@ -13,18 +13,19 @@ export interface CommandResult {
 export interface TestProcessOptions {
   readonly cwd?: string | undefined;
   readonly env?: NodeJS.ProcessEnv | undefined;
-  /** As whom it runs; default: as the test. */
+  /** The user to run as; by default, the user of the test. */
   readonly uid?: number | undefined;
   readonly gid?: number | undefined;
-  /** In a session of its own. */
+  /** Whether to start the child in a new session. */
   readonly detached?: boolean;
-  /** Written at once, then end of file; undefined: stays open. */
+  /** Input that is written immediately and followed by EOF. If undefined, stdin stays open. */
   readonly stdin?: string | undefined;
 }
 
 const OUTPUT_TIMEOUT_MS = 15_000;
 const POLL_INTERVAL_MS = 10;
 
+/** A running child process. `stdout` and `stderr` hold all output received so far. */
 export class TestProcess {
   readonly child: ChildProcess;
   stdout = '';
@@ -50,14 +51,14 @@ export class TestProcess {
     this.child.stderr?.setEncoding('utf8').on('data', (text: string) => {
       this.stderr += text;
     });
-    this.stdin.on('error', () => undefined); // it may end without having read everything
+    this.stdin.on('error', () => undefined); // the child may exit without reading all input
     this.#ended = new Promise((resolve, reject) => {
       this.child.on('error', reject);
       this.child.on('close', () => {
         resolve();
       });
     });
-    this.#ended.catch(() => undefined); // reported by whoever waits
+    this.#ended.catch(() => undefined); // result() reports the error
     if (options.stdin !== undefined) this.stdin.end(options.stdin);
   }
 
@@ -75,7 +76,8 @@ export class TestProcess {
   }
 
   /**
-   * Waits for its end and for all it printed; kills it and throws when that takes longer than `timeoutMs`.
+   * Waits until the child has exited and its output is complete. After `timeoutMs`, kills the child and
+   * throws.
    */
   async result(timeoutMs = 30_000): Promise<CommandResult> {
     const timer = setTimeout(() => {
@@ -97,7 +99,10 @@ export class TestProcess {
     };
   }
 
-  /** Waits until stdout matches; throws when the process ends first or the time is up. */
+  /**
+   * Waits until stdout matches `pattern`, and returns the match. Throws if the child exits first or the
+   * timeout expires.
+   */
   async waitForOutput(pattern: RegExp, timeoutMs = OUTPUT_TIMEOUT_MS): Promise<RegExpExecArray> {
     const end = performance.now() + timeoutMs;
     for (;;) {
@@ -115,8 +120,8 @@ export class TestProcess {
     }
   }
 
-  // First the signal that is passed on to the command, then the one that cannot be refused. Streams that a
-  // grandchild keeps open are left, too.
+  // Sends SIGTERM first, because a wrapper process can forward SIGTERM to the real command, and SIGKILL two
+  // seconds later. Also destroys the output streams, which a grandchild may be holding open.
   #giveUp(): void {
     this.child.kill('SIGTERM');
     setTimeout(() => {

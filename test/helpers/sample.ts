@@ -1,10 +1,12 @@
-// Which part of a large table of cases is played: `npm test` plays a sample of each row, `npm run test:long` all.
+// Selects the cases to run from a large table of tests. `npm test` runs a sample of each row, and `npm run
+// test:long` runs all cases.
 import { mulberry32 } from './random';
 
-// The same ones in every run, so that a red test means a change. KRG_SEED=2 npm test plays others.
+// The seed is fixed, so that a new failure points to a code change and not to a different sample. Use
+// `KRG_SEED=2 npm test` for another sample.
 const random = mulberry32(Number(process.env['KRG_SEED'] ?? 1));
 
-/** `count` of the cases, in their order. */
+/** Returns `count` pseudorandomly chosen cases in their original order, or all cases if KRG_LONG is set. */
 export function sample<Case>(cases: readonly Case[], count: number): readonly Case[] {
   if (process.env['KRG_LONG'] !== undefined) return cases;
   const remaining = [...cases];

@@ -1,5 +1,7 @@
-// A room by hand, without agents: both krg-homefs on this machine, a wire between them that can be cut, and
-// programs in the room.
+// Test harness for krg-homefs, the FUSE file system that serves a home node's files to a sandbox (the
+// namespaces in which a migrated process runs on a remote node). The harness takes the place of the agents.
+// It runs both ends of krg-homefs on this machine, connects the ends through a TCP proxy that tests can
+// interrupt, and runs programs inside the sandbox.
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -10,18 +12,23 @@ import { FRAME } from '../../agent/platform/native/frames';
 import { NativeLink } from '../../agent/platform/native/native-link';
 import { eventually } from './eventually';
 
-const REPO_ROOT = join(__dirname, '../..').replace(/\/dist$/, ''); // the bench runs it from there
+// the benchmarks load the compiled copy in dist/
+const REPO_ROOT = join(__dirname, '../..').replace(/\/dist$/, '');
 const NATIVE = join(REPO_ROOT, 'native/build');
 export const HOMEFS_FIXTURES = join(REPO_ROOT, 'test/fixtures/homefs');
-export const PYTHON = '/usr/bin/python3'; // in the room as well, where PATH leads elsewhere
+export const PYTHON = '/usr/bin/python3'; // an absolute path, because PATH is different inside the sandbox
 const ENVIRONMENT = { PATH: '/usr/bin:/bin' };
 const ADDRESS_BYTES = 107;
 const FRAME_TIMEOUT_MS = 30_000;
 
+/** Encodes `key=value` strings as the NUL-terminated list that control frames carry. */
 export const encodeStrings = (...pairs: string[]): Buffer =>
   Buffer.from(pairs.map((pair) => `${pair}\0`).join(''));
 
-/** One end of a room's files (krg-homefs) or network (krg-netproxy), and a connection to it as an agent has one. */
+/**
+ * The home end or the remote end of krg-homefs or krg-netproxy, with a control connection like the one that
+ * an agent holds.
+ */
 export class SandboxEndpoint {
   private constructor(
     private readonly kind: string,
@@ -43,12 +50,14 @@ export class SandboxEndpoint {
     return new SandboxEndpoint(kind, id, address, await dial(address));
   }
 
-  /** Another agent takes the place of the last one. */
+  /** Opens a new control connection, as a restarted agent would. */
   async reconnect(): Promise<void> {
     this.link = await dial(this.address);
   }
 
-  /** Payload of the next frame of this type. */
+  /**
+   * Waits for the next frame of `type` and returns its payload. Rejects if the program reports a fatal error.
+   */
   async receive(type: number): Promise<Buffer> {
     const frame = await this.link.expect([type, FRAME.fatal], FRAME_TIMEOUT_MS);
     if (frame.type !== type) throw new Error(`krg-homefs ${this.kind}: ${frame.payload.toString()}`);
@@ -61,14 +70,14 @@ export class SandboxEndpoint {
     return reply;
   }
 
-  /** Its processes. */
+  /** Returns the PIDs of all processes that belong to this end. */
   pids(): string[] {
     return readdirSync('/proc')
       .filter((name) => /^\d+$/.test(name))
       .filter((pid) => readProc(pid, 'cmdline').endsWith(`\0${this.kind}\0${this.id}\0`));
   }
 
-  /** The worker has threads, its keeper has none. */
+  /** Returns the worker's PID. The worker is multithreaded, whereas its supervisor has a single thread. */
   private workers(): string[] {
     return this.pids().filter((pid) => !/^Threads:\t1$/m.test(readProc(pid, 'status')));
   }
@@ -77,12 +86,15 @@ export class SandboxEndpoint {
     for (const pid of this.workers()) process.kill(Number(pid), 'SIGKILL');
   }
 
-  /** All at once but for `kept`, so that nobody follows. */
+  /**
+   * Kills all processes of this end except `sparedPid`. The supervisor dies too, so the worker is not
+   * restarted.
+   */
   kill(sparedPid: number): void {
     for (const pid of this.pids().map(Number)) if (pid !== sparedPid) process.kill(pid, 'SIGKILL');
   }
 
-  /** What its worker, or its only process, holds of the machine's memory. */
+  /** Returns the RSS in MiB of the worker, or of the only process if this end has no separate worker. */
   memoryMib(): number {
     const [pid = ''] = [...this.workers(), ...this.pids()];
     return Number(/^VmRSS:\s*(\d+)/m.exec(readProc(pid, 'status'))?.[1]) / 1024;
@@ -113,11 +125,11 @@ function readProc(pid: string, name: string): string {
   try {
     return readFileSync(`/proc/${pid}/${name}`, 'utf8');
   } catch {
-    return ''; // it has ended
+    return ''; // the process has exited
   }
 }
 
-/** Passes connections on to a port, until it is cut. */
+/** A TCP proxy to a local port. Tests use the proxy to simulate network outages. */
 export class TcpProxy {
   private readonly sockets = new Set<Socket>();
   private isUp = true;
@@ -151,7 +163,10 @@ export class TcpProxy {
     return (this.server.address() as AddressInfo).port;
   }
 
-  /** Bytes on the way are lost. `whole`: the next connection is let through. */
+  /**
+   * Drops all connections, and with them any data in transit. New connections succeed if `isUp` is true;
+   * otherwise they are dropped until restore() is called.
+   */
   disconnect(isUp: boolean): void {
     this.isUp = isUp;
     for (const end of this.sockets) end.destroy();
@@ -170,13 +185,19 @@ export class TcpProxy {
 interface SandboxOptions {
   readonly uid: number;
   readonly hide?: readonly string[];
-  /** The home directory of a user of whose files only some are lent. */
+  /**
+   * Enables the export list, which gives the remote end access to only some files. The value is the user's
+   * home directory.
+   */
   readonly exportHome?: string;
-  /** How many files whoever starts the home's end may have open. */
+  /** The limit on open files (RLIMIT_NOFILE) with which the home end begins. */
   readonly openFiles?: number;
 }
 
-/** A home's end that listens, and what whoever comes in must know. */
+/**
+ * Starts the home end of krg-homefs. Returns the end, its TCP port, and the token that a client needs to
+ * authenticate.
+ */
 export async function startHome({
   uid,
   hide = [],
@@ -201,6 +222,10 @@ export async function startHome({
   return { home, port: listening.readUInt16LE(), token };
 }
 
+/**
+ * A sandbox that is connected to its home end. `holderPid` is the process that keeps the sandbox's namespaces
+ * alive.
+ */
 export class Sandbox {
   private constructor(
     readonly uid: number,
@@ -227,7 +252,11 @@ export class Sandbox {
     return new Sandbox(options.uid, home, remote, proxy, reply.readUInt32LE());
   }
 
-  /** Starts a command in the room; `directory` is its descriptor 3, as the home has it; `cgroup`: the directory of its own. */
+  /**
+   * Starts a command inside the sandbox. The command receives `directory` as file descriptor 3, opened
+   * outside the sandbox, for direct access to the home's files. If `cgroup` (a cgroup directory) is given,
+   * the command runs in that cgroup.
+   */
   start(command: readonly string[], { uid = this.uid, directory = '/', cgroup = '' } = {}): ChildProcess {
     const ids = [this.holderPid, uid, uid].map(String);
     const fd = openSync(directory, 'r');
@@ -240,7 +269,7 @@ export class Sandbox {
     return program;
   }
 
-  /** What one of test/fixtures/homefs prints there. */
+  /** Runs a Python script from test/fixtures/homefs inside the sandbox, and returns the output. */
   run(script: string, ...args: string[]): Promise<string> {
     return collectOutput(
       this.start([PYTHON, join(HOMEFS_FIXTURES, script), ...args], { directory: args[0] }),
@@ -253,17 +282,17 @@ export class Sandbox {
   }
 }
 
-/** Starts a command outside, as that user. */
+/** Starts a command outside the sandbox, as the user `uid`. */
 export function runAs(uid: number, [program = '', ...args]: readonly string[]): ChildProcess {
   return spawn(program, args, { uid, gid: uid, stdio: 'pipe', cwd: '/', env: ENVIRONMENT });
 }
 
-/** What one of test/fixtures/homefs prints outside. */
+/** Runs a Python script from test/fixtures/homefs outside the sandbox, and returns the output. */
 export function runOutside(uid: number, script: string, ...args: string[]): Promise<string> {
   return collectOutput(runAs(uid, [PYTHON, join(HOMEFS_FIXTURES, script), ...args]));
 }
 
-/** All that a program prints, errors included. */
+/** Waits for a program to exit, and returns its stdout and stderr combined. */
 export async function collectOutput(program: ChildProcess): Promise<string> {
   let text = '';
   for (const stream of [program.stdout, program.stderr])

@@ -1,14 +1,15 @@
-// The lab that the test files of a worker have one after another: three nodes without balancing. Most files want
-// no other, and to start one takes five seconds of CPU.
+// A lab (a virtual test cluster) that the test files of one Jest worker reuse one after another: three nodes
+// with balancing off. Most test files need nothing else, and starting a new lab costs five seconds of CPU
+// time.
 import type { ChildProcess } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Lab, startLab } from './lab';
 
-/** What cluster-environment.cjs keeps from one file of a worker to the next. */
+/** State that scripts/jest/cluster-environment.cjs preserves across the test files of one Jest worker. */
 interface WorkerState {
   idle: { readonly name: string; readonly guardian: ChildProcess } | undefined;
   hasFailed: boolean;
-  /** Labs that were started. */
+  /** The number of labs started so far, used for unique names. */
   started: number;
 }
 
@@ -20,7 +21,10 @@ interface NodeStatus {
 }
 
 const NODES = 3;
-/** Of each node: the agent, and the namespace of its guests. */
+/**
+ * The permanent processes of each node: the agent, and the init process of the PID namespace for migrated
+ * processes.
+ */
 const SYSTEM_PROCESS_COUNT = 2;
 const SYSTEM_PROCESS = /dist\/agent\/main[.]js --config|krg-init --mount-proc/;
 const CLEANUP_TIMEOUT_MS = 10_000;
@@ -28,9 +32,11 @@ const POLL_INTERVAL_MS = 50;
 const { krgKept: workerState } = globalThis as unknown as { readonly krgKept: WorkerState };
 
 /**
- * For files that leave settings and the nodes' own files as they found them; agents may have begun anew. `stop` ends
- * what still runs there; if anything else is not as at first, or a test has failed, it stops the lab, and the next file
- * gets a new one.
+ * Returns the worker's shared lab, and starts the lab if necessary. Use this only in test files that leave
+ * the settings and the nodes' own files unchanged; restarting agents is allowed.
+ *
+ * stop() kills the remaining processes and keeps the lab for the next file. If a test has failed, or the lab
+ * does not return to its initial state, stop() really stops the lab and the next file gets a new one.
  */
 export async function sharedLab(): Promise<Lab> {
   const { idle } = workerState;
@@ -41,7 +47,7 @@ export async function sharedLab(): Promise<Lab> {
     return lab;
   }
   const lab = new SharedLab(`krgt${process.pid}-shared-${(workerState.started += 1)}`);
-  process.env['KRG_FAILPOINTS'] = '1'; // the lab passes variables of krg on to its agents, at every boot
+  process.env['KRG_FAILPOINTS'] = '1'; // the lab passes KRG_* variables to its agents at every boot
   return startLab({ nodes: NODES }, lab);
 }
 
@@ -55,7 +61,10 @@ class SharedLab extends Lab {
   }
 }
 
-/** Ends all programs, and what tests switched on; whether the lab is as a new one then. */
+/**
+ * Disarms all failpoints, disables balancing and kills all test processes. Returns whether the lab is back in
+ * its initial state.
+ */
 async function cleanUp(lab: Lab): Promise<boolean> {
   for (let id = 1; id <= NODES; id++)
     await lab.exec(`n${id}`, ['find', '/run/krg/failpoints', '-mindepth', '1', '-delete']);

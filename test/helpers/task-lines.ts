@@ -1,6 +1,9 @@
-// What the task test/fixtures/lines.mjs has to write, whatever becomes of it meanwhile: each line once, and in
-// order.
+// An assertion for tests that run the JavaScript task test/fixtures/lines.mjs, which prints numbered lines.
 
+/**
+ * Asserts that the task printed every line exactly once and in order, followed by its final summary line,
+ * regardless of any migrations or failures in between.
+ */
 export function expectAllLines(stdout: string): void {
   const written = stdout.trimEnd().split('\n');
   const count = written.length - 1;

@@ -1,27 +1,35 @@
-// A shell of a lab node in a real terminal (tmux): what a person types there and what the screen then shows.
+// Runs an interactive shell on a lab node inside a real terminal (tmux), so that tests can type keys and
+// inspect the screen as a user would.
 import { execFileSync, spawnSync } from 'node:child_process';
 import type { Lab } from './lab';
 import { eventually } from './migration';
 
+/**
+ * A private tmux server with one window. The constructor argument is the server's socket name (`tmux -L`).
+ */
 export class Terminal {
   #lines = 0;
 
   constructor(private readonly socket: string) {}
 
-  /** Opens a window of 90 by 24 with an interactive bash in the node, and waits for its prompt. */
+  /** Opens a 90x24 window with an interactive bash on the node, and waits for the prompt. */
   async open(lab: Lab, node: string): Promise<void> {
     this.#tmux('new-session', '-d', '-x', '90', '-y', '24', `${lab.execCommand(node)} bash --norc`);
     await this.waitForPrompt();
   }
 
-  /** Keys in tmux's names (`Enter`, `C-c`, `F5`); anything else is typed as it stands. */
+  /**
+   * Sends keys. tmux key names such as `Enter`, `C-c` and `F5` are interpreted; any other string is typed
+   * literally.
+   */
   type(...keys: string[]): void {
     this.#tmux('send-keys', ...keys);
   }
 
   /**
-   * Has the shell clear the screen and run a line. Resolves when the old screen is gone, which would else pass for
-   * what this line shows: the window's title tells, for it is not on the screen.
+   * Makes the shell clear the screen and run a command line. Resolves when the old screen contents are gone,
+   * so that a test cannot mistake them for the new output. The shell signals that moment by setting the pane
+   * title, which does not appear on the screen.
    */
   async run(line: string): Promise<void> {
     const title = `line${(this.#lines += 1)}`;
@@ -36,7 +44,10 @@ export class Terminal {
     this.#tmux('resize-window', '-x', String(columns), '-y', String(rows));
   }
 
-  /** The screen, once it satisfies; fails with the last one. */
+  /**
+   * Waits until the screen matches `expected`, and returns the screen's text. On timeout, the error shows the
+   * last screen.
+   */
   async waitForScreen(expected: RegExp | ((screen: string) => boolean)): Promise<string> {
     return eventually(
       () => Promise.resolve(this.#tmux('capture-pane', '-p')),
@@ -44,7 +55,10 @@ export class Terminal {
     );
   }
 
-  /** Whether programs have left it as it was: first screen, cursor to be seen, long lines running on. */
+  /**
+   * Describes the terminal modes that a full-screen program must restore on exit: alternate screen, cursor
+   * visibility and line wrapping.
+   */
   modes(): string {
     return this.#tmux(
       'display-message',
@@ -53,23 +67,24 @@ export class Terminal {
     ).trim();
   }
 
-  /** The screen with its colours, as escape sequences. */
+  /** Returns the screen's text, including the escape sequences for colors. */
   screenWithColors(): string {
     return this.#tmux('capture-pane', '-p', '-e');
   }
 
-  /** From now on everything that programs send to the terminal goes into this file, too. */
+  /** Appends all further terminal output to the file `path`. */
   record(path: string): void {
     this.#tmux('pipe-pane', `cat >> ${path}`);
   }
 
-  /** The shell has its terminal back. */
+  /** Waits until the screen ends with a shell prompt. */
   async waitForPrompt(): Promise<string> {
     return this.waitForScreen(/bash-\S+[#$]\n*$/);
   }
 
   close(): void {
-    spawnSync('tmux', ['-L', this.socket, 'kill-server']); // it may have gone with its last shell
+    // the server may already have exited with its last shell
+    spawnSync('tmux', ['-L', this.socket, 'kill-server']);
   }
 
   #tmux(...args: string[]): string {

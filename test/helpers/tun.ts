@@ -1,4 +1,5 @@
-// Tests of a room's network need a kernel that makes TUNs, as those of most distributions do.
+// Skips the tests of the network proxy on machines that cannot create TUN devices. The kernels of most
+// distributions support TUN.
 import { closeSync, openSync } from 'node:fs';
 
 function tunSkipReason(): string | undefined {
@@ -13,5 +14,5 @@ function tunSkipReason(): string | undefined {
 const skipReason = tunSkipReason();
 if (skipReason !== undefined) console.warn(`krg-skip-ok: ${skipReason}`);
 
-/** `test`, or what skips one where there is no TUN. */
+/** Jest's `test` function, or its skipping variant if /dev/net/tun is unavailable. */
 export const withTun: typeof test = skipReason === undefined ? test : test['skip'];

@@ -1,5 +1,9 @@
-// Watches the cluster as whoever runs this, so many times that nobody could read it all, and reads only the first of
-// them. Prints as JSON who he is told he is, whom he sees compute, and what became of the others.
+// Tests the limits on the agent's Watch RPC, which streams the state of the cluster. Usage: node watches.cjs
+// COUNT
+//
+// As the current user, opens one watch and reads its first update, and opens COUNT more watches that are
+// never read. Prints as JSON the identity that the agent reports for the caller, the busy processes that the
+// caller can see, the number of unread watches that stayed open, and the first refusal.
 'use strict';
 
 const grpc = require('@grpc/grpc-js');

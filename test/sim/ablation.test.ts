@@ -1,12 +1,13 @@
-// What each part of the default policy is worth: the cluster with it, and the same cluster without it. The
-// names are those of the switches.
+// Ablation tests for the default scheduling policy. Each test runs the same simulated cluster with and
+// without one feature, and shows the problem that the feature prevents. Each title starts with the name of
+// the PolicyConfig switch.
 import type { PolicyConfig } from '../../scheduler/config/config';
 import { Simulator } from './simulator';
 import { nodes } from './virtual-cluster';
 
 const ENDLESS = { workSeconds: Infinity };
 
-test('strictHysteresis: five processes on two nodes come to rest; without it the odd one never does', () => {
+test('strictHysteresis: five processes on two nodes settle; without it the odd process keeps migrating', () => {
   const migrationsAfterSettling = (policy: Partial<PolicyConfig>): number => {
     const sim = new Simulator(nodes(2), { policy });
     sim.addTasks(1, 5, ENDLESS);
@@ -19,7 +20,7 @@ test('strictHysteresis: five processes on two nodes come to rest; without it the
   expect(migrationsAfterSettling({ strictHysteresis: false })).toBeGreaterThan(3);
 });
 
-test('reserve: of twelve crowded nodes that see one idle node no move is declined; without it they come all at once', () => {
+test('reserve: no migration is declined when twelve overloaded nodes see one idle node; without it the sources herd', () => {
   const declined = (policy: Partial<PolicyConfig>): number => {
     const sim = new Simulator(nodes(13), { seed: 3, policy: { pull: false, ...policy } });
     for (let node = 2; node <= 13; node += 1) sim.addTasks(node, 3, ENDLESS);
@@ -30,11 +31,11 @@ test('reserve: of twelve crowded nodes that see one idle node no move is decline
   expect(declined({ reserve: false })).toBeGreaterThan(0);
 });
 
-test('backoff: a load that jumps to and fro moves a process 1 + log2(life / 16 C) times at most; without it after every jump', () => {
+test('backoff: an oscillating load migrates a process at most 1 + log2(lifetime / (16 * cost)) times; without it far more often', () => {
   const maxMigrations = (policy: Partial<PolicyConfig>): number => {
     const sim = new Simulator(nodes(2), { policy });
     sim.addTasks(1, 1, ENDLESS);
-    // Six seconds of eight daemons here, then six there.
+    // A background load of eight runnable daemons switches between the two nodes every six seconds.
     sim.runUntil(240_000, () => {
       for (const node of sim.nodes.values())
         node.backgroundRunnable = Math.floor(sim.nowMs / 6_000) % 2 === node.id % 2 ? 8 : 0;
@@ -46,7 +47,7 @@ test('backoff: a load that jumps to and fro moves a process 1 + log2(life / 16 C
   expect(maxMigrations({ backoff: false })).toBeGreaterThan(2 * bound);
 });
 
-test('pull: an idle node of which nobody hears takes its share; without it it stays idle', () => {
+test('pull: an idle node whose gossip is lost steals work; without it the node stays idle', () => {
   const counts = (policy: Partial<PolicyConfig>): number[] => {
     const sim = new Simulator(nodes(2), { policy });
     sim.silenceGossip(2);
@@ -54,6 +55,6 @@ test('pull: an idle node of which nobody hears takes its share; without it it st
     sim.runUntil(30_000);
     return sim.counts();
   };
-  expect(counts({})).toEqual([5, 1]); // idle no longer, it asks no more
+  expect(counts({})).toEqual([5, 1]); // node 2 stops stealing once it is busy
   expect(counts({ pull: false })).toEqual([6, 0]);
 });

@@ -1,4 +1,5 @@
-// Everything goes wrong at once, all the time: the checkers are always on, and none of them objects.
+// Simulates small clusters under all kinds of random faults at the same time. The simulator's invariant
+// checkers are always on, and a violation fails the test by throwing.
 import type { Chaos } from './engine/api';
 import { ln } from './engine/exact-math';
 import { simulate } from './engine/simulate';
@@ -18,7 +19,10 @@ const CHAOS: Chaos = {
   untilMs: CHAOS_END_MS,
 };
 
-/** More births on the first nodes, a third of them through krgrun, so that much is on its way. */
+/**
+ * A workload that keeps many migrations and remote launches in flight: processes start mostly on the
+ * lowest-numbered nodes, and 30% of them start through krgrun, so that the scheduler places them.
+ */
 const skewedWorkload: Workload = function* (nodes, rng) {
   const meanIntervalMs = (1000 * 5.7) / (0.8 * nodes.length);
   for (let atMs = 0; atMs < CHAOS_END_MS; atMs -= meanIntervalMs * ln(1 - rng())) {
@@ -46,7 +50,7 @@ const run = (seed: number, nodes: number): ReturnType<typeof simulate> =>
   });
 
 test.each([3, 5, 9])(
-  '%i nodes: at most one copy runs, none is lost without a node, and all go on in the end',
+  '%i nodes: never runs two copies, loses a process only through a node failure, and leaves nothing frozen',
   (nodes) => {
     const totals = { moves: 0, failed: 0, crashes: 0, lost: 0, frozen: 0, balanced: true };
     for (let seed = 1; seed <= 12; seed += 1) {
@@ -60,7 +64,7 @@ test.each([3, 5, 9])(
     }
     expect(totals.balanced).toBe(true);
     expect(totals.frozen).toBe(0);
-    // And it was chaos indeed.
+    // Check that the runs really included migrations, failures and losses.
     expect(totals.moves).toBeGreaterThan(20);
     expect(totals.failed).toBeGreaterThan(3);
     expect(totals.crashes).toBeGreaterThan(50);

@@ -1,4 +1,5 @@
-// Work started on one node spreads over all of them, quickly and evenly, and then stays where it is.
+// Convergence tests of the scheduler in a simulated cluster: work that starts on one node must spread quickly
+// and evenly over all nodes, and then stop migrating.
 import { mulberry32 } from '../helpers/random';
 import { Simulator } from './simulator';
 import { nodes, imbalance } from './virtual-cluster';
@@ -6,7 +7,7 @@ import { nodes, imbalance } from './virtual-cluster';
 const ENDLESS = { workSeconds: Infinity };
 const TEN_MINUTES_MS = 600_000;
 
-test('six processes on one of two nodes: one leaves within 3 s, the third within 8 s, then none ever moves', () => {
+test('balances six processes over two nodes: first migration within 3 s, third within 8 s, and no more', () => {
   const sim = new Simulator(nodes(2));
   sim.addTasks(1, 6, ENDLESS);
   sim.runUntil(TEN_MINUTES_MS);
@@ -16,7 +17,7 @@ test('six processes on one of two nodes: one leaves within 3 s, the third within
   expect(sim.migrations[2]?.atMs).toBeLessThanOrEqual(8_000);
 });
 
-test('however the nodes tick against each other, six processes split three and three in three moves', () => {
+test("splits six processes evenly in three migrations, whatever the phases of the nodes' timers", () => {
   for (let seed = 1; seed <= 25; seed += 1) {
     const sim = new Simulator(nodes(2), { seed });
     sim.addTasks(1, 6, ENDLESS);
@@ -31,7 +32,7 @@ test('however the nodes tick against each other, six processes split three and t
   }
 });
 
-test('slow moves of 3 s each do not overshoot either', () => {
+test('does not overshoot when each migration takes 3 s', () => {
   const sim = new Simulator(nodes(2), { migrationMs: 3_000 });
   sim.addTasks(1, 6, ENDLESS);
   sim.runUntil(TEN_MINUTES_MS);
@@ -41,7 +42,7 @@ test('slow moves of 3 s each do not overshoot either', () => {
   });
 });
 
-test('four processes over three nodes: two leave, and the pair stays a pair', () => {
+test('spreads four processes over three nodes in two migrations, and leaves the remaining pair alone', () => {
   const sim = new Simulator(nodes(3));
   sim.addTasks(1, 4, ENDLESS);
   sim.runUntil(TEN_MINUTES_MS);
@@ -49,7 +50,7 @@ test('four processes over three nodes: two leave, and the pair stays a pair', ()
   expect(sim.migrations).toHaveLength(2);
 });
 
-test('sixty processes on one of ten nodes are level within 40 s, each moved once, and stay for ten minutes', () => {
+test('balances sixty processes over ten nodes within 40 s, migrating each at most once in ten minutes', () => {
   const sim = new Simulator(nodes(10));
   sim.addTasks(1, 60, ENDLESS);
   sim.runUntil(40_000);
@@ -58,7 +59,7 @@ test('sixty processes on one of ten nodes are level within 40 s, each moved once
   expect(sim.migrations).toHaveLength(54);
 });
 
-test('daemons that wake up now and then move nothing once the load is level', () => {
+test('does not migrate in a balanced cluster when daemons wake up intermittently', () => {
   const sim = new Simulator(nodes(4), { seed: 5 });
   sim.addTasks(1, 12, ENDLESS);
   sim.runUntil(60_000);
@@ -72,7 +73,7 @@ test('daemons that wake up now and then move nothing once the load is level', ()
 });
 
 test.each([1, 2, 3, 4, 5, 6, 7, 8])(
-  'any start on any number of equal nodes ends level and at rest (seed %i)',
+  'reaches a stable balance from a random start on a random number of equal nodes (seed %i)',
   (seed) => {
     const rng = mulberry32(seed);
     const count = 2 + Math.floor(rng() * 9);
@@ -89,7 +90,7 @@ test.each([1, 2, 3, 4, 5, 6, 7, 8])(
   },
 );
 
-test('every move gives its reason with both loads', () => {
+test('states the loads of source and target in the reason for a migration', () => {
   const sim = new Simulator(nodes(2));
   sim.addTasks(1, 6, ENDLESS);
   sim.runUntil(20_000);

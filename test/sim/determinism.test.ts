@@ -1,5 +1,5 @@
-// The same seed gives the same run: twice, with the real clock and real chance taken away, and on another
-// version of Node.
+// Checks that the simulator is deterministic. The same seed must give the same trace hash when the run is
+// repeated, when Date.now and Math.random are unavailable, and under another version of Node.js.
 import { execFileSync } from 'node:child_process';
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -18,13 +18,13 @@ const run = (seed: number): string =>
     network: { loss: 0.02 },
   }).hash;
 
-test('twice the same, and another with another seed', () => {
+test('gives the same hash for the same seed, and a different hash for another seed', () => {
   const first = run(7);
   expect(run(7)).toBe(first);
   expect(run(8)).not.toBe(first);
 });
 
-test('nothing looks at the clock or rolls dice of its own', () => {
+test('does not call Date.now, Math.random or the engine-dependent Math functions', () => {
   const expected = run(7);
   const poisoned = [
     jest.spyOn(Date, 'now').mockImplementation(() => {
@@ -48,7 +48,10 @@ test('nothing looks at the clock or rolls dice of its own', () => {
   expect(run(7)).toBe(expected);
 });
 
-/** Other versions of Node on this machine: KRG_OTHER_NODE, the PATH, and where version managers keep them. */
+/**
+ * Finds Node.js binaries whose version differs from the running version. Searches KRG_OTHER_NODE, the PATH
+ * and the usual installation directories of version managers.
+ */
 const findOtherNodeBinaries = (): string[] => {
   const managed = [join(homedir(), '.nvm/versions/node'), '/opt', '/usr/local/lib/nodejs']
     .filter((folder) => existsSync(folder))
@@ -72,7 +75,7 @@ const skipReason =
 const testWithTwoVersions = skipReason === undefined ? test : test['skip'];
 
 testWithTwoVersions(
-  `on two versions of Node${skipReason === undefined ? '' : ` (krg-skip-ok: ${skipReason})`}`,
+  `gives the same hash on two versions of Node.js${skipReason === undefined ? '' : ` (krg-skip-ok: ${skipReason})`}`,
   () => {
     const runWith = (node: string): string =>
       execFileSync(node, [

@@ -1,10 +1,11 @@
-// Lost messages, silent nodes, switches and obstacles: balancing bends and does not break.
+// Checks that load balancing in a simulated cluster copes with lost messages, unreachable nodes,
+// administrative restrictions and processes that cannot migrate.
 import { Simulator } from './simulator';
 import { nodes, imbalance } from './virtual-cluster';
 
 const ENDLESS = { workSeconds: Infinity };
 
-test('with 30 % of the gossip lost, forty processes on one of eight nodes still level', () => {
+test('balances forty processes over eight nodes although 30 percent of the gossip is lost', () => {
   for (const seed of [1, 2, 3]) {
     const sim = new Simulator(nodes(8), { seed, lossRate: 0.3 });
     sim.addTasks(1, 40, ENDLESS);
@@ -16,7 +17,7 @@ test('with 30 % of the gossip lost, forty processes on one of eight nodes still 
   }
 });
 
-test('a node that goes silent is no target after 5 s, though no failure detector says so', () => {
+test('stops targeting a node that has been silent for 5 s, even without a failure detector', () => {
   const sim = new Simulator(nodes(3));
   sim.runUntil(10_000);
   sim.silence(2);
@@ -27,7 +28,7 @@ test('a node that goes silent is no target after 5 s, though no failure detector
   expect(sim.counts()).toEqual([4, 0, 4]);
 });
 
-test('a target that does not answer is left alone, and another is tried', () => {
+test('backs off from a target that does not respond, and tries another node', () => {
   const sim = new Simulator(nodes(3));
   sim.runUntil(10_000);
   sim.addTasks(1, 9, ENDLESS);
@@ -38,7 +39,7 @@ test('a target that does not answer is left alone, and another is tried', () => 
   expect(sim.counts()[1]).toBe(0);
 });
 
-test('with balancing off nothing moves, and with it on again everything does', () => {
+test('migrates nothing while balancing is off, and balances once it is turned on', () => {
   const sim = new Simulator(nodes(2));
   sim.send(1, { kind: 'balance', on: false });
   sim.addTasks(1, 6, ENDLESS);
@@ -50,7 +51,7 @@ test('with balancing off nothing moves, and with it on again everything does', (
   expect(sim.counts()).toEqual([3, 3]);
 });
 
-test.each(['blocked', 'draining'] as const)('a %s node gets nothing', (admission) => {
+test.each(['blocked', 'draining'] as const)('sends no processes to a %s node', (admission) => {
   const sim = new Simulator(nodes(3));
   sim.runUntil(2_000);
   sim.send(2, { kind: 'admission', admission });
@@ -60,7 +61,7 @@ test.each(['blocked', 'draining'] as const)('a %s node gets nothing', (admission
   expect(sim.counts()).toEqual([3, 0, 3]);
 });
 
-test('a suspected node gets nothing', () => {
+test('sends no processes to a suspect node', () => {
   const sim = new Simulator(nodes(2));
   sim.runUntil(5_000);
   sim.send(1, { kind: 'members', syncMembers: [{ nodeId: 2, status: 'suspect' }] });
@@ -69,7 +70,7 @@ test('a suspected node gets nothing', () => {
   expect(sim.migrations).toEqual([]);
 });
 
-test('processes that cannot move stay, and the others make up for it', () => {
+test('balances the load with migratable processes when others cannot migrate', () => {
   const sim = new Simulator(nodes(2));
   sim.addTasks(1, 2, { workSeconds: Infinity, migratable: false });
   sim.addTasks(1, 4, ENDLESS);
@@ -78,14 +79,14 @@ test('processes that cannot move stay, and the others make up for it', () => {
   expect([...sim.node(1).tasks.values()].filter(({ migratable }) => !migratable)).toHaveLength(2);
 });
 
-test('a quiet cluster writes a handful of notes in an hour, not one a second', () => {
+test('logs fewer than twenty decisions in an hour when the cluster is stable', () => {
   const sim = new Simulator(nodes(3));
   sim.addTasks(1, 4, ENDLESS);
   sim.runUntil(3_600_000);
   expect(sim.trace.length).toBeLessThan(20);
 });
 
-test('the same seed gives the same run, decision by decision; another seed another', () => {
+test('makes identical decisions for the same seed, and different decisions for another seed', () => {
   const run = (seed: number): string => {
     const sim = new Simulator(nodes(12), { seed, lossRate: 0.1 });
     sim.addTasks(1, 30, ENDLESS);

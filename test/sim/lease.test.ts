@@ -1,10 +1,12 @@
-// Never two copies: a program is begun again only when its host has it stand still, whatever is cut, late or asleep.
+// Checks the lease that keeps a fault-tolerant job from running twice. The home node may restart the job from
+// a checkpoint only after the remote node has suspended the old copy, despite partitions, delays, clock drift
+// and machine pauses.
 import { LEASE } from '../../agent/migration/protocol/lease';
 import { simulateLease } from './protocol/lease-schedule';
 
 const SCHEDULES = process.env['KRG_LONG'] === undefined ? 10_000 : 1_000_000;
 
-test(`${SCHEDULES} schedules of cuts, drift and pauses: no two copies`, () => {
+test(`never runs two copies in ${SCHEDULES} random schedules of partitions, clock drift and pauses`, () => {
   const counts = { restarted: 0, stoodStill: 0, resumed: 0 };
   for (let seed = 1; seed <= SCHEDULES; seed++) {
     const { wasRestarted, wasSuspended, overlapMs } = simulateLease(seed);
@@ -16,7 +18,7 @@ test(`${SCHEDULES} schedules of cuts, drift and pauses: no two copies`, () => {
   for (const count of Object.values(counts)) expect(count).toBeGreaterThan(SCHEDULES / 100);
 });
 
-test('a host that has it stand still too late is found out', () => {
+test("detects two running copies when the remote node's lease is too long", () => {
   const overlapsMs = Array.from(
     { length: 1_000 },
     (_none, seed) => simulateLease(seed, LEASE.homeExpiryMs + 1_000).overlapMs,

@@ -1,4 +1,5 @@
-// Is it worth it: a batch ends about when it would if all CPUs were in one box.
+// Checks the benefit of balancing in a simulated cluster: a batch of processes must finish almost as early as
+// it would on one machine with all of the cluster's CPUs.
 import { mulberry32 } from '../helpers/random';
 import { Simulator } from './simulator';
 import { capacity, nodes } from './virtual-cluster';
@@ -9,8 +10,8 @@ interface Workload {
   readonly jobs: ReadonlyArray<{ readonly node: number; readonly seconds: number }>;
 }
 
-// Clusters of 2 to 10 unlike nodes; 2 to 6 processes per unit of capacity, of 30 to 90 CPU seconds, started
-// on all nodes or all on the first.
+// Builds a cluster of 2 to 10 heterogeneous nodes, with 2 to 6 processes per unit of CPU capacity. Each
+// process needs 30 to 90 CPU seconds. The processes start either on random nodes or all on the first node.
 function randomWorkload(seed: number): Workload {
   const rng = mulberry32(seed * 7919);
   const pick = <T>(items: readonly [T, ...T[]]): T => items[Math.floor(rng() * items.length)] ?? items[0];
@@ -27,7 +28,10 @@ function randomWorkload(seed: number): Workload {
   return { specs, jobs };
 }
 
-/** No schedule is shorter: all CPUs busy to the end, or the longest process alone on the fastest. */
+/**
+ * A lower bound on the makespan: the time with all CPUs fully used, or the time of the longest process alone
+ * on the fastest CPU, whichever is greater.
+ */
 function idealSeconds({ specs, jobs }: Workload): number {
   const total = jobs.reduce((sum, { seconds }) => sum + seconds, 0);
   const longest = Math.max(...jobs.map(({ seconds }) => seconds));
@@ -43,12 +47,12 @@ function makespanSeconds({ specs, jobs }: Workload, seed: number, balance: boole
 
 const SEEDS = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10];
 
-test.each(SEEDS)('a random batch on a random cluster ends within 15 %% of the ideal (seed %i)', (seed) => {
+test.each(SEEDS)('finishes a random batch on a random cluster within 15 %% of the ideal time (seed %i)', (seed) => {
   const workload = randomWorkload(seed);
   expect(makespanSeconds(workload, seed, true) / idealSeconds(workload)).toBeLessThan(1.15);
 });
 
-test('twelve minutes of work started on one of three nodes take a third of the time, to within a tenth', () => {
+test('finishes work started on one of three nodes in a third of the time, to within ten percent', () => {
   const workload: Workload = {
     specs: nodes(3),
     jobs: Array.from({ length: 12 }, () => ({ node: 1, seconds: 60 })),

@@ -1,9 +1,10 @@
-// Programs that are born where there is room: they run there, end, and the pile-up never happens.
+// Tests placement in a simulated cluster. Programs started through krgrun are launched on nodes with free
+// capacity, so they never pile up on one node.
 import { simulate } from './engine/simulate';
 import { awk } from './workloads/catalog';
 import { placed } from './workloads/workload';
 
-test('twelve loops through krgrun on one of three nodes are spread as they are born, and all end', () => {
+test('spreads twelve krgrun programs over three nodes at launch, with at most two later migrations', () => {
   const { ended, unfinished, makespanSeconds, migrations } = simulate({
     nodes: 3,
     seed: 1,

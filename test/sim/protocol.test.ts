@@ -1,5 +1,6 @@
-// Thousands of moves by the product's own hand-off decisions, with everything failing at every step. The
-// checker is always on (handoff/checker.ts), and when all is calm nothing is left of any move.
+// Runs thousands of simulated migrations, using the agent's real decision functions, with faults injected at
+// every step. The invariant checker (protocol/checker.ts) runs throughout. After the faults stop, no
+// migration may leave any state behind.
 import { runFaultScenario, type FaultScenario, type ScenarioResult } from './protocol/fault-scenario';
 import { NO_FAULTS } from './protocol/timeline';
 
@@ -17,7 +18,10 @@ const BASELINE: FaultScenario = {
 const LOSSY_NETWORK = { loss: 0.02, duplication: 0.05, lag: 0.02 };
 const PARTITIONS = { partitionIntervalMs: 3_000, maxPartitionMs: 15_000 };
 
-/** What an agent does or says in a move: it must have died before each. */
+/**
+ * The actions and messages of an agent during a migration. The crash tests must hit a crash before each of
+ * these steps.
+ */
 const STEPS = [
   'describe',
   'reply to describe',
@@ -62,20 +66,20 @@ function countersOf(results: readonly ScenarioResult[]): ReadonlyMap<string, num
   return notes;
 }
 
-test('in fair weather moves are made', () => {
+test('commits migrations when there are no faults', () => {
   const results = runSeeds(4, {});
   expect(total(results, 'lost')).toBe(0);
   expect(total(results, 'excused')).toBe(0);
   expect(total(results, 'commits')).toBeGreaterThan(1000);
 });
 
-test('a network that loses, doubles, delays and is cut one way', () => {
+test('loses no process under message loss, duplication, delay and one-way partitions', () => {
   const results = runSeeds(25, { faultRates: { ...NO_FAULTS, ...LOSSY_NETWORK }, ...PARTITIONS });
   expect(total(results, 'excused')).toBe(0);
   expect(total(results, 'commits')).toBeGreaterThan(1000);
 });
 
-test('words of earlier attempts that come seconds late, and twice', () => {
+test('tolerates messages from earlier attempts that arrive seconds late or twice', () => {
   const delayedFaults = { ...NO_FAULTS, duplication: 0.2, lag: 0.15, workFails: 0.15 };
   const results = runSeeds(40, {
     faultRates: delayedFaults,
@@ -94,14 +98,14 @@ test('words of earlier attempts that come seconds late, and twice', () => {
   expect(total(results, 'commits')).toBeGreaterThan(500);
 });
 
-test('work that fails at every step', () => {
+test('loses no process when freeze, dump, restore, commit or deputy injection fails', () => {
   const results = runSeeds(6, { faultRates: { ...NO_FAULTS, workFails: 0.1 } });
   for (const work of ['freeze', 'dump', 'restore', 'commit', 'become-deputy'])
     expect(countersOf(results).get(`${work} fails`)).toBeGreaterThan(10);
   expect(total(results, 'excused')).toBe(0);
 });
 
-test('agents that die before anything they do or say', () => {
+test('loses no process when agents crash before any step', () => {
   const results = runSeeds(50, { faultRates: { ...NO_FAULTS, ...LOSSY_NETWORK, agentDies: 0.01 } });
   const notes = countersOf(results);
   for (const step of STEPS)
@@ -109,7 +113,7 @@ test('agents that die before anything they do or say', () => {
   expect(total(results, 'excused')).toBe(0);
 });
 
-test('nodes that lose power before anything they do or say', () => {
+test('keeps the invariants when nodes lose power before any step', () => {
   const results = runSeeds(90, {
     faultRates: { ...NO_FAULTS, ...LOSSY_NETWORK, powerFails: 0.005 },
     lifecycleIntervalMs: 500,
@@ -120,7 +124,7 @@ test('nodes that lose power before anything they do or say', () => {
   expect(total(results, 'excused')).toBeGreaterThan(0);
 });
 
-test('all of it at once', () => {
+test('keeps the invariants under all faults combined', () => {
   const results = runSeeds(60, {
     faultRates: { ...LOSSY_NETWORK, workFails: 0.02, agentDies: 0.004, powerFails: 0.001 },
     ...PARTITIONS,
@@ -130,7 +134,7 @@ test('all of it at once', () => {
   expect(total(results, 'commits')).toBeGreaterThan(1000);
 });
 
-test('cuts that outlast the patience of home and host', () => {
+test('keeps the invariants when partitions outlast the home and remote timeouts', () => {
   const results = runSeeds(30, {
     faultRates: { ...NO_FAULTS, ...LOSSY_NETWORK, agentDies: 0.002 },
     partitionIntervalMs: 4_000,
@@ -142,7 +146,7 @@ test('cuts that outlast the patience of home and host', () => {
   expect(total(results, 'commits')).toBeGreaterThan(500);
 });
 
-test('the same seed is the same storm', () => {
+test('gives the same result for the same seed', () => {
   const scenario: FaultScenario = {
     ...BASELINE,
     seed: 77,

@@ -1,9 +1,10 @@
-// Two hundred nodes: the same code, gossip of constant size, and a level cluster in well under a minute.
+// Checks that the scheduler, with gossip messages of constant size, balances a simulated cluster of 200 nodes
+// in well under a minute.
 import { mulberry32 } from '../helpers/random';
 import { Simulator } from './simulator';
 import { nodes, imbalance } from './virtual-cluster';
 
-test('two thousand processes thrown at two hundred nodes level within 40 s, with few moves each', () => {
+test('balances 2,000 randomly placed processes over 200 nodes within 40 s, with few migrations each', () => {
   const sim = new Simulator(nodes(200), { seed: 11, gossipIntervalMs: 1_000 });
   const rng = mulberry32(3);
   for (let added = 0; added < 2_000; added += 1)

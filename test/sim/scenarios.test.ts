@@ -1,4 +1,4 @@
-// The scenarios of test/scenarios, which people write, and what they expect.
+// Runs the hand-written simulator scenarios in test/scenarios and checks their expectations.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { runScenario } from './engine/command/expectations';
@@ -9,11 +9,11 @@ const names = readdirSync(folder)
   .filter((name) => name.endsWith('.txt'))
   .sort();
 
-test('there are scenarios', () => {
+test('finds the scenario files', () => {
   expect(names.length).toBeGreaterThan(10);
 });
 
-test.each(names)('%s', (name) => {
+test.each(names)('meets the expectations of %s', (name) => {
   const scenario = parseScenario(readFileSync(join(folder, name), 'utf8'), join('test', 'scenarios', name));
   const { verdicts } = runScenario(scenario);
   expect(verdicts.length).toBeGreaterThan(0);
@@ -22,7 +22,7 @@ test.each(names)('%s', (name) => {
   ).toEqual([]);
 });
 
-test('a sentence that is not understood is named with its line', () => {
+test('rejects unknown statements, expectations and counters, and names them in the error', () => {
   expect(() => parseScenario('nodes 3\nat 1 s node 2 explodes\n', 'x.txt')).toThrow(
     'x.txt, line 2: cannot parse "at 1 s node 2 explodes"',
   );
@@ -34,7 +34,7 @@ test('a sentence that is not understood is named with its line', () => {
   );
 });
 
-test('what does not come true is said, with what was found', () => {
+test('reports a failed expectation with the observed value', () => {
   const { verdicts } = runScenario(
     parseScenario(
       'nodes 2\nseconds 20\npolicy none\nat 1 s 4 loops of 60 s on node 1\nexpect spread <= 1 at 20 s\n',

@@ -1,5 +1,6 @@
-// A small deterministic cluster for tests of single rules: virtual nodes that share work by the real
-// scheduler's steps. Moves cost time, messages are late or lost.
+// A small, deterministic, fixed-timestep cluster simulator for testing individual scheduler rules. Each
+// virtual node runs the production scheduler. Migrations take time, and messages are delayed or lost. A
+// "task" here is a simulated CPU-bound process. The full discrete-event simulator is in engine/.
 import {
   DEFAULT_GOSSIP,
   DEFAULT_POLICY,
@@ -16,9 +17,9 @@ import { VirtualNode, type NodeSpec, type Task, type TaskSpec } from './virtual-
 
 export interface SimulatorOptions {
   readonly seed?: number;
-  /** Probability that a message between two nodes is lost. */
+  /** The probability that a gossip message is lost. */
   readonly lossRate?: number;
-  /** How long a task is frozen by a move, in ms. */
+  /** The downtime of each migration. */
   readonly migrationMs?: number;
   readonly gossipIntervalMs?: number;
   readonly policy?: Partial<PolicyConfig>;
@@ -38,7 +39,7 @@ interface Delivery {
   readonly deliver: () => void;
 }
 
-/** Resolution of the simulation, in ms. */
+/** The length of one simulation step. */
 const TICK_MS = 50;
 const SAMPLE_INTERVAL_MS = 1_000;
 const LATENCY_MS = 50;
@@ -50,11 +51,14 @@ export class Simulator {
   nowMs = 0;
   readonly nodes: ReadonlyMap<number, VirtualNode>;
   readonly migrations: Migration[] = [];
-  /** Moves that the target declined because others had come first. */
+  /** The number of migrations that the target declined because other tasks had already filled the target. */
   declined = 0;
-  /** Nodes asked for room or for work. */
+  /** The number of reservation and work-stealing requests sent. */
   requestCount = 0;
-  /** Every decision but gossip, as `time node decision`: two runs are equal when these are. */
+  /**
+   * The schedulers' notes and migration decisions, each as `time node decision`. Tests compare runs by their
+   * traces.
+   */
   readonly trace: string[] = [];
   readonly endedAtMs = new Map<number, number>();
   private readonly states = new Map<number, SchedulerState>();
@@ -106,18 +110,19 @@ export class Simulator {
   }
 
   /**
-   * From now on nothing this node says arrives and nothing reaches it, and nobody's failure detector notices.
+   * Disconnects a node permanently, in both directions. The other nodes still consider the node alive,
+   * because this simulator has no failure detector.
    */
   silence(nodeId: number): void {
     this.silent.add(nodeId);
   }
 
-  /** From now on no gossip of this node arrives anywhere; it hears the others, and connections to it work. */
+  /** Drops all gossip that a node sends from now on. The node still receives gossip, and RPCs still work. */
   silenceGossip(nodeId: number): void {
     this.gossipMuted.add(nodeId);
   }
 
-  /** Steps one node's scheduler and acts on its decisions. */
+  /** Feeds an event to one node's scheduler and executes the resulting decisions. */
   send(nodeId: number, event: SchedulerEvent): void {
     const next = step(this.state(nodeId), event, this.nowMs, this.rng);
     this.states.set(nodeId, next.state);
@@ -131,13 +136,16 @@ export class Simulator {
     }
   }
 
-  /** Runs until every task has ended or `limitMs` has passed; returns when the last one ended. */
+  /**
+   * Runs until all tasks have ended or the clock reaches `limitMs`. Returns the time at which the last task
+   * ended.
+   */
   runToEnd(limitMs: number): number {
     while (this.nowMs < limitMs && this.tasks().length > 0) this.tick();
     return Math.max(...this.endedAtMs.values());
   }
 
-  /** Tasks on each node, in the order of the node specs. */
+  /** Returns the number of tasks on each node, in the order of the node specs. */
   counts(): number[] {
     return [...this.nodes.values()].map((node) => node.tasks.size);
   }
@@ -180,7 +188,7 @@ export class Simulator {
     for (const node of this.nodes.values()) this.runTimers(node);
   }
 
-  // Nodes tick at different phases, as machines do.
+  // Each node's timers have a different phase, as on real machines.
   private runTimers(node: VirtualNode): void {
     const elapsedMs = this.nowMs + (this.phases.get(node.id) ?? 0);
     if (elapsedMs % SAMPLE_INTERVAL_MS === 0) this.send(node.id, { kind: 'sample', ...node.takeSample() });
@@ -200,7 +208,8 @@ export class Simulator {
     else this.deliverRpc(source, decision);
   }
 
-  // Questions and answers travel over connections: they are late, but not lost, unless a node is silent.
+  // RPCs use reliable connections, so they are delayed but never lost. A request to a disconnected node times
+  // out.
   private deliverRpc(source: number, decision: Decision): void {
     const send = (to: number, event: SchedulerEvent): void =>
       this.after(LATENCY_MS, () => this.send(to, event));
@@ -317,7 +326,8 @@ export class Simulator {
     this.network.push({ atMs: this.nowMs + delayMs, deliver });
   }
 
-  // Due deliveries in the order in which they were sent; what they send is due later.
+  // Runs the due deliveries in the order in which they were sent. Messages that these deliveries send are due
+  // in a later tick.
   private deliverDue(): void {
     const due = this.network.filter(({ atMs }) => atMs <= this.nowMs);
     const later = this.network.filter(({ atMs }) => atMs > this.nowMs);

@@ -1,4 +1,5 @@
-// One simulated machine: tasks that share its CPUs, and the measurements an agent would take of them.
+// One machine of the small simulator (simulator.ts): the tasks (simulated CPU-bound processes) that share its
+// CPUs, and the load samples that a real agent would take.
 import type { NodeSample, ProcessSample } from '../../scheduler/load/samples';
 
 export interface NodeSpec {
@@ -9,7 +10,7 @@ export interface NodeSpec {
 }
 
 export interface TaskSpec {
-  /** CPU seconds on an idle CPU of speed 1; Infinity for a task that never ends. */
+  /** The task's run time on an idle CPU of speed 1; Infinity for a task that never ends. */
   readonly workSeconds: number;
   readonly rssBytes?: number;
   readonly migratable?: boolean;
@@ -22,14 +23,14 @@ export interface Task {
   readonly startedAtMs: number;
   readonly migrationCostMs: number;
   remainingSeconds: number;
-  /** CPU time used since it was born, in seconds. */
+  /** Total CPU time used since the task started. */
   cpuSeconds: number;
-  /** The same since the last sample, and the time it ran or waited. */
+  /** CPU time used since the last sample, and time spent running or waiting for a CPU since that sample. */
   usedSeconds: number;
   runnableSeconds: number;
   /**
-   * It came since the last sample, so the next one does not count it (agent/scheduling/balancing/sampler.ts compares two
-   * readings).
+   * Whether the task arrived after the last sample. The next sample reports zero load for a new task, because
+   * the real sampler (agent/scheduling/balancing/sampler.ts) needs two readings.
    */
   isNew: boolean;
   arrivedAtMs: number;
@@ -45,7 +46,7 @@ export class VirtualNode {
   readonly cpus: number;
   readonly speed: number;
   readonly tasks = new Map<number, Task>();
-  /** Load that belongs to nobody: what daemons and kernel threads add to the count. Set by tests. */
+  /** Runnable threads that belong to no task, such as daemons and kernel threads. Set by tests. */
   backgroundRunnable = 0;
   private readonly memoryBytes: number;
   private backgroundSeconds = 0;
@@ -58,7 +59,7 @@ export class VirtualNode {
     this.memoryBytes = memoryBytes;
   }
 
-  /** Lets `seconds` pass; returns the tasks that ended. */
+  /** Advances time by `seconds`, and returns the tasks that ended. */
   advance(seconds: number): Task[] {
     const running = [...this.tasks.values()].filter((task) => !task.frozen);
     const share = Math.min(1, this.cpus / Math.max(1, running.length + this.backgroundRunnable));
@@ -76,7 +77,7 @@ export class VirtualNode {
     return ended;
   }
 
-  /** What the agent would report since the last sample. Reading it starts the next sample. */
+  /** Returns the measurements since the previous sample, and starts the next sampling period. */
   takeSample(): { node: NodeSample; processes: ProcessSample[] } {
     const seconds = Math.max(this.sampledSeconds, 1e-9);
     const tasks = [...this.tasks.values()];

@@ -1,10 +1,10 @@
-// Debian's Chromium, for the tests and pictures of the page.
+// Launches Debian's Chromium through Playwright, for the tests and screenshots of krgview (krg's web UI).
 import { existsSync } from 'node:fs';
 import { chromium, type Browser } from 'playwright-core';
 
 const CHROMIUM = '/usr/bin/chromium';
 
-/** Why there is no browser; undefined: there is one. */
+/** The reason to skip browser tests, or undefined if Chromium is installed. */
 export const skipReason = existsSync(CHROMIUM)
   ? undefined
   : 'Chromium is not installed: apt-get install chromium';

@@ -1,5 +1,5 @@
-// A cluster that does not exist, with the answers of an agent: for pictures of the page and for tests without a lab.
-// Loads, moves and sentences are only such as people will see.
+// A simulated cluster that implements the agent calls that krgview (krg's web UI) uses. Serves screenshots,
+// and tests that run without real nodes. The loads, migrations and messages imitate those of a real cluster.
 import type {
   ClusterChange__Output,
   LogEntry__Output,
@@ -12,11 +12,13 @@ import type { ViewAgent } from '../../web/view-agent';
 
 export interface FakeClusterOptions {
   readonly nodes: number;
-  /** Beside those that compute. Default 30 for each node. */
+  /** The total number of idle processes. The default is 30 per node. */
   readonly idle?: number;
-  /** Share of all CPUs that is wanted on average. Default 0.85. */
+  /** The average CPU demand, as a fraction of all CPUs. The default is 0.85. */
   readonly busy?: number;
-  /** One node is dead, one silent, one is being emptied, one takes no guests. */
+  /**
+   * Makes one node dead, one suspect (not responding), one draining and one blocked (accepting no guests).
+   */
   readonly hasFaults?: boolean;
 }
 
@@ -34,7 +36,7 @@ const PIDS_PER_NODE = 65_536;
 const NAMES = ['ada', 'grace', 'linus', 'hedy', 'edsger', 'barbara'];
 const CPUS = [8, 8, 4, 4, 8, 4];
 
-/** Command line, MiB, CPUs. */
+/** The simulated programs: command line, memory in MiB, and CPU demand. */
 const PROGRAMS: readonly (readonly [string, number, number])[] = [
   ['ffmpeg -i talk.mov -c:v libx265 talk.mkv', 420, 1],
   ['blender -b yard.blend -a', 2100, 2],
@@ -60,12 +62,12 @@ export class FakeCluster implements ViewAgent {
   #entries: LogEntry__Output[] = [];
   readonly #loads = new Map<number, number[]>();
   readonly #spans: (HistorySpan__Output & { node: number })[] = [];
-  /** Those that have not ended, by PID. */
+  /** The history spans that have not ended yet, by PID. */
   readonly #open = new Map<number, HistorySpan__Output>();
   readonly #timer: NodeJS.Timeout;
   readonly #listeners = new Set<() => void>();
 
-  /** It has run for an hour, and goes on by itself until it is closed. */
+  /** Simulates one hour of history, then advances once a second until close() is called. */
   constructor({ nodes, idle = nodes * 30, busy = 0.85, hasFaults = false }: FakeClusterOptions) {
     this.nowMs = Date.now() - HOUR_MS;
     this.#busy = busy;
@@ -116,7 +118,7 @@ export class FakeCluster implements ViewAgent {
     );
   }
 
-  // In the last step.
+  // The PIDs that exited (#gone) or changed (#changed) in the latest simulation step.
   #gone: number[] = [];
   readonly #changed = new Set<number>();
 
@@ -257,7 +259,7 @@ export class FakeCluster implements ViewAgent {
     if (this.nowMs % STEP_MS < ms) this.#remember();
   }
 
-  // Work comes in bursts, from few nodes: that is what there is to balance.
+  // Starts a burst of processes on one of a few nodes, which creates an imbalance to correct.
   #begin(): void {
     const { length } = this.#nodes;
     const sources = length <= 6 ? length : Math.max(4, Math.round(length / 12));
@@ -463,7 +465,7 @@ function fakeNode(index: number, nodes: number): NodeStatus__Output {
   };
 }
 
-// Where everybody works.
+// Returns the fake ancestors of all programs of a home node: an sshd and its bash.
 function shellsOf(home: number): Process__Output[] {
   const first = home * PIDS_PER_NODE + 100;
   const shell = (pid: number, comm: string): Process__Output => fakeProcess(pid, home, [comm], 5 * MIB, 0);

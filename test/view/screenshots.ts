@@ -1,4 +1,5 @@
-// Pictures of the page with made-up clusters: scripts/pictures FOLDER [NAME...].
+// Takes screenshots of krgview (krg's web UI) with simulated clusters. Run through `scripts/pictures FOLDER
+// [NAME...]`.
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';

@@ -1,4 +1,6 @@
-// Types of what goes into a simulation and what comes out of it.
+// Input and output types of the discrete-event cluster simulator, which runs krg's production scheduler,
+// gossip and failure detector on virtual nodes. The entry point is `simulate` in simulate.ts. The "agent" is
+// krg's daemon on a node; a process's "home" is the node where the process was started.
 import type { PolicyConfig, PolicyName } from '../../../scheduler/config/config';
 import type { SchedulerEvent } from '../../../scheduler/state/events';
 import type { MachineShape } from './machines/machine';
@@ -6,30 +8,30 @@ import type { NetworkOptions } from './machines/network';
 import type { ProcessSpec } from './machines/process';
 import type { Rng } from './random';
 
-/** A process that is born. Ids of nodes begin with 1. */
+/** The start of a new process. Node IDs start at 1. */
 export interface Arrival extends ProcessSpec {
   readonly atMs: number;
-  /** Where it is started: `placed` ones may begin elsewhere. */
+  /** The node where the process is started. A `placed` process may be launched on another node. */
   readonly node: number;
   /**
-   * A name for it, and that of one before it where whose unit runs by then it is born instead of `node`:
-   * trees of processes.
+   * For process trees: `key` names this process, and `parentKey` names an earlier process. A child starts on
+   * the node where its parent currently runs, instead of on `node`.
    */
   readonly key?: string;
   readonly parentKey?: string;
 }
 
-/** The nodes, as a workload sees them; ids begin with 1. */
+/** The nodes, as a workload sees them. IDs start at 1. */
 export type Cluster = readonly (Required<MachineShape> & { readonly id: number })[];
 
 /**
- * Arrivals in the order of `atMs`; may be endless. Drawn with `rng`, which depends on the seed alone, and
- * with exact-math.ts instead of Math.log, exp and pow: only then is the hash the same on every version of
- * Node.
+ * Generates arrivals in order of `atMs`, possibly without end. A workload must take all randomness from
+ * `rng`, which depends only on the seed, and must use exact-math.ts instead of Math.log, Math.exp and
+ * Math.pow. Otherwise the trace hash differs between versions of Node.js.
  */
 export type Workload = (cluster: Cluster, rng: Rng) => Iterable<Arrival>;
 
-/** Something done to the cluster at a time. Node ids begin with 1. */
+/** A fault or other external event, applied to the cluster at `atMs`. Node IDs start at 1. */
 export type Fault = { readonly atMs: number } & (
   | {
       readonly kind: 'partition';
@@ -45,69 +47,77 @@ export type Fault = { readonly atMs: number } & (
       readonly duplication?: number;
       readonly reorder?: number;
     }
-  /** The computer loses power; with `backAfterMs` it starts again then. Its processes are lost. */
+  /** The machine loses power, and its processes are lost. The machine reboots after `backAfterMs`, if set. */
   | { readonly kind: 'crash'; readonly node: number; readonly backAfterMs?: number }
-  /** The agent alone ends; its processes go on. */
+  /** Only the agent crashes. The processes on the node keep running. */
   | { readonly kind: 'agent-crash'; readonly node: number; readonly backAfterMs?: number }
   | { readonly kind: 'leave'; readonly node: number }
   | { readonly kind: 'stall'; readonly node: number; readonly forMs: number }
   | { readonly kind: 'clock-jump'; readonly node: number; readonly byMs: number }
   | { readonly kind: 'interactive'; readonly node: number; readonly present: boolean }
-  /** Memory taken by something that is no process of ours. */
+  /** Sets the amount of memory used by something other than the simulated processes. */
   | { readonly kind: 'memory'; readonly node: number; readonly bytes: number }
   /**
-   * Any event for the scheduler of a node, such as an admission or another policy; without `node` for all.
+   * Sends an arbitrary scheduler event, such as a change of admission state or policy, to one node, or to all
+   * nodes if `node` is omitted.
    */
   | { readonly kind: 'event'; readonly node?: number; readonly event: SchedulerEvent }
 );
 
-/** Faults by chance, all through the run. Rates are for the whole cluster. */
+/** Random faults throughout the run. Rates are for the whole cluster. */
 export interface Chaos {
   readonly crashesPerMinute?: number;
   readonly agentCrashesPerMinute?: number;
   readonly stallsPerMinute?: number;
-  /** Shortest and longest stall, 100 and 30,000 ms unless said. */
+  /** Minimum and maximum duration of an agent stall. Default: 100 and 30,000 ms. */
   readonly stallMs?: readonly [number, number];
   readonly partitionsPerMinute?: number;
   readonly clogsPerMinute?: number;
   readonly clockJumpsPerMinute?: number;
-  /** How long nodes stay down, cuts and clogs last: shortest and longest, 2,000 and 20,000 ms unless said. */
+  /**
+   * Minimum and maximum duration of crashes, partitions and clogs (added network delay). Default: 2,000 and
+   * 20,000 ms.
+   */
   readonly durationMs?: readonly [number, number];
-  /** Nothing further is begun after this time, and everything is healed; 80 % of the run unless said. */
+  /** At this time the network heals, and no further faults are generated. Default: 80% of the run. */
   readonly untilMs?: number;
-  /** Probability that a step of a move fails, at each of its steps. */
+  /** Failure probability of each step of a migration. */
   readonly migrationFailureRate?: number;
   /**
-   * Probability that an agent dies before an effect of a hand-off, at each of them; it is back within 3 s.
+   * Probability that an agent crashes just before each effect of the migration protocol (a message, disk
+   * write or operation on a process). The agent restarts within 3 s.
    */
   readonly deathsPerEffect?: number;
 }
 
 export interface MigrationModel {
-  /** How long a process stands still however small it is, in ms: measured on this project's own moves. */
+  /** Downtime of a migration, excluding the memory transfer. The default was measured on real migrations. */
   readonly freezeMs?: number;
-  /** Starting a process on another node, in ms. */
+  /** Time to launch a process on another node. */
   readonly launchMs?: number;
-  /** The home's fsync at the commit, in ms. */
+  /** Time for the home node's fsync of the commit record. */
   readonly commitMs?: number;
 }
 
 /**
- * What `simulate` (simulate.ts) is given: `simulate({ nodes: 100, seed: 7, seconds: 300, workload })`. It is
- * synchronous, reads no clock but for `wallMs`, and gives the same result and hash for the same options.
+ * The argument of `simulate` (simulate.ts), for example `simulate({ nodes: 100, seed: 7, seconds: 300,
+ * workload })`. The simulation is synchronous, reads the real clock only for `wallMs`, and gives the same
+ * result and hash for the same options.
  *
- * It throws a `SimulationError` as soon as a checker (checks.ts) finds something wrong; the message ends with
- * the line that replays it.
+ * `simulate` throws a `SimulationError` as soon as an invariant (checks/invariants.ts) is violated. The error
+ * message ends with the command that replays the run.
  */
 export interface SimulationOptions {
-  /** How many, all alike, or each with its shape. */
+  /** A number of identical nodes, or the hardware of each node. */
   readonly nodes: number | readonly MachineShape[];
   readonly seed: number;
-  /** The run ends after this many seconds, or when the workload is done and `untilDone` is set. */
+  /**
+   * Length of the run in virtual seconds. With `untilDone`, the run ends earlier if the workload finishes.
+   */
   readonly seconds: number;
   readonly untilDone?: boolean;
   readonly workload?: Workload;
-  /** `balance` unless said. */
+  /** Default: `balance`. */
   readonly policy?: PolicyName;
   readonly policyConfig?: Partial<PolicyConfig>;
   readonly network?: NetworkOptions;
@@ -115,34 +125,40 @@ export interface SimulationOptions {
   readonly chaos?: Chaos;
   readonly migration?: MigrationModel;
   /**
-   * Time between gossip rounds and between samples in ms, 200 and 250 unless said; in a quiet cluster samples
-   * are taken once a second.
+   * Intervals between gossip rounds and between load samples. Default: 200 and 250 ms. An idle cluster
+   * samples only once a second.
    */
   readonly gossipEveryMs?: number;
   readonly sampleEveryMs?: number;
-  /** SWIM is run; true unless said. Without it every node is alive for all. */
+  /**
+   * Whether to run the SWIM failure detector. Default: true. Without the detector, all nodes always count as
+   * alive.
+   */
   readonly membership?: boolean;
-  /** Largest deviation of a node's clock, in parts per million; 200 unless said. */
+  /** Maximum drift of a node's clock, in parts per million. Default: 200. */
   readonly driftPpm?: number;
-  /** Births before this time count for no slowdown; 0 unless said. */
+  /**
+   * Processes that start before this time are omitted from `Result.ended`, and so from slowdown statistics.
+   * Default: 0.
+   */
   readonly warmUpSeconds?: number;
-  /** Said in the replay line of a failure instead of what can be told from these options. */
+  /** Replay instructions for failure messages, replacing the command line derived from these options. */
   readonly replay?: string;
-  /** Told every line of the trace but gossip and probes, for people. */
+  /** Receives each line of the human-readable trace, which omits gossip and probes. */
   readonly trace?: (line: string) => void;
-  /** Called every so many ms with a view of the cluster. */
+  /** Calls `observe` with a view of the cluster every `everyMs` of virtual time. */
   readonly watch?: { readonly everyMs: number; readonly observe: (view: ClusterWatch) => void };
 }
 
 export interface ClusterWatch {
   readonly nowMs: number;
-  /** Runnable threads by node; index 0 is node 1. */
+  /** The number of runnable threads on each node. Index 0 is node 1. */
   runnable(): number[];
-  /** Processes by node. */
+  /** The number of processes on each node. Index 0 is node 1. */
   processes(): number[];
 }
 
-/** A process that has ended. */
+/** Statistics of a process that has exited. */
 export interface ExitRecord {
   readonly pid: number;
   readonly home: number;
@@ -152,7 +168,7 @@ export interface ExitRecord {
   readonly threads: number;
   readonly migrations: number;
   readonly downtimeMs: number;
-  /** Time it took, over what it would have taken alone on a CPU of speed 1. */
+  /** Elapsed time, divided by the time that the process would need alone on a CPU of speed 1. */
   readonly slowdown: number;
 }
 
@@ -163,19 +179,22 @@ export interface MigrationRecord {
   readonly target: number;
   readonly outcome: 'moved' | 'failed' | 'refused';
   readonly downtimeMs: number;
-  /** Since it came to the source by a move; Infinity when it was born there. */
+  /** Time since the process migrated to the source node; Infinity if the process started on that node. */
   readonly residencyMs: number;
-  /** It goes back to where it last came from. */
+  /** Whether the target is the node that the process last migrated from. */
   readonly isReturn: boolean;
   readonly reason: string;
 }
 
-/** What became known of one crash. Infinity: not in this run. */
+/**
+ * How quickly the cluster detected one crash. Infinity means that the stage was not reached during the run.
+ */
 export interface Detection {
   readonly node: number;
   readonly atMs: number;
   /**
-   * After the crash, in ms: first suspected by anybody, first declared dead by anybody, known dead to all.
+   * Time from the crash until the first node suspected the crashed node, until the first node declared it
+   * dead, and until all live nodes considered it dead.
    */
   readonly suspectMs: number;
   readonly deadMs: number;
@@ -188,29 +207,29 @@ export interface Counters {
   ended: number;
   lost: number;
   /**
-   * Of these, ended because their home and their host heard nothing of each other for a minute though neither
-   * was lost.
+   * The subset of `lost` processes that were killed because the home node and the remote node had no contact
+   * for a minute, although neither node had lost power.
    */
   abandoned: number;
   gossips: number;
   probes: number;
   messagesLost: number;
-  /** Bytes that all nodes sent, estimated as docs/scheduling.md says. */
+  /** Total bytes sent by all nodes, as estimated by agents/wire-size.ts. */
   bytes: number;
   reserves: number;
   denied: number;
   steals: number;
   migrations: number;
-  /** Processes that are frozen at the end: on their way, or waiting for somebody who is down. */
+  /** Processes still frozen when the run ends, either in mid-migration or waiting for a node that is down. */
   frozenAtEnd: number;
   failedMigrations: number;
   downtimeMs: number;
   suspicions: number;
-  /** Nodes suspected, and declared dead, by anybody while they were up. */
+  /** How often a node that was up was suspected, and how often such a node was declared dead. */
   falseSuspicions: number;
   falseDeaths: number;
   crashes: number;
-  /** Most entries on a board, rumours waiting, and open streams that any node ever had. */
+  /** Peak values on any node: load table entries, queued SWIM rumors, and open gossip streams. */
   maxTableSize: number;
   maxRumors: number;
   maxStreams: number;
@@ -219,22 +238,28 @@ export interface Counters {
 export interface Result {
   readonly seed: number;
   readonly nodes: number;
-  /** Virtual seconds that passed. */
+  /** Elapsed virtual time. */
   readonly seconds: number;
   readonly hash: string;
   readonly wallMs: number;
   readonly counters: Readonly<Counters>;
   readonly ended: readonly ExitRecord[];
-  /** Processes born that have not ended: censored. */
+  /**
+   * Processes that were still alive at the end. Their slowdowns are censored: `ended` does not include them.
+   */
   readonly unfinished: number;
   readonly migrations: readonly MigrationRecord[];
   /**
-   * True age of the news a decision was made by, in ms, at every decision to move, to reserve or to steal.
+   * For each decision to migrate, reserve or steal, the true age of the load report that the decision was
+   * based on.
    */
   readonly reportAgesMs: readonly number[];
   readonly detections: readonly Detection[];
-  /** When the last process ended, in s; 0 when none did. */
+  /** The time at which the last process exited; 0 if no process exited. */
   readonly makespanSeconds: number;
-  /** max(total work / total speed, longest process / fastest CPU), in s, over all arrivals. */
+  /**
+   * Lower bound on the makespan, over all arrivals: max(total work / total speed, longest process / fastest
+   * CPU).
+   */
   readonly boundSeconds: number;
 }

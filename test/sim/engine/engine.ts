@@ -1,4 +1,5 @@
-// The loop of a simulation: takes the earliest event and hands it to the part that it is for.
+// The event loop of the cluster simulator. Connects the simulator's components, then repeatedly takes the
+// earliest event from the queue and dispatches it to the responsible component. Called by simulate.ts.
 import { Agents } from './agents/agents';
 import type { Arrival, Fault, SimulationOptions } from './api';
 import { InvariantChecker } from './checks/invariants';
@@ -46,7 +47,8 @@ export class Engine {
 
   constructor(private readonly options: SimulationOptions) {
     this.world = new World(options);
-    // They need each other: where a part does not exist yet a function stands for it, first called in `run`.
+    // The components depend on each other cyclically. A closure stands in for each component that does not
+    // exist yet; no closure is called before `run`.
     const agent = (id: number): Agent => this.agents.agent(id);
     this.invariants = new InvariantChecker(this.world, agent);
     this.agents = new Agents(this.world, this.invariants, {
@@ -80,7 +82,7 @@ export class Engine {
     this.agents.start();
   }
 
-  /** Runs to the end of the time, or of the workload where that is asked for. */
+  /** Runs until the time limit or, with `untilDone`, until the workload has finished. */
   run(): void {
     const { world, options } = this;
     const { queue } = world;
@@ -134,7 +136,8 @@ export class Engine {
     const { world } = this;
     const agent = this.agents.agent(node);
     if (!agent.up) return this.handleUndelivered(kind, node, arg);
-    // What comes for an agent that stands still waits in its sockets, in order; its timers are late.
+    // Postpone the events of a stalled agent until the stall ends. Messages wait in order, as they would in a
+    // socket buffer, and timers fire late.
     if (agent.stalledUntilUs > world.nowUs)
       return world.queue.push(agent.stalledUntilUs, kind, node, arg, payload);
     if (kind === PROTOCOL_MESSAGE) this.protocol.receiveMessage(node, arg, payload as ProtocolMessage);
@@ -142,7 +145,8 @@ export class Engine {
     else if (arg === agent.generation) this.protocol.tick(node);
   }
 
-  // Nobody listens: the kernel of a computer that is up says so at once, one that is down says nothing.
+  // Handles an event for an agent that is down. If the machine is up, its kernel immediately answers a
+  // message with a connection reset. A machine that is down sends nothing.
   private handleUndelivered(kind: number, node: number, from: number): void {
     const isMessage = kind === GOSSIP || kind === MEMBERSHIP || kind === CALL;
     if (!isMessage || !this.world.machine(node).up) return;

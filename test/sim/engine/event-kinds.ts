@@ -1,45 +1,46 @@
-// The kinds of events in the queue; engine.ts says who handles which.
+// The kinds of events in the simulator's queue. Each event also has the fields `node`, `arg` and `payload`,
+// whose meaning depends on the kind. engine.ts dispatches the events.
 
 export const PROCESS_START = 1;
-/** A process of this machine ends or falls asleep; arg: the machine's finish version. */
+/** A process on the machine exits or goes to sleep. `arg` is the machine's `finishVersion`. */
 export const FINISH = 2;
-/** arg: PID of a process that wakes. */
+/** A sleeping or remotely launched process starts to run. `arg` is the PID. */
 export const WAKE = 3;
-/** The agent's timers; arg: its generation. */
+/** Agent timers (this kind and the next three). `arg` is the agent's restart count, `Agent.generation`. */
 export const SAMPLE = 4;
 export const GOSSIP_DUE = 5;
 export const MEMBERSHIP_DUE = 6;
 export const ROTATE = 7;
-/** Messages between agents; node: the receiver, arg: the sender. */
+/** Messages between agents (this kind and the next three). `node` is the receiver, and `arg` the sender. */
 export const GOSSIP = 8;
 export const MEMBERSHIP = 9;
 export const CALL = 10;
 export const PROTOCOL_MESSAGE = 11;
-/** A call that was not answered in time; arg: its number. */
+/** The timeout of a scheduler RPC. `arg` is the call ID. */
 export const CALL_TIMEOUT = 12;
-/** arg: the agent's generation. */
+/** The migration protocol's timer. `arg` is the agent's restart count, `Agent.generation`. */
 export const PROTOCOL_DUE = 20;
-/** Memory has come across; payload: the flow, arg: its version. */
+/** A memory transfer is complete. `payload` is the Flow, and `arg` the flow's version. */
 export const FLOW = 13;
-/** Work of a hand-off is done; arg 1: it was cut off; payload: the job. */
+/** A timed migration operation ends. `payload` is the Job; `arg` is 1 if the connection was lost. */
 export const WORK = 14;
-/** payload: the fault. */
+/** An injected fault is due. `payload` is the Fault. */
 export const FAULT = 15;
 export const REVIVE = 16;
 export const WATCH = 17;
-/** The connection to node arg was reset. */
+/** The connection to the node in `arg` was reset. */
 export const RESET = 18;
 
-/** An agent opens, refuses or closes a stream; arg: who. */
+/** The agent of the node in `arg` opens, refuses or closes a gossip stream. */
 export const STREAM = 19;
 
-/** A connection has been silent; payload: the request that waits on it. */
+/** The keepalive check of a connection is due. `payload` is the key of the request that awaits a reply. */
 export const KEEPALIVE = 21;
 
-/** What a connection could not send is tried again; payload: the sending. */
+/** A connection retries a message that did not get through. `payload` is the PendingSend. */
 export const RESEND = 22;
 
-/** Kinds that an agent handles: they wait while it is stalled. */
+/** Whether an agent handles this kind of event. Such events are postponed while the agent is stalled. */
 export function isForAgent(kind: number): boolean {
   return (
     (kind >= SAMPLE && kind <= CALL_TIMEOUT) || kind === RESET || kind === STREAM || kind === PROTOCOL_DUE

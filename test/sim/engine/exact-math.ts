@@ -1,9 +1,11 @@
-// Logarithm, exponential and power with the same bits in every JavaScript engine, which Math does not promise
-// and the trace hash needs: made of + - * / and sqrt, which IEEE 754 pins down. Slow.
+// Logarithm, exponential and power functions that give bit-identical results in every JavaScript engine. The
+// simulator's trace hash depends on this property, and Math does not guarantee it. The functions use only
+// addition, subtraction, multiplication, division and square root, which IEEE 754 specifies exactly. They are
+// slow.
 
 const double = new Float64Array(1);
-const words = new Uint32Array(double.buffer); // little-endian, as on every machine that krg runs on
-// fdlibm's split of ln 2: multiples by a small whole number are exact
+const words = new Uint32Array(double.buffer); // assumes little-endian, like every machine that krg runs on
+// fdlibm's split of ln 2 into two parts. Multiplying the high part by a small integer is exact.
 const LN2_HIGH = 6.9314718036912381649e-1;
 const LN2_LOW = 1.90821492927058770002e-10;
 const SQRT2 = 1.4142135623730951;
@@ -11,8 +13,8 @@ const LN_TERMS = 12;
 const EXP_TERMS = 16;
 
 /**
- * Natural logarithm of a positive number: the series 2(s + s^3/3 + ...), s = (m-1)/(m+1), of the mantissa;
- * error below 1e-15.
+ * Natural logarithm of a positive number, with an error below 1e-15. Evaluates the series 2(s + s^3/3 + ...),
+ * where s = (m-1)/(m+1) and m is the mantissa.
  */
 export function ln(x: number): number {
   if (!(x > 0) || x === Infinity) return x === 0 ? -Infinity : x === Infinity ? x : NaN;
@@ -32,8 +34,8 @@ export function ln(x: number): number {
 }
 
 /**
- * e to the power of x, |x| up to 700: Taylor's series of what is left after taking out powers of two; error
- * below 1e-15 of the value.
+ * Computes e^x for |x| <= 700, with a relative error below 1e-15. Factors out a power of two, and evaluates
+ * the Taylor series for the remainder.
  */
 export function exp(x: number): number {
   const power = Math.round(x / (LN2_HIGH + LN2_LOW));
@@ -45,7 +47,7 @@ export function exp(x: number): number {
   return sum * (double[0] as number);
 }
 
-/** base to the power of exponent, for a positive base. */
+/** Computes base^exponent. The base must be positive. */
 export function pow(base: number, exponent: number): number {
   return exp(exponent * ln(base));
 }

@@ -1,5 +1,5 @@
-// The trace hash: FNV-1a over (time, node, effect), in two lanes of 32 bits. Two runs are the same when it
-// is.
+// The simulator's trace hash: a variant of FNV-1a with two 32-bit lanes, over the time, node and content of
+// each recorded event. Two runs with the same hash are considered identical.
 
 const PRIME = 0x01000193;
 const OFFSETS = [0x811c9dc5, 0x050c5d1f] as const;
@@ -8,7 +8,9 @@ export class TraceHash {
   private low: number = OFFSETS[0];
   private high: number = OFFSETS[1];
 
-  /** Takes in a number: whole ones as they are, others to the millionth. */
+  /**
+   * Adds a number to the hash. Integers are hashed exactly, and other numbers are rounded to six decimals.
+   */
   number(value: number): void {
     const whole = Number.isInteger(value)
       ? value
@@ -24,12 +26,12 @@ export class TraceHash {
     for (let at = 0; at < value.length; at += 1) this.word(value.charCodeAt(at));
   }
 
-  /** Sixteen hexadecimal digits. */
+  /** Returns the hash as 16 hexadecimal digits. */
   digest(): string {
     return [this.high, this.low].map((lane) => (lane >>> 0).toString(16).padStart(8, '0')).join('');
   }
 
-  // Four bytes at a time: FNV's mixing, a quarter of its work.
+  // Mixes in four bytes at a time, which takes a quarter of the work of FNV's byte-wise loop.
   private word(value: number): void {
     this.low = Math.imul(this.low ^ value, PRIME);
     this.low ^= this.low >>> 15;

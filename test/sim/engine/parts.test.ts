@@ -1,4 +1,4 @@
-// The parts of the simulator, each alone: what comes out of them is known by hand.
+// Unit tests of the simulator's components, against results that can be computed by hand.
 import fc from 'fast-check';
 import { mulberry32 } from '../../helpers/random';
 import { NodeClock } from './machines/clock';
@@ -12,7 +12,7 @@ import { fork } from './random';
 import { takeSample } from './agents/sampling';
 import { Outages } from './checks/outages';
 
-test('the queue gives events by time, and equal times in the order in which they came', () => {
+test('the queue returns events in time order, and simultaneous events in insertion order', () => {
   fc.assert(
     fc.property(fc.array(fc.integer({ min: 0, max: 50 }), { maxLength: 300 }), (times) => {
       const queue = new EventQueue();
@@ -28,7 +28,7 @@ test('the queue gives events by time, and equal times in the order in which they
   );
 });
 
-test('it holds more than it was made for, and events may be put in between', () => {
+test('the queue grows beyond its initial capacity and accepts pushes between pops', () => {
   const queue = new EventQueue();
   const rng = mulberry32(1);
   let last = 0;
@@ -40,7 +40,7 @@ test('it holds more than it was made for, and events may be put in between', () 
   }
 });
 
-test('logarithms, powers and quantiles are right to the last digits', () => {
+test('computes logarithms, exponentials, powers and normal quantiles accurately', () => {
   for (const x of [1e-9, 0.1, 0.5, 1, 1.5, 2, 10, 300, 1e12]) {
     expect(Math.abs(ln(x) - Math.log(x))).toBeLessThan(1e-13 * Math.max(1, Math.abs(Math.log(x))));
     expect(Math.abs(pow(x, 0.69) / x ** 0.69 - 1)).toBeLessThan(1e-13);
@@ -51,7 +51,7 @@ test('logarithms, powers and quantiles are right to the last digits', () => {
   expect(normalQuantile(0.001)).toBeCloseTo(-3.090232, 6);
 });
 
-test('chance is forked: another name, index or seed is another sequence', () => {
+test('forks a different random sequence for each name, index and seed', () => {
   const first = (seed: number, name: string, index = 0): number => fork(seed, name, index)();
   expect(first(1, 'loss')).toBe(first(1, 'loss'));
   expect(
@@ -67,7 +67,7 @@ const started = (machine: Machine, cpuSeconds: number, threads = 1, nowUs = 0): 
   return process;
 };
 
-test('processes share CPUs evenly: two of 1 s and one of 3 s on one CPU end at 3 s and at 5 s', () => {
+test('shares a CPU equally: two processes of 1 s and one of 3 s finish at 3 s and 5 s', () => {
   const machine = new Machine({ cpus: 1 });
   const [first, second, third] = [started(machine, 1), started(machine, 1), started(machine, 3)];
   expect(machine.next()?.atUs).toBe(3_000_000);
@@ -79,7 +79,7 @@ test('processes share CPUs evenly: two of 1 s and one of 3 s on one CPU end at 3
   expect(machine.next()).toEqual({ process: third, atUs: 5_000_000 });
 });
 
-test('a sample counts who was there from its beginning to its end, as schedstat lets an agent', () => {
+test('samples only processes that were present for the whole period, like an agent that reads schedstat', () => {
   const machine = new Machine({ cpus: 1 });
   const clock = new NodeClock(0, 1);
   const [first, second] = [started(machine, 1), started(machine, 3, 2)];
@@ -95,7 +95,7 @@ test('a sample counts who was there from its beginning to its end, as schedstat 
   expect(processes.map(({ runnable }) => runnable)).toEqual([second.threads, 0]);
 });
 
-test('threads, speed and CPUs count: three threads on two CPUs of speed 2 do four seconds of work in one', () => {
+test('accounts for threads, CPUs and speed: three threads on two CPUs of speed 2 do 4 s of work per second', () => {
   const machine = new Machine({ cpus: 2, speed: 2 });
   started(machine, 8, 3);
   expect(machine.next()?.atUs).toBe(2_000_000);
@@ -104,7 +104,7 @@ test('threads, speed and CPUs count: three threads on two CPUs of speed 2 do fou
   expect(alone.next()?.atUs).toBe(4_000_000);
 });
 
-test('memory is counted, pressure comes before it is gone, and a machine that pages is slow', () => {
+test('tracks free memory, reports pressure before memory runs out, and slows down when paging', () => {
   const machine = new Machine({ memoryBytes: 1000 });
   started(machine, 10);
   machine.otherBytes = 870;
@@ -114,7 +114,7 @@ test('memory is counted, pressure comes before it is gone, and a machine that pa
   expect(machine.rate()).toBe(0.1);
 });
 
-test('flows share the cards at both ends', () => {
+test('shares the bandwidth of a network card between concurrent flows', () => {
   const machines = [0, 1, 2, 3].map(() => new Machine({ nicBytesPerS: 100 }));
   const due = new Map<Flow, number>();
   const flows = new Flows(
@@ -129,7 +129,7 @@ test('flows share the cards at both ends', () => {
   expect(due.get(other)).toBe(2_000_000);
 });
 
-test('the network loses, doubles and delays as often and as long as it was told', () => {
+test('drops, duplicates and delays messages at the configured rates', () => {
   const network = new Network(5, { loss: 0.2, duplication: 0.1, delayMs: 0.2 });
   const delays = Array.from({ length: 20_000 }, () => network.send(1, 2));
   const delivered = delays.filter((us) => us >= 0).sort((left, right) => left - right);
@@ -143,7 +143,7 @@ test('the network loses, doubles and delays as often and as long as it was told'
   expect(duplicates.length / 20_000).toBeCloseTo(0.1, 1);
 });
 
-test('a cut is one way unless both are cut, and heals', () => {
+test('partitions the network in one direction only, until it heals', () => {
   const network = new Network(5, {});
   network.partition([1], [2, 3]);
   expect([network.send(1, 2), network.send(1, 3)]).toEqual([-1, -1]);
@@ -152,7 +152,7 @@ test('a cut is one way unless both are cut, and heals', () => {
   expect(network.send(1, 2)).toBeGreaterThan(0);
 });
 
-test('clocks drift and jump ahead, and say when they will show a time', () => {
+test('clocks drift, jump only forward, and convert local time back to true time', () => {
   const clock = new NodeClock(1000, 1.0002);
   expect(clock.nowMs(10_000_000)).toBe(11_002);
   expect(clock.whenUs(11_002)).toBe(10_000_000);
@@ -163,7 +163,7 @@ test('clocks drift and jump ahead, and say when they will show a time', () => {
   expect(clock.nowMs(20_000_000)).toBe(21_504);
 });
 
-test('silences count for as long as they lasted, of the last two minutes, and each reason by itself', () => {
+test('sums the outage time of the last two minutes, tracking each cause separately', () => {
   const outages = new Outages();
   outages.begin(1, 'still', 10e6, 30e6);
   outages.begin(1, 'dead', 40e6);

@@ -1,20 +1,22 @@
-// The one queue of a simulation: a binary heap keyed by (time, sequence). Columns instead of objects, because
-// ten thousand nodes put tens of millions of events through it.
+// The simulator's event queue: a binary heap ordered by time and then by insertion order. Events are stored
+// in parallel typed arrays instead of objects, because ten thousand nodes produce tens of millions of events.
 
 const FIRST_CAPACITY = 1 << 12;
 
 /**
- * After `pop` the fields hold the event that came out. Times are whole microseconds; equal times leave in the
- * order in which they came.
+ * A priority queue of events. `pop` stores the removed event in the public fields instead of returning an
+ * object. Times are whole microseconds, and simultaneous events are returned in insertion order.
  */
 export class EventQueue {
   timeUs = 0;
   kind = 0;
   node = 0;
-  /** A number that the kind of event explains: who sent it, which process it is about, a version. */
+  /**
+   * A number whose meaning depends on `kind` (see event-kinds.ts), such as the sender, a PID or a version.
+   */
   arg = 0;
   payload: unknown = undefined;
-  /** Events put in so far. */
+  /** The total number of events pushed, which also serves as the sequence number. */
   pushed = 0;
   size = 0;
 
@@ -27,7 +29,6 @@ export class EventQueue {
   private readonly payloads: unknown[] = [];
   private readonly free: number[] = [];
 
-  /** Puts an event in. */
   push(timeUs: number, kind: number, node: number, arg: number, payload: unknown): void {
     if (this.size === this.times.length) this.grow();
     const slot = this.free.pop() ?? this.size;
@@ -40,7 +41,7 @@ export class EventQueue {
     this.siftUp(this.size - 1, timeUs, this.pushed, slot);
   }
 
-  /** Takes the earliest event out; false when there is none. */
+  /** Removes the earliest event and stores it in the public fields. Returns false if the queue is empty. */
   pop(): boolean {
     if (this.size === 0) return false;
     const slot = this.slots[0] as number;
@@ -61,7 +62,7 @@ export class EventQueue {
     return true;
   }
 
-  /** When the earliest event is due; Infinity when there is none. */
+  /** Returns the time of the earliest event, or Infinity if the queue is empty. */
   nextUs(): number {
     return this.size === 0 ? Infinity : (this.times[0] as number);
   }
@@ -72,7 +73,8 @@ export class EventQueue {
     while (at > 0) {
       const parent = (at - 1) >> 1;
       const parentTime = times[parent] as number;
-      // What comes now has the highest sequence, so of equal times the one above stays.
+      // The new event has the highest sequence number, so a parent with an equal time stays above the new
+      // event.
       if (parentTime <= time) break;
       times[at] = parentTime;
       seqs[at] = seqs[parent] as number;

@@ -1,8 +1,13 @@
-// Runs a simulation: options in, a result out (api.ts).
+// Entry point of the discrete-event cluster simulator, used by tests, benchmarks and `npm run sim`. api.ts
+// documents the options and the result.
 import type { Result, SimulationOptions } from './api';
 import { Engine } from './engine';
 
-/** Runs a simulation to its end. Throws a `SimulationError` as soon as a checker finds something wrong. */
+/**
+ * Runs a simulation to completion.
+ *
+ * @throws {SimulationError} as soon as an invariant is violated
+ */
 export function simulate(options: SimulationOptions): Result {
   const startedMs = performance.now();
   const engine = new Engine(options);

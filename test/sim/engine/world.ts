@@ -1,5 +1,5 @@
-// What all parts of a simulation share: the queue, the time, the computers, the network, the processes, the
-// trace hash and the counts.
+// The state shared by all components of the cluster simulator: the event queue, the current time, the
+// machines, the network, the processes, the trace hash and the counters.
 import type { Counters, SimulationOptions } from './api';
 import { TraceHash } from './hash';
 import { Machine, type MachineShape } from './machines/machine';
@@ -13,7 +13,7 @@ export class World {
   readonly queue = new EventQueue();
   readonly hash = new TraceHash();
   readonly network: Network;
-  /** By node id, which begins with 1; place 0 is empty. */
+  /** Indexed by node ID. IDs start at 1, so index 0 is unused. */
   readonly machines: (Machine | undefined)[];
   readonly size: number;
   /** Processes that have not ended, by PID. */
@@ -63,12 +63,12 @@ export class World {
     return machine;
   }
 
-  /** An event in `us` microseconds. */
+  /** Schedules an event `us` microseconds from now. */
   after(us: number, kind: number, node: number, arg = 0, payload?: unknown): void {
     this.queue.push(this.nowUs + us, kind, node, arg, payload);
   }
 
-  /** Sends a message; lost ones are lost. */
+  /** Sends an unreliable message, which the network may drop or duplicate. Nothing is retransmitted. */
   send(kind: number, from: number, to: number, payload: unknown): void {
     const { network } = this;
     const us = network.send(from, to);
@@ -78,7 +78,8 @@ export class World {
   }
 
   /**
-   * To be called when something about who runs on a machine has changed: its next end is due at another time.
+   * Schedules the machine's next FINISH event. Call this after any change to the machine's running processes
+   * or memory use, because such a change invalidates the queued event.
    */
   reschedule(node: number): void {
     const machine = this.machine(node);
@@ -87,7 +88,7 @@ export class World {
       this.queue.push(Math.max(next.atUs, this.nowUs), FINISH, node, machine.finishVersion, undefined);
   }
 
-  /** Something happened that the hash covers. `what`: a number for the kind of thing. */
+  /** Adds an event to the trace hash. `traceCode` identifies the kind of event. */
   record(node: number, traceCode: number, ...values: readonly number[]): void {
     const { hash } = this;
     hash.number(this.nowUs);
@@ -95,7 +96,7 @@ export class World {
     for (const value of values) hash.number(value);
   }
 
-  /** A line for people, when somebody asked for the trace. */
+  /** Emits a line of the human-readable trace. `text` is evaluated only if tracing is enabled. */
   trace(node: number, text: () => string): void {
     this.options.trace?.(`${(this.nowUs / 1e6).toFixed(3)} n${node} ${text()}`);
   }

@@ -1,5 +1,8 @@
-// What must hold at every instant of a hand-off, by kernels and disks: at most one running copy, no program
-// lost without a node that had it or was its home, epochs only grow.
+// Invariant checker for the migration protocol simulation (fault-scenario.ts). The checker observes the
+// nodes' kernels and disks, not the agents' beliefs, and requires at every instant that:
+// - At most one copy of a program runs.
+// - A program is lost only if its home node (where it started) or the node that holds it fails.
+// - A program's generation (migration counter) only increases.
 import type { HomeRecord, KernelCopy } from './model/messages';
 
 export interface ObservedNode {
@@ -11,13 +14,16 @@ const MAX_TRACE_LINES = 60;
 
 interface Program {
   readonly home: number;
-  /** What the home's disk says, while it is away; it was born at home. */
+  /** The last committed home record; undefined while the program has never left its home node. */
   record: HomeRecord | undefined;
   committedGeneration: number;
   runningGeneration: number;
-  /** Why it must not live any more. */
+  /** Why the program ended. Once this field is set, no copy may remain at the end of the run. */
   endReason: string | undefined;
-  /** Why it may be lost, until it is seen to have survived. */
+  /**
+   * The failure that would justify losing the program. Cleared when a later commit shows that the program
+   * survived.
+   */
   lossExcuse: string | undefined;
 }
 
@@ -47,7 +53,10 @@ export class InvariantChecker {
     return this.programs.get(pid)?.endReason === undefined;
   }
 
-  /** Somebody found out that it is gone. Without an end or an excuse nobody had the right to. */
+  /**
+   * Records that the home node has given up on a program. Throws unless the program has already ended or a
+   * failure justifies the loss.
+   */
   recordLoss(pid: number, reason: string): void {
     if (this.isAlive(pid) && this.programs.get(pid)?.lossExcuse === undefined)
       this.fail(`${pid} was declared lost without a node failure: ${reason}`, pid);
@@ -66,7 +75,7 @@ export class InvariantChecker {
     return this.programs.get(pid)?.home ?? 0;
   }
 
-  /** The program ended by itself, was killed, or what the network did for too long ended it. */
+  /** Records that a program exited, was killed, or was abandoned after a failure or a long partition. */
   ended(pid: number, reason: string): void {
     const program = this.programs.get(pid);
     if (program === undefined || program.endReason !== undefined) return;
@@ -75,8 +84,9 @@ export class InvariantChecker {
   }
 
   /**
-   * A node loses power: programs that were there by their home's word, or had it for their home, may be lost
-   * with it. So may one that it held, if its home had that word already and commits.
+   * Records a power loss, which justifies losing the programs whose home is that node or whose home record
+   * names that node. Also remembers the node's paused copies: the home node may already have the target's
+   * vote, and may still commit to a copy that no longer exists.
    */
   recordPowerLoss(node: number, copies: readonly KernelCopy[]): void {
     for (const { pid, generation, state } of copies)
@@ -111,7 +121,7 @@ export class InvariantChecker {
     this.counts.commits++;
   }
 
-  /** After every change of a kernel. */
+  /** Checks the invariants for one program. Called after every change to a node's kernel state. */
   checkCopies(pid: number): void {
     this.counts.checks++;
     const program = this.programs.get(pid);
@@ -139,8 +149,8 @@ export class InvariantChecker {
   }
 
   /**
-   * Once nothing fails any more and time has passed: everybody alive runs where its home says, the rest has
-   * left nothing.
+   * Checks the state after the faults have stopped and the cluster has settled. Each live program must run
+   * where its home record says, and ended programs must have left no copies.
    */
   checkFinalState(): void {
     for (const [pid, program] of this.programs) {
@@ -167,7 +177,7 @@ export class InvariantChecker {
     }
   }
 
-  /** What was done about a program, for whoever reads a failure. */
+  /** Adds a line to the program's recent history, which is printed when an invariant is violated. */
   addTrace(pid: number, format: () => string): void {
     const trace = this.traces.get(pid) ?? [];
     this.traces.set(pid, trace);

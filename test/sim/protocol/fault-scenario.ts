@@ -1,5 +1,6 @@
-// Moves under faults: a few nodes, programs that are moved all the time, and weather; then calm until
-// everything has settled. One seed, one run.
+// Runs one fault-injection scenario against the migration protocol model. A few nodes constantly migrate
+// programs while random faults occur. The faults then stop, and the cluster must settle into a consistent
+// state. The seed determines the whole run.
 import { DEFAULT_PROTOCOL, type ProtocolConfig } from './model/state';
 import { InvariantChecker } from './checker';
 import { SimulatedNode, type Environment } from './node';
@@ -12,10 +13,10 @@ export interface FaultScenario {
   readonly durationMs: number;
   readonly migrationIntervalMs: number;
   readonly faultRates: FaultRates;
-  /** How often one direction between two nodes is cut, and for how long at most. */
+  /** The mean interval between one-way partitions of a pair of nodes, and a partition's maximum duration. */
   readonly partitionIntervalMs: number;
   readonly maxPartitionMs: number;
-  /** How often a program ends by itself, is killed at home, or is born. */
+  /** The mean interval between life cycle events: a program starts, exits, or is killed on its home node. */
   readonly lifecycleIntervalMs: number;
   readonly config?: Partial<ProtocolConfig>;
 }
@@ -24,12 +25,15 @@ export interface ScenarioResult {
   readonly events: number;
   readonly commits: number;
   readonly moved: number;
-  /** Programs that ended, and those of them that a node without power took along. */
+  /**
+   * The number of programs that ended, and the number whose loss a power failure or timeout would have
+   * justified.
+   */
   readonly ended: number;
   readonly excused: number;
   readonly sent: number;
   readonly lost: number;
-  /** What agents and nodes died before and which work failed, how often. */
+  /** Event counts by name, such as crashes before each step and failures of each operation. */
   readonly notes: ReadonlyMap<string, number>;
 }
 
@@ -41,7 +45,7 @@ const SCENARIO_TIMEOUTS: Partial<ProtocolConfig> = {
   homeTimeoutMs: Infinity,
   remoteTimeoutMs: Infinity,
 };
-const SETTLE_MS = 240_000; // the longest limit many times over
+const SETTLE_MS = 240_000; // several times the longest finite timeout
 
 class ScenarioRun {
   private readonly time = new Timeline();
@@ -107,7 +111,7 @@ class ScenarioRun {
     };
   }
 
-  // About so often, until the storm is over.
+  // Repeats an action at random intervals with mean `intervalMs`, until the fault phase ends.
   private repeat(intervalMs: number, action: () => void): void {
     this.time.after(2 * intervalMs * this.rng(), () => {
       if (this.time.now >= this.scenario.durationMs) return;
@@ -159,7 +163,11 @@ class ScenarioRun {
   }
 }
 
-/** Plays one storm; throws what the checkers find, with the seed. */
+/**
+ * Runs one scenario to completion.
+ *
+ * @throws {Error} with the seed in the message, if an invariant is violated
+ */
 export function runFaultScenario(scenario: FaultScenario): ScenarioResult {
   return new ScenarioRun(scenario).run();
 }

@@ -1,23 +1,26 @@
-// One program with a lease, its home and its host, in one schedule of cuts, delays and pauses: the home's decisions are
-// the product's (agent/migration/protocol/lease.ts, awake.ts), the host's those of native/shim/lease.c.
+// Simulates the lease of one fault-tolerant job under a random schedule of partitions, delays and machine
+// pauses. The remote node runs the job and must suspend it when the lease expires. The home node restarts the
+// job from a checkpoint after a longer timeout. The home node uses the production code
+// (agent/migration/protocol/lease.ts, agent/platform/daemon/awake-time.ts); the remote side is a model of
+// native/shim/lease.c.
 import { tickAwakeTime, startAwakeTime, type AwakeTime } from '../../../agent/platform/daemon/awake-time';
 import { LEASE, mayRestart } from '../../../agent/migration/protocol/lease';
 import { createRng, Timeline } from './timeline';
 
-/** How clocks of ordinary machines may differ in speed. */
+/** The maximum relative clock drift of ordinary machines. */
 const DRIFT = 0.0005;
-const HOME_POLL_INTERVAL_MS = 1_000; // the home at what is away
-const MAX_FREEZE_DELAY_MS = 2_000; // at most, on a starved host, until nothing runs any more
-const PARTITION_DETECTION_MS = 8_000; // a silent cut
+const HOME_POLL_INTERVAL_MS = 1_000; // how often the home node checks on remote programs
+const MAX_FREEZE_DELAY_MS = 2_000; // how long an overloaded node may take to freeze the job
+const PARTITION_DETECTION_MS = 8_000; // time to notice a silent partition
 const DURATION_MS = 240_000;
 
-/** What a schedule came to. */
+/** The result of one simulated schedule. */
 export interface LeaseOutcome {
-  /** The home has begun the program again. */
+  /** Whether the home node restarted the job. */
   readonly wasRestarted: boolean;
-  /** The host had it stand still at some time. */
+  /** Whether the remote node suspended the job at any time. */
   readonly wasSuspended: boolean;
-  /** For so long both copies ran, in ms. */
+  /** How long the old and the restarted copy ran at the same time. */
   readonly overlapMs: number;
 }
 
@@ -35,18 +38,18 @@ class Schedule {
   private readonly rng: () => number;
   private readonly remoteClockRate: number;
   private readonly homeClockRate: number;
-  /** When nothing gets there. */
+  /** The periods in which messages cannot reach the home node. */
   private readonly outagesToHome: readonly Span[];
   private readonly outagesToRemote: readonly Span[];
   private readonly remoteSleeps: readonly Span[];
   private readonly homeSleeps: readonly Span[];
   private readonly remoteTimeoutMs: number;
-  private readonly isMachineReachable: boolean; // its agent alone is gone
-  private leaseExpiryMs: number; // by the host's clock
-  private suspendedAtMs: number | undefined; // real time from which nothing of it runs
+  private readonly isMachineReachable: boolean; // only the remote agent is down, not its machine
+  private leaseExpiryMs: number; // on the remote node's clock
+  private suspendedAtMs: number | undefined; // true time at which the old copy stops running
   private isTimerSet = false;
   private awake: AwakeTime = startAwakeTime(0);
-  private lastContactMs = 0; // as `awake` counts
+  private lastContactMs = 0; // in awake time, which excludes the home node's pauses
   private leaseRenewedMs = 0;
   private restartedAtMs = Infinity;
   private wasSuspended = false;
@@ -61,14 +64,15 @@ class Schedule {
     this.remoteClockRate = 1 + DRIFT * (2 * this.rng() - 1);
     this.homeClockRate = 1 + DRIFT * (2 * this.rng() - 1);
     this.outagesToHome = this.spans(0.7, 120_000);
-    this.outagesToRemote = this.rng() < 0.5 ? this.outagesToHome : this.spans(0.7, 120_000); // cut both ways, or one
+    // two-way or one-way partitions
+    this.outagesToRemote = this.rng() < 0.5 ? this.outagesToHome : this.spans(0.7, 120_000);
     this.remoteSleeps = this.spans(0.3, 150_000);
     this.homeSleeps = this.spans(0.3, 150_000);
     this.remoteTimeoutMs = this.rng() < 0.5 ? 60_000 : 1_000;
     this.isMachineReachable = this.rng() < 0.2;
   }
 
-  // None, or one after the other, most of them short.
+  // Generates zero or more consecutive random periods, most of them much shorter than `maxMs`.
   private spans(probability: number, maxMs: number): Span[] {
     const spans: Span[] = [];
     for (let fromMs = 60_000 * this.rng(); fromMs < DURATION_MS && this.rng() < probability;) {
@@ -90,14 +94,15 @@ class Schedule {
     };
   }
 
-  // Who sleeps does it on waking.
+  // Runs the action now or, if the machine is paused, when the machine wakes up.
   private whenAwake(sleeps: readonly Span[], action: () => void): void {
     const sleep = spanAt(sleeps, this.time.now);
     if (sleep === undefined) action();
     else this.time.after(sleep.toMs - this.time.now + this.rng(), action);
   }
 
-  // Most take a moment, some wait in a buffer until the cut is over.
+  // Delivers a message, usually within milliseconds. During an outage, most messages are lost, but some are
+  // buffered until the outage ends.
   private deliver(outages: readonly Span[], action: () => void): void {
     const outage = spanAt(outages, this.time.now);
     const delayMs = this.rng() < 0.05 ? 30_000 * this.rng() : 5 * this.rng();
@@ -117,7 +122,7 @@ class Schedule {
   }
 
   private grantRenewal(requestedMs: number): void {
-    if (this.restartedAtMs < Infinity) return; // of an incarnation that is over
+    if (this.restartedAtMs < Infinity) return; // the request is from an obsolete generation
     this.awake = tickAwakeTime(this.awake, this.time.now * this.homeClockRate);
     this.leaseRenewedMs = this.awake.ms;
     this.lastContactMs = this.awake.ms;
@@ -132,7 +137,8 @@ class Schedule {
     this.checkRemote();
   }
 
-  // The timer's end, as soon as anything of the host runs.
+  // Suspends the job if the lease has expired, and otherwise arms the expiry timer. Runs as soon as the
+  // remote machine is awake.
   private checkRemote(): void {
     const remainingMs = this.leaseExpiryMs / this.remoteClockRate - this.time.now;
     if (remainingMs > 0) return this.setRemoteTimer(remainingMs);
@@ -146,7 +152,7 @@ class Schedule {
   }
 
   private setRemoteTimer(remainingMs: number): void {
-    if (this.isTimerSet) return; // it is set anew when it ends too early
+    if (this.isTimerSet) return; // a timer that fires too early is re-armed
     this.isTimerSet = true;
     this.time.after(remainingMs, () => {
       this.isTimerSet = false;
@@ -154,8 +160,9 @@ class Schedule {
     });
   }
 
-  // What a machine that slept past the end does before its timer is heard is not the lease's to prevent: what the old
-  // incarnation says then is refused.
+  // Ignores the overlap if the remote machine was paused when the lease expired. No lease can stop the job
+  // from running between the wake-up and the timer's delivery. The home node instead rejects the old
+  // generation's messages.
   private overlapStartMs(): number {
     return spanAt(this.remoteSleeps, this.leaseExpiryMs / this.remoteClockRate) === undefined ? 0 : Infinity;
   }
@@ -175,7 +182,11 @@ class Schedule {
   }
 }
 
-/** Plays the schedule of a seed. `hostMs`: when the host has the program stand still after its last question. */
+/**
+ * Simulates the schedule for one seed.
+ *
+ * @param remoteExpiryMs how long after its last granted renewal request the remote node suspends the job
+ */
 export function simulateLease(seed: number, remoteExpiryMs: number = LEASE.remoteExpiryMs): LeaseOutcome {
   return new Schedule(seed, remoteExpiryMs).run();
 }

@@ -1,11 +1,15 @@
-// What one node has on disk, as a loss of power leaves it: the homes' records are fsynced, those of this
-// node's own copies are not.
+// The disk of one node in the migration protocol simulation, and the effect of a power loss on the disk's
+// records. Home records, which commit migrations, are fsynced. The records of the node's frozen copies and
+// guests are not.
 import type { Disk, HomeRecord } from './model/messages';
 import { UnsyncedMap } from './unsynced';
 
 type RecordOf<T> = T extends ReadonlyMap<number, infer Value> ? Value : never;
 
-/** Chance that all of it is kept in memory: the agent's default, /run. */
+/**
+ * The probability that a power loss erases all records. Models the agent's default state directory in /run,
+ * which is a tmpfs.
+ */
 const IN_MEMORY_PROBABILITY = 0.3;
 
 export class NodeDisk implements Disk {

@@ -1,5 +1,6 @@
-// One node for hand-offs under faults: a kernel with copies of programs, a disk, and an agent that runs the
-// product's own machine and can die just before any effect.
+// One node of the migration protocol simulation (fault-scenario.ts). The node has a kernel with copies of
+// programs, a disk, and an agent that runs the protocol model (model/step.ts). The agent can crash, or the
+// node can lose power, just before any effect.
 import type {
   ProtocolEffect,
   ProtocolEvent,
@@ -15,7 +16,7 @@ import type { InvariantChecker } from './checker';
 import { NodeDisk } from './node-disk';
 import type { Network, Timeline, FaultRates } from './timeline';
 
-/** What the nodes have in common. */
+/** The services and settings that all nodes of a run share. */
 export interface Environment {
   readonly time: Timeline;
   readonly network: Network;
@@ -24,7 +25,7 @@ export interface Environment {
   readonly rng: () => number;
   readonly faultRates: () => FaultRates;
   readonly node: (id: number) => SimulatedNode;
-  /** What it died before, or what failed; counted. */
+  /** Increments a named event counter, such as for a crash before a given step or for a failed operation. */
   readonly count: (name: string) => void;
 }
 
@@ -38,7 +39,8 @@ const WORK_MS: Readonly<Record<Work, number>> = {
   commit: 5,
 };
 
-// Wishes and the pings between home and host are no part of a move: who dies there dies elsewhere as well.
+// Migration requests, their results and the `join` heartbeats are not steps of a migration. No crashes are
+// injected before these effects, because crashes at other steps cover the same states.
 function isOutsideMigration(effect: ProtocolEffect): boolean {
   if (effect.kind !== 'send') return effect.kind === 'moved';
   const { message } = effect;
@@ -82,7 +84,7 @@ export class SimulatedNode {
     if (this.kernel.delete(this.key(tree))) this.environment.checker.checkCopies(tree.pid);
   }
 
-  /** The agent starts, with what it finds. */
+  /** Starts the agent, which recovers its state from the disk and the kernel. */
   start(): void {
     if (!this.hasPower || this.state !== undefined) return;
     this.epoch++;
@@ -154,14 +156,20 @@ export class SimulatedNode {
     return true;
   }
 
-  /** As by kill -9: kernel and disk stay. */
+  /**
+   * Crashes the agent as with `kill -9`, and schedules a restart. The kernel state and the disk are
+   * unaffected.
+   */
   killAgent(): void {
     if (this.state === undefined) return;
     this.state = undefined;
     this.environment.time.after(100 + MAX_AGENT_RESTART_MS * this.environment.rng(), () => this.start());
   }
 
-  /** Kernel gone; of the disk what was fsynced and some of the rest, or nothing when it is kept in memory. */
+  /**
+   * Cuts the power and schedules a reboot. All processes are lost. The disk keeps the fsynced records and
+   * some of the others, or nothing if the records were on a tmpfs.
+   */
   losePower(): void {
     const { rng, checker, time } = this.environment;
     if (!this.hasPower) return;
@@ -216,7 +224,7 @@ export class SimulatedNode {
     else store.set(effect.pid, effect.record);
   }
 
-  // Whether it is so now.
+  // Changes a copy's state from `from` to `to`. Returns whether the copy is now in state `to`.
   private transition(tree: TreeRef, from: KernelCopy['state'], to: KernelCopy['state']): boolean {
     const copy = this.copy(tree);
     return copy?.state === to || (copy?.state === from && this.put({ ...copy, state: to }));
@@ -246,7 +254,8 @@ export class SimulatedNode {
     return true;
   }
 
-  // What is under way when its agent dies is as it was, or as it would have been.
+  // Runs a timed operation. An operation that is in progress when the agent crashes may or may not take
+  // effect.
   private work(work: Exclude<Work, 'commit'>, tree: TreeRef): void {
     const { time, rng } = this.environment;
     const { epoch } = this;
@@ -263,7 +272,9 @@ export class SimulatedNode {
       this.handle({ kind: 'done', work, tree, ok, ...(ok ? {} : { reason: `${work} failed` }) });
   }
 
-  // A freeze or an injection is the agent's own; a CRIU whose unit was given up was killed.
+  // Applies the result of an operation, and returns whether the operation succeeded. A freeze or a deputy
+  // injection is the agent's own work, and so fails if the agent has restarted. A restore also fails if its
+  // migration was aborted, because the abort kills CRIU.
   private completeWork(work: Exclude<Work, 'commit'>, tree: TreeRef, isSameAgent: boolean): boolean {
     const state = this.copy(tree)?.state;
     if (work === 'dump') return state === 'frozen';
@@ -279,13 +290,13 @@ export class SimulatedNode {
       : this.transition(tree, 'frozen', 'deputy');
   }
 
-  // A partition that outlasts the patience of home and host costs the program, if they have any.
+  // If the timeout is finite, a partition that outlasts the timeout justifies the loss of the program.
   private recordTimeout(pid: number, reason: string, timeoutMs: number): void {
     this.environment.count(reason);
     if (timeoutMs < Infinity) this.environment.checker.excuseLoss(pid, reason);
   }
 
-  /** The running copy ends by itself. */
+  /** Makes the program's running copy on this node exit normally. */
   exit(pid: number): void {
     const copy = [...this.kernel.values()].find(
       (candidate) => candidate.pid === pid && candidate.state === 'running',
@@ -297,7 +308,10 @@ export class SimulatedNode {
     this.handle({ kind: 'exited', pid });
   }
 
-  /** `kill -9` at home: of the original, its frozen copy, or its deputy. */
+  /**
+   * Simulates `kill -9` on the home node. The signal hits the original process, whether running or frozen, or
+   * the deputy that replaced the original.
+   */
   killAtHome(pid: number): void {
     if (!this.hasPower || this.copy({ pid, generation: 0 }) === undefined) return;
     this.environment.checker.ended(pid, 'killed');

@@ -1,5 +1,5 @@
-// Virtual time for hand-offs under faults: what is to happen, in order, and a network that loses, delays,
-// doubles and is cut one way. Its only randomness is the seed's.
+// Virtual time and the network for the migration protocol simulation. The network drops, delays and
+// duplicates messages, and has one-way partitions. All randomness derives from the seed.
 import { mulberry32 } from '../../helpers/random';
 
 interface ScheduledEvent {
@@ -8,11 +8,11 @@ interface ScheduledEvent {
   readonly run: () => void;
 }
 
-// more events than that without a hundredth of a millisecond between them: somebody asks to be woken at once,
-// for ever
+// Livelock guard. If this many consecutive events are each less than 0.01 ms apart, some timer is
+// rescheduling itself with no delay.
 const MAX_SIMULTANEOUS_EVENTS = 10_000;
 
-/** A binary heap of what is to happen; equal times in the order in which they were put in. */
+/** A binary heap of scheduled callbacks. Callbacks with equal times run in insertion order. */
 export class Timeline {
   now = 0;
   private seq = 0;
@@ -29,7 +29,7 @@ export class Timeline {
     }
   }
 
-  /** Lets everything happen up to a time. Resolves to how much that was. */
+  /** Runs all events up to `limitMs`, and returns the number of events that ran. */
   runUntil(limitMs: number): number {
     let count = 0;
     let simultaneous = 0;
@@ -76,14 +76,14 @@ export class Timeline {
   }
 }
 
-/** How bad things are. Chances are for each message, work or effect. */
+/** Fault probabilities, each per message, per operation or per effect. */
 export interface FaultRates {
   readonly loss: number;
   readonly duplication: number;
-  /** Chance that a message takes seconds instead of a millisecond. */
+  /** The probability that a message takes up to 8 s instead of about a millisecond. */
   readonly lag: number;
   readonly workFails: number;
-  /** Of dying just before an effect. */
+  /** The probabilities of an agent crash, and of a power loss, just before an effect. */
   readonly agentDies: number;
   readonly powerFails: number;
 }
@@ -107,7 +107,7 @@ export class Network {
     private readonly faultRates: () => FaultRates,
   ) {}
 
-  /** Nothing from one node reaches the other for so long. */
+  /** Drops all messages from node `from` to node `to` for `durationMs`. */
   partition(from: number, to: number, durationMs: number): void {
     this.partitionedUntil.set(`${from}>${to}`, this.time.now + durationMs);
     this.counts.partition++;
@@ -136,7 +136,7 @@ export class Network {
   }
 }
 
-/** A generator of its own for a part of the run. */
+/** Derives an independent random number generator for one part of a run, identified by `stream`. */
 export function createRng(seed: number, stream: number): () => number {
   return mulberry32(Math.imul(seed, 2654435761) ^ Math.imul(stream + 1, 40503));
 }

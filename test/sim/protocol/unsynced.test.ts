@@ -1,10 +1,10 @@
-// Which records a loss of power leaves of those written without fsync.
+// Tests which versions of a record that was written without fsync can survive a simulated power loss.
 import { mulberry32 } from '../../helpers/random';
 import { UnsyncedMap } from './unsynced';
 
 /**
- * What is found, over many losses of power, after a record was written as 1 and 2 and deleted, each at its
- * time.
+ * Writes the value 1, writes the value 2 and deletes the record, at the times in `timesMs`, and then cuts the
+ * power. Returns the distinct values that survive in 100 trials.
  */
 function survivingValues(timesMs: readonly number[], powerLossMs: number): unknown {
   const rng = mulberry32(1);
@@ -24,14 +24,14 @@ function survivingValues(timesMs: readonly number[], powerLossMs: number): unkno
   return [...values].sort();
 }
 
-test('what was written of late is there, as it was before, or not at all', () => {
+test('a recently written record has its new value, has an older value, or is missing', () => {
   expect(survivingValues([0, 1], 2)).toEqual([1, 2, undefined]);
 });
 
-test('what was deleted of late may be back', () => {
+test('a recently deleted record can reappear', () => {
   expect(survivingValues([0, 1, 50_000], 50_001)).toEqual([2, undefined]);
 });
 
-test('what the kernel has written back is as it was', () => {
+test('a record survives intact once the kernel has written it back', () => {
   expect(survivingValues([0, 1], 40_000)).toEqual([2]);
 });

@@ -1,9 +1,10 @@
-// Records written without fsync, as a loss of power leaves them: each as it is, as it was some writes ago, or
-// not there, whatever became of the others; a deleted one may be back.
+// Models the effect of a power loss on records that were written without fsync. Independently of the other
+// records, each record keeps its latest value, reverts to a recent value, or disappears. A deleted record can
+// reappear.
 
 /**
- * The kernel has written back by then what nobody asked it to: its dirty pages expire after 30 s and are
- * looked for every 5 s.
+ * The time after which the kernel has written back a change without fsync. Dirty pages expire after 30 s, and
+ * the kernel checks for expired pages every 5 s.
  */
 const WRITEBACK_MS = 35_000;
 
@@ -12,10 +13,11 @@ interface Version<T> {
   readonly record: T | undefined;
 }
 
+/** A Map whose recent writes and deletions `losePower` can randomly revert. */
 export class UnsyncedMap<T> extends Map<number, T> {
   /**
-   * What each was before the writes that may not be on disk yet, oldest first, with the time at which it was
-   * replaced.
+   * For each key, the values that were replaced by writes that may not be on disk yet. The oldest value comes
+   * first, and each value has the time of its replacement.
    */
   private readonly previousVersions = new Map<number, Version<T>[]>();
 
@@ -33,11 +35,12 @@ export class UnsyncedMap<T> extends Map<number, T> {
     return super.delete(key);
   }
 
-  /** Power is lost; `chance` returns numbers in [0, 1). */
+  /** Randomly reverts recent changes. `rng` returns numbers in [0, 1). */
   losePower(rng: () => number): void {
     for (const [key, versions] of this.previousVersions) {
       const recent = this.recent(versions);
-      const survivor = recent[Math.floor(rng() * (recent.length + 1))]; // beyond them: as it is
+      // an index past the end keeps the current value
+      const survivor = recent[Math.floor(rng() * (recent.length + 1))];
       if (survivor?.record !== undefined) super.set(key, survivor.record);
       else if (survivor !== undefined) super.delete(key);
     }

@@ -1,4 +1,5 @@
-// sim:age: the product's board gives the ages that the closed forms of its inventors say, to a tenth.
+// Checks that the ages of load reports in the production load table match, to within 10%, the closed forms
+// published by the inventors of the gossip algorithm (closed-forms.ts).
 import { mulberry32 } from '../../helpers/random';
 import { GossipRounds } from './gossip-rounds';
 import {
@@ -18,7 +19,8 @@ interface Ages {
   readonly youngerThan: (age: number) => number;
 }
 
-// Boards of several moments, after as many rounds as it takes to forget that they began empty.
+// Samples all load tables at several times, after enough warm-up rounds that the initially empty tables no
+// longer affect the ages.
 function measureAges(nodes: number, window: number, seed: number): Ages {
   const rounds = new GossipRounds({ nodes, window, boardSize: nodes, pushPull: false }, mulberry32(seed));
   const warmUpRounds = Math.ceil(1.5 * oldestAgeOfTable(nodes, window));
@@ -31,12 +33,12 @@ function measureAges(nodes: number, window: number, seed: number): Ages {
   return {
     mean: mean(tables.flat()),
     oldest: mean(tables.map((ages) => ages.at(-1) ?? NaN)),
-    // its own entry is there too, of age 0
+    // Add 1 for the node's own entry, which has age 0.
     youngerThan: (age) => mean(tables.map((ages) => 1 + ages.filter((entryAge) => entryAge < age).length)),
   };
 }
 
-test('the closed forms give the values that were computed from them before', () => {
+test('the closed forms reproduce previously computed reference values', () => {
   expect([meanAgeOfTable(256, 8), oldestAgeOfTable(256, 8)].map(Math.round)).toEqual([34, 195]);
   expect(meanAgeOfTable(1000, 32)).toBeCloseTo(34, 0);
   expect(meanAgeOfTable(2048, 128)).toBeCloseTo(20.4, 1);
@@ -47,7 +49,7 @@ test('the closed forms give the values that were computed from them before', () 
 test.each([
   [100, 8],
   [120, 12],
-])('%i nodes, windows of %i: mean, oldest and distribution of ages', (nodes, window) => {
+])('matches the predicted mean, maximum and distribution of ages with %i nodes and a window of %i', (nodes, window) => {
   const ages = measureAges(nodes, window, nodes + window);
   expect(Math.abs(ages.mean / meanAgeOfTable(nodes, window) - 1)).toBeLessThan(0.1);
   expect(Math.abs(ages.oldest / oldestAgeOfTable(nodes, window) - 1)).toBeLessThan(0.1);
@@ -56,8 +58,8 @@ test.each([
   }
 });
 
-// The form for the oldest leaves out the age within the window, which is not small any more here: 11 % too
-// low.
-test('100 nodes, windows of 32: the mean', () => {
+// Only the mean is checked here. The formula for the oldest entry ignores the age that entries have within
+// the window. With a window this large, the formula is 11% too low.
+test('matches the predicted mean age with 100 nodes and a window of 32', () => {
   expect(Math.abs(measureAges(100, 32, 3).mean / meanAgeOfTable(100, 32) - 1)).toBeLessThan(0.1);
 });

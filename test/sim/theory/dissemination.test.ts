@@ -1,5 +1,5 @@
-// sim:spread: a change reaches all in as many rounds as theory and the table of measurements before say. Real
-// boards.
+// Checks that one update reaches all nodes in the number of gossip rounds that theory and earlier
+// measurements predict. Uses the production load table code.
 import { mulberry32 } from '../../helpers/random';
 import { roundsToDisseminate } from './dissemination';
 
@@ -14,31 +14,32 @@ const rounds = (
   return { mean: results.reduce((sum, value) => sum + value, 0) / seeds, max: Math.max(...results) };
 };
 
-// Means of the table; they may be off by less than a round.
+// The expected values are means from earlier measurements. The results must be within about one round of
+// these values.
 test.each([
   [3, 40, 1.6],
   [100, 40, 6.7],
   [1000, 20, 9.2],
   [10_000, 3, 11.6],
-])('%i nodes, told and answered: %i runs, %f rounds', (nodes, seeds, expected) => {
+])('push-pull gossip reaches %i nodes, averaged over %i runs, in about %f rounds', (nodes, seeds, expected) => {
   expect(Math.abs(rounds(nodes, seeds, { pushPull: true }).mean - expected)).toBeLessThan(1);
 });
 
 test.each([
   [100, 7.0],
   [1000, 9.7],
-])('%i nodes with 5 %% of the messages lost: %f rounds', (nodes, expected) => {
+])('push-pull gossip reaches %i nodes with 5 %% message loss in about %f rounds', (nodes, expected) => {
   expect(Math.abs(rounds(nodes, 20, { pushPull: true, loss: 0.05 }).mean - expected)).toBeLessThan(1);
 });
 
 test.each([
   [100, 12.3],
   [1000, 18.3],
-])('%i nodes, told only: %f rounds', (nodes, expected) => {
+])('push-only gossip reaches %i nodes in about %f rounds', (nodes, expected) => {
   expect(Math.abs(rounds(nodes, 20, { pushPull: false }).mean - expected)).toBeLessThan(1.2);
 });
 
-test('telling only takes log2 N + ln N rounds (Pittel), answering as well log3 N and a few', () => {
+test('push-only gossip takes log2 N + ln N rounds (Pittel), and push-pull takes log3 N plus a few', () => {
   const { mean: pushOnly } = rounds(1000, 20, { pushPull: false });
   const { mean: pushAndPull } = rounds(1000, 20, { pushPull: true });
   expect(Math.abs(pushOnly - (Math.log2(1000) + Math.log(1000)))).toBeLessThan(1.5);

@@ -1,4 +1,5 @@
-// How fast one change becomes known to all, by the product's own board: nobody else has news. Pure.
+// Measures how fast gossip spreads a single load report to all nodes, using the production load table code.
+// No other node has anything to report. The functions are pure.
 import { mergeLoadTable, selectEntries } from '../../../scheduler/load-exchange/load-table';
 import { type LoadTable } from '../../../scheduler/load-exchange/types';
 import { DEFAULT_GOSSIP } from '../../../scheduler/config/config';
@@ -6,17 +7,18 @@ import type { Rng } from '../workloads/workload';
 import { reportOf } from './report';
 
 export interface DisseminationOptions {
-  /** Whether who was told answers with what he knows. */
+  /** Whether the receiver of a gossip message replies with its own entries. */
   readonly pushPull: boolean;
-  /** Share of messages that are lost: a question that is lost has no answer either. */
+  /** The fraction of messages that are lost. A lost message also gets no reply. */
   readonly loss?: number;
 }
 
 const MAX_ROUNDS = 1_000;
 
 /**
- * Rounds until every node has the report of the first. In a round each node has one exchange, with what it
- * knew when the round began: rounds of synchronous gossip, as the literature counts them.
+ * Returns the number of rounds until every node has the first node's report, or Infinity if `MAX_ROUNDS` is
+ * not enough. Rounds are synchronous, as in the literature: each node starts one exchange per round, and
+ * sends only what it knew at the start of the round.
  */
 export function roundsToDisseminate(
   nodes: number,
@@ -39,7 +41,8 @@ export function roundsToDisseminate(
   return Infinity;
 }
 
-// 1 when that was news to the listener.
+// Merges the sender's entries into the receiver's table. Returns 1 if the receiver has just learned the
+// report, and otherwise 0.
 function deliver(
   tables: LoadTable[],
   receiver: number,
@@ -48,7 +51,7 @@ function deliver(
 ): number {
   const table = before[sender] ?? new Map();
   const wasInformed = receiver === 0 || tables[receiver]?.has(1) === true;
-  // nothing to tell, or nothing new: the merge would change nothing
+  // Skip the merge if the receiver already has the report or the sender does not have it.
   if (wasInformed || (sender !== 0 && table.size === 0)) return 0;
   const ownEntry = sender === 0 ? { ...reportOf(1), sampledAtMs: 0 } : undefined;
   tables[receiver] = mergeLoadTable(

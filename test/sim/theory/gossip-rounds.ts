@@ -1,5 +1,5 @@
-// The product's own bulletin board in rounds, and nothing else of the product: every node in turn, in an
-// order by chance, tells one random node its window.
+// Runs the production load table code in isolation, for comparison with gossip theory. In each round every
+// node, in random order, sends its window (its freshest load reports) to one random node.
 import { mergeLoadTable, selectEntries } from '../../../scheduler/load-exchange/load-table';
 import { type LoadTable, type LoadEntry } from '../../../scheduler/load-exchange/types';
 import { DEFAULT_GOSSIP, type GossipConfig } from '../../../scheduler/config/config';
@@ -9,15 +9,15 @@ import { reportOf } from './report';
 export interface RoundsConfig {
   readonly nodes: number;
   readonly window: number;
-  /** As many as nodes where theory knows no bound. */
+  /** The capacity of a load table. Use the number of nodes when the theory assumes unbounded tables. */
   readonly boardSize: number;
-  /** Whether who was told answers with his own window. */
+  /** Whether the receiver replies with its own window. */
   readonly pushPull: boolean;
-  /** Share of messages, answers included, that are lost. */
+  /** The fraction of messages, including replies, that are lost. */
   readonly loss?: number;
 }
 
-/** Milliseconds of a round: any number will do. */
+/** The duration of a round. The value is arbitrary. */
 export const ROUND_MS = 1_000;
 
 export class GossipRounds {
@@ -40,7 +40,7 @@ export class GossipRounds {
     };
   }
 
-  /** Every node once, at random moments of the round. */
+  /** Runs one round, in which every node gossips once at a random time. */
   run(): void {
     const moments = this.tables
       .map((_, node) => ({ node, at: this.rng() }))
@@ -55,14 +55,14 @@ export class GossipRounds {
     this.now = this.round * ROUND_MS;
   }
 
-  /** Ages of what a node knows of others, in rounds, youngest first. */
+  /** Returns the ages of a node's reports about other nodes, in rounds, youngest first. */
   ages(node: number): number[] {
     return entriesOf(this.tables[node])
       .map(({ sampledAtMs }) => (this.now - sampledAtMs) / ROUND_MS)
       .sort((left, right) => left - right);
   }
 
-  /** How many know something of that node. */
+  /** Returns the number of other nodes that have a report about `node`. */
   countInformed(node: number): number {
     return this.tables.filter(
       (table, at) => at !== node && entriesOf(table).some(({ nodeId }) => nodeId === node + 1),

@@ -1,5 +1,6 @@
-// The harness's own check: without migration each node is a processor-sharing queue, whose mean slowdown is
-// 1/(1-rho) whatever the lifetimes (M/G/1-PS).
+// Validates the simulator against queueing theory. Without migration, each node is a processor-sharing queue
+// (M/G/1-PS). At utilization rho, the mean slowdown of such a queue is 1/(1-rho) for any distribution of
+// process lifetimes.
 import { poisson } from '../workloads/arrivals';
 import { exponential, pareto, type Lifetimes } from '../workloads/lifetimes';
 import { simulate } from '../engine/simulate';
@@ -7,7 +8,7 @@ import { simulate } from '../engine/simulate';
 const NODES = 60;
 
 function meanSlowdown(rho: number, lifetimes: Lifetimes, seconds: number, seed: number): number {
-  // News is of no use to who does not move anything, and would only take time here.
+  // Nothing migrates, so load reports are useless. Make gossip and sampling rare to speed up the test.
   const { ended, unfinished } = simulate({
     nodes: NODES,
     seed,
@@ -29,7 +30,7 @@ test.each([
   ['exponential', 0.7, exponential(1), 900],
   ['1/T up to 30 s', 0.5, pareto(1, 1, 30), 1_800],
   ['1/T up to 30 s', 0.7, pareto(1, 1, 30), 2_400],
-] as const)('%s lifetimes at rho %f: 1/(1-rho), to a twentieth', (_name, rho, lifetimes, seconds) => {
+] as const)('gives %s lifetimes at rho %f a mean slowdown within five percent of 1/(1-rho)', (_name, rho, lifetimes, seconds) => {
   const mean = (meanSlowdown(rho, lifetimes, seconds, 1) + meanSlowdown(rho, lifetimes, seconds, 2)) / 2;
   expect(Math.abs(mean * (1 - rho) - 1)).toBeLessThan(0.05);
 });

@@ -1,4 +1,4 @@
-// A report of a node that has nothing to say but its id: what theory of gossip is about.
+// A placeholder load report for the gossip theory tests, in which only the reporting node's identity matters.
 import type { NodeReport } from '../../../scheduler/load-exchange/types';
 
 export function reportOf(nodeId: number): NodeReport {

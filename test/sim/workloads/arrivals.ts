@@ -1,28 +1,28 @@
-// Where and when processes are born: Poisson streams over nodes with weights, and the events of one moment.
-// Pure.
+// Arrival processes for simulator workloads, which determine when and on which node processes start: Poisson
+// streams with per-node weights, and batches. The functions are pure.
 import { ln } from '../engine/exact-math';
 import type { Lifetimes } from './lifetimes';
 import { DEFAULT_PROCESS, type Arrival, type NodeShape, type Rng } from './workload';
 
-/** Options of a steady stream of births. */
+/** Options for a Poisson stream of process starts. */
 export interface PoissonOptions {
   /**
-   * CPU seconds asked for in a second, over what all nodes can do in one: below 1, or the queues grow for
-   * ever.
+   * The utilization: offered CPU work divided by the cluster's capacity. Must be below 1, or the queues grow
+   * without bound.
    */
   readonly rho: number;
-  /** No births after that; the run may go on. */
+  /** Arrivals stop after this time, although the simulation may continue. */
   readonly seconds: number;
   readonly lifetimes: Lifetimes;
-  /** The relative rate of births on a node; alike without it. */
+  /** The relative arrival rate of a node. Default: equal for all nodes. */
   readonly weight?: (node: NodeShape, index: number) => number;
-  /** What is not usual about a process. */
+  /** Returns the properties in which a new process differs from `DEFAULT_PROCESS`. */
   readonly shape?: (rng: Rng, node: NodeShape) => Partial<Arrival>;
 }
 
 /**
- * One Poisson stream for all nodes, which is the same as one for each: exponential gaps, the node by its
- * weight.
+ * Generates one Poisson stream for the whole cluster, with exponential inter-arrival times, and picks each
+ * arrival's node by weight. This is equivalent to an independent Poisson stream per node.
  */
 export function* poisson(
   nodes: readonly NodeShape[],
@@ -43,16 +43,17 @@ export function* poisson(
   }
 }
 
-/** A number of births at once, or as fast as a shell can start them. */
+/** Options for a batch: processes that start simultaneously, or in quick succession as from a shell loop. */
 export interface BatchOptions {
   readonly count: number;
   readonly lifetimes: Lifetimes;
   readonly pickNode: (rng: Rng) => number;
-  /** The first is born then, and so long after it the next; 0 and 0 unless said. */
+  /** The time of the first start, and the interval between starts. Both default to 0. */
   readonly startMs?: number;
   readonly intervalMs?: number;
 }
 
+/** Generates `count` arrivals at regular intervals. */
 export function* batch(
   rng: Rng,
   { count, lifetimes, pickNode, startMs = 0, intervalMs = 0 }: BatchOptions,
@@ -66,12 +67,15 @@ export function* batch(
     };
 }
 
-/** Exponential with that mean. */
+/** Draws an exponentially distributed value with the given mean. */
 export function exponentialInterval(rng: Rng, mean: number): number {
   return -mean * ln(1 - rng());
 }
 
-/** From a number in [0, 1) to an index, each as likely as its weight says. */
+/**
+ * Returns a function that maps a uniform number in [0, 1) to an index, with probability proportional to the
+ * index's weight.
+ */
 export function weightedPicker(weights: readonly number[]): (draw: number) => number {
   const cumulative: number[] = [];
   let sum = 0;

@@ -1,5 +1,6 @@
-// The workloads a to j by name. Pure; no trace of a real site can be had here, so all are made from published
-// marginals.
+// The simulator's named workloads, labeled (a) to (j). No trace of a real site was available, so all
+// workloads are synthesized from published marginal distributions. `rho` is the cluster's utilization. The
+// functions are pure.
 import { pow } from '../engine/exact-math';
 import { batch, exponentialInterval, poisson } from './arrivals';
 import { BORG_ALPHA, HBD, constant, logUniform, mixture, pareto, type Lifetimes } from './lifetimes';
@@ -15,43 +16,47 @@ import {
   type Workload,
 } from './workload';
 
-/** What may be chosen about a workload; each takes what it can use. */
+/** Workload parameters. Each workload ignores the parameters that do not apply to it. */
 export interface WorkloadOptions {
   readonly rho?: number;
-  /** Births end then. */
+  /** Arrivals stop after this time. */
   readonly seconds?: number;
-  /** How many processes, where it is a number at once. */
+  /** The number of processes in a batch workload. */
   readonly count?: number;
-  /** CPU seconds of each, where all are alike. */
+  /** The CPU seconds per process, in workloads whose processes all have the same length. */
   readonly length?: number;
-  /**
-   * When a number at once begins, and how long after each other they are started, in ms; 0 and 0 unless said.
-   */
+  /** For batch workloads: the time of the first start, and the interval between starts. Both default to 0. */
   readonly startMs?: number;
   readonly intervalMs?: number;
 }
 
-/** (a) Harchol-Balter and Downey: Poisson births everywhere, lifetimes 1/T from 1 to 300 s. */
+/**
+ * (a) The workload of Harchol-Balter and Downey: Poisson arrivals on all nodes, with lifetimes from 1 to 300
+ * s. The probability of living longer than T falls as 1/T.
+ */
 export function hbd({ rho = 0.7, seconds = 600 }: WorkloadOptions = {}): Workload {
   return (nodes, rng) => poisson(nodes, rng, { rho, seconds, lifetimes: HBD, weight: bySpeed });
 }
 
 /**
- * (a) with what those authors left out: nine of ten processes live less than a second and must never be
- * moved.
+ * Workload (a) plus the short processes that Harchol-Balter and Downey omitted. Nine in ten processes live
+ * for less than a second, and must never migrate.
  */
 export function interactive({ rho = 0.7, seconds = 600 }: WorkloadOptions = {}): Workload {
   return (nodes, rng) =>
     poisson(nodes, rng, { rho, seconds, lifetimes: mixture(0.9, logUniform(0.01, 1), HBD), weight: bySpeed });
 }
 
-/** (b) A tail as heavy as Borg's, cut off at an hour: a few processes are most of the work. */
+/**
+ * (b) Lifetimes with a tail as heavy as in Google's Borg trace, truncated at one hour. A few processes
+ * account for most of the work.
+ */
 export function borg({ rho = 0.7, seconds = 600, length = 3600 }: WorkloadOptions = {}): Workload {
   return (nodes, rng) =>
     poisson(nodes, rng, { rho, seconds, lifetimes: pareto(BORG_ALPHA, 1, length), weight: bySpeed });
 }
 
-/** (c) The classic: awk loops, all alike, all started on the first node at once. */
+/** (c) The classic openMosix test: identical awk loops that all start together on the first node. */
 export function awk({ count, length = 60, startMs, intervalMs }: WorkloadOptions = {}): Workload {
   return (nodes, rng) =>
     batch(rng, {
@@ -63,14 +68,15 @@ export function awk({ count, length = 60, startMs, intervalMs }: WorkloadOptions
     });
 }
 
-/** (d) Hot spots: births as rank^-0.8. */
+/** (d) Hot spots: the arrival rate of the k-th node is proportional to k^-0.8. */
 export function hotSpots({ rho = 0.6, seconds = 600 }: WorkloadOptions = {}): Workload {
   return (nodes, rng) =>
     poisson(nodes, rng, { rho, seconds, lifetimes: HBD, weight: (_node, index) => pow(index + 1, -0.8) });
 }
 
 /**
- * (e) A flash crowd: four processes a node, all at once, at the front doors, which are a tenth of the nodes.
+ * (e) A flash crowd: four processes per node start simultaneously, all on the login nodes, which are a tenth
+ * of the cluster.
  */
 export function flashCrowd({ count, length, startMs, intervalMs }: WorkloadOptions = {}): Workload {
   const lifetimes: Lifetimes = length === undefined ? HBD : constant(length);
@@ -86,7 +92,10 @@ export function flashCrowd({ count, length, startMs, intervalMs }: WorkloadOptio
   };
 }
 
-/** (f) Bait for thrashing: two processes a node that run and sleep for 1 to 60 s in turns. */
+/**
+ * (f) A load that tempts the scheduler to flap: two processes per node, which alternate between running and
+ * sleeping in phases of 1 to 60 s.
+ */
 export function bursts({ count, length = 300, startMs = 0 }: WorkloadOptions = {}): Workload {
   const phaseMs = logUniform(1_000, 60_000);
   return function* (nodes, rng) {
@@ -104,17 +113,18 @@ export function bursts({ count, length = 300, startMs = 0 }: WorkloadOptions = {
 }
 
 /**
- * (g) Speeds 1 : 2 : 4, as many births on the slow nodes as on the fast ones. Its nodes are `unequalNodes`.
+ * (g) Nodes with speeds 1, 2 and 4, all with the same arrival rate. Use this workload with `unequalNodes`.
  */
 export function unequal({ rho = 0.7, seconds = 600 }: WorkloadOptions = {}): Workload {
   return (nodes, rng) => poisson(nodes, rng, { rho, seconds, lifetimes: HBD });
 }
 
+/** Returns `count` nodes whose speeds cycle through 1, 2 and 4. */
 export function unequalNodes(count: number): NodeShape[] {
   return nodeShapes(count, (id) => ({ speed: [4, 1, 2][id % 3] ?? 1 }));
 }
 
-/** (h) Memory hogs: one process in ten has an eighth to three quarters of its node's memory. */
+/** (h) Memory hogs: one process in ten uses between an eighth and three quarters of its node's memory. */
 export function memoryHogs({ rho = 0.5, seconds = 600 }: WorkloadOptions = {}): Workload {
   const memoryShare = logUniform(1 / 8, 3 / 4);
   return (nodes, rng) =>
@@ -128,8 +138,8 @@ export function memoryHogs({ rho = 0.5, seconds = 600 }: WorkloadOptions = {}): 
 }
 
 /**
- * (i) Fork trees: builds that start 2 to 16 compilers of 0.2 to 20 s within seconds, wherever the build is by
- * then.
+ * (i) Fork trees: each build starts 2 to 16 compilers within a few seconds, on the node where the build
+ * currently runs. Each compiler needs 0.2 to 20 CPU seconds.
  */
 export function forkTrees({ rho = 0.6, seconds = 600 }: WorkloadOptions = {}): Workload {
   const compilers = logUniform(0.2, 20);
@@ -158,8 +168,8 @@ export function forkTrees({ rho = 0.6, seconds = 600 }: WorkloadOptions = {}): W
 }
 
 /**
- * (j) Churn: of the nodes one in a hundred is lost every minute and comes back after half a minute. The
- * births are (a).
+ * (j) Churn: returns node outages to combine with the arrivals of workload (a). By default, 1% of the nodes
+ * fail per minute. A failed node returns after 30 s.
  */
 export function churn(
   nodes: readonly NodeShape[],
@@ -179,7 +189,7 @@ export function churn(
   return outages;
 }
 
-/** By the name that `npm run sim -- --workload` takes. */
+/** The workloads, keyed by the names that `npm run sim -- --workload` accepts. */
 export const WORKLOADS: Readonly<Record<string, (options?: WorkloadOptions) => Workload>> = {
   hbd,
   interactive,
@@ -194,7 +204,7 @@ export const WORKLOADS: Readonly<Record<string, (options?: WorkloadOptions) => W
   churn: hbd,
 };
 
-/** The nodes a workload is meant for. */
+/** Returns `count` nodes with the hardware that the named workload is designed for. */
 export function nodesFor(name: string, count: number): NodeShape[] {
   return name === 'unequal'
     ? unequalNodes(count)
@@ -205,7 +215,8 @@ function bySpeed({ cpus, speed }: NodeShape): number {
   return cpus * speed;
 }
 
-// Trees come after their roots, so all that is earlier than the next root can go out.
+// Expands each root into its tree, and yields all arrivals in time order. A tree's arrivals never precede its
+// root, so every buffered arrival up to the next root's time can be yielded.
 function* mergeByTime(roots: Iterable<Arrival>, treeOf: (root: Arrival) => Arrival[]): Generator<Arrival> {
   let waiting: Arrival[] = [];
   for (const root of roots) {

@@ -1,18 +1,17 @@
-// How long processes live, in CPU seconds: distributions as functions from a uniform number, with their
-// means.
+// Distributions of process lifetimes, in CPU seconds, for simulator workloads. Each distribution provides a
+// sampling function and its exact mean.
 import { exp, ln, pow } from '../engine/exact-math';
 import type { Rng } from './workload';
 
-/** A distribution of lifetimes. */
 export interface Lifetimes {
   readonly draw: (rng: Rng) => number;
   readonly mean: number;
 }
 
 /**
- * Pareto with exponent `alpha` on [least, most], cut off: Pr[life > t] falls as t^-alpha. Harchol-Balter and
- * Downey (SIGMETRICS 1996) found alpha = 1 for processes older than a second; the drawing is by the inverse
- * of its distribution.
+ * A Pareto distribution with exponent `alpha`, truncated to [min, max]: Pr[lifetime > t] falls as t^-alpha.
+ * Harchol-Balter and Downey (SIGMETRICS 1996) measured alpha = 1 for processes older than one second. Values
+ * are drawn by inverse transform sampling.
  */
 export function pareto(alpha: number, min: number, max: number): Lifetimes {
   const truncatedMass = 1 - pow(min / max, alpha);
@@ -26,17 +25,19 @@ export function pareto(alpha: number, min: number, max: number): Lifetimes {
   };
 }
 
-/** Exponential: no process is better company for being old. */
+/**
+ * An exponential distribution. It is memoryless, so a process's age does not predict the remaining lifetime.
+ */
 export function exponential(mean: number): Lifetimes {
   return { draw: (rng) => -mean * ln(1 - rng()), mean };
 }
 
-/** All alike. */
+/** Gives every process the same lifetime. */
 export function constant(seconds: number): Lifetimes {
   return { draw: () => seconds, mean: seconds };
 }
 
-/** One in `share` times is from `first`, else from `second`. */
+/** Draws from `first` with probability `share`, and otherwise from `second`. */
 export function mixture(share: number, first: Lifetimes, second: Lifetimes): Lifetimes {
   return {
     draw: (rng) => (rng() < share ? first : second).draw(rng),
@@ -44,25 +45,28 @@ export function mixture(share: number, first: Lifetimes, second: Lifetimes): Lif
   };
 }
 
-/** Uniform in the logarithm: as many from 1 to 10 as from 10 to 100. */
+/** A log-uniform distribution: values from 1 to 10 are as frequent as values from 10 to 100. */
 export function logUniform(min: number, max: number): Lifetimes {
   const decades = ln(max / min);
   return { draw: (rng) => min * exp(rng() * decades), mean: (max - min) / decades };
 }
 
-/** Workload (a): alpha 1 from 1 to 300 s, mean 5.72 s. */
+/**
+ * The lifetimes of Harchol-Balter and Downey's workload: Pareto with alpha 1, from 1 to 300 s. The mean is
+ * 5.72 s.
+ */
 export const HBD = pareto(1, 1, 300);
 
 /**
- * The exponent of the tail of CPU hours in the 2019 trace of Google's Borg (Tirmazi et al., EuroSys 2020), as
- * reported.
+ * The tail exponent of CPU hours per job in the 2019 trace of Google's Borg, as reported by Tirmazi et al.
+ * (EuroSys 2020).
  */
 export const BORG_ALPHA = 0.69;
 
 /**
- * The share of all CPU time that the longest `part` of processes use, for a Pareto as above. From alpha 0.69
- * on 1 s to 2.2e9 s the longest 1 % use 99 %; what a simulation can hold is cut off far below and has a
- * lighter tail.
+ * Returns the share of all CPU time that the longest `fraction` of processes use, for `pareto(alpha, min,
+ * max)`. With alpha 0.69 and lifetimes from 1 s to 2.2e9 s, the longest 1% use 99% of the time. A simulation
+ * must truncate lifetimes much earlier, and so has a lighter tail.
  */
 export function shareOfLongest(fraction: number, alpha: number, min: number, max: number): number {
   const truncatedMass = 1 - pow(min / max, alpha);

@@ -1,4 +1,5 @@
-// The oracle is right where the answer is known: by hand, by theory, and step by step.
+// Checks the ideal scheduler (oracle.ts) against hand calculations, queueing theory and a stepwise
+// simulation.
 import { mulberry32 } from '../../helpers/random';
 import { poisson } from './arrivals';
 import { exponential, HBD } from './lifetimes';
@@ -15,7 +16,7 @@ const job = (atMs: number, cpuSeconds: number): Arrival => ({
 const mean = (values: readonly number[]): number =>
   values.reduce((sum, value) => sum + value, 0) / values.length;
 
-// The same server by steps of a millisecond.
+// Simulates the oracle's processor-sharing server in steps of 1 ms. Returns each job's completion time.
 function simulateStepwise(nodes: readonly NodeShape[], arrivals: readonly Arrival[]): number[] {
   const remaining = arrivals.map(({ cpuSeconds }) => cpuSeconds);
   const ends = arrivals.map(() => NaN);
@@ -32,7 +33,7 @@ function simulateStepwise(nodes: readonly NodeShape[], arrivals: readonly Arriva
   return ends;
 }
 
-test('two jobs on two equal nodes do not disturb each other, three share two', () => {
+test('runs two jobs on two equal nodes at full speed, and shares the two nodes among three jobs', () => {
   expect(oracle(nodeShapes(2), [job(0, 10), job(0, 10)]).makespanMs).toBeCloseTo(10_000, 6);
   expect(oracle(nodeShapes(2), [job(0, 10), job(0, 10), job(0, 10)]).makespanMs).toBeCloseTo(15_000, 6);
   expect(
@@ -43,7 +44,7 @@ test('two jobs on two equal nodes do not disturb each other, three share two', (
   ).toBeCloseTo(5_000, 6);
 });
 
-test('it does what a server does that is simulated millisecond by millisecond', () => {
+test('agrees with a simulation in steps of one millisecond', () => {
   const nodes = nodeShapes(3, (id) => ({ speed: id === 1 ? 2 : 1 }));
   const arrivals = [...poisson(nodes, mulberry32(7), { rho: 1.2, seconds: 15, lifetimes: exponential(2) })];
   const ends = simulateStepwise(nodes, arrivals);
@@ -55,7 +56,7 @@ test('it does what a server does that is simulated millisecond by millisecond', 
 test.each([
   ['1/T', HBD],
   ['exponential', exponential(2)],
-])('on one node it is M/G/1-PS: the mean slowdown is 1/(1-rho), lifetimes %s', (_name, lifetimes) => {
+])('has the M/G/1-PS mean slowdown of 1/(1-rho) on one node, with %s lifetimes', (_name, lifetimes) => {
   for (const rho of [0.5, 0.7]) {
     const means = [1, 2, 3, 4].map((seed) =>
       mean(
@@ -69,7 +70,7 @@ test.each([
   }
 });
 
-test('the bound is all work over all CPUs, or the longest alone, and holds when births are spread', () => {
+test('bounds the makespan by the total work and by the longest job, also when arrivals are staggered', () => {
   expect(
     lowerBoundMs(
       nodeShapes(2),

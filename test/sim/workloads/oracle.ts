@@ -1,16 +1,17 @@
-// What no real scheduler can beat: all CPUs in one box, and work moved at no cost. Pure.
+// An ideal scheduler (the "oracle") and a lower bound on the makespan, as baselines for simulation results.
+// The oracle behaves as if all CPUs were in one machine and migration were free. The functions are pure.
 import { fastestSpeed, totalSpeed, type Arrival, type NodeShape } from './workload';
 
-/** A job of the oracle, by its place among the births. */
+/** A job that the oracle has completed. `index` is the job's position in the list of arrivals. */
 export interface Completion {
   readonly index: number;
   readonly startedMs: number;
   readonly atMs: number;
-  /** Time from birth to end over the time it would take alone on a CPU of speed 1. */
+  /** Elapsed time, divided by the time that the job would need alone on a CPU of speed 1. */
   readonly slowdown: number;
 }
 
-/** What the oracle makes of a workload. */
+/** The result of running a workload on the oracle. */
 export interface OracleResult {
   readonly completions: readonly Completion[];
   readonly makespanMs: number;
@@ -20,14 +21,16 @@ interface Job {
   readonly index: number;
   readonly startedMs: number;
   readonly cpuSeconds: number;
-  /** The service each job must have had by then, in CPU seconds of the fastest CPU. */
+  /** The value of the shared service clock (`served`) at which this job is complete. */
   readonly virtualFinish: number;
 }
 
 /**
- * One processor-sharing server of the total speed: each of n jobs gets 1/n of it, but never more than the
- * fastest CPU. All jobs are served alike, so one clock of service received is enough (as in fair queueing's
- * virtual time). Bursts are taken as if the process never slept; do not compare them with it.
+ * Runs the arrivals on a single processor-sharing server with the cluster's total speed. Each of n jobs
+ * receives 1/n of that speed, but at most the speed of the fastest CPU. All jobs progress at the same rate,
+ * so one clock of received service is enough, like the virtual time of fair queueing.
+ *
+ * The oracle ignores sleep phases, so it is not a valid baseline for workloads that use `burst`.
  */
 export function oracle(nodes: readonly NodeShape[], arrivals: Iterable<Arrival>): OracleResult {
   const [total, maxSpeed] = [totalSpeed(nodes), fastestSpeed(nodes)];
@@ -61,9 +64,10 @@ export function oracle(nodes: readonly NodeShape[], arrivals: Iterable<Arrival>)
 }
 
 /**
- * No schedule ends sooner, in ms: whoever is born at t or later needs the total speed from t on, and each
- * process the fastest CPU from its birth on. For births at 0 that is max(total work / total speed, longest /
- * fastest).
+ * Returns a lower bound on the makespan of any schedule, in milliseconds. The work that arrives at or after
+ * time t cannot finish before t + work / total speed. A process cannot finish sooner than it would alone on
+ * the fastest CPU. If all processes arrive at time 0, the bound is max(total work / total speed, longest
+ * process / fastest CPU).
  */
 export function lowerBoundMs(nodes: readonly NodeShape[], arrivals: readonly Arrival[]): number {
   const [total, maxSpeed] = [totalSpeed(nodes), fastestSpeed(nodes)];
@@ -75,7 +79,7 @@ export function lowerBoundMs(nodes: readonly NodeShape[], arrivals: readonly Arr
   return bound;
 }
 
-// A binary heap of jobs, the one that ends first on top.
+// A binary min-heap of jobs, ordered by finish time.
 class JobHeap {
   private readonly heap: Job[] = [];
 

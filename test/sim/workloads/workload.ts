@@ -1,54 +1,59 @@
-// What a workload is: births of processes, in order of time, as pure functions of the nodes and a seeded
-// generator. So every policy is given the very same births.
+// Types and helpers for simulator workloads. A workload is a time-ordered sequence of process starts
+// (arrivals). The sequence is a pure function of the nodes and a seeded generator, so every scheduling policy
+// receives exactly the same arrivals.
 
-/** A random number in [0, 1). The caller owns the seed. */
+/** Returns a random number in [0, 1). The caller chooses the seed. */
 export type Rng = () => number;
 
-/** A node as a workload and an oracle see it. */
+/** A node's hardware, as workloads and the ideal scheduler (oracle.ts) see it. */
 export interface NodeShape {
   readonly id: number;
   readonly cpus: number;
-  /** CPU seconds of speed 1 that one of its CPUs does in a second. */
+  /** The speed of one CPU, relative to a reference CPU of speed 1. */
   readonly speed: number;
   readonly memoryBytes: number;
 }
 
-/** The birth of one process. */
+/** The start of one process. */
 export interface Arrival {
   readonly atMs: number;
-  /** The id of the node it is born on, unless it is placed elsewhere. */
+  /** The ID of the node where the process starts, unless the scheduler places the process elsewhere. */
   readonly node: number;
-  /** CPU seconds on a CPU of speed 1 until it ends. */
+  /** The process's total work, in seconds on a CPU of speed 1. */
   readonly cpuSeconds: number;
   readonly rssBytes: number;
-  /** Threads that run at the same time. */
+  /** The number of threads that are runnable at the same time. */
   readonly threads: number;
   readonly migratable: boolean;
-  /** Started through krgrun, so that the scheduler is asked where; else it is born on `node`. */
+  /** Whether the process is started through krgrun, so that the scheduler chooses its node. */
   readonly placed?: boolean;
   /**
-   * Its name, and that of its parent: it is born where its parent is by then, on `node` when that has ended.
+   * `key` names this process, and `parentKey` names its parent. A child starts on the node where its parent
+   * currently runs, or on `node` if the parent has exited.
    */
   readonly key?: string;
   readonly parentKey?: string;
   /**
-   * Computes what takes that long alone on a CPU of speed 1, then sleeps that long, in turns; without it runs
-   * to its end.
+   * A duty cycle: the process alternately computes for `onMs` (measured alone on a CPU of speed 1) and sleeps
+   * for `offMs`. Without `burst`, the process never sleeps.
    */
   readonly burst?: { readonly onMs: number; readonly offMs: number };
 }
 
-/** Births in order of time. It ends by itself when it has a horizon or a number. */
+/**
+ * Generates arrivals in time order. The sequence is finite if the workload has a time limit or a process
+ * count.
+ */
 export type Workload = (nodes: readonly NodeShape[], rng: Rng) => Iterable<Arrival>;
 
-/** The same births, each through krgrun. */
+/** Wraps a workload so that every process starts through krgrun, and is therefore placed by the scheduler. */
 export function placed(workload: Workload): Workload {
   return function* (nodes, rng) {
     for (const arrival of workload(nodes, rng)) yield { ...arrival, placed: true };
   };
 }
 
-/** A node that is lost at some time and comes back, empty, after `downMs`. */
+/** A node failure at `atMs`. The node returns after `downMs`, without its processes. */
 export interface NodeOutage {
   readonly atMs: number;
   readonly node: number;
@@ -58,10 +63,12 @@ export interface NodeOutage {
 export const MIB = 2 ** 20;
 export const GIB = 2 ** 30;
 
-/** What is usual: 32 MiB, one thread, may move. */
+/** Default properties of a workload's processes. */
 export const DEFAULT_PROCESS = { rssBytes: 32 * MIB, threads: 1, migratable: true } as const;
 
-/** `count` nodes alike, ids from 1, but for what `shape` says. */
+/**
+ * Returns `count` nodes with IDs from 1. The nodes are identical unless `shape` overrides their properties.
+ */
 export function nodeShapes(
   count: number,
   shape: (id: number) => Partial<Omit<NodeShape, 'id'>> = () => ({}),
@@ -75,12 +82,12 @@ export function nodeShapes(
   }));
 }
 
-/** CPU seconds of speed 1 that all nodes together do in a second. */
+/** Returns the total capacity of the nodes, as an equivalent number of CPUs of speed 1. */
 export function totalSpeed(nodes: readonly NodeShape[]): number {
   return nodes.reduce((sum, { cpus, speed }) => sum + cpus * speed, 0);
 }
 
-/** The speed of the fastest CPU: no process of one thread runs faster. */
+/** Returns the speed of the fastest CPU, which limits the speed of a single-threaded process. */
 export function fastestSpeed(nodes: readonly NodeShape[]): number {
   return Math.max(...nodes.map(({ speed }) => speed));
 }

@@ -1,4 +1,4 @@
-// The generators give what their names promise, and the same for the same seed.
+// Checks that the workload generators are deterministic and have the documented statistical properties.
 import { mulberry32 } from '../../helpers/random';
 import { churn, forkTrees, nodesFor, unequalNodes, WORKLOADS } from './catalog';
 import { BORG_ALPHA, HBD, logUniform, pareto, shareOfLongest, type Lifetimes } from './lifetimes';
@@ -16,7 +16,7 @@ const meanOf = (lifetimes: Lifetimes, count: number): number => {
 };
 
 test.each(Object.keys(WORKLOADS))(
-  '%s: births in order of time, on its nodes, the same for the same seed',
+  '%s generates valid arrivals in time order, and the same arrivals for the same seed',
   (name) => {
     const sample = arrivalsOf(name, 30);
     expect(sample.length).toBeGreaterThan(20);
@@ -32,7 +32,7 @@ test.each(Object.keys(WORKLOADS))(
 );
 
 test.each(['hbd', 'interactive', 'hot-spots', 'unequal', 'memory-hogs', 'fork-trees'])(
-  '%s asks for the load it was told, to a tenth',
+  '%s offers the requested load, to within ten percent',
   (name) => {
     const nodes = nodesFor(name, 300);
     const work = arrivalsOf(name, 300, 3, { rho: 0.5, seconds: 1200 }).reduce(
@@ -43,14 +43,14 @@ test.each(['hbd', 'interactive', 'hot-spots', 'unequal', 'memory-hogs', 'fork-tr
   },
 );
 
-test('lifetimes have the means their formulas say', () => {
+test('samples of the lifetime distributions have the analytical means', () => {
   expect(HBD.mean).toBeCloseTo(5.723, 2);
   for (const lifetimes of [HBD, pareto(BORG_ALPHA, 1, 3600), pareto(1.5, 2, 1000), logUniform(0.2, 20)]) {
     expect(Math.abs(meanOf(lifetimes, 400_000) / lifetimes.mean - 1)).toBeLessThan(0.03);
   }
 });
 
-test('half of those that live for a second live for two, and half of those for four', () => {
+test('half of the processes that reach 1 s reach 2 s, and half of those reach 4 s', () => {
   const rng = mulberry32(9);
   const lifetimesSeconds = Array.from({ length: 40_000 }, () => HBD.draw(rng));
   const countOlderThan = (seconds: number): number =>
@@ -59,7 +59,7 @@ test('half of those that live for a second live for two, and half of those for f
   expect(countOlderThan(4) / countOlderThan(2)).toBeCloseTo(0.5, 1);
 });
 
-test("the longest hundredth uses 99 % of the work where the tail is Borg's and half of it where it is cut off at an hour", () => {
+test("the longest hundredth of processes does 99 percent of the work with Borg's tail, and half when truncated at an hour", () => {
   expect(shareOfLongest(0.01, BORG_ALPHA, 1, 2.2e9)).toBeCloseTo(0.99, 2);
   const rng = mulberry32(6);
   const lifetimesSeconds = Array.from({ length: 100_000 }, () => pareto(BORG_ALPHA, 1, 3600).draw(rng)).sort(
@@ -70,7 +70,7 @@ test("the longest hundredth uses 99 % of the work where the tail is Borg's and h
   expect(shareOfLongest(0.01, BORG_ALPHA, 1, 3600)).toBeCloseTo(0.49, 2);
 });
 
-test('hot spots are hot, awk is all on one node, the crowd comes to a tenth of the nodes', () => {
+test('concentrates hot-spots on the first nodes, awk on one node, and flash-crowd on a tenth of the nodes', () => {
   const hot = arrivalsOf('hot-spots', 100, 1, { seconds: 2000 });
   const countOn = (node: number): number => hot.filter((arrival) => arrival.node === node).length;
   expect(countOn(1) / countOn(10)).toBeGreaterThan(4);
@@ -79,13 +79,13 @@ test('hot spots are hot, awk is all on one node, the crowd comes to a tenth of t
   expect(Math.max(...arrivalsOf('flash-crowd', 100).map(({ node }) => node))).toBe(10);
 });
 
-test('the children of a build are born where it is, within seconds of each other', () => {
+test('starts the children of a build within seconds of each other', () => {
   const sample = [...forkTrees({ rho: 0.1, seconds: 3000 })(nodeShapes(2), mulberry32(4))];
   const intervals = sample.slice(1).map(({ atMs }, index) => atMs - (sample[index]?.atMs ?? 0));
   expect(intervals.filter((ms) => ms < 2_000).length).toBeGreaterThan(intervals.length / 2);
 });
 
-test('churn takes one node of a hundred a minute, and speeds are one, two and four', () => {
+test('churn fails one node in a hundred per minute, and unequal nodes have speeds 1, 2 and 4', () => {
   expect(churn(nodeShapes(1000), mulberry32(1), 600).length).toBeGreaterThan(70);
   expect(churn(nodeShapes(1000), mulberry32(1), 600).length).toBeLessThan(130);
   expect(

@@ -1,5 +1,5 @@
-// The agent of one simulated node, as data: its clock, its chance, the states of its scheduler and failure
-// detector.
+// The state of the agent (krg's daemon) on one simulated node: its clock, its random number generator, and
+// the states of its scheduler and failure detector. The behavior is in agents.ts.
 import type { MembershipState } from '../../../../agent/cluster/swim/state';
 import type { PeerView } from '../../../../agent/cluster/swim/peer-view';
 import type { SchedulerState } from '../../../../scheduler/state/state';
@@ -10,21 +10,24 @@ const REPORT_HISTORY = 256;
 
 export class Agent {
   readonly rng: Rng;
-  /** Running; its computer may be up without it. */
+  /** Whether the agent is running. The machine can be up while its agent is down. */
   up = true;
-  /** Grows at each start: timers of an earlier life are void. */
+  /** Counts the agent's restarts. Timers carry this number, so that a restart invalidates pending timers. */
   generation = 0;
   bootEpoch = 1;
-  /** Its computer's; a new number at each boot. */
+  /** The machine's boot ID, which changes at each reboot. */
   bootId: string;
   stalledUntilUs = 0;
   membershipDueUs = Infinity;
   nextCall = 1;
-  /** Calls that wait for an answer, by number. */
+  /** RPCs that await a response: call ID to a string of the form "KIND TARGET_NODE". */
   readonly calls = new Map<number, string>();
   membership: MembershipState | undefined;
   streams: PeerView | undefined;
-  /** When its reports were sampled in truth, in microseconds, by their seq in this life. */
+  /**
+   * Ring buffer of the true sampling times of this agent's load reports, in microseconds, indexed by sequence
+   * number. Covers only the reports since the agent's last start.
+   */
   private reports = new Float64Array(REPORT_HISTORY).fill(-1);
   private reportSeqs = new Float64Array(REPORT_HISTORY).fill(-1);
   private lastReport = -1;
@@ -39,7 +42,7 @@ export class Agent {
     this.bootId = `boot-${id}-1`;
   }
 
-  /** Remembers when a report was sampled. */
+  /** Records the true sampling time of this agent's load report number `seq`. */
   recordReport(seq: number, sampledUs: number): void {
     if (seq === this.lastReport) return;
     this.lastReport = seq;
@@ -48,13 +51,19 @@ export class Agent {
     this.reportSeqs[slot] = seq;
   }
 
-  /** When a report was sampled in truth, in microseconds; undefined when that is too long ago. */
+  /**
+   * Returns the true sampling time of a load report in microseconds, or undefined if the report has left the
+   * ring buffer or predates the agent's last start.
+   */
   sampledUs(bootEpoch: number, seq: number): number | undefined {
     const slot = seq % REPORT_HISTORY;
     return bootEpoch === this.bootEpoch && this.reportSeqs[slot] === seq ? this.reports[slot] : undefined;
   }
 
-  /** A new life: nothing of the one before is known, but for what is on disk, which is not kept here. */
+  /**
+   * Restarts the agent and discards its in-memory state. The simulated disk survives, but is stored in
+   * ProtocolNode, not here.
+   */
   restart(scheduler: SchedulerState, rebooted: boolean): void {
     this.generation += 1;
     this.bootEpoch += 1;

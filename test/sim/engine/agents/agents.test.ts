@@ -1,9 +1,9 @@
-// What agents of simulated nodes are told beside messages, as agents on real nodes are.
+// Checks that simulated agents learn of process exits in the same way as real agents.
 import { Engine } from '../engine';
 import { SAMPLE } from '../event-kinds';
 import { createProcess, type Process } from '../machines/process';
 
-test('who ends on a node away from home is gone there at once, who ends at home with the next sample', () => {
+test('notices the exit of a guest immediately, and the exit of a local process at the next sample', () => {
   const { world, agents } = new Engine({ nodes: 2, seed: 1, seconds: 1, replay: 'this test' });
   const machine = world.machine(1);
   const [guest, local] = [2, 1].map((home) => {

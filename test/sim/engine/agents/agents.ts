@@ -1,5 +1,5 @@
-// All agents of a simulated cluster: their timers, their messages, and what becomes of the decisions of the
-// product's scheduler, which runs here as it is.
+// Runs the agents (krg's daemons) of all simulated nodes. Drives their timers, delivers their messages, and
+// executes the decisions of the production scheduler, which runs here unmodified. Called by engine.ts.
 import { withChanges, createScheduler, type SchedulerState } from '../../../../scheduler/state/state';
 import type { LoadUpdates } from '../../../../scheduler/load-exchange/types';
 import { DEFAULT_GOSSIP, DEFAULT_POLICY, type PolicyConfig } from '../../../../scheduler/config/config';
@@ -27,13 +27,13 @@ import { takeSample } from './sampling';
 import { gossipBytes } from './wire-size';
 import type { World } from '../world';
 
-/** Who carries out what agents decide. */
+/** Executes the scheduler decisions that affect processes: migrations and placements. */
 export interface DecisionExecutor {
   migrate(node: number, decision: MigrateDecision): void;
   placed(node: number, decision: PlacedDecision): void;
 }
 
-/** What of a decision goes into the hash. */
+/** The number that represents each kind of decision in the trace hash. */
 const DECISION_HASH_CODES = {
   gossip: 1,
   note: 2,
@@ -44,8 +44,8 @@ const DECISION_HASH_CODES = {
   'steal-reply': 7,
   placed: 8,
 } as const;
-const JITTER = 0.1; // of the gossip period, so that no two nodes stay in step
-const IDLE_SAMPLE_INTERVAL_US = 1_000_000; // between samples where nobody waits for a CPU
+const JITTER = 0.1; // fraction of the gossip interval; keeps nodes out of lockstep
+const IDLE_SAMPLE_INTERVAL_US = 1_000_000; // used while no process waits for a CPU
 const CLOCKS_START_MS = 1_000_000;
 
 export class Agents {
@@ -54,7 +54,7 @@ export class Agents {
   readonly failureDetectors: FailureDetectors;
   private readonly ages: ReportAgeChecker;
   private readonly timers: Rng;
-  /** One for all: ten thousand of the same would push each other out of the processor's caches. */
+  /** Shared by all agents, because ten thousand identical copies would thrash the CPU caches. */
   private readonly policy: PolicyConfig;
   private readonly gossipUs: number;
   private readonly sampleUs: number;
@@ -92,7 +92,7 @@ export class Agents {
     return agent;
   }
 
-  /** An agent starts anew, after it or its computer went down. */
+  /** Restarts an agent after an agent crash or, if `rebooted` is set, after a machine crash. */
   restart(id: number, rebooted: boolean): void {
     const agent = this.agent(id);
     agent.restart(this.newScheduler(id, agent.bootEpoch + 1), rebooted);
@@ -100,8 +100,10 @@ export class Agents {
   }
 
   /**
-   * One event for a node's scheduler; what it decides is carried out. `told`: what another node tells with
-   * it.
+   * Feeds one event to a node's scheduler and executes the resulting decisions. Does nothing if the agent is
+   * down.
+   *
+   * @param updates the load reports that arrived with the event, for the report age checker
    */
   stepScheduler(id: number, event: SchedulerEvent, updates?: LoadUpdates): void {
     const agent = this.agent(id);
@@ -111,21 +113,25 @@ export class Agents {
     const seq = state.localLoad?.seq;
     if (seq !== undefined) this.recordReport(agent, state);
     this.invariants.checkScheduler(agent);
-    if (updates !== undefined && this.ages.isEnabled) this.ages.checkReceived(agent, updates); // before it is passed on
+    // must precede the decisions, which may forward the reports
+    if (updates !== undefined && this.ages.isEnabled) this.ages.checkReceived(agent, updates);
     for (let index = 0; index < decisions.length; index += 1)
       this.executeDecision(agent, decisions[index] as Decision);
   }
 
   /**
-   * A process is ending: as in agent/scheduling/balancing/workload.ts, who ran it for another node hears so at once, of
-   * its own a node hears by its next sample.
+   * Notifies the scheduler of a process exit, with the same timing as agent/scheduling/balancing/workload.ts.
+   * A node learns immediately of the exit of a guest (a process from another home node), but notices the exit
+   * of a local process only at the next sample.
    */
   onProcessExited({ pid, node, home }: Process): void {
     if (node !== home && this.agent(node).stalledUntilUs <= this.world.nowUs)
       this.stepScheduler(node, { kind: 'ended', pid });
   }
 
-  /** An event of the queue that is for this agent, which is up and not stalled. */
+  /**
+   * Handles a queue event addressed to an agent. The caller has checked that the agent is up and not stalled.
+   */
   handle(kind: number, agent: Agent, arg: number, payload: unknown): void {
     switch (kind) {
       case SAMPLE:
@@ -144,7 +150,7 @@ export class Agents {
         return this.calls.receiveCall(agent, arg, payload as SchedulerEvent);
       case CALL_TIMEOUT:
         return this.calls.timeOutCall(agent, arg, payload as number);
-      default: // membership and streams
+      default: // failure detector and stream events
         return this.failureDetectors.handle(kind, agent, arg, payload);
     }
   }
@@ -159,7 +165,7 @@ export class Agents {
 
   private sample(agent: Agent): void {
     const { world } = this;
-    // as agent/scheduling/balancing/balancer.ts does
+    // Sample less often while the cluster is idle, as agent/scheduling/balancing/balancer.ts does.
     const isSlow =
       this.sampleUs < IDLE_SAMPLE_INTERVAL_US &&
       isClusterIdle(agent.scheduler, agent.clock.nowMs(world.nowUs));
@@ -178,7 +184,8 @@ export class Agents {
     );
   }
 
-  // A body, or the deputy of one that is elsewhere.
+  // Whether the PID exists on the node, either as the process itself or as its deputy (the stand-in that a
+  // migrated process leaves on its home node).
   private has(node: number, pid: number): boolean {
     const process = this.world.processes.get(pid);
     return process !== undefined && (process.node === node || process.home === node);

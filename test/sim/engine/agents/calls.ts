@@ -1,5 +1,6 @@
-// Calls between agents, for room and for work. They travel on a reliable connection, so a lost packet is only
-// late; no answer within the limit is an answer too.
+// Simulates the schedulers' RPCs between agents: capacity reservations and work stealing. RPCs use a reliable
+// connection, so packet loss only causes a delay. A timeout is reported to the scheduler as a negative
+// response.
 import type { SchedulerEvent } from '../../../../scheduler/state/events';
 import type {
   ReserveDecision,
@@ -14,9 +15,9 @@ import { CALL, CALL_TIMEOUT } from '../event-kinds';
 import { reportBytes } from './wire-size';
 import type { World } from '../world';
 
-/** After so long, in ms, a node that has not answered is unreachable. */
+/** A node that has not responded within this time counts as unreachable. */
 const CALL_TIMEOUT_MS = 1_000;
-/** TCP's least retransmission time; it doubles. */
+/** TCP's minimum retransmission timeout, which doubles with each retry. */
 const RETRANSMIT_US = 200_000;
 const MAX_TRANSMISSIONS = 3;
 const PER_CALL_BYTES = 260;
@@ -32,7 +33,7 @@ export class Calls {
     private readonly ages: ReportAgeChecker,
   ) {}
 
-  /** Puts a question or an answer on its way. */
+  /** Sends the request or response that a scheduler decision describes. */
   sendCall(
     agent: Agent,
     decision: ReserveDecision | ReserveReplyDecision | StealDecision | StealReplyDecision,
@@ -91,17 +92,17 @@ export class Calls {
     }
   }
 
-  /** A question or an answer has come. */
+  /** Delivers a request or response to the scheduler of the receiving agent. */
   receiveCall(agent: Agent, _from: number, event: SchedulerEvent): void {
     if (event.kind === 'reserve-response' || event.kind === 'steal-response') {
-      // An answer that came too late, or to an earlier life of the agent, is nobody's: a granted reservation
-      // expires by itself.
+      // Drop a response that arrives after the timeout or after the caller has restarted. If the response
+      // granted a reservation, the reservation will expire on the target.
       if (!agent.calls.delete(event.id)) return;
     }
     this.agents.stepScheduler(agent.id, event, event.kind === 'reserve-response' ? event.hints : undefined);
   }
 
-  /** Nobody answered in time. */
+  /** Handles a call's timer: if the call is still pending, gives the scheduler a negative response. */
   timeOutCall(agent: Agent, id: number, generation: number): void {
     const call = agent.calls.get(id);
     if (call === undefined || generation !== agent.generation) return;
@@ -138,8 +139,9 @@ export class Calls {
 }
 
 /**
- * Microseconds until a message on a reliable connection is there, retransmissions included; -1: not within a
- * second.
+ * Draws the delivery delay of a message on a reliable connection, including retransmissions.
+ *
+ * @returns the delay in microseconds, or -1 if all transmissions (about a second's worth) were lost
  */
 export function reliableDelay(world: World, from: number, to: number): number {
   let waitedUs = 0;

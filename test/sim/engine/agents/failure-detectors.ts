@@ -1,4 +1,5 @@
-// The failure detectors of all agents, which run here as they are, and the streams between agents.
+// Runs the production SWIM failure detector, unmodified, for every simulated agent. Also dispatches the
+// events of the long-lived gossip streams between agents (streams.ts).
 import { DEFAULT_MEMBERSHIP } from '../../../../agent/cluster/swim/config';
 import type {
   MembershipEffect,
@@ -26,13 +27,17 @@ const TRACE_STATUS_CHANGED = 9;
 
 export class FailureDetectors {
   /**
-   * What the scheduler of every node is told at first; shared, because ten thousand tables of ten thousand
-   * nodes are too many.
+   * The initial member statuses for every node's scheduler. All schedulers share this map, because ten
+   * thousand maps of ten thousand nodes each would be too large.
    */
   readonly initialMembers: ReadonlyMap<number, MemberStatus>;
   readonly streams: Streams;
   private readonly isEnabled: boolean;
-  /** All nodes in their first lives, and as a configuration file names them: made once, shared by all. */
+  /**
+   * Base member tables, built once and shared by all agents. `initialBase` is for an agent's first start, and
+   * has every node's first epoch and boot ID. `configuredBase` is for restarts, and has only the node IDs,
+   * like a configuration file.
+   */
   private readonly initialBase: MemberBase;
   private readonly configuredBase: MemberBase;
 
@@ -64,7 +69,7 @@ export class FailureDetectors {
     this.configuredBase = createMemberBase(ids.map((id) => update(id, 0, '')));
   }
 
-  /** An agent begins, for the first time or again. */
+  /** Creates the failure detector of an agent that is starting or restarting. */
   startAgent(agent: Agent): void {
     if (!this.isEnabled) return;
     const { id, bootEpoch, bootId, clock } = agent;
@@ -76,7 +81,7 @@ export class FailureDetectors {
       base,
     );
     this.streams.startAgent(agent);
-    // Agents do not all start in the same instant.
+    // Randomize the first tick, because real agents do not all start at the same instant.
     this.scheduleTick(
       agent,
       clock.nowMs(this.world.nowUs) + Math.floor(agent.rng() * DEFAULT_MEMBERSHIP.probeIntervalMs),
@@ -106,7 +111,7 @@ export class FailureDetectors {
     }
   }
 
-  /** One event for a node's failure detector. */
+  /** Feeds one event to a node's failure detector and applies the resulting effects. */
   stepDetector(agent: Agent, event: MembershipEvent): void {
     const before = agent.membership;
     if (before === undefined) return;
@@ -127,7 +132,8 @@ export class FailureDetectors {
 
   private tick(agent: Agent): void {
     agent.membershipDueUs = Infinity;
-    // What it was to be asked about has been settled meanwhile, as most pings are.
+    // Skip the step if the deadline behind this timer no longer applies. This is the common case, because
+    // most pings are acknowledged before their timeout.
     const nextMs = agent.membership?.dueMs ?? -Infinity;
     if (nextMs > agent.clock.nowMs(this.world.nowUs)) this.scheduleTick(agent, nextMs);
     else this.stepDetector(agent, { kind: 'tick' });
@@ -151,7 +157,7 @@ export class FailureDetectors {
 
   private scheduleTick(agent: Agent, atMs: number): void {
     const atUs = Math.max(agent.clock.whenUs(atMs), this.world.nowUs + 1);
-    if (atUs >= agent.membershipDueUs) return; // it will be asked before that anyway
+    if (atUs >= agent.membershipDueUs) return; // an earlier tick is already scheduled
     agent.membershipDueUs = atUs;
     this.world.queue.push(atUs, MEMBERSHIP_DUE, agent.id, agent.generation, undefined);
   }

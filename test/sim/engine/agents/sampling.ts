@@ -1,4 +1,5 @@
-// What the agent of a simulated node measures once a second: the events its scheduler is given.
+// Measures a simulated machine and its processes as a real agent would, and builds the periodic `sample`
+// events for the node's scheduler.
 import type { SampleEvent } from '../../../../scheduler/state/events';
 import type { ProcessSample } from '../../../../scheduler/load/samples';
 import type { NodeClock } from '../machines/clock';
@@ -6,8 +7,10 @@ import type { Machine } from '../machines/machine';
 import type { Process } from '../machines/process';
 
 /**
- * One sample; reading it starts the next. `moveMs`: what a move costs a process without its memory. Who has
- * ended since the last one counts for nothing, as in agent/scheduling/balancing/sampler.ts.
+ * Returns the measurements since the previous sample, and starts the next sampling period. Processes that
+ * exited during the period are not counted, as in agent/scheduling/balancing/sampler.ts.
+ *
+ * @param fixedCostMs the cost of a migration, excluding the transfer of memory
  */
 export function takeSample(
   node: number,
@@ -55,7 +58,7 @@ function processSample(
 ): ProcessSample {
   const { spec } = process;
   const nowMs = clock.nowMs(nowUs);
-  // who was not here at both ends is not counted yet
+  // A process that arrived during this period is not counted yet: the infinite period makes its load zero.
   const periodUs = process.arrivedUs > sinceUs ? Infinity : Math.max(1, nowUs - sinceUs);
   const load = (1e6 * (process.used - process.usedAtSample)) / periodUs;
   if (process.state === 'running') process.ranUs += nowUs - process.runsFromUs;

@@ -1,4 +1,5 @@
-// The long-lived streams between agents: which are open, as the product's peer view wants them.
+// Simulates the long-lived gossip streams between agents. The production peer selection code (PeerView)
+// decides which streams each agent opens, accepts and closes.
 import type { SchedulerEvent } from '../../../../scheduler/state/events';
 import type { MembershipEvent, MemberStatus } from '../../../../agent/cluster/swim/messages';
 import { idAt, memberAt, sizeOf } from '../../../../agent/cluster/swim/member-table';
@@ -19,9 +20,9 @@ import type { World } from '../world';
 
 type StreamSignal = 'open' | 'refused' | 'close';
 
-/** How often an agent looks over its streams, in ms: as often as it samples. */
+/** How often an agent reviews which streams to open and close. */
 const REVIEW_INTERVAL_MS = 1_000;
-/** A connection that does not come about is given up after this time, in microseconds. */
+/** An attempt to open a stream fails after this time. */
 const CONNECT_TIMEOUT_US = 1_000_000;
 
 interface StateMachines {
@@ -41,7 +42,7 @@ export class Streams {
     this.review(agent);
   }
 
-  /** Time to look over the streams. */
+  /** Opens and closes streams as the peer view decides, and schedules the next review. */
   review(agent: Agent): void {
     const { streams, membership } = agent;
     if (streams === undefined || membership === undefined) return;
@@ -57,7 +58,7 @@ export class Streams {
     this.applyView(agent, view);
   }
 
-  /** Another agent opens, refuses or closes a stream. */
+  /** Handles another agent's opening, refusal or closing of a stream. */
   receiveSignal(agent: Agent, from: number, signal: StreamSignal): void {
     const { streams } = agent;
     if (streams === undefined) return;
@@ -67,7 +68,7 @@ export class Streams {
     this.applyView(agent, view);
   }
 
-  /** The connection to a node is gone. */
+  /** Removes the stream to node `from` after a connection reset. */
   reset(agent: Agent, from: number): void {
     if (agent.streams !== undefined) this.applyView(agent, removePeer(agent.streams, from));
   }
@@ -94,7 +95,7 @@ export class Streams {
 
 function candidates(self: number, { table }: MembershipState): Candidates {
   const size = sizeOf(table);
-  // As nearly always: then nobody needs to be looked up.
+  // Fast path for the common case: if all members are alive, no status lookups are needed.
   const allLive = table.counts.alive === size && table.addedIds.length === 0;
   return {
     size,

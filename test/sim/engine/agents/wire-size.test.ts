@@ -1,4 +1,5 @@
-// The estimates of a simulation against what the agent's own encoder makes of typical messages.
+// Compares the simulator's message size estimates (wire-size.ts) with the output of the agent's real encoder
+// for typical messages.
 import { encodeBootId } from '../../../../agent/cluster/gossip/boot-id';
 import { encodeSwimMessage } from '../../../../agent/cluster/gossip/swim-messages';
 import { LoadReportStore } from '../../../../agent/cluster/gossip/load-reports';
@@ -14,9 +15,9 @@ interface Codec {
 
 const { requestSerialize: encode } = (packageDefinition['krg.Peer'] as unknown as { Gossip: Codec }).Gossip;
 const BOOT_ID = '0f8fad5b-d9cb-469f-a165-70867728950e';
-const EPOCH = 1_795_000_000; // seconds, as agents count their starts
+const EPOCH = 1_795_000_000; // an agent's epoch is its start time in seconds
 
-/** Nodes of a cluster of ten thousand, a day after their start, most of them with something to do. */
+/** Builds typical load reports: mostly busy nodes of a 10,000-node cluster that has been up for a day. */
 function entries(count: number): WireEntry[] {
   return Array.from({ length: count }, (_, index) => ({
     nodeId: 1 + index * 311,
@@ -69,7 +70,7 @@ function windowOf(sent: readonly WireEntry[]): LoadWindow {
       },
     );
   }
-  reports.encodeUpdates(sent, facts); // facts travel once
+  reports.encodeUpdates(sent, facts); // static node facts are sent only once, so skip the first message
   return { wantsReply: true, reports: reports.encodeUpdates(sent, facts).reports };
 }
 
@@ -92,28 +93,28 @@ function expectClose(estimate: number, encoded: number): void {
   expect(estimate).toBeLessThanOrEqual(1.05 * (FRAMING_BYTES + encoded));
 }
 
-test.each([1, 8, 32])('a window of %i reports is estimated to a twentieth', (count) => {
+test.each([1, 8, 32])('estimates a gossip window of %i reports to within five percent', (count) => {
   const sent = entries(count);
   expectClose(gossipBytes(sent, 0), encodedGossip(sent));
 });
 
-test('who is told does not hear what others say of it', () => {
+test('does not count the report about the receiver, which is not sent', () => {
   const sent = entries(8);
   expect(gossipBytes(sent, 1)).toBe(gossipBytes(sent.slice(1), 0));
 });
 
-test('reports that come with an answer are estimated to a twentieth', () => {
+test('estimates the load reports attached to a response to within five percent', () => {
   const sent = entries(8);
   expectClose(FRAMING_BYTES + reportBytes(sent), encode({ window: windowOf(sent) }).length);
 });
 
 const messages: [string, MembershipMessage][] = [
-  ['a ping without news', { kind: 'ping', seq: 170_000, updates: [] }],
-  ['an ack with three', { kind: 'ack', seq: 170_000, updates: updates(3) }],
-  ['rumors', { kind: 'rumors', updates: updates(32) }],
-  ['everything', { kind: 'sync', wantsReply: true, members: updates(32) }],
+  ['a ping without updates', { kind: 'ping', seq: 170_000, updates: [] }],
+  ['an ack with three updates', { kind: 'ack', seq: 170_000, updates: updates(3) }],
+  ['32 rumors', { kind: 'rumors', updates: updates(32) }],
+  ['a full state exchange', { kind: 'sync', wantsReply: true, members: updates(32) }],
 ];
 
-test.each(messages)("%s: the failure detector's message is estimated to a twentieth", (_, message) => {
+test.each(messages)('estimates the size of a failure detector message to within five percent: %s', (_, message) => {
   expectClose(membershipBytes(message), encode({ swim: [encodeSwimMessage(message)] }).length);
 });

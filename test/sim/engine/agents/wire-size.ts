@@ -1,32 +1,34 @@
-// How many bytes a message is on the wire, header to header: an estimate, for to encode ten million messages
-// would take too long.
+// Estimates the size on the wire of messages between simulated agents, including all protocol headers. Really
+// encoding ten million messages would take too long.
 import type { MembershipMessage } from '../../../../agent/cluster/swim/messages';
 import type { LoadUpdates } from '../../../../scheduler/load-exchange/types';
 import { GossipWindow } from '../../../../scheduler/load-exchange/window';
 
 /**
- * A gRPC message on an open stream: gRPC's 5, HTTP/2's 9, TLS 1.3's 22, IP and TCP with timestamps 52, and 52
- * of an acknowledgement half the time.
+ * Overhead of one gRPC message on an open stream: 5 bytes for gRPC, 9 for HTTP/2, 22 for TLS 1.3, 52 for IP
+ * and TCP with timestamps, and a 52-byte TCP acknowledgment for every second message.
  */
 export const FRAMING_BYTES = 5 + 9 + 22 + 52 + 26;
 /**
- * A report as a row and as it comes with an answer, and a rumour, as the agent's encoder writes them with ids
- * below 10,000: wire-size.test.ts compares.
+ * Encoded sizes for node IDs below 10,000: a load report packed as a gossip row, a load report attached to an
+ * RPC response, and a SWIM membership update. wire-size.test.ts compares these sizes with the agent's
+ * encoder.
  */
 const ROW_BYTES = 22;
 const ENTRY_BYTES = 43;
 const UPDATE_BYTES = 36;
 
-/** News for a node, which is not told what others say of it. */
+/** Size of a gossip message to node `to`. The report about the receiver itself is not sent. */
 export function gossipBytes(entries: LoadUpdates, to: number): number {
   return FRAMING_BYTES + 10 + ROW_BYTES * (entries.length - (includesNode(entries, to) ? 1 : 0));
 }
 
-/** Reports that travel with an answer. */
+/** Size of the load reports attached to an RPC response, without framing. */
 export function reportBytes(entries: Pick<LoadUpdates, 'length'>): number {
   return ENTRY_BYTES * entries.length;
 }
 
+/** Size of a failure detector (SWIM) message, including framing. */
 export function membershipBytes(message: MembershipMessage): number {
   const updates = message.kind === 'sync' ? message.members.length : message.updates.length;
   return FRAMING_BYTES + 8 + UPDATE_BYTES * updates;

@@ -1,4 +1,4 @@
-// The checkers can fail: each is shown what it must object to.
+// Tests the simulator's invariant checkers by presenting each checker with a state that it must reject.
 import { createScheduler } from '../../../../scheduler/state/state';
 import { DEFAULT_GOSSIP, DEFAULT_POLICY } from '../../../../scheduler/config/config';
 import type { LoadEntry } from '../../../../scheduler/load-exchange/types';
@@ -26,7 +26,7 @@ function migratedProcess(): { copies: Copies; process: Process } {
   return { copies, process };
 }
 
-test('two running copies are objected to, with the line that shows them again', () => {
+test('rejects two running copies of a process, and includes the replay instructions in the error', () => {
   const { copies, process } = migratedProcess();
   expect(() => copies.checkRun(process, 2, 2)).not.toThrow();
   process.runningAt = 3;
@@ -36,7 +36,7 @@ test('two running copies are objected to, with the line that shows them again', 
   );
 });
 
-test('so is an old copy that runs again, and one whose process has ended', () => {
+test('rejects running a copy of an old generation, or a copy of a process that has exited', () => {
   const { copies, process } = migratedProcess();
   process.generation = 2;
   expect(() => copies.checkRun(process, 1, 1)).toThrow('after it ran in generation 2');
@@ -44,7 +44,7 @@ test('so is an old copy that runs again, and one whose process has ended', () =>
   expect(() => copies.checkRun(process, 1, 3)).toThrow('after it was ended');
 });
 
-test('a process is lost with the last of its copies, and only when a node is', () => {
+test('reports an error when the last copy of a process disappears without a node failure', () => {
   const { copies, process } = migratedProcess();
   const [source, target] = [
     copies.add(process.pid, 1, 1, 'frozen', 100),
@@ -59,20 +59,20 @@ test('a process is lost with the last of its copies, and only when a node is', (
   expect(world.machine(2).usedBytes).toBe(0);
 });
 
-test('the node that went down excuses the loss', () => {
+test('accepts the loss of a process whose node went down', () => {
   const { copies, process } = migratedProcess();
   copies.add(process.pid, 2, 1, 'frozen', 0);
   copies.nodeLost(2, []);
   expect(process.state).toBe('lost');
 });
 
-test('incarnations only grow', () => {
+test('requires committed generations to increase', () => {
   invariants.checkCommit(1, 1);
   invariants.checkCommit(1, 2);
   expect(() => invariants.checkCommit(1, 2)).toThrow('process 1 was committed in generation 2 after 2');
 });
 
-test('news must not be taken for older than it is, nor for younger by more than it was under way, nor boards exceed their bound', () => {
+test('rejects a report age that is too high, or too low by more than the transit time, and an oversized load table', () => {
   const config = {
     nodeId: 1,
     nodeName: 'n1',
@@ -108,7 +108,7 @@ test('news must not be taken for older than it is, nor for younger by more than 
   );
 });
 
-test('reservations are conserved', () => {
+test('rejects a reservation ledger that does not add up or has negative amounts', () => {
   const config = {
     nodeId: 1,
     nodeName: 'n1',
@@ -148,7 +148,7 @@ test('reservations are conserved', () => {
   );
 });
 
-test('rumours that wait, and moves in a life, are bounded', () => {
+test('enforces the limits on queued rumors and on migrations per process lifetime', () => {
   const agent = new Agent(
     1,
     new NodeClock(0, 1),
@@ -182,7 +182,8 @@ test('rumours that wait, and moves in a life, are bounded', () => {
   ).toThrow('n1 has 1 queued rumors; the limit is 0');
   const process = createProcess(65_602, 1, 1, { cpuSeconds: 10 }, 0);
   world.nowUs = 10_000_000;
-  process.migrations = 4; // 1 + log2(1 + 10,000 / 3,200) = 3.0, and a little for the forgetting
+  // the limit is 1 + log2(1 + 10,000 / 3,200) = 3.0, plus a little for the cap on residency
+  process.migrations = 4;
   expect(() => invariants.checkMigrationCount(process, 100)).toThrow(
     'process 65602 migrated 4 times in 10000 ms; the limit is 3.1',
   );
@@ -190,7 +191,7 @@ test('rumours that wait, and moves in a life, are bounded', () => {
   expect(() => invariants.checkMigrationCount(process, 100)).not.toThrow();
 });
 
-test('a home that goes down excuses what the rules do to its body, and nothing else', () => {
+test('accepts the loss of a guest after its home node went down, but only for a reason that the protocol allows', () => {
   const { copies, process } = migratedProcess();
   copies.add(process.pid, 1, 0, 'deputy', 0);
   const guest = copies.add(process.pid, 2, 1, 'paused', 0);
@@ -201,7 +202,7 @@ test('a home that goes down excuses what the rules do to its body, and nothing e
   expect(() => copies.onCopyLost(process, 2, 'unknown-at-home')).not.toThrow();
 });
 
-test('a node that goes down excuses no loss of what runs elsewhere, nor of what has run since', () => {
+test('does not let a node failure excuse the loss of a process that runs elsewhere or has run since', () => {
   const { copies, process } = migratedProcess();
   copies.add(process.pid, 1, 1, 'frozen', 0);
   const guest = copies.add(process.pid, 2, 2, 'running', 0);
@@ -216,7 +217,7 @@ test('a node that goes down excuses no loss of what runs elsewhere, nor of what 
   expect(() => copies.onCopyLost(process, 2, 'given-up')).toThrow(SimulationError);
 });
 
-test('a host that went down before a process came excuses nothing', () => {
+test('does not let a node failure excuse the loss of a process that arrived on the node later', () => {
   const { copies, process } = migratedProcess();
   copies.nodeLost(2, []);
   copies.remove(copies.add(process.pid, 2, 1, 'paused', 0));

@@ -1,4 +1,5 @@
-// How soon crashes are noticed, and what is noticed that never was.
+// Measures the failure detector in a simulation: the time taken to detect each crash, and the number of false
+// suspicions and false deaths.
 import type { MemberStatus } from '../../../../agent/cluster/swim/messages';
 import type { Detection } from '../api';
 import type { World } from '../world';
@@ -13,18 +14,20 @@ interface Crash {
 }
 
 export class Detections {
-  /** Some clock has jumped, so that ages on that node are too high. */
+  /**
+   * Whether any node's clock has jumped ahead, which makes that node overestimate the ages of load reports.
+   */
   clocksJumped = false;
   private readonly openCrashes = new Map<number, Crash>();
   private readonly crashes: Crash[] = [];
-  /** Nodes that are down for any reason, and nodes that said goodbye. */
+  /** Nodes that have crashed or have left gracefully. */
   private readonly down = new Set<number>();
-  /** Nodes that somebody takes for dead though they are up: one false death, however many believe it. */
+  /** Live nodes that some peer considers dead. Each counts as one false death, however many peers agree. */
   private readonly falselyDead = new Set<number>();
 
   constructor(private readonly world: World) {}
 
-  /** A node went down. */
+  /** Starts measuring the detection of a machine or agent crash. */
   recordCrash(node: number): void {
     this.world.counters.crashes += 1;
     this.down.add(node);
@@ -41,7 +44,7 @@ export class Detections {
     this.crashes.push(crash);
   }
 
-  /** It is up again; `left`: it went of its own accord. */
+  /** Records that a node is up again after a crash or a graceful departure. */
   recordReturn(node: number): void {
     this.down.delete(node);
     this.falselyDead.delete(node);

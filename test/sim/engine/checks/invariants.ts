@@ -1,5 +1,5 @@
-// The checkers that are always on, and what is measured on the way. Throws at the first thing that must never
-// be.
+// Invariant checks that run throughout every simulation, and the measurements collected along with them. The
+// first violation throws a SimulationError.
 import type { LoadEntry } from '../../../../scheduler/load-exchange/types';
 import type { ReservationLedger } from '../../../../scheduler/state/reservation-ledger';
 import { DEFAULT_POLICY } from '../../../../scheduler/config/config';
@@ -12,29 +12,30 @@ import type { Process } from '../machines/process';
 import { replayLine } from './replay';
 import type { World } from '../world';
 
-/** Something that must never be has happened. The message ends with the line that replays it. */
+/** An invariant was violated. The message ends with the command that replays the run. */
 export class SimulationError extends Error {
   override readonly name = 'SimulationError';
 }
 
 /**
- * Clocks differ by less than this part, twice the largest drift; and a report is sampled to the millisecond.
+ * Tolerances for the age of a load report. The relative slack exceeds twice the maximum clock drift. The
+ * absolute slack allows for sampling times that are rounded to the millisecond.
  */
 const CLOCK_SLACK = 0.001;
 const CLOCK_SLACK_MS = 2;
 
-/** What of an entry is compared with the truth. */
+/** The fields of a load table entry that the age check needs. */
 type AgedEntry = Pick<LoadEntry, 'nodeId' | 'bootEpoch' | 'seq' | 'sampledAtMs'>;
 
 export class InvariantChecker {
-  /** True age of the news that decisions were made by, in ms. */
+  /** The true ages of the load reports on which scheduler decisions were based. */
   readonly reportAgesMs: number[] = [];
   readonly detections: Detections;
-  /** Highest incarnation committed, by PID. */
+  /** The highest committed generation (migration counter) of each process, by PID. */
   private readonly generations = new Map<number, number>();
-  /** Processes that left for memory's sake. */
+  /** PIDs of processes that were told to migrate because their node was short of memory. */
   private readonly ushered = new Set<number>();
-  /** Another policy may hold from some time on. */
+  /** Whether the fault list changes the scheduling policy or its settings during the run. */
   private readonly isReconfigured: boolean;
 
   constructor(
@@ -47,13 +48,13 @@ export class InvariantChecker {
     );
   }
 
-  /** Throws; `what` is one sentence without its end. */
+  /** Throws a SimulationError. `description` is one sentence without final punctuation. */
   fail(description: string): never {
     const at = (this.world.nowUs / 1e6).toFixed(6);
     throw new SimulationError(`at ${at} s: ${description}; to reproduce: ${replayLine(this.world.options)}`);
   }
 
-  /** An agent's scheduler has made a step. */
+  /** Checks the reservation ledger and the size of the load table. Called after every scheduler step. */
   checkScheduler(agent: Agent): void {
     const { loadTable, config, reservations } = agent.scheduler;
     if (reservations.granted > 0) this.checkReservations(agent, reservations);
@@ -67,7 +68,10 @@ export class InvariantChecker {
     }
   }
 
-  /** What was granted was consumed, has expired, or is held; nothing of it is promised twice. */
+  /**
+   * Checks that every granted reservation is consumed, expired or still open, and that no reserved amount is
+   * negative.
+   */
   private checkReservations({ id }: Agent, { all, granted, consumed, expired }: ReservationLedger): void {
     let reserved = 0;
     for (const { from, phase, demand, rssBytes } of all) {
@@ -81,16 +85,19 @@ export class InvariantChecker {
       );
   }
 
-  /** A failure detector has made a step. */
+  /** Checks the length of the rumor queue. Called after every step of a failure detector. */
   checkDetector({ id }: Agent, { rumors, config }: MembershipState): void {
     if (rumors.length > config.maxRumors)
       this.fail(`n${id} has ${rumors.length} queued rumors; the limit is ${config.maxRumors}`);
   }
 
   /**
-   * A process runs where it has moved to. `costMs` is what its moves cost at the least. Who has stayed 16
-   * costs after the first move, twice as long after each further one and at most five minutes has moved no
-   * more often than that in its life. Who was sent away for want of memory is not held to it.
+   * Checks that a process that has just migrated is within the residency bound of the `balance` policy. After
+   * its first migration, a process must stay for `residencyFactor` times the migration cost. The stay doubles
+   * with each further migration, up to `maxResidencyMs` (five minutes). These stays limit the number of
+   * migrations in a given lifetime. Processes that were sent away because of a memory shortage are exempt.
+   *
+   * @param costMs a lower bound on the cost of one migration of this process
    */
   checkMigrationCount({ pid, migrations, startedUs }: Process, costMs: number): void {
     const { policy = 'balance', policyConfig } = this.world.options;
@@ -110,7 +117,10 @@ export class InvariantChecker {
       );
   }
 
-  /** An agent has decided something that other news than its own is behind. */
+  /**
+   * If a decision relies on another node's load report, checks and records the report's age. Also remembers
+   * which processes migrate because of a memory shortage.
+   */
   recordDecision(agent: Agent, decision: Decision): void {
     if (decision.kind === 'migrate' && decision.reason.includes('is short of memory'))
       this.ushered.add(decision.pid);
@@ -127,8 +137,11 @@ export class InvariantChecker {
   }
 
   /**
-   * Compares what an entry says of its age with the truth, and with `underWayUs`, which no age counts;
-   * returns the truth, in ms, where it is known.
+   * Compares the age that an agent attributes to a load report with the report's true age.
+   *
+   * @param transitUs the report's total time on the network. Ages do not include transit time, so the agent
+   *   may underestimate the age by this much.
+   * @returns the true age in milliseconds, or undefined if the sampling time is no longer known
    */
   checkAge(agent: Agent, entry: AgedEntry, transitUs = Infinity): number | undefined {
     const { nowUs } = this.world;
@@ -136,7 +149,7 @@ export class InvariantChecker {
     if (sampledUs === undefined) return undefined;
     const trueMs = (nowUs - sampledUs) / 1000;
     const claimedMs = agent.clock.nowMs(nowUs) - entry.sampledAtMs;
-    // A clock that jumped ahead makes news look older than it is, which does no harm.
+    // Tolerate overestimates after a clock jump. The jump makes reports look older, which is harmless.
     if (claimedMs > trueMs * (1 + CLOCK_SLACK) + CLOCK_SLACK_MS && !this.detections.clocksJumped) {
       this.fail(
         `n${agent.id} considers the load report of n${entry.nodeId} ${claimedMs.toFixed(3)} ms old, but it is ${trueMs.toFixed(3)} ms old`,
@@ -150,12 +163,14 @@ export class InvariantChecker {
     return trueMs;
   }
 
-  /** An agent's failure detector has changed its mind about a node. */
+  /** Records that an agent's failure detector has changed the status of `node`. */
   recordStatus(agent: Agent, node: number, status: MemberStatus): void {
     this.detections.recordStatusChange(agent.id, node, status);
   }
 
-  /** The home has written down that a process is elsewhere now. */
+  /**
+   * Checks that each migration that the home node commits has a higher generation than the previous commit.
+   */
   checkCommit(pid: number, generation: number): void {
     const before = this.generations.get(pid) ?? 0;
     if (generation <= before)

@@ -1,7 +1,8 @@
-// When which node could not be heard, by whoever made it so: what excuses others for giving it up. Node 0
-// stands for cuts of the network.
+// Records when each simulated node was unreachable, and why. The loss checker (copies.ts) uses this history
+// to decide whether other nodes were justified in declaring the node dead. Network partitions are recorded
+// under node 0.
 
-/** How far back it is asked, in microseconds: the product's minute of patience twice. */
+/** How far back outages count: twice the protocol's one-minute timeout for a silent node. */
 const WINDOW_US = 120_000_000;
 
 interface Outage {
@@ -13,7 +14,10 @@ export class Outages {
   private readonly byNode = new Map<number, Outage[]>();
   private readonly open = new Map<string, Outage>();
 
-  /** It is not heard from now on for that reason, until `end` or for as long as is said. */
+  /**
+   * Starts an outage of a node. The outage lasts until `untilUs` or, by default, until `end` is called with
+   * the same cause.
+   */
   begin(node: number, cause: string, fromUs: number, untilUs = Infinity): void {
     const key = `${cause} ${node}`;
     if (untilUs === Infinity && this.open.has(key)) return;
@@ -29,15 +33,15 @@ export class Outages {
     this.open.delete(`${cause} ${node}`);
   }
 
-  /** All silences for that reason are over. */
+  /** Ends the open outages with the given cause on all nodes. */
   endAll(cause: string, nowUs: number): void {
     for (const key of [...this.open.keys()])
       if (key.startsWith(`${cause} `)) this.end(Number(key.slice(cause.length + 1)), cause, nowUs);
   }
 
   /**
-   * Microseconds of the last two minutes in which a node could not be heard; what happened at once counts
-   * twice.
+   * Returns how long the node was unreachable during the last two minutes, in microseconds. Overlapping
+   * outages are each counted in full.
    */
   recentUs(node: number, nowUs: number): number {
     return (this.byNode.get(node) ?? []).reduce(

@@ -1,7 +1,7 @@
-// The one line that runs a simulation again.
+// Builds the replay instructions that the simulator appends to an invariant violation.
 import type { SimulationOptions } from '../api';
 
-/** A shell command, or the name a test gave itself, with the seed. */
+/** Returns `options.replay` if set, and otherwise a shell command with the run's seed and main options. */
 export function replayLine(options: SimulationOptions): string {
   if (options.replay !== undefined) return options.replay;
   const nodes = typeof options.nodes === 'number' ? options.nodes : options.nodes.length;

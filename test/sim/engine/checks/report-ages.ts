@@ -1,5 +1,6 @@
-// Checks that news is as old as boards say: never older than it is, and younger by no more than the time it
-// was under way, which no age counts. In small clusters, at every message.
+// Checks the ages of load reports in the agents' load tables, after every message in a small simulated
+// cluster. An agent must never overestimate a report's age. Ages do not include network transit time, so an
+// agent may underestimate an age by at most the report's total transit time.
 import type { LoadUpdates, NodeReport } from '../../../../scheduler/load-exchange/types';
 import { SortedLoadTable } from '../../../../scheduler/load-exchange/sorted-load-table';
 import { GossipWindow } from '../../../../scheduler/load-exchange/window';
@@ -8,8 +9,8 @@ import type { InvariantChecker } from './invariants';
 import type { World } from '../world';
 
 /**
- * In larger clusters decisions alone are looked at (audit.ts): this remembers a figure for each pair of
- * nodes.
+ * This checker stores a value for each pair of nodes, so larger clusters disable it. In those clusters, ages
+ * are checked only when a decision uses a report (invariants.ts).
  */
 const MAX_NODES = 128;
 
@@ -19,7 +20,9 @@ interface Sent {
 }
 
 export class ReportAgeChecker {
-  /** By node: how long what it knows of each other was under way in all, in microseconds. */
+  /**
+   * `transitUs[a][b]` is the total transit time, over all hops, of the report about node b that node a holds.
+   */
   private readonly transitUs: readonly number[][];
   private readonly sent = new WeakMap<LoadUpdates, Sent>();
   readonly isEnabled: boolean;
@@ -34,7 +37,7 @@ export class ReportAgeChecker {
       : [];
   }
 
-  /** An agent tells others, unasked or with an answer. */
+  /** Records that an agent sends load reports, in a gossip message or attached to an RPC response. */
   recordSent(from: number, updates: LoadUpdates): void {
     const transitUs = this.transitUs[from]?.slice();
     if (transitUs === undefined) return;
@@ -42,7 +45,10 @@ export class ReportAgeChecker {
     this.sent.set(updates, { atUs: this.world.nowUs, transitUs });
   }
 
-  /** An agent has heard it, and its board is what came of it. */
+  /**
+   * Checks the ages of received reports. Call this after the agent has merged the reports into its load
+   * table.
+   */
   checkReceived(agent: Agent, updates: LoadUpdates): void {
     const sent = this.sent.get(updates);
     const transitByNode = this.transitUs[agent.id];
@@ -72,7 +78,8 @@ export class ReportAgeChecker {
     const report = reports[position];
     if (report?.seq !== seq || report.bootEpoch !== bootEpoch) return;
     const atMs = sampledAtMs[position] as number;
-    // Of the same news by two ways the older age is believed, and with it its way.
+    // If the same report arrives by two routes, the load table keeps the higher age. Track the transit time
+    // of the route whose age was kept.
     if (atMs === claimedMs) transitByNode[nodeId] = transitUs;
     this.invariants.checkAge(
       agent,
@@ -82,7 +89,7 @@ export class ReportAgeChecker {
   }
 }
 
-// Its entries are made for each who asks for them: they are left where they are.
+// Visits the reports in place. Iterating over the window itself would allocate a new object for each entry.
 function forEachEntry(window: GossipWindow, visit: (report: NodeReport, ageMs: number) => void): void {
   const {
     selfEntry,

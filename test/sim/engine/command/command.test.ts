@@ -1,5 +1,5 @@
-// What people type: figures, last a line with the hash; one sentence and exit status 2 for what cannot be
-// meant.
+// Tests the simulator's command line (`npm run sim`). The command prints metrics and then the trace hash;
+// invalid input gives a one-line error and exit status 2.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -28,7 +28,7 @@ function run(...argv: string[]): CommandOutput {
   }
 }
 
-test('it prints figures, and last the hash', () => {
+test('prints the metrics, followed by a reproducible hash', () => {
   const { status, out, err } = run(
     '--nodes',
     '4',
@@ -61,18 +61,18 @@ test.each([
     ['--scenario', '/nowhere.txt'],
     'sim: --scenario: /nowhere.txt does not exist; see test/scenarios/ for examples\n',
   ],
-])('%j is refused', (argv, message) => {
+])('rejects the arguments %j', (argv, message) => {
   expect(run(...argv)).toEqual({ status: 2, out: '', err: message });
 });
 
-test('help names every option', () => {
+test('lists the options in --help', () => {
   const { status, out } = run('--help');
   expect(status).toBe(0);
   for (const option of ['--nodes', '--seed', '--workload', '--policy', '--loss', '--scenario', '--chaos'])
     expect(out).toContain(option);
 });
 
-test('a scenario that does not come true is status 1', () => {
+test('exits with status 1 when an expectation of a scenario fails', () => {
   const folder = mkdtempSync(join(tmpdir(), 'krg-scenario-'));
   try {
     const file = join(folder, 'a.txt');

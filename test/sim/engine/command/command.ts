@@ -1,4 +1,4 @@
-// npm run sim: what is typed, as options of a simulation.
+// Parses the command line of `npm run sim` into simulation options.
 import { existsSync, readFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { POLICY_NAMES } from '../../../../scheduler/config/config';
@@ -7,7 +7,7 @@ import { placed, type Workload } from '../../workloads/workload';
 import type { Chaos, SimulationOptions } from '../api';
 import { parseScenario, type Scenario } from './scenario-parser';
 
-/** What is wrong with what was typed, and what would be right, in one sentence. */
+/** An invalid command line or scenario file. The one-line message states the problem and the valid input. */
 export class BadInput extends Error {
   override readonly name = 'BadInput';
 }
@@ -57,7 +57,7 @@ const OPTIONS = {
   help: { type: 'boolean' },
 } as const;
 
-/** Everything at once, a few of each a minute: what `--chaos` means. */
+/** The fault rates of `--chaos`: a few faults of every kind per minute. */
 export const CHAOS: Chaos = {
   crashesPerMinute: 2,
   agentCrashesPerMinute: 4,
@@ -69,7 +69,12 @@ export const CHAOS: Chaos = {
   deathsPerEffect: 0.001,
 };
 
-/** Reads the arguments; undefined: help is wanted. Throws BadInput. */
+/**
+ * Parses the command-line arguments.
+ *
+ * @returns undefined if --help was given
+ * @throws {BadInput} if an argument or the scenario file is invalid
+ */
 export function readArguments(argv: readonly string[]): SimCommand | undefined {
   const values = parseOptions(argv);
   if (values.help === true) return undefined;

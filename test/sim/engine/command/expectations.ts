@@ -1,4 +1,4 @@
-// The expectations of a scenario against what came of it.
+// Runs a simulation scenario (test/scenarios/*.txt) and evaluates its `expect` lines against the result.
 import { simulate } from '../simulate';
 import type { ClusterWatch, Result } from '../api';
 import type { Scenario } from './scenario-parser';
@@ -7,11 +7,11 @@ export interface Verdict {
   readonly text: string;
   readonly line: number;
   readonly ok: boolean;
-  /** What was found, in words. */
+  /** The observed value, as text. */
   readonly found: string;
 }
 
-/** Processes by node, at whole seconds. */
+/** For each whole second of the run, the number of processes on each node. */
 type Snapshots = ReadonlyMap<number, readonly number[]>;
 type Matcher = (
   captures: readonly string[],
@@ -20,13 +20,13 @@ type Matcher = (
 ) => { readonly ok: boolean; readonly found: string };
 
 /**
- * The sentences that are understood:
- *   expect spread <= 1 at 60 s             most processes on a node less fewest
- *   expect 0 processes on node 3 at 30 s   with = (also unsaid), <= or >= before the number
- *   expect node 3 suspected within 3 s     also: declared dead, known dead to all; since its crash
- *   expect makespan <= 1.1 of the bound    max(work / speed, longest process)
- *   expect lost = 0                        also: migrations, failed migrations, refused migrations, ended, false deaths,
- *                                          false suspicions, frozen, max migrations
+ * The supported expectations, by example:
+ *   expect spread <= 1 at 60 s             highest process count of a node, minus the lowest
+ *   expect 0 processes on node 3 at 30 s   exact, unless <= or >= precedes the number
+ *   expect node 3 suspected within 3 s     from the crash; also: declared dead, known dead to all
+ *   expect makespan <= 1.1 of the bound    the bound is max(work / speed, longest process)
+ *   expect lost = 0                        also: migrations, failed migrations, refused migrations,
+ *                                          max migrations, ended, frozen, false deaths, false suspicions
  */
 const MATCHERS: readonly (readonly [RegExp, Matcher])[] = [
   [
@@ -53,7 +53,9 @@ const MATCHERS: readonly (readonly [RegExp, Matcher])[] = [
 ];
 
 /**
- * Runs a scenario and says of each expectation whether it came true. Throws for one that is not understood.
+ * Runs a scenario and returns a verdict for each expectation.
+ *
+ * @throws {Error} if an expectation cannot be parsed or names an unknown counter
  */
 export function runScenario(scenario: Scenario): {
   readonly result: Result;

@@ -1,5 +1,6 @@
-// npm run sim -- [OPTION]...: one simulation, its figures, and last a line `hash ...`. Exit status 2 for bad
-// input, 1 when a checker found something wrong or an expectation of a scenario did not come true.
+// Entry point of `npm run sim -- [OPTION]...`. Runs one simulation, then prints its metrics and, on the last
+// line, the trace hash. The exit status is 2 for invalid input, and 1 if an invariant was violated or an
+// expectation of a scenario failed.
 import { SimulationError } from '../checks/invariants';
 import { BadInput, HELP, readArguments, type SimCommand } from './command';
 import { runScenario, type Verdict } from './expectations';
@@ -7,7 +8,7 @@ import { summaryLines } from './summary';
 
 const print = (line: string): void => void process.stdout.write(`${line}\n`);
 
-/** Runs what was typed; the exit status. */
+/** Runs the command and returns its exit status. */
 export function main(argv: readonly string[]): number {
   try {
     const command = readArguments(argv);

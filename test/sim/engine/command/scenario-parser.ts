@@ -1,4 +1,5 @@
-// Scenarios as people write them: one sentence a line, read into options, faults, births and expectations.
+// Parses the simulator's hand-written scenario files (test/scenarios/*.txt). Each line is one statement: a
+// setting, a fault, a group of process starts, or an expectation.
 import type { Admission } from '../../../../scheduler/load-exchange/types';
 import type { PolicyName } from '../../../../scheduler/config/config';
 import type { SchedulerEvent } from '../../../../scheduler/state/events';
@@ -6,7 +7,8 @@ import type { Arrival, Fault, SimulationOptions } from '../api';
 import type { MachineShape } from '../machines/machine';
 
 /**
- * Such sentences as these; `HEADS` and `DEEDS` have all. What is not said of a node is as on the others.
+ * A parsed scenario file. `SETTING_RULES` and `EVENT_RULES` define the full syntax. Node properties that the
+ * file does not set have default values. For example:
  *   nodes 5
  *   until done
  *   node 3 has 4 cpus
@@ -17,11 +19,11 @@ import type { MachineShape } from '../machines/machine';
  */
 export interface Scenario {
   readonly options: SimulationOptions;
-  /** What is to be true, word for word, each with the number of its line. */
+  /** The unparsed text and line number of each `expect` line, for expectations.ts to evaluate. */
   readonly expectations: readonly { readonly text: string; readonly line: number }[];
 }
 
-/** Its fields are set while the text is read. */
+/** Removes `readonly`, so that the parser can fill in fields line by line. */
 type Writable<T> = { -readonly [Field in keyof T]: T[Field] };
 
 interface Draft {
@@ -35,7 +37,6 @@ interface Draft {
 type Captures = readonly string[];
 type Rule = readonly [RegExp, (draft: Draft, captures: Captures) => void];
 
-/** Bytes of a `GiB` and a `MiB`. */
 const BYTES: Readonly<Record<string, number>> = { GiB: 2 ** 30, MiB: 2 ** 20 };
 const bytes = (count = '0', unit = 'GiB'): number => Number(count) * (BYTES[unit] ?? 1);
 const ms = (seconds = '0'): number => Math.round(Number(seconds) * 1000);
@@ -169,7 +170,11 @@ const EVENT_RULES: readonly EventRule[] = [
   ],
 ];
 
-/** Reads a scenario. Throws an Error that says which line is not understood and what could stand there. */
+/**
+ * Parses the text of a scenario file. `name` is the file's path, for error messages and the replay command.
+ *
+ * @throws {Error} with the line number, if a line cannot be parsed
+ */
 export function parseScenario(text: string, name: string): Scenario {
   const options: Writable<SimulationOptions> = {
     nodes: 3,

@@ -1,18 +1,19 @@
-// The figures of one simulation as a person reads them.
+// Formats the metrics of a simulation result as the table that `npm run sim` prints.
 import type { Result } from '../api';
 
-/** The value below which that part of the values lies; NaN without any. */
+/** Returns the percentile given by `fraction` (0 to 1), or NaN if `values` is empty. */
 export function percentile(values: readonly number[], fraction: number): number {
   if (values.length === 0) return NaN;
   const sorted = Float64Array.from(values).sort();
   return sorted[Math.min(sorted.length - 1, Math.floor(fraction * sorted.length))] as number;
 }
 
+/** Returns the arithmetic mean, or NaN if `values` is empty. */
 export function mean(values: readonly number[]): number {
   return values.length === 0 ? NaN : values.reduce((sum, value) => sum + value, 0) / values.length;
 }
 
-/** Lines of figures, without the hash. */
+/** Returns the lines of the metrics table. The trace hash is not included. */
 export function summaryLines(result: Result): string[] {
   const rows: [string, string][] = [
     ['nodes, seed, virtual seconds', `${result.nodes}, ${result.seed}, ${formatNumber(result.seconds)}`],

@@ -1,4 +1,5 @@
-// Faults by chance, made before the run so that they are the same whatever the policy.
+// Generates the random faults of a simulation from its `Chaos` rates. The list is generated before the run,
+// so every scheduling policy faces the same faults.
 import type { Chaos, Fault, SimulationOptions } from '../api';
 import { ln } from '../exact-math';
 import { between, type Rng } from '../random';
@@ -39,7 +40,9 @@ const FAULT_FACTORIES: readonly (readonly [keyof Chaos, FaultFactory])[] = [
   ['partitionsPerMinute', partitionFaults],
 ];
 
-/** The list of what goes wrong by chance. */
+/**
+ * Returns the random faults for a run, followed by a final `heal`. The list is empty if `chaos` is not set.
+ */
 export function chaosFaults({ chaos, seconds, nodes }: SimulationOptions, rng: Rng): Fault[] {
   if (chaos === undefined) return [];
   const size = typeof nodes === 'number' ? nodes : nodes.length;
@@ -62,8 +65,8 @@ function poissonTimes(perMinute: number, untilMs: number, rng: Rng): number[] {
   return found;
 }
 
-// Swizzle-clog (FoundationDB): the cards of some nodes clog one after the other, and come free in another
-// order.
+// FoundationDB's "swizzle-clogging": delays the traffic of several nodes, starting one node after another,
+// and then restores the nodes in a different order.
 function clogFaults(
   atMs: number,
   rng: Rng,
@@ -80,7 +83,8 @@ function clogFaults(
   });
 }
 
-// A partition, or some nodes that are heard and do not hear. Whatever was cut before is healed with it.
+// Splits the cluster randomly in two, and blocks traffic in one or both directions. The `heal` that ends this
+// partition also ends all other partitions and clogs.
 function partitionFaults(
   atMs: number,
   rng: Rng,

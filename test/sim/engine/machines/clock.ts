@@ -1,11 +1,11 @@
-// A node's own monotonic clock: starts anywhere, runs a little too fast or too slow, may jump ahead (a
-// virtual machine that was paused).
+// The monotonic clock of a simulated node. The clock starts at an arbitrary value, drifts slightly, and can
+// jump ahead, as it does in a virtual machine that was paused.
 
 export class NodeClock {
   private baseUs: number;
   private sinceUs = 0;
 
-  /** `rate`: seconds it counts in one true second, such as 1.0002. */
+  /** @param rate clock seconds per true second, such as 1.0002 */
   constructor(
     startMs: number,
     private readonly rate: number,
@@ -13,17 +13,20 @@ export class NodeClock {
     this.baseUs = startMs * 1000;
   }
 
-  /** What it shows, in ms, to the microsecond. */
+  /** Returns the clock's reading at true time `trueUs`, in milliseconds with microsecond resolution. */
   nowMs(trueUs: number): number {
     return Math.round(this.baseUs + (trueUs - this.sinceUs) * this.rate) / 1000;
   }
 
-  /** When it will show that, in true microseconds from the start of the simulation. */
+  /**
+   * Returns the true time at which the clock reads `localMs`, in microseconds since the start of the
+   * simulation.
+   */
   whenUs(localMs: number): number {
     return this.sinceUs + Math.ceil((localMs * 1000 - this.baseUs) / this.rate);
   }
 
-  /** It jumps ahead. */
+  /** Advances the clock by `byMs` at true time `trueUs`. A negative jump is ignored. */
   jump(trueUs: number, byMs: number): void {
     this.baseUs += (trueUs - this.sinceUs) * this.rate + Math.max(0, byMs) * 1000;
     this.sinceUs = trueUs;

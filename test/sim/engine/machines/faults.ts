@@ -1,4 +1,5 @@
-// What goes wrong, and other things that are done to a cluster from outside.
+// Applies faults and other external events to the simulated cluster: crashes, stalls, partitions, clock
+// jumps, memory shortages and configuration changes. Also restarts crashed machines and agents.
 import type { Agents } from '../agents/agents';
 import type { Fault } from '../api';
 import type { ProcessLifecycle } from './process-lifecycle';
@@ -36,7 +37,6 @@ export class Faults {
       );
   }
 
-  /** Does it, now. */
   applyFault(fault: Fault): void {
     const { world } = this;
     world.record('node' in fault ? (fault.node ?? 0) : 0, TRACE_FAULT);
@@ -59,7 +59,7 @@ export class Faults {
     }
   }
 
-  /** A computer, or an agent alone, starts again. */
+  /** Restarts a crashed agent and, if `rebooted` is set, its machine. */
   revive(node: number, rebooted: boolean): void {
     const { world, agents, invariants } = this;
     if (agents.agent(node).up) return;
@@ -120,7 +120,7 @@ export class Faults {
     for (let id = 1; id <= this.world.size; id += 1) this.agents.stepScheduler(id, event);
   }
 
-  /** An agent dies in the middle of something; it is started again soon. */
+  /** Crashes an agent between two effects of the migration protocol. The agent restarts within 3 s. */
   agentDies(node: number): void {
     this.agentCrash(node, between(this.rng, 100, 3_000));
   }
@@ -140,7 +140,7 @@ export class Faults {
     if (backAfterMs !== undefined) world.after(Math.round(backAfterMs * 1000), REVIVE, node, 1);
   }
 
-  // The kernel closes the connections of an agent that ends: whoever talks to it knows at once.
+  // The kernel closes the connections of a crashed agent, so the agent's peers notice the crash immediately.
   private agentCrash(node: number, backAfterMs: number | undefined): void {
     const { world } = this;
     const agent = this.agents.agent(node);

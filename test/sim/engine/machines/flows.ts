@@ -1,16 +1,17 @@
-// Memory images on their way: each network card is shared evenly by what goes out of it, and by what comes
-// in. A flow gets the smaller of its two shares.
+// Bandwidth model for the memory transfers (flows) of simulated migrations. Outgoing flows share a network
+// card's bandwidth equally, and so do incoming flows. A flow runs at the smaller of its shares at the sender
+// and the receiver.
 import type { Machine } from './machine';
 
 export interface Flow {
   readonly from: number;
   readonly to: number;
-  /** Whatever it is the flow of. */
+  /** Opaque value that tells the caller which operation the flow belongs to. */
   readonly owner: unknown;
   bytesLeft: number;
   bytesPerS: number;
   sinceUs: number;
-  /** Grows when its end changes: an older event is void. */
+  /** Incremented whenever the completion time changes, to invalidate events that are already queued. */
   version: number;
 }
 
@@ -18,7 +19,7 @@ export class Flows {
   private readonly out = new Map<number, Set<Flow>>();
   private readonly in = new Map<number, Set<Flow>>();
 
-  /** `due` is told whenever the end of a flow becomes known or changes. */
+  /** `onEndScheduled` is called whenever a flow's completion time is computed or changes. */
   constructor(
     private readonly machine: (node: number) => Machine,
     private readonly onEndScheduled: (flow: Flow, atUs: number) => void,
@@ -32,7 +33,7 @@ export class Flows {
     return flow;
   }
 
-  /** It is across, or given up. */
+  /** Removes a completed or aborted flow, and redistributes its bandwidth. */
   end(flow: Flow, nowUs: number): void {
     flow.version += 1;
     flowsOf(this.out, flow.from).delete(flow);

@@ -1,24 +1,24 @@
-// One simulated computer: memory, and processes that share its CPUs evenly (processor sharing). Every call
-// says when it is.
+// One simulated machine: its memory, and the processes that share its CPUs equally (processor sharing). The
+// machine has no clock, so callers pass the current simulation time as `nowUs`.
 import type { Process } from './process';
 
 export interface MachineShape {
-  /** CPUs; 1 unless said. */
+  /** Default: 1. */
   readonly cpus?: number;
-  /** Speed of one CPU; 1 unless said. */
+  /** Relative speed of one CPU. Default: 1. */
   readonly speed?: number;
-  /** 16 GiB unless said. */
+  /** Default: 16 GiB. */
   readonly memoryBytes?: number;
-  /** What its network card carries each way, in bytes a second; 10 Gbit/s unless said. */
+  /** Bandwidth of the network card in each direction. Default: 10 Gbit/s. */
   readonly nicBytesPerS?: number;
 }
 
-/** Work below this many CPU seconds is done: rounding of the arithmetic, far below a microsecond. */
-const EPSILON_SECONDS = 1e-9;
 /**
- * A machine that has promised more memory than it has spends this much of its time computing; the rest it
- * pages.
+ * Remaining work below this many CPU seconds counts as done. The value absorbs floating-point error, and is
+ * far below a microsecond.
  */
+const EPSILON_SECONDS = 1e-9;
+/** The fraction of time that a machine with overcommitted memory spends computing. Paging takes the rest. */
 const THRASHING_SHARE = 0.1;
 
 export class Machine {
@@ -29,16 +29,18 @@ export class Machine {
   readonly processes: Process[] = [];
   up = true;
   hasInteractiveUser = false;
-  /** Memory used by what is no process of ours, set by faults. */
+  /** Memory used by something other than the simulated processes. Set by `memory` faults. */
   otherBytes = 0;
   usedBytes = 0;
-  /** Runnable threads now. */
+  /** The current number of runnable threads. */
   runnable = 0;
-  /** Grows with every change that could alter who ends when: an older FINISH event is void. */
+  /** Incremented by every change that could affect completion times, to invalidate queued FINISH events. */
   finishVersion = 0;
 
   private lastUs = 0;
-  /** CPU seconds a thread has been given since the start. */
+  /**
+   * Virtual time: the CPU seconds that a thread would have received if it had been runnable since the start.
+   */
   private service = 0;
   private sampledUs = 0;
   private earliest: Process | undefined;
@@ -55,21 +57,21 @@ export class Machine {
   }
 
   /**
-   * What the kernel would call `some avg10` of memory pressure, in percent: none until 95 % are used, all
-   * when there is no more.
+   * Models the kernel's memory pressure value (PSI `some avg10`), in percent. The value is 0 up to 95% memory
+   * use, and rises linearly to 100 when memory is full.
    */
   pressure(): number {
     const used = (this.usedBytes + this.otherBytes) / this.memoryBytes;
     return Math.max(0, Math.min(100, (used - 0.95) * 2000));
   }
 
-  /** CPU seconds a thread gets in a second now. */
+  /** The CPU seconds per second that each runnable thread currently receives. */
   rate(): number {
     const share = this.runnable > this.cpus ? this.cpus / this.runnable : 1;
     return this.usedBytes + this.otherBytes > this.memoryBytes ? share * THRASHING_SHARE : share;
   }
 
-  /** Lets time pass. */
+  /** Advances the machine's virtual time to `nowUs`. */
   advance(nowUs: number): void {
     const seconds = (nowUs - this.lastUs) / 1e6;
     this.lastUs = nowUs;
@@ -77,7 +79,7 @@ export class Machine {
     this.service += seconds * this.rate();
   }
 
-  /** Takes a process into memory, not yet running. */
+  /** Adds a process to the machine's memory, without running the process yet. */
   load(process: Process, nowUs: number): void {
     this.advance(nowUs);
     process.slot = this.processes.push(process) - 1;
@@ -85,7 +87,7 @@ export class Machine {
     this.finishVersion += 1;
   }
 
-  /** Takes a process out of memory; it must not be running. */
+  /** Removes a process from the machine's memory. The process must not be running. */
   unload(process: Process, nowUs: number): void {
     this.advance(nowUs);
     const last = this.processes.pop();
@@ -98,14 +100,14 @@ export class Machine {
     this.finishVersion += 1;
   }
 
-  /** Memory that a copy takes which does not run; negative: gives back. */
+  /** Accounts for the memory of a frozen or paused copy of a process. A negative `bytes` releases memory. */
   reserve(bytes: number, nowUs: number): void {
     this.advance(nowUs);
     this.usedBytes += bytes;
     this.finishVersion += 1;
   }
 
-  /** Its memory is empty: it lost power. */
+  /** Removes all processes after a power loss. */
   clear(nowUs: number): void {
     this.advance(nowUs);
     this.processes.length = 0;
@@ -138,8 +140,8 @@ export class Machine {
   }
 
   /**
-   * The process that ends or sleeps next, and when, in whole microseconds; undefined when nothing runs or
-   * nothing ever ends.
+   * Returns the process that will exit or sleep next, and the time in whole microseconds. Returns undefined
+   * if no process is running, or if all running processes run forever.
    */
   next(): { process: Process; atUs: number } | undefined {
     if (this.runnable === 0) return undefined;
@@ -150,12 +152,12 @@ export class Machine {
     return { process, atUs: this.lastUs + Math.ceil(seconds * 1e6) };
   }
 
-  /** Whether what was due is done by now. */
+  /** Whether the process has finished its current CPU burst, and so must now exit or sleep. */
   isDone(process: Process): boolean {
     return this.endOf(process) - this.service <= EPSILON_SECONDS;
   }
 
-  /** Begins a sample; when the last one began, in microseconds. */
+  /** Starts a new sampling period, and returns the start of the previous period in microseconds. */
   startSample(nowUs: number): number {
     this.advance(nowUs);
     const { sampledUs } = this;
@@ -163,7 +165,7 @@ export class Machine {
     return sampledUs;
   }
 
-  /** Brings one process's figures up to date. */
+  /** Updates a running process's used and remaining CPU time to the machine's current virtual time. */
   updateAccounting(process: Process): void {
     if (process.state !== 'running') return;
     const used = (this.service - process.serviceAtUpdate) * process.threads;

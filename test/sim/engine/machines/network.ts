@@ -1,14 +1,16 @@
-// The simulated network between agents: delay, loss, duplication, reordering, cuts one way or both.
+// The simulated network between agents. Models delay, loss, duplication, reordering, and one-way or two-way
+// partitions.
 import { exp, normalQuantile } from '../exact-math';
 import { fork, type Rng } from '../random';
 
 export interface NetworkOptions {
   /**
-   * Median one-way delay in ms and the standard deviation of its logarithm: a switched network in one room.
+   * The one-way delay is lognormal: `delayMs` is the median, and `sigma` is the standard deviation of the
+   * logarithm. The defaults model a switched local network.
    */
   readonly delayMs?: number;
   readonly sigma?: number;
-  /** Probability that a message is lost, comes twice, or is held up by up to `reorderMs`. */
+  /** Probabilities that a message is lost, duplicated, or delayed by up to an extra `reorderMs`. */
   readonly loss?: number;
   readonly duplication?: number;
   readonly reorder?: number;
@@ -26,7 +28,7 @@ export const DEFAULT_NETWORK: Required<NetworkOptions> = {
 
 const QUANTILES = 4096;
 
-/** A way that is cut: from any node of the one set to any of the other. */
+/** A one-way partition, which drops messages from any node in `from` to any node in `to`. */
 interface Partition {
   readonly from: ReadonlySet<number>;
   readonly to: ReadonlySet<number>;
@@ -39,7 +41,7 @@ export class Network {
   lost = 0;
   duplicated = 0;
   private partitions: Partition[] = [];
-  /** Nodes whose card is clogged: what goes in or out is late by so many microseconds. */
+  /** For each clogged node, the extra delay in microseconds of all messages to and from the node. */
   private readonly clogs = new Map<number, number>();
   private readonly delays = new Float64Array(QUANTILES);
   private readonly delayRng: Rng;
@@ -54,12 +56,12 @@ export class Network {
     this.reorderUs = reorderMs * 1000;
     this.delayRng = fork(seed, 'delay');
     this.lossRng = fork(seed, 'loss');
-    // A lognormal delay is drawn from a table of its quantiles: no logarithm on the path of a message.
+    // Precompute the quantiles of the lognormal delay, so that sending a message needs only a table lookup.
     for (let at = 0; at < QUANTILES; at += 1)
       this.delays[at] = Math.round(1000 * delayMs * exp(sigma * normalQuantile((at + 0.5) / QUANTILES)));
   }
 
-  /** Microseconds until a message is there, or -1 when it is lost. */
+  /** Draws the delay of a message in microseconds. Returns -1 if the message is lost. */
   send(from: number, to: number): number {
     if (from === to) return 0;
     if (this.partitions.length > 0 && this.isPartitioned(from, to)) return this.dropMessage();
@@ -67,7 +69,9 @@ export class Network {
     return this.delay(from, to);
   }
 
-  /** Microseconds until a second copy of a message is there, or -1 when there is none. */
+  /**
+   * Draws the delay of a message's duplicate in microseconds. Returns -1 if the message is not duplicated.
+   */
   sendDuplicate(from: number, to: number): number {
     if (this.duplication === 0 || from === to || this.lossRng() >= this.duplication) return -1;
     this.duplicated += 1;
@@ -78,12 +82,12 @@ export class Network {
     return this.partitions.some((partition) => partition.from.has(from) && partition.to.has(to));
   }
 
-  /** Nothing from these nodes reaches those any more. */
+  /** Drops all messages from the nodes in `from` to the nodes in `to`, until `heal` is called. */
   partition(from: readonly number[], to: readonly number[]): void {
     this.partitions.push({ from: new Set(from), to: new Set(to) });
   }
 
-  /** Every cut and clog is over. */
+  /** Ends all partitions and clogs. */
   heal(): void {
     this.partitions = [];
     this.clogs.clear();

@@ -1,4 +1,5 @@
-// Processes begin, compute, sleep and end.
+// The life cycle of simulated processes: arrival from the workload, placement by the scheduler, CPU bursts,
+// sleep and exit. A process's "home" is the node on which the process was started.
 import type { SchedulerEvent } from '../../../../scheduler/state/events';
 import type { PlacedDecision } from '../../../../scheduler/state/decisions';
 import type { Arrival, Cluster, ExitRecord } from '../api';
@@ -13,13 +14,13 @@ interface Scheduling {
 }
 
 interface LifecycleListener {
-  /** A process has ended by itself; it is still known where. */
+  /** Called when a process exits normally, while `process.node` is still valid. */
   ended(process: Process): void;
-  /** A process began on another node than its home. */
+  /** Called when a process has been launched on a node other than its home node. */
   launchedRemotely(process: Process): void;
 }
 
-/** Work of which less than this many CPU seconds is left is done. */
+/** A process with fewer CPU seconds remaining than this has finished its work. */
 const EPSILON_SECONDS = 1e-7;
 const TRACE_STARTED = 10;
 const TRACE_EXITED = 11;
@@ -27,7 +28,7 @@ const FIRST_PID = 65_601;
 
 export class ProcessLifecycle {
   readonly ended: ExitRecord[] = [];
-  /** No further births will come. */
+  /** Whether the workload has no more arrivals. */
   isExhausted = false;
   lastEndUs = 0;
   totalWork = 0;
@@ -50,13 +51,13 @@ export class ProcessLifecycle {
     this.scheduleNextArrival();
   }
 
-  /** The next process of the workload is due. */
+  /** Starts the workload's process that is now due, and schedules the following arrival. */
   spawnNext(arrival: Arrival): void {
     this.scheduleNextArrival();
     this.spawn(arrival);
   }
 
-  /** A process is born now. */
+  /** Creates a process now. A `placed` process waits for the scheduler's placement before it runs. */
   spawn(arrival: Arrival): Process {
     const { world } = this;
     const parent = arrival.parentKey === undefined ? undefined : this.byKey.get(arrival.parentKey);
@@ -74,7 +75,10 @@ export class ProcessLifecycle {
     return process;
   }
 
-  /** The scheduler of its home has said where it is to begin. */
+  /**
+   * Executes the placement decision of the home node's scheduler: starts the process locally, or schedules
+   * its launch on the chosen node.
+   */
   placed(node: number, { id, nodeId, reservation }: PlacedDecision): void {
     const process = this.awaitingPlacement.get(id);
     this.awaitingPlacement.delete(id);
@@ -92,7 +96,7 @@ export class ProcessLifecycle {
     this.world.after((this.world.options.migration?.launchMs ?? LAUNCH_MS) * 1000, WAKE, nodeId, process.pid);
   }
 
-  /** A machine has something that ends or falls asleep now. */
+  /** Handles a FINISH event: every process whose CPU burst is complete exits or goes to sleep. */
   finish(node: number, version: number): void {
     const { world } = this;
     const machine = world.machine(node);
@@ -103,13 +107,14 @@ export class ProcessLifecycle {
     world.reschedule(node);
   }
 
-  /** A process wakes, or a birth away from home begins. */
+  /** Handles a WAKE event: wakes a sleeping process, or completes a remote launch. */
   wake(pid: number): void {
     const process = this.world.processes.get(pid);
     if (process === undefined) return;
     if (process.state === 'starting') {
       const agentsUp = [process.node, process.home].every((node) => this.agents.agent(node).up);
-      // nobody there to start it, or nobody at home to remember where it is
+      // Fall back to the home node. A remote launch needs the target's agent to start the process, and the
+      // home node's agent to record the process's location.
       if (!agentsUp) process.node = process.home;
       const isRemote = process.node !== process.home;
       if (!this.startProcess(process) || !isRemote) return;
@@ -119,11 +124,11 @@ export class ProcessLifecycle {
       process.segment = Math.min(process.remaining, burstSeconds(process.spec));
       this.world.machine(process.node).run(process, this.world.nowUs);
       this.world.reschedule(process.node);
-      // its alarm waits until it runs again
+      // A frozen process cannot wake up, so retry every millisecond until the process resumes.
     } else if (process.state === 'frozen') this.world.after(1000, WAKE, process.node, pid);
   }
 
-  /** A process is gone with its node. */
+  /** Marks a process as lost to a node failure, and removes the process from the simulation. */
   loseProcess(process: Process): void {
     process.state = 'lost';
     process.node = 0;
@@ -132,7 +137,9 @@ export class ProcessLifecycle {
     this.world.counters.lost += 1;
   }
 
-  /** The agent of a node is gone: programs that waited for its word start where they are. */
+  /**
+   * Handles an agent crash: processes that were waiting for the agent's placement start on their home node.
+   */
   agentLost(node: number): void {
     for (const [id, process] of [...this.awaitingPlacement]) {
       if (process.home !== node) continue;

@@ -1,26 +1,32 @@
-// A simulated process, as data: what it wants, how far it came, where it is.
+// The state of a simulated process: its resource needs, its progress and its location.
 
 /**
- * Computes what takes `onMs` alone on a CPU of speed 1, sleeps for `offMs`, and so on until its work is done.
+ * A duty cycle. The process repeatedly computes for `onMs` (measured alone on a CPU of speed 1) and sleeps
+ * for `offMs`, until its work is done.
  */
 export interface Burst {
   readonly onMs: number;
   readonly offMs: number;
 }
 
-/** What the workload says of a process. */
+/** A workload's description of a process. */
 export interface ProcessSpec {
-  /** CPU seconds it needs on a CPU of speed 1, of all its threads together; Infinity: it never ends. */
+  /**
+   * Total work of all threads, in seconds on a CPU of speed 1. Infinity means that the process never exits.
+   */
   readonly cpuSeconds: number;
-  /** Runnable threads; 1 unless said. */
+  /** The number of runnable threads. Default: 1. */
   readonly threads?: number;
-  /** 8 MiB unless said. */
+  /** Default: 8 MiB. */
   readonly rssBytes?: number;
-  /** True unless said. */
+  /** Default: true. */
   readonly migratable?: boolean;
-  /** Short name for reasons people read; `awk` unless said. */
+  /** The program name shown in the scheduler's explanations. Default: `awk`. */
   readonly name?: string;
-  /** Started through krgrun: the scheduler is asked where. Otherwise it is born where its parent is. */
+  /**
+   * Whether the process is started through krgrun, so that the scheduler chooses its node. Otherwise the
+   * process starts on its parent's node.
+   */
   readonly placed?: boolean;
   readonly burst?: Burst;
   readonly allow?: readonly number[];
@@ -32,7 +38,7 @@ export type ProcessState = 'running' | 'sleeping' | 'frozen' | 'starting' | 'end
 
 export interface Process {
   readonly pid: number;
-  /** Node it was born on. */
+  /** The home node: the node on which the process was started. */
   readonly home: number;
   readonly name: string;
   readonly spec: ProcessSpec;
@@ -40,45 +46,57 @@ export interface Process {
   readonly rssBytes: number;
   readonly migratable: boolean;
   readonly startedUs: number;
-  /** Node whose memory it is in; 0 when it has ended. */
+  /**
+   * The node that has the process loaded in memory; 0 while the process is frozen, and after it has ended.
+   */
   node: number;
   state: ProcessState;
-  /** CPU seconds of speed 1 until it ends, and until it ends or sleeps. */
+  /**
+   * CPU seconds at speed 1 until the process exits (`remaining`), and until it exits or sleeps (`segment`).
+   */
   remaining: number;
   segment: number;
-  /** Service of its node at which the two were last brought up to date, CPU seconds a thread. */
+  /** The machine's virtual time (`Machine.service`) when `remaining` and `segment` were last updated. */
   serviceAtUpdate: number;
-  /** CPU seconds used in all its life, and as the agent of this node last saw them. */
+  /** Total CPU seconds used so far, and the value of that total at the last load sample. */
   used: number;
   usedAtSample: number;
-  /** Since when it runs, and for how long it ran before that since the last sample. */
+  /**
+   * The start of the current runnable period, and the runnable time between the last sample and that period.
+   */
   runsFromUs: number;
   ranUs: number;
   arrivedUs: number;
-  /** When a move last brought it here; undefined when none did. */
+  /** The time of the last migration; undefined if the process has never migrated. */
   migratedUs: number | undefined;
   migrations: number;
-  /** The incarnation that ran last; 0: it was never moved. */
+  /**
+   * The generation (migration counter) of the copy that ran most recently; 0 if the process has never left
+   * home.
+   */
   generation: number;
-  /** Node on which it runs or sleeps; 0: none, it is on its way, or was. */
+  /** The node on which the process runs or sleeps; 0 if no copy is active, as during a migration. */
   runningAt: number;
-  /** What it does when it is let go on, and since when it is held up. */
+  /**
+   * For a frozen process: the state in which the process will resume, and the time at which it was frozen.
+   */
   resumesAs: 'running' | 'sleeping';
   frozenFromUs: number;
   /**
-   * A node that had it was lost while it ran nowhere else, and it has not run since: nobody owes it anything.
+   * Whether the checker accepts the loss of this process. True if a node with a copy of the process failed
+   * while no other copy was running, and the process has not run since.
    */
   isLossExcused: boolean;
   endedUs: number;
-  /** Microseconds for which moves kept it from running. */
+  /** Total time for which migrations have kept the process frozen. */
   downtimeUs: number;
-  /** Its place in the list of its machine. */
+  /** The index of the process in `Machine.processes`. */
   slot: number;
 }
 
 const DEFAULT_RSS_BYTES = 8 << 20;
 
-/** A process that is about to begin on `node`. */
+/** Creates a process in the `starting` state on `node`. */
 export function createProcess(
   pid: number,
   home: number,
@@ -118,7 +136,7 @@ export function createProcess(
   };
 }
 
-/** CPU seconds until it sleeps, when it has just begun to run. */
+/** Returns the CPU seconds in one full burst, or Infinity for a process that never sleeps. */
 export function burstSeconds({ burst }: ProcessSpec): number {
   return burst === undefined ? Infinity : burst.onMs / 1000;
 }

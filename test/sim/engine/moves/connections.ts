@@ -1,5 +1,6 @@
-// The connections that hand-offs speak over: reliable, as gRPC's are. What is lost comes later, what is cut
-// for long is given up, and whoever waits for an answer on it is told.
+// Simulates the reliable connections (gRPC in the real agent) that carry the migration protocol. Lost
+// messages are retransmitted. A long partition breaks the connection, and requests that await a reply then
+// fail as `unreachable`.
 import type { ProtocolMessage } from '../../protocol/model/messages';
 import type { Agent } from '../agents/agent';
 import { reliableDelay } from '../agents/calls';
@@ -7,15 +8,12 @@ import type { OpenRequest } from './protocol-node';
 import { PROTOCOL_MESSAGE, RESEND, KEEPALIVE } from '../event-kinds';
 import type { World } from '../world';
 
-/**
- * A connection on which nothing is heard is given up after this time: the agent's pings
- * (docs/membership.md).
- */
+/** A silent connection is closed after this time. Models the agent's keepalive pings. */
 const KEEPALIVE_TIMEOUT_US = 8_000_000;
-/** What did not get through is tried again after so long: TCP's retransmissions, once they are rare. */
+/** The retry interval for an undelivered message. Models TCP retransmission after backoff. */
 const RESEND_US = 500_000;
 
-/** A message that a connection has taken and not delivered yet. */
+/** A message that a connection has accepted but not yet delivered. */
 export interface PendingSend {
   readonly from: number;
   readonly to: number;
@@ -25,7 +23,7 @@ export interface PendingSend {
 }
 
 export class Connections {
-  /** Requests that wait for an answer, by asker and number. */
+  /** Requests that await a reply, keyed by requesting node and request ID. */
   private readonly open = new Map<string, OpenRequest>();
 
   constructor(
@@ -33,17 +31,20 @@ export class Connections {
     private readonly agent: (id: number) => Agent,
   ) {}
 
-  /** An answer has come. */
+  /** Stops tracking a request whose reply has arrived. */
   closeRequest(requester: number, id: number): void {
     this.open.delete(`${requester} ${id}`);
   }
 
-  /** Whoever asked is gone. */
+  /** Forgets the open requests of an agent that has stopped. */
   dropRequestsFrom(node: number): void {
     for (const [key, { requester }] of [...this.open]) if (requester === node) this.open.delete(key);
   }
 
-  /** Whether a request is still open when its connection should have shown whether the other end is there. */
+  /**
+   * Runs the periodic keepalive check for an open request. Fails the request if the peer is down, has
+   * restarted or is partitioned from the requester.
+   */
   checkKeepalive(key: string): void {
     const request = this.open.get(key);
     if (request === undefined) return;
@@ -58,13 +59,19 @@ export class Connections {
     else this.failRequest(key, request);
   }
 
-  /** The kernel of a node closes the connections of its agent. */
+  /**
+   * Fails the requests that wait on a crashed agent, because the node's kernel closes the agent's
+   * connections.
+   */
   closeConnections(node: number): void {
     for (const [key, request] of [...this.open])
       if (request.to === node && request.requester !== node) this.failRequest(key, request);
   }
 
-  /** A message goes on its way. */
+  /**
+   * Sends a message. Requests are tracked until their reply arrives, except for the periodic `join` and
+   * `where` polls.
+   */
   transmit(from: number, to: number, message: ProtocolMessage): void {
     const { world } = this;
     if (message.kind !== 'reply' && message.kind !== 'join' && message.kind !== 'where') {
@@ -81,11 +88,14 @@ export class Connections {
     });
   }
 
-  /** A connection keeps what it could not send and sends it when it can, until it is given up. */
+  /**
+   * Tries to deliver a message, and schedules retries until the message gets through or the connection times
+   * out.
+   */
   resend(pending: PendingSend): void {
     const { world } = this;
     const { from, to, message, generation, untilUs } = pending;
-    // gone with whoever sent it
+    // Unsent messages are lost when the sending agent stops.
     if (!this.agent(from).up || this.agent(from).generation !== generation) return;
     const us = reliableDelay(world, from, to);
     if (us < 0 && world.nowUs < untilUs) return world.after(RESEND_US, RESEND, from, 0, pending);
@@ -95,7 +105,7 @@ export class Connections {
     if (duplicateUs >= 0) world.after(duplicateUs, PROTOCOL_MESSAGE, to, from, message);
   }
 
-  // Whoever waits for an answer on a connection that is given up will hear that it is.
+  // After a connection timeout, fails the request that the undelivered message belongs to.
   private abortConnection(from: number, to: number, message: ProtocolMessage): void {
     const key = `${message.kind === 'reply' ? to : from} ${message.id}`;
     const request = this.open.get(key);

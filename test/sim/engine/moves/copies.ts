@@ -1,5 +1,10 @@
-// Every copy of every process that was ever moved, and the rules that no protocol may break: at most one
-// runs, none after its end, an old one never again, and none is lost unless a node is.
+// Tracks all copies of each migrated process in the simulation: running, frozen on the source, paused on the
+// target, or replaced by a deputy (the stand-in on the home node). Each migration creates a copy with a
+// higher generation. Enforces the safety invariants of the migration protocol:
+// - At most one copy runs.
+// - No copy runs after the process has ended.
+// - A copy never runs after a newer generation has run.
+// - A process is lost only through a node failure.
 import type { EndReason, KernelCopy } from '../../protocol/model/messages';
 import type { InvariantChecker } from '../checks/invariants';
 import type { Process } from '../machines/process';
@@ -11,21 +16,21 @@ export interface Copy {
   readonly node: number;
   readonly generation: number;
   state: KernelCopy['state'];
-  /** Memory it takes while it is not the one that runs. */
+  /** The memory that the copy occupies while frozen or paused. The Machine accounts for a running copy. */
   reservedBytes: number;
 }
 
 /**
- * The product's own minute of silence, less what passes between two joins and two questions, and what is lost
- * of them.
+ * The shortest outage that justifies declaring a node dead. The protocol's timeout is one minute, but the
+ * observed silence also includes the intervals between `join` and `where` polls, and any lost polls.
  */
 const MIN_OUTAGE_US = 40_000_000;
 
 export class Copies {
   private readonly byPid = new Map<number, Copy[]>();
-  /** When each node last went down, in microseconds. */
+  /** The time of each node's last power loss. */
   private readonly lostUs = new Map<number, number>();
-  /** Which agents were dead, still or clogged, and when something was cut. */
+  /** The history of agent crashes, stalls, clogs and network partitions. */
   readonly outages = new Outages();
 
   constructor(
@@ -47,7 +52,7 @@ export class Copies {
     return copy;
   }
 
-  /** It is something else now, and takes this much memory beside what runs. */
+  /** Changes the state of a copy, and adjusts its memory reservation to `reservedBytes`. */
   setState(copy: Copy, state: Copy['state'], reservedBytes: number): void {
     this.reserveMemory(copy.node, reservedBytes - copy.reservedBytes);
     copy.state = state;
@@ -61,17 +66,17 @@ export class Copies {
     this.setState(copy, copy.state, 0);
   }
 
-  /** What the kernel of a node shows to an agent that starts there. */
+  /** Returns all copies on a node, which a restarted agent would find in the kernel. */
   onNode(node: number): Copy[] {
     return [...this.byPid.values()].flatMap((copies) => copies.filter((copy) => copy.node === node));
   }
 
-  /** Copies of one process on a node. */
+  /** Returns the copies of one process on a node. */
   onNodeOf(pid: number, node: number): Copy[] {
     return (this.byPid.get(pid) ?? []).filter((copy) => copy.node === node);
   }
 
-  /** A copy is about to run; throws when it must not. */
+  /** Checks that a copy may start running. Throws a SimulationError if running would violate an invariant. */
   checkRun(process: Process, node: number, generation: number): void {
     const description = `process ${process.pid} starts running on n${node} in generation ${generation}`;
     if (process.runningAt !== 0)
@@ -82,10 +87,13 @@ export class Copies {
       this.invariants.fail(`${description} after it was ${process.state}`);
     if (generation < process.generation)
       this.invariants.fail(`${description} after it ran in generation ${process.generation}`);
-    process.isLossExcused = false; // it has survived whatever was lost
+    process.isLossExcused = false; // the process has survived any earlier node failure
   }
 
-  /** A copy with data in it is gone; when it was the last one the process is lost, which takes a reason. */
+  /**
+   * Handles the removal of a copy that held the process's state. If no other such copy remains, marks the
+   * process as lost, and throws a SimulationError unless a failure justifies the loss.
+   */
   onCopyLost(process: Process, node: number, reason: EndReason | 'node-lost'): void {
     if (process.state === 'ended' || process.state === 'lost' || this.hasData(process)) return;
     if (!process.isLossExcused) this.checkAbandonAllowed(process, node, reason);
@@ -94,29 +102,32 @@ export class Copies {
   }
 
   /**
-   * A node lost power: what was on it is no more. `running`: processes that ran or slept there. What is left
-   * of them elsewhere may go, too.
+   * Removes all copies on a node that has lost power. Affected processes that do not run elsewhere may now
+   * legitimately lose their remaining copies too.
+   *
+   * @param running the processes that were running or sleeping on the node
    */
   nodeLost(node: number, running: readonly Process[]): void {
     this.lostUs.set(node, this.world.nowUs);
     const copies = this.onNode(node);
     for (const copy of copies) {
-      copy.reservedBytes = 0; // its memory went with it
+      copy.reservedBytes = 0; // the power loss already cleared the machine's memory
       this.remove(copy);
     }
-    // With a deputy alone nothing of the program was lost: what its home then does to it elsewhere has to be
-    // by the rules.
+    // A deputy holds none of the process's state, so losing only the deputy is no blanket excuse. The remote
+    // copy may then be killed only for the reasons that checkAbandonAllowed accepts.
     const withData = copies.filter(({ state }) => state !== 'deputy' && state !== 'exited');
     const touched = new Set([...withData.map(({ pid }) => this.world.processes.get(pid)), ...running]);
     for (const process of touched) {
-      // one that runs elsewhere has lost what it does not need
+      // A process that runs on another node does not need the lost copy.
       if (process === undefined || process.runningAt !== 0) continue;
-      process.isLossExcused = true; // also of a held copy, which its home may be about to commit to
+      // applies to a lost paused copy too, because the home node may be about to commit to that copy
+      process.isLossExcused = true;
       this.onCopyLost(process, node, 'node-lost');
     }
   }
 
-  // Every change of memory makes what is known of who ends when void, so it has to be said anew.
+  // A change in memory use invalidates the machine's queued FINISH event, so the event must be rescheduled.
   private reserveMemory(node: number, bytes: number): void {
     if (bytes === 0) return;
     this.world.machine(node).reserve(bytes, this.world.nowUs);
@@ -133,8 +144,10 @@ export class Copies {
     );
   }
 
-  // By the product's rule a node unheard for a minute is lost, even if who gives up stood still itself. A
-  // home that went down lost its deputy and ends the body; a host that went down lost what it had then.
+  // Checks the loss of a process that has no excuse from a lost copy. The protocol may kill a process in two
+  // cases. First, the home node lost power and the deputy, and so ends the remote copy. Second, a node was
+  // unreachable for about a minute, even if the node that timed out was itself stalled. An earlier power loss
+  // of the remote node is no excuse, because that failure destroyed only the copies present at the time.
   private checkAbandonAllowed(
     { pid, home, startedUs }: Process,
     node: number,

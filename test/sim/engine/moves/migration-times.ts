@@ -1,14 +1,16 @@
-// How long the parts of a move take, as measured on this project's own moves (docs/performance.md); memory
-// comes on top, by the network cards. Constants only.
+// Default durations of the phases of a simulated migration, measured on real krg migrations
+// (docs/reference/performance.md). The time to transfer memory is additional, and depends on network
+// bandwidth (flows.ts).
 
-/** A move without any memory stops a program about so long, in ms: the median gap of `npm run bench gap`. */
+/** Downtime of a migration with no memory to transfer: the median from `npm run bench downtime`. */
 export const FREEZE_MS = 60;
-/** What is done before the freeze: checks, CRIU's two starts, in ms. */
+/** Time spent before the freeze, on preflight checks and on starting CRIU on both nodes. */
 export const PREPARE_MS = 120;
-/** The home's record is written and synced, in ms. */
+/** Time for the home node to write and fsync the commit record. */
 export const COMMIT_MS = 1;
 /**
- * A program that is born on another node starts so much later, in ms: a start of CRIU is not needed, a shim
- * is (Sprite took 40 to 50).
+ * Extra startup time of a program that is launched on another node. A launch needs no CRIU, but must start a
+ * shim (the program's parent on that node). For comparison, remote execution in the Sprite operating system
+ * took 40 to 50 ms.
  */
 export const LAUNCH_MS = 50;

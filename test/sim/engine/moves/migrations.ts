@@ -1,4 +1,5 @@
-// Moves as the schedulers of both ends and the figures see them: requested, begun at the target, finished.
+// Connects simulated migrations to the schedulers of the source and the target, and to the statistics. Tracks
+// each migration from the scheduler's request, through admission on the target, to the final result.
 import { acceptArrival } from '../../../../scheduler/rules/admission';
 import type { SchedulerEvent } from '../../../../scheduler/state/events';
 import type { MigrateDecision } from '../../../../scheduler/state/decisions';
@@ -34,7 +35,12 @@ export class Migrations {
     private readonly agents: Scheduling,
   ) {}
 
-  /** A scheduler wants a process moved. False: it cannot be, and it was told so. */
+  /**
+   * Registers a scheduler's request to migrate a process.
+   *
+   * @returns false if the process does not run on the source or is already migrating. The scheduler has then
+   *   already received the failure.
+   */
   requestMigration(source: number, decision: MigrateDecision): boolean {
     const { world } = this;
     const { pid, target } = decision;
@@ -62,7 +68,10 @@ export class Migrations {
     return true;
   }
 
-  /** Whether a node declines to prepare for a process, as its agent would say. */
+  /**
+   * Runs the target's admission check, as the agent does for Prepare. Returns the refusal, or undefined if
+   * the target accepts the process. A migration with a reservation is always accepted.
+   */
   refusal(
     target: number,
     pid: number,
@@ -81,7 +90,7 @@ export class Migrations {
     return { refusalKind, reason: message };
   }
 
-  /** A node has prepared for a process. */
+  /** Notifies the target's scheduler that the target has prepared for an incoming process. */
   arriving(target: number, pid: number): void {
     const request = this.requests.get(pid);
     const id = request?.decision.target === target ? request.decision.reservation : undefined;
@@ -92,7 +101,10 @@ export class Migrations {
     });
   }
 
-  /** It runs there, or will not come. */
+  /**
+   * Notifies the target's scheduler that the process now runs on the target or, if `ok` is false, will not
+   * arrive.
+   */
   arrived(target: number, process: Process, ok: boolean): void {
     const { world } = this;
     if (ok) {
@@ -103,7 +115,7 @@ export class Migrations {
     this.agents.stepScheduler(target, { kind: 'arrived', pid: process.pid, ok });
   }
 
-  /** Whoever wished it is told what became of it. */
+  /** Records the result of a migration, and reports the result to the source's scheduler. */
   finishMigration(
     source: number,
     pid: number,
@@ -126,7 +138,7 @@ export class Migrations {
     });
   }
 
-  /** An agent is gone, and its requests with it. */
+  /** Records all open migration requests of a crashed agent as failed. */
   agentLost(source: number): void {
     for (const [pid, request] of [...this.requests]) {
       if (request.source !== source) continue;

@@ -1,5 +1,6 @@
-// The hand-offs of all nodes: what the machine of test/sim/protocol/model/step.ts wants is done, by agents
-// that may die between any two of its effects.
+// Runs the migration protocol model (test/sim/protocol/model/step.ts) on every node of the cluster simulator.
+// Feeds events to each node's state machine and executes the resulting effects: messages, disk writes and
+// operations on processes. An agent can crash between any two effects.
 import type { ProtocolEffect, ProtocolEvent, ProtocolMessage } from '../../protocol/model/messages';
 import { NEW_TREE } from '../../protocol/model/home-monitor';
 import { DEFAULT_PROTOCOL, type ProtocolState } from '../../protocol/model/state';
@@ -26,7 +27,7 @@ interface CrashInjector {
 
 export class ProtocolDriver {
   private readonly nodes = new Map<number, ProtocolNode>();
-  /** What goes between the nodes' agents. */
+  /** The connections that carry protocol messages between agents. */
   readonly connections: Connections;
   private readonly rng: Rng;
   private readonly work: ProtocolWork;
@@ -46,7 +47,7 @@ export class ProtocolDriver {
     );
   }
 
-  /** A scheduler wants a process moved. */
+  /** Starts the migration that the source's scheduler has decided on. */
   startMigration(source: number, decision: MigrateDecision): void {
     const process = this.world.processes.get(decision.pid);
     if (process === undefined || !this.migrations.requestMigration(source, decision)) return;
@@ -60,7 +61,10 @@ export class ProtocolDriver {
     });
   }
 
-  /** A process has ended by itself: if it was a body, its host has it from the kernel. */
+  /**
+   * Handles a normal process exit. If the process was a guest (it had migrated or was launched remotely),
+   * notifies the protocol on the process's current node.
+   */
   processEnded(process: Process): void {
     const copy = this.copies.find(process.pid, process.node, process.generation);
     if (copy === undefined) return;
@@ -69,8 +73,8 @@ export class ProtocolDriver {
   }
 
   /**
-   * A process was born away from home: its deputy stands at home from the first moment, as after a first
-   * move.
+   * Registers a process that was launched on a remote node. Sets up both nodes as if a first migration had
+   * committed, so the home node has a deputy (a stand-in for the process) from the start.
    */
   launchedRemotely(process: Process): void {
     const { pid, home, node } = process;
@@ -108,7 +112,7 @@ export class ProtocolDriver {
     this.step(node, { kind: 'tick' });
   }
 
-  /** A message from another node. */
+  /** Delivers a protocol message. A `prepare` request must first pass the scheduler's admission check. */
   receiveMessage(node: number, from: number, message: ProtocolMessage): void {
     if (message.kind === 'reply') {
       this.connections.closeRequest(node, message.id);
@@ -126,18 +130,18 @@ export class ProtocolDriver {
       this.migrations.arriving(node, message.tree.pid);
   }
 
-  /** Memory is across. */
+  /** Handles the completion of a memory transfer. */
   memorySent(flow: Flow, version: number): void {
     this.work.memorySent(flow, version);
   }
 
-  /** Work is done, or was cut off. */
+  /** Handles the end of a timed operation, which has either completed or lost its connection. */
   workEnded(job: Job, isPartitioned: boolean): void {
     if (isPartitioned) this.work.failWork(job);
     else this.work.finishWork(job, this.node(job.node));
   }
 
-  /** Time has passed. */
+  /** Handles the protocol's timer on a node. Stale timers are ignored. */
   tick(node: number): void {
     const runningNode = this.nodes.get(node);
     if (runningNode === undefined || runningNode.dueUs > this.world.nowUs) return;
@@ -145,7 +149,7 @@ export class ProtocolDriver {
     this.step(node, { kind: 'tick' });
   }
 
-  /** An agent starts again, with what it finds on disk and in the kernel. */
+  /** Restarts the protocol on a node from the records on disk and the process copies in the kernel. */
   startAgent(node: number, rebooted: boolean): void {
     const runningNode = this.nodes.get(node);
     if (runningNode === undefined) return;
@@ -168,7 +172,7 @@ export class ProtocolDriver {
     );
   }
 
-  /** An agent is gone; its machine with it. */
+  /** Discards the protocol state and open requests of a crashed agent. The disk is kept. */
   stopAgent(node: number): void {
     const runningNode = this.nodes.get(node);
     if (runningNode !== undefined) Object.assign(runningNode, { state: undefined, dueUs: Infinity });
@@ -181,7 +185,8 @@ export class ProtocolDriver {
       this.applyStep(node, runningNode, protocolStep(runningNode.state, event, this.now(node)));
   }
 
-  // What a node knows, if its agent is up.
+  // Returns the node's protocol state, creating the state on first use. Returns undefined if the agent is
+  // down.
   private runningNode(node: number): (ProtocolNode & { state: ProtocolState }) | undefined {
     const runningNode = this.node(node);
     const agent = this.agent(node);
@@ -212,7 +217,8 @@ export class ProtocolDriver {
     const crashRate = this.world.options.chaos?.deathsPerEffect ?? 0;
     for (const effect of effects) {
       if (crashRate > 0 && this.rng() < crashRate) this.crashInjector.agentDies(node);
-      if (!agent.up || agent.generation !== generation) return; // what was still to be done is not done
+      // the agent crashed, so drop the remaining effects
+      if (!agent.up || agent.generation !== generation) return;
       this.applyEffect(node, runningNode, effect);
     }
     const dueUs =

@@ -1,10 +1,11 @@
-// One node's part in hand-offs, as data: the state of its machine and what is on its disk.
+// The migration protocol data of one simulated node: the in-memory state of the protocol's state machine, and
+// the records on the node's disk. Used by protocol-driver.ts.
 import type { Disk, ProtocolMessage } from '../../protocol/model/messages';
 import type { ProtocolState } from '../../protocol/model/state';
 
 type Writable<T> = T extends ReadonlyMap<infer Key, infer Value> ? Map<Key, Value> : never;
 
-/** What survives: everything the end of an agent, the homes' records a loss of power. */
+/** A node's persistent records. All records survive an agent crash; only `homes` survives a power loss. */
 export type NodeDisk = { readonly [Store in keyof Disk]: Writable<Disk[Store]> };
 
 export interface ProtocolNode {
@@ -21,7 +22,7 @@ export function createProtocolNode(): ProtocolNode {
   };
 }
 
-/** A request that waits for its answer. */
+/** A request that awaits its reply. */
 export interface OpenRequest {
   readonly requester: number;
   readonly to: number;

@@ -1,5 +1,6 @@
-// What a hand-off does to processes, and how long it takes: freeze, dump and send, restore, commit, become a
-// deputy, run again. The times are a model (move-times.ts, flows.ts).
+// Executes the migration protocol's operations on simulated processes: freeze, dump and transfer, restore,
+// commit, replacement by a deputy (the stand-in on the home node), and resume. Called by protocol-driver.ts.
+// The durations come from migration-times.ts and the bandwidth model in flows.ts.
 import type { ProtocolEffect, ProtocolEvent, Work } from '../../protocol/model/messages';
 import type { TreeRef } from '../../../../agent/migration/protocol/types';
 import type { Agent } from '../agents/agent';
@@ -23,7 +24,7 @@ export interface Job {
   readonly effect: TimedEffect;
 }
 
-/** A silent cut of the connection that carries the images is noticed so late, in microseconds. */
+/** How long the source takes to notice that the connection carrying the images has silently failed. */
 const PARTITION_DETECTION_US = 8_000_000;
 
 export class ProtocolWork {
@@ -57,7 +58,7 @@ export class ProtocolWork {
     this.commitUs = (migration?.commitMs ?? COMMIT_MS) * 1000;
   }
 
-  /** Something is to be done on a node now, or begins to be. */
+  /** Executes an instantaneous effect, or starts a timed operation and schedules its end. */
   startWork(node: number, effect: WorkEffect): void {
     switch (effect.kind) {
       case 'thaw':
@@ -75,11 +76,14 @@ export class ProtocolWork {
     }
   }
 
-  /** Work has come to its end, if whoever did it still lives. */
+  /**
+   * Completes a timed operation and reports the result, unless the agent has crashed since the operation
+   * began.
+   */
   finishWork(job: Job, protocolNode: ProtocolNode): void {
     const { node, effect } = job;
     const isAlive = this.isAlive(job);
-    // A record that was being written when the agent died is on disk, or not.
+    // If the agent crashed while writing the commit record, the record reaches the disk with probability 0.5.
     if (effect.kind === 'commit' && this.world.machine(node).up && (isAlive || this.rng() < 0.5))
       this.commit(protocolNode, effect);
     if (!isAlive) return;
@@ -94,7 +98,9 @@ export class ProtocolWork {
     });
   }
 
-  /** Memory is across, if this is still so. */
+  /**
+   * Handles the completion of a memory transfer. Ignores the event if the flow has been rescheduled since.
+   */
   memorySent(flow: Flow, version: number): void {
     if (flow.version !== version) return;
     const job = flow.owner as Job;
@@ -106,7 +112,7 @@ export class ProtocolWork {
     this.world.after(isPartitioned ? PARTITION_DETECTION_US : 0, WORK, job.node, isPartitioned ? 1 : 0, job);
   }
 
-  /** The images could not be sent. */
+  /** Reports that the dump failed because the images could not be sent. */
   failWork(job: Job): void {
     const { node, effect } = job;
     if (this.isAlive(job))
@@ -119,7 +125,7 @@ export class ProtocolWork {
       });
   }
 
-  /** Whoever has ended here as a body and was reported needs no memory of it. */
+  /** Removes the copy of a guest that has exited, once the protocol has deleted the guest's record. */
   reaped(node: number, pid: number): void {
     for (const copy of this.copies.onNodeOf(pid, node)) if (copy.state === 'exited') this.copies.remove(copy);
   }
@@ -129,7 +135,7 @@ export class ProtocolWork {
     return agent.up && agent.generation === generation;
   }
 
-  // What the model can take back when it fails: not a commit, which is on disk by then.
+  // Injects random failures. A commit never fails here, because its record is already on disk at this point.
   private failsRandomly({ kind }: TimedEffect): boolean {
     return this.failureRate > 0 && kind !== 'commit' && this.rng() < this.failureRate;
   }
@@ -143,7 +149,7 @@ export class ProtocolWork {
       case 'dump': {
         const process = world.processes.get(effect.tree.pid);
         const machine = world.machine(job.node);
-        // The dump's own time goes with the memory's.
+        // Model the dump's fixed time, half of `freezeUs`, as extra bytes in the memory transfer.
         const bytes = (process?.rssBytes ?? 0) + (this.freezeUs / 2e6) * machine.nicBytesPerS;
         this.flows.begin(job.node, effect.peer, bytes, job, world.nowUs);
         return;
@@ -211,7 +217,7 @@ export class ProtocolWork {
   private thaw(node: number, { pid, generation: treeGeneration }: TreeRef): void {
     const copy = this.copies.find(pid, node, treeGeneration);
     const process = this.world.processes.get(pid);
-    if (copy?.state !== 'frozen' || process === undefined) return; // it runs, or it is not here any more
+    if (copy?.state !== 'frozen' || process === undefined) return; // already running, or gone
     this.copies.checkRun(process, node, treeGeneration);
     if (treeGeneration === 0) this.copies.remove(copy);
     else this.copies.setState(copy, 'running', 0);

@@ -1,7 +1,7 @@
-// The order of a move's acts: with and without failures, and around the commit.
+// Tests the order of a migration's steps in the protocol model, with and without failures.
 import { isCommitted, nextStep, type MigrationStep } from './coordination';
 
-describe('the order of a move', () => {
+describe('order of migration steps', () => {
   const walk = (failingStep: MigrationStep | undefined, ageMs = 0): MigrationStep[] => {
     const steps: MigrationStep[] = [];
     for (
@@ -13,7 +13,7 @@ describe('the order of a move', () => {
     return steps;
   };
 
-  test('without a failure, with a fresh word of the target and with a stale one', () => {
+  test("runs all steps, and rechecks the paused copy only if the target's vote is stale", () => {
     expect(walk(undefined)).toEqual([
       'describe',
       'prepare',
@@ -43,13 +43,13 @@ describe('the order of a move', () => {
     ['recheck-paused', 'roll-back'],
     ['check-home', 'roll-back'],
     ['commit', 'roll-back'],
-  ])('when %s fails, %s is last', (failingStep, last) => {
+  ])('a failure of %s ends the migration with %s', (failingStep, last) => {
     const steps = walk(failingStep, 6);
     expect(steps.slice(-2)).toEqual([failingStep, last]);
     expect(steps.some(isCommitted)).toBe(false);
   });
 
-  test('nothing undoes a commit', () => {
+  test('never rolls back after the commit', () => {
     expect(nextStep('finish', { ok: false }, 5)).toBeUndefined();
   });
 });

@@ -1,5 +1,6 @@
-// The order of a move in the model of a hand-off, as in agent/migration/home/tree-migration.ts. Before the one
-// commit every failure leads to `undo` (or `forget`, when nothing was frozen), after it none does.
+// The order in which the home node (the coordinator) runs the steps of a migration in the protocol model.
+// Mirrors agent/migration/home/tree-migration.ts. Any failure before the commit leads to `roll-back`, or to
+// `forget` if nothing has been frozen yet. Nothing is rolled back after the commit.
 
 export type MigrationStep =
   | 'describe'
@@ -13,22 +14,28 @@ export type MigrationStep =
   | 'forget'
   | 'roll-back';
 
-/** How an act ended. `ageMs`: of `hold`, how old the target's word is that it holds the body. */
+/**
+ * The outcome of a step. For `await-paused`, `ageMs` is the age of the target's vote, which confirms that the
+ * restored copy exists and is paused.
+ */
 export interface StepResult {
   readonly ok: boolean;
   readonly ageMs?: number;
 }
 
-/** What follows each act, done or failed; nothing: the move is over. */
+/** The next step after each step succeeds or fails. A missing entry means that the migration is over. */
 const TRANSITIONS: Readonly<
   Record<MigrationStep, { readonly done?: MigrationStep; readonly failed?: MigrationStep }>
 > = {
-  describe: { done: 'prepare', failed: 'forget' }, // nothing was frozen, but the source has made itself ready
+  // nothing is frozen, but the source has already made preparations
+  describe: { done: 'prepare', failed: 'forget' },
   prepare: { done: 'dump', failed: 'forget' },
-  dump: { done: 'await-paused', failed: 'roll-back' }, // also when no answer came: the source may have frozen it
+  // roll back after a timeout too, because the source may have frozen the process
+  dump: { done: 'await-paused', failed: 'roll-back' },
   'await-paused': { done: 'recheck-paused', failed: 'roll-back' },
   'recheck-paused': { done: 'check-home', failed: 'roll-back' },
-  // who was killed at home is dead for its parent: it must not live on elsewhere
+  // The parent has seen the death of a process that was killed on the home node, so the process must not
+  // resume on another node.
   'check-home': { done: 'commit', failed: 'roll-back' },
   commit: { done: 'finish', failed: 'roll-back' },
   finish: {},
@@ -37,8 +44,10 @@ const TRANSITIONS: Readonly<
 };
 
 /**
- * What the home does next; undefined when the move is over. `freshMs`: how old the target's last word may be
- * before the commit: what holds the body may die at any moment, and after the commit it would be lost.
+ * Returns the home node's next step, or undefined if the migration is over.
+ *
+ * @param pausedRecheckAfterMs the age at which the target's vote must be renewed before the commit. The shim
+ *   that holds the paused copy can die at any moment, and committing to a dead copy would lose the process.
  */
 export function nextStep(
   step: MigrationStep,
@@ -51,7 +60,7 @@ export function nextStep(
     : TRANSITIONS[step].done;
 }
 
-/** Whether the move is made once this act has ended. */
+/** Whether a migration whose last step was `step` has committed. */
 export function isCommitted(step: MigrationStep): boolean {
   return step === 'finish';
 }

@@ -1,5 +1,6 @@
-// The home in the model of a hand-off: walks each move through its acts (coordination.ts) and commits it
-// (home-record.ts). What keeps the record true between moves is home-watch.ts.
+// The coordinator's role in the migration protocol model (step.ts). The home node of a process tree, where
+// the tree started, runs each migration through its steps (coordination.ts) and commits by writing the home
+// record (agent/migration/protocol/home-record.ts). home-monitor.ts maintains the record between migrations.
 import type { RefusalKind } from '../../../../proto/errors';
 import { isCommitted, nextStep, type MigrationStep } from './coordination';
 import {
@@ -21,7 +22,7 @@ interface Failure {
 
 const KILLED: Failure = { refusalKind: 'not-found', reason: 'the process was killed during the migration' };
 
-/** Migrate: anybody's wish. One move of a unit at a time. */
+/** Handles a `migrate` request from any node. Allows only one migration of a tree at a time. */
 export function onMigrate(draft: Draft, requester: number, request: ProtocolRequest): void {
   const {
     tree: { pid },
@@ -52,13 +53,13 @@ export function onMigrate(draft: Draft, requester: number, request: ProtocolRequ
   enterStep(draft, pid, attempt, 'describe');
 }
 
-/** Where: what the home has decided, and whether it is deciding. */
+/** Handles a `where` query: replies with the committed location, and whether a migration is in progress. */
 export function onWhere(draft: Draft, requester: number, request: ProtocolRequest): void {
   const tree = draft.state.homes.get(request.tree.pid);
   draft.reply(requester, request, { answer: locate(tree?.record, tree?.attempt !== undefined) });
 }
 
-/** The answer to one of the acts' requests. Another attempt's is not waited for any more. */
+/** Handles the reply to a request of the current step. Ignores replies to earlier steps and attempts. */
 export function onStepReply(draft: Draft, reply: ProtocolReply): void {
   const attempt = draft.state.homes.get(reply.pid)?.attempt;
   if (attempt === undefined || !attempt.waiting.some(({ id }) => id === reply.id)) return;
@@ -76,13 +77,13 @@ function nextRetryMs({ retryAtMs }: Attempt, waiting: readonly PendingRequest[])
   return waiting.some(({ to }) => to === 'resume') ? retryAtMs : Infinity;
 }
 
-/** The record is on disk, or the disk refused. */
+/** Handles the completion or failure of the commit record's write. */
 export function onCommitted(draft: Draft, ref: TreeRef, ok: boolean): void {
   const tree = draft.state.homes.get(ref.pid);
   const attempt = tree?.attempt;
   if (tree === undefined || attempt?.step !== 'commit' || attempt.after.migrationId !== ref.migrationId)
     return;
-  // meanwhile; the record went at once
+  // The process was killed during the write, and its record has already been deleted.
   if (tree.isKilled) return advance(draft, withFailure(attempt, KILLED), false);
   if (ok) draft.set('homes', ref.pid, { ...tree, record: recordOf(attempt) });
   advance(
@@ -92,7 +93,10 @@ export function onCommitted(draft: Draft, ref: TreeRef, ok: boolean): void {
   );
 }
 
-/** What time does to moves: no answer is an answer, and Go is said again. */
+/**
+ * Handles the timers of migration attempts: ends a step that has timed out, and resends an unanswered
+ * `resume`.
+ */
 export function attemptsTick(draft: Draft): void {
   for (const { attempt } of draft.state.homes.values()) {
     if (attempt === undefined) continue;
@@ -122,7 +126,8 @@ function storeAttempt(draft: Draft, attempt: Attempt): void {
   draft.set('homes', pid, { ...(draft.state.homes.get(pid) ?? NEW_TREE), attempt });
 }
 
-// What these ask need not be heard: who does not hear it finds out.
+// The requests of these steps are best effort: a node that misses one learns the outcome by polling the home
+// node.
 function isFinalStep(step: MigrationStep): boolean {
   return step === 'finish' || step === 'forget' || step === 'roll-back';
 }
@@ -137,7 +142,7 @@ function advance(draft: Draft, attempt: Attempt, ok: boolean): void {
   else enterStep(draft, attempt.before.pid, attempt, next);
 }
 
-// Begins an act: asks somebody and waits, or looks and goes on at once.
+// Starts a step. Most steps send requests and wait for the replies; `check-home` completes immediately.
 function enterStep(draft: Draft, pid: number, attempt: Attempt, step: MigrationStep): void {
   const {
     now,
@@ -193,18 +198,20 @@ function sendStepRequests(draft: Draft, attempt: Attempt, step: MigrationStep): 
         ...(sourceCleanupKind(attempt) === 'discard' ? [send(source, 'discard', before)] : []),
       ];
     default:
-      return [send(target, 'restore', after)]; // hold, hold-again
+      return [send(target, 'restore', after)]; // await-paused, recheck-paused
   }
 }
 
-// Nothing may come between this and the commit.
+// Checks that the process has not been killed and its record is unchanged. The commit must follow in the same
+// state machine step, with no event in between.
 function checkAliveAtHome(draft: Draft, attempt: Attempt): void {
   const tree = draft.state.homes.get(attempt.before.pid);
   const isAlive = tree !== undefined && !tree.isKilled && mayCommit(tree.record, attempt);
   advance(draft, isAlive ? attempt : withFailure(attempt, KILLED), isAlive);
 }
 
-// While it moves nobody is joined to it, and its host is not given up.
+// Suspends the periodic `join` requests during a migration, which also suspends the timeout for the remote
+// node.
 function suspendJoins(draft: Draft, pid: number): void {
   const tree = draft.state.homes.get(pid);
   if (tree !== undefined) draft.set('homes', pid, { ...tree, joinId: 0, nextJoinMs: Infinity });
@@ -228,7 +235,8 @@ function finishAttempt(draft: Draft, attempt: Attempt, succeeded: boolean): void
   );
   const tree = draft.state.homes.get(pid);
   if (tree?.record === undefined) return draft.set('homes', pid, undefined);
-  const wasSuspended = tree.nextJoinMs === Infinity; // then its host could not be heard of
+  // if so, the remote node's silence must not count toward the timeout
+  const wasSuspended = tree.nextJoinMs === Infinity;
   draft.set('homes', pid, {
     ...tree,
     attempt: undefined,

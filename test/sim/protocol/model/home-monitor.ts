@@ -1,11 +1,13 @@
-// The home between moves, in the model of a hand-off: keeps in touch with the hosts of its units, hears who
-// has ended there and tells who has ended here. It moves nothing.
+// The home node's role between migrations, in the migration protocol model (step.ts). The home node sends
+// periodic `join` requests to each remote node that runs one of its process trees, and propagates exits and
+// kills in both directions. A "guest" is the migrated process; its "deputy" is the stand-in that remains on
+// the home node.
 import type { ProtocolReply, ProtocolRequest, HomeRecord } from './messages';
 import type { Draft, HomeTree } from './state';
 import { previousSourceNode } from '../../../../agent/migration/protocol/home-record';
 import type { TreeRef } from '../../../../agent/migration/protocol/types';
 
-/** A unit of this home that nothing is known of yet. */
+/** The initial state of a process tree that has no home record and no migration in progress. */
 export const NEW_TREE: HomeTree = {
   record: undefined,
   attempt: undefined,
@@ -19,7 +21,10 @@ function refOf(pid: number, record: HomeRecord): TreeRef {
   return { pid, generation: record.generation, migrationId: 0 };
 }
 
-/** Says to the host that its home is there, which also tells one to go that has not heard. */
+/**
+ * Sends `join` to the remote node, to show that the home node is alive. A `join` also resumes a paused copy
+ * whose `resume` request was lost.
+ */
 export function joinRemote(draft: Draft, pid: number): void {
   const tree = draft.state.homes.get(pid);
   if (tree?.record === undefined) return;
@@ -27,16 +32,16 @@ export function joinRemote(draft: Draft, pid: number): void {
   draft.set('homes', pid, { ...tree, joinId, nextJoinMs: draft.now + draft.state.config.joinIntervalMs });
 }
 
-/** The host's answer; an older join's is not waited for any more. */
+/** Handles the remote node's reply to the latest `join`. Ignores replies to earlier requests. */
 export function onJoinReply(draft: Draft, reply: ProtocolReply): void {
   const tree = draft.state.homes.get(reply.pid);
   if (tree === undefined || tree.joinId !== reply.id) return;
-  // the host has no such body (any more)
+  // The guest no longer exists on the remote node.
   if (!reply.ok && reply.refusalKind === 'not-found') return onTreeLost(draft, reply.pid, tree, 'lost');
   draft.set('homes', reply.pid, { ...tree, lastContactMs: draft.awakeMs });
 }
 
-/** Exited: a body has ended, and so does what stands for it. */
+/** Handles an `exited` request: the guest has exited, so its deputy exits too. */
 export function onRemoteExited(draft: Draft, remote: number, request: ProtocolRequest): void {
   const { pid, generation } = request.tree;
   const tree = draft.state.homes.get(pid);
@@ -48,8 +53,8 @@ export function onRemoteExited(draft: Draft, remote: number, request: ProtocolRe
 }
 
 /**
- * What stands for a unit, or its frozen original, was killed: its body must not live on. The record goes with
- * it, so a host that does not hear this ends it when it asks.
+ * Handles the killing of a deputy, or of the frozen original process, by ending the guest too. The home
+ * record is deleted, so a remote node that misses the `end` request kills the guest after its next poll.
  */
 export function onKilledAtHome(draft: Draft, pid: number): void {
   const tree = draft.state.homes.get(pid);
@@ -59,8 +64,10 @@ export function onKilledAtHome(draft: Draft, pid: number): void {
 }
 
 /**
- * A unit as an agent finds it that begins: a commit that nobody heard of is told. `stands`: its deputy, or
- * what is to become it, is there.
+ * Adopts a home record when the agent starts. Repeats the messages that follow a commit, in case the previous
+ * agent crashed before sending them.
+ *
+ * @param hasDeputy whether the deputy, or the frozen original that will become the deputy, still exists
  */
 export function adoptHome(draft: Draft, pid: number, record: HomeRecord, hasDeputy: boolean): void {
   draft.set('homes', pid, { ...NEW_TREE, record, lastContactMs: draft.awakeMs });
@@ -71,7 +78,10 @@ export function adoptHome(draft: Draft, pid: number, record: HomeRecord, hasDepu
   joinRemote(draft, pid);
 }
 
-/** What time does to units that are away. */
+/**
+ * Handles the timers of remote trees: sends the next `join`, or declares the tree lost if the remote node has
+ * been silent for too long.
+ */
 export function homeTick(draft: Draft): void {
   const {
     now,
@@ -92,7 +102,8 @@ function onTreeLost(draft: Draft, pid: number, tree: HomeTree, endReason: 'lost'
   removeTree(draft, pid, tree);
 }
 
-// A move that is under way finds out before it commits.
+// Deletes the home record. If a migration is in progress, sets `isKilled`, which the migration checks before
+// the commit.
 function removeTree(draft: Draft, pid: number, tree: HomeTree): void {
   if (tree.record !== undefined) draft.emit({ kind: 'persist', store: 'homes', pid, record: undefined });
   draft.set(

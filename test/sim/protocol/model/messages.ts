@@ -1,11 +1,15 @@
-// Messages and effects of a node in the model of a hand-off (step.ts). The agent has gRPC calls for the
-// requests and replies, and functions for the effects.
+// The messages, events, effects and disk records of the migration protocol model (step.ts). The real agent
+// uses gRPC calls for the requests and replies, and function calls for the effects.
+//
+// The home node, where a process tree started, coordinates each migration from a source to a target. A
+// "guest" is a migrated tree, and its "deputy" is the stand-in that remains on the home node.
 import type { RefusalKind } from '../../../../proto/errors';
 import type { HomeAnswer, TreeRef } from '../../../../agent/migration/protocol/types';
 
 /**
- * `migrate` goes to the home; `where` from a node in doubt to the home; `exited` from a host to the home;
- * `images` from source to target; all others from the home.
+ * Requests sent to the home node are `migrate` (from any node), `where` (from a node that does not know a
+ * migration's outcome) and `exited` (from the guest's node). The source sends `images` to the target. The
+ * home node sends all other requests.
  */
 export type RequestKind =
   | 'migrate'
@@ -25,12 +29,14 @@ export type RequestKind =
 
 export interface ProtocolRequest {
   readonly kind: RequestKind;
-  /** Unique at the asker, also over restarts. */
+  /** Unique for the requesting node, even across agent restarts. */
   readonly id: number;
   readonly tree: TreeRef;
-  /** migrate, dump: the target; prepare: the source. */
+  /** The target node for `migrate` and `dump`; the source node for `prepare`. */
   readonly peer?: number;
-  /** migrate, prepare: as in `MigrateDecision`; the hand-off only carries it. */
+  /**
+   * For `migrate` and `prepare`: the load limit from `MigrateDecision`, which the protocol only passes along.
+   */
   readonly limitRunnable?: number;
 }
 
@@ -42,20 +48,23 @@ export interface ProtocolReply {
   readonly ok: boolean;
   readonly refusalKind?: RefusalKind;
   readonly reason: string;
-  /** Of `where`. */
+  /** Set in the reply to `where`. */
   readonly answer?: HomeAnswer;
 }
 
 export type ProtocolMessage = ProtocolRequest | ProtocolReply;
 
-/** Work that takes time or can fail: the engine answers each with a `done`, unless the agent dies before. */
+/**
+ * Operations that take time or can fail. The simulator follows each with a `done` event, unless the agent
+ * crashes first.
+ */
 export type Work = 'freeze' | 'dump' | 'restore' | 'become-deputy' | 'commit';
 
 export type ProtocolEvent =
   | { readonly kind: 'tick' }
   /**
-   * `refusal`: of a prepare or describe that this node declines for reasons the hand-off knows nothing of
-   * (load, memory, files).
+   * A message has arrived. `refusal` is set if this node declines a `prepare` or `describe` request for a
+   * reason outside the protocol, such as load, memory or files.
    */
   | {
       readonly kind: 'message';
@@ -63,7 +72,7 @@ export type ProtocolEvent =
       readonly message: ProtocolMessage;
       readonly refusal?: { readonly refusalKind: RefusalKind; readonly reason: string };
     }
-  /** Somebody here wants a unit of `home` to move; ends with `moved`. */
+  /** A caller on this node requests the migration of a tree. A `moved` effect reports the result. */
   | {
       readonly kind: 'move';
       readonly pid: number;
@@ -78,21 +87,31 @@ export type ProtocolEvent =
       readonly ok: boolean;
       readonly reason?: string;
     }
-  /** A body has ended by itself here. (An original that never moved ends without anybody asking.) */
+  /**
+   * A guest on this node has exited. The exit of a process that never migrated does not involve the protocol.
+   */
   | { readonly kind: 'exited'; readonly pid: number }
-  /** What stands for a unit at its home, or its frozen original, was killed. */
+  /** The tree's deputy, or its frozen original process, was killed on the home node. */
   | { readonly kind: 'killed-at-home'; readonly pid: number }
-  /** What held a unit here, or ran it, died under it (its shim). */
+  /**
+   * The shim (the parent process) of a paused or running copy on this node has died, and the copy with it.
+   */
   | { readonly kind: 'died'; readonly pid: number; readonly generation: number };
 
-/** Why a copy ends. */
+/** The reason for discarding a copy of a process tree. */
 export type EndReason =
   'moved' | 'given-up' | 'home-lost' | 'unknown-at-home' | 'ended-at-home' | 'left-over';
 
-/** In order; the agent may die between any two, and the node may lose power. */
+/**
+ * An action for the simulator to execute. Effects run in order, and the agent can crash or the node can lose
+ * power between any two effects.
+ */
 export type ProtocolEffect =
   | { readonly kind: 'send'; readonly to: number; readonly message: ProtocolMessage }
-  /** Durable against the death of the agent before the next effect; undefined: the record goes. */
+  /**
+   * Writes a record, or deletes it if `record` is undefined. The change survives an agent crash before the
+   * next effect.
+   */
   | { readonly kind: 'persist'; readonly store: 'homes'; readonly pid: number; readonly record: undefined }
   | {
       readonly kind: 'persist';
@@ -106,11 +125,13 @@ export type ProtocolEffect =
       readonly pid: number;
       readonly record: GuestRecord | undefined;
     }
-  /** THE commit: durable against power loss. Answered by `done`. */
+  /**
+   * The commit point: writes the home record so that it survives a power loss. Followed by a `done` event.
+   */
   | { readonly kind: 'commit'; readonly tree: TreeRef; readonly record: HomeRecord }
   /**
-   * freeze, dump: the source's copy; restore: the target's; become-deputy: the frozen original. Answered by
-   * `done`. `peer`: the other node.
+   * `freeze` and `dump` act on the source's copy, `restore` creates the target's copy, and `become-deputy`
+   * converts the frozen original. `peer` is the other node of the migration. Followed by a `done` event.
    */
   | {
       readonly kind: 'freeze' | 'dump' | 'restore' | 'become-deputy';
@@ -118,19 +139,19 @@ export type ProtocolEffect =
       readonly peer: number;
     }
   /**
-   * thaw: the frozen copy goes on; run: the held one does; stand-still: the running one is frozen. Harmless for
-   * one that is so already.
+   * `thaw` resumes a frozen copy, `run` starts a paused copy, and `suspend` freezes a running copy. All three
+   * are idempotent.
    */
   | { readonly kind: 'thaw' | 'run' | 'suspend'; readonly tree: TreeRef }
-  /** That copy ends, in whatever state it is; nobody hears of it. */
+  /** Kills the copy in any state, without reporting an exit. */
   | { readonly kind: 'discard'; readonly tree: TreeRef; readonly endReason: EndReason }
-  /** What stands for a unit at home ends: `exited` as the body did, otherwise as if killed. */
+  /** Ends the deputy: with the guest's exit status for `exited`, and otherwise as if it had been killed. */
   | {
       readonly kind: 'end-deputy';
       readonly pid: number;
       readonly endReason: 'exited' | 'lost' | 'remote-lost';
     }
-  /** To whoever wanted it. */
+  /** Reports the result of a migration to the caller that requested the migration. */
   | {
       readonly kind: 'moved';
       readonly pid: number;
@@ -140,7 +161,10 @@ export type ProtocolEffect =
       readonly reason: string;
     };
 
-/** The home's record, as in agent/platform/daemon/record-store.ts. `source`: where it was before. */
+/**
+ * The home node's record of a tree's location, stored as by agent/platform/daemon/record-store.ts. `source`
+ * is the tree's previous node.
+ */
 export interface HomeRecord {
   readonly node: number;
   readonly generation: number;
@@ -158,18 +182,21 @@ export interface GuestRecord {
   readonly tree: TreeRef;
   readonly home: number;
   readonly isPaused: boolean;
-  /** Frozen until its home answers. */
+  /** Whether the guest is frozen until its home node responds again. */
   readonly isSuspended?: boolean;
 }
 
-/** What an agent finds when it starts. */
+/** The persistent records that an agent reads at startup, by PID. */
 export interface Disk {
   readonly homes: ReadonlyMap<number, HomeRecord>;
   readonly frozen: ReadonlyMap<number, FrozenRecord>;
   readonly guests: ReadonlyMap<number, GuestRecord>;
 }
 
-/** A process of a unit on this node as the kernel has it. `exited`: its shim still knows its status. */
+/**
+ * A copy of a process as the node's kernel sees it. In state `exited`, the copy's shim (its parent) still
+ * holds the exit status.
+ */
 export interface KernelCopy {
   readonly pid: number;
   readonly generation: number;

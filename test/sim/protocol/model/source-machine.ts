@@ -1,5 +1,7 @@
-// The source in the model of a hand-off: freezes, dumps, sends, waits in doubt, thaws or ends. What it
-// listens to and what the home's answers mean is source-copy.ts and doubt.ts, which the agent calls as well.
+// The source node's role in the migration protocol model (step.ts). The source freezes and dumps a process
+// tree, sends the images, and then waits "in doubt" until the home node (the coordinator) decides whether the
+// frozen copy is thawed or discarded. The decisions come from source-copy.ts and in-doubt.ts in
+// agent/migration/protocol/, which the real agent also uses.
 import { decideFrozen } from '../../../../agent/migration/protocol/in-doubt';
 import type { ProtocolReply, ProtocolRequest, Work } from './messages';
 import {
@@ -17,14 +19,15 @@ function refOf(frozen: FrozenCopy | undefined): FrozenRef | undefined {
     : { ...frozen.tree, isOriginal: frozen.isOriginal, isInDoubt: frozen.isInDoubt };
 }
 
-// What runs here under this PID: a body, or what was born here and is not away.
+// Returns the generation that runs on this node under the PID: a guest's generation, 0 for a process that has
+// never left this node, or undefined if neither exists.
 function runningGeneration(draft: Draft, pid: number, home: number): number | undefined {
   const guest = draft.state.guests.get(pid);
   if (guest !== undefined) return guest.hasExited ? undefined : guest.tree.generation;
   return home === draft.self && draft.state.homes.get(pid)?.record === undefined ? 0 : undefined;
 }
 
-/** Describe: whether the unit could move. */
+/** Handles `describe`: replies whether the tree could be dumped on this node. */
 export function onDescribe(draft: Draft, home: number, request: ProtocolRequest): void {
   const verdict = decideDump(
     runningGeneration(draft, request.tree.pid, home),
@@ -38,7 +41,7 @@ export function onDescribe(draft: Draft, home: number, request: ProtocolRequest)
   );
 }
 
-/** Dump: recorded before the first process is frozen. */
+/** Handles `dump`. Writes the recovery record before freezing the tree. */
 export function onDump(draft: Draft, home: number, request: ProtocolRequest): void {
   const { tree, peer: target = 0 } = request;
   const { pid, generation } = tree;
@@ -60,7 +63,7 @@ export function onDump(draft: Draft, home: number, request: ProtocolRequest): vo
   });
 }
 
-/** Freeze, dump or become-deputy has come to its end. */
+/** Handles the completion or failure of a `freeze`, `dump` or `become-deputy` operation. */
 export function onSourceDone(draft: Draft, work: Work, tree: TreeRef, ok: boolean, reason: string): void {
   const frozen = draft.state.frozen.get(tree.pid);
   if (frozen === undefined || frozen.isInDoubt || frozen.tree.migrationId !== tree.migrationId) return;
@@ -76,7 +79,10 @@ export function onSourceDone(draft: Draft, work: Work, tree: TreeRef, ok: boolea
   });
 }
 
-/** The target has the images, or will not take them. */
+/**
+ * Handles the target's reply to `images`. On success the frozen copy is in doubt; on failure the copy is
+ * thawed.
+ */
 export function onImagesReply(draft: Draft, reply: ProtocolReply): void {
   const frozen = draft.state.frozen.get(reply.pid);
   if (frozen === undefined || frozen.imagesId !== reply.id || frozen.isInDoubt) return;
@@ -85,21 +91,24 @@ export function onImagesReply(draft: Draft, reply: ProtocolReply): void {
   enterInDoubt(draft, frozen, draft.state.config.inDoubtPollMs);
 }
 
-/** Thaw: heard by the copy it is meant for. Whoever says it is answered in any case. */
+/** Handles `thaw`. Thaws only an in-doubt copy of the same migration attempt, but always replies. */
 export function onThaw(draft: Draft, home: number, request: ProtocolRequest): void {
   const frozen = draft.state.frozen.get(request.tree.pid);
   if (frozen !== undefined && acceptsThaw(refOf(frozen), request.tree)) thaw(draft, frozen);
   draft.reply(home, request);
 }
 
-/** Discard, the same. */
+/** Handles `discard`. Kills only an in-doubt guest of the requested generation, but always replies. */
 export function onDiscard(draft: Draft, home: number, request: ProtocolRequest): void {
   const frozen = draft.state.frozen.get(request.tree.pid);
   if (frozen !== undefined && acceptsDiscard(refOf(frozen), request.tree.generation)) discard(draft, frozen);
   draft.reply(home, request);
 }
 
-/** After the commit of a first move, at home: the original becomes its deputy. */
+/**
+ * Turns the frozen original into a deputy, the stand-in for the migrated process. Runs on the home node after
+ * the commit of a first migration.
+ */
 export function becomeDeputy(draft: Draft, pid: number): void {
   const frozen = draft.state.frozen.get(pid);
   if (frozen?.isOriginal !== true || !frozen.isInDoubt) return;
@@ -107,16 +116,19 @@ export function becomeDeputy(draft: Draft, pid: number): void {
   draft.set('frozen', pid, { ...frozen, isInDoubt: false, nextPollMs: Infinity });
 }
 
-/** The home's answer to a frozen copy in doubt. */
+/** Applies the home node's reply to a `where` poll to an in-doubt frozen copy. */
 export function onFrozenAnswer(draft: Draft, frozen: FrozenCopy, answer: HomeAnswer | undefined): void {
-  if (!frozen.isInDoubt) return; // told meanwhile
+  if (!frozen.isInDoubt) return; // the decision has already arrived
   const verdict = decideFrozen({ node: draft.self, generation: frozen.tree.generation }, answer);
   if (verdict === 'thaw') thaw(draft, frozen);
   else if (verdict === 'end' && frozen.isOriginal) becomeDeputy(draft, frozen.tree.pid);
   else if (verdict === 'end') discard(draft, frozen);
 }
 
-/** What time does to frozen copies: images that do not get through are given up, and who waits asks. */
+/**
+ * Handles the timers of frozen copies: aborts an image transfer that has timed out, and polls the home node
+ * about in-doubt copies.
+ */
 export function sourceTick(draft: Draft): void {
   const {
     now,
@@ -127,7 +139,7 @@ export function sourceTick(draft: Draft): void {
       failDump(draft, frozen, 'the images could not be sent');
     if (!frozen.isInDoubt || frozen.nextPollMs > now) continue;
     if (!frozen.isOriginal && draft.state.guests.get(pid)?.tree.generation !== frozen.tree.generation)
-      removeFrozen(draft, frozen); // it was ended as a body
+      removeFrozen(draft, frozen); // the guest has already been killed
     else
       draft.set('frozen', pid, {
         ...frozen,
@@ -137,7 +149,7 @@ export function sourceTick(draft: Draft): void {
   }
 }
 
-/** It waits for others to decide, and asks after a while. */
+/** Marks a frozen copy as awaiting the home node's decision, and schedules the first poll after `delayMs`. */
 function enterInDoubt(draft: Draft, frozen: FrozenCopy, delayMs: number): void {
   draft.set('frozen', frozen.tree.pid, {
     ...frozen,
@@ -156,7 +168,7 @@ function failDump(draft: Draft, frozen: FrozenCopy, reason: string): void {
   thaw(draft, frozen);
 }
 
-// Whoever calls knows that it is not, and will not be, committed elsewhere.
+// The caller must know that the migration has not committed and never will.
 function thaw(draft: Draft, frozen: FrozenCopy): void {
   draft.emit({ kind: 'thaw', tree: frozen.tree });
   removeFrozen(draft, frozen);

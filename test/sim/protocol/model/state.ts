@@ -1,5 +1,9 @@
-// What one node knows in the model of a hand-off, and the draft in which a step changes it. No rule of the
-// protocol is here.
+// The per-node state of the migration protocol model (step.ts), and the Draft through which a step updates
+// that state. This file contains no protocol rules.
+//
+// The home node, where a process tree started, coordinates the tree's migrations. A "guest" is a migrated
+// tree, and its "deputy" is the stand-in on the home node. The home node sends periodic `join` requests to
+// each guest's node as a heartbeat.
 import type { RefusalKind } from '../../../../proto/errors';
 import type { AwakeTime } from '../../../../agent/platform/daemon/awake-time';
 import type { MigrationStep } from './coordination';
@@ -15,30 +19,36 @@ import type {
 } from './messages';
 import type { TreeRef } from '../../../../agent/migration/protocol/types';
 
-/** Milliseconds. */
+/** Timeouts and intervals of the protocol, in milliseconds. */
 export interface ProtocolConfig {
-  /** How long a call is waited for. */
+  /** The timeout of requests that have no specific timeout. */
   readonly rpcTimeoutMs: number;
   readonly migrateTimeoutMs: number;
   readonly dumpTimeoutMs: number;
   readonly restoreTimeoutMs: number;
   readonly imagesTimeoutMs: number;
-  /** How old the target's word may be at the commit. */
+  /** The age at which the target's confirmation of its paused copy must be renewed before the commit. */
   readonly pausedRecheckAfterMs: number;
-  /** How often Go is said again. */
+  /** The interval at which an unanswered `resume` request is resent. */
   readonly resumeRetryMs: number;
-  /** When, and how often, a node that hears nothing asks the home. */
+  /** The delay before, and the interval between, the polls of a node that awaits the home node's decision. */
   readonly inDoubtPollMs: number;
   readonly injectRetryMs: number;
-  /** How often the home makes sure of its host; stands for the pings of the relay. */
+  /**
+   * The interval between `join` requests, which model the keepalive pings of the real agent's relay
+   * connection.
+   */
   readonly joinIntervalMs: number;
-  /** A body that was not joined for so long asks. */
+  /** A guest that has received no `join` for this long starts polling its home node. */
   readonly detachedTimeoutMs: number;
   readonly homeTimeoutMs: number;
   readonly remoteTimeoutMs: number;
 }
 
-/** The agent's own values: agent/api/processes/migration-requests.ts, agent/migration/common/ and agent/platform/config/. */
+/**
+ * Values taken from the real agent: see agent/api/processes/migration-requests.ts, agent/migration/common/
+ * and agent/platform/config/.
+ */
 export const DEFAULT_PROTOCOL: ProtocolConfig = {
   rpcTimeoutMs: 5_000,
   migrateTimeoutMs: 600_000,
@@ -55,40 +65,43 @@ export const DEFAULT_PROTOCOL: ProtocolConfig = {
   remoteTimeoutMs: 60_000,
 };
 
-/** A request whose answer is awaited. */
+/** A request that awaits its reply. */
 export interface PendingRequest {
   readonly id: number;
   readonly to: RequestKind;
 }
 
-/** A move under way, at its home. */
+/** The home node's state for a migration in progress. */
 export interface Attempt extends MigrationPlan {
   readonly step: MigrationStep;
   readonly waiting: readonly PendingRequest[];
   readonly deadlineMs: number;
-  /** When to say Go again. */
+  /** When to resend the `resume` request. */
   readonly retryAtMs: number;
   readonly requester: number;
   readonly requestId: number;
   readonly limitRunnable: number | undefined;
-  /** Why it is not made, as far as is known. */
+  /** The cause of the migration's failure, if known. */
   readonly refusalKind: RefusalKind | undefined;
   readonly reason: string;
 }
 
-/** A unit of this home that is away, is being moved, or both. */
+/** The home node's state for a process tree that is remote, migrating, or both. */
 export interface HomeTree {
   readonly record: HomeRecord | undefined;
   readonly attempt: Attempt | undefined;
-  /** What stands for it, or its original, was killed. */
+  /** Whether the deputy or the original process was killed. */
   readonly isKilled: boolean;
-  /** The last join that was said, and when its host last answered one. */
+  /** The ID of the latest `join` request, and the awake time of the remote node's latest reply. */
   readonly joinId: number;
   readonly lastContactMs: number;
   readonly nextJoinMs: number;
 }
 
-/** Who is in doubt, and since when nobody answers it. */
+/**
+ * The state for polling the home node: the time of the next poll, the ID of the open query, and the time
+ * since which the home node has not replied.
+ */
 interface InDoubtState {
   readonly nextPollMs: number;
   readonly queryId: number;
@@ -97,7 +110,10 @@ interface InDoubtState {
 
 export interface FrozenCopy extends FrozenRecord, InDoubtState {
   readonly isInDoubt: boolean;
-  /** The Dump that is to be answered, and the images that are on their way; 0: none. */
+  /**
+   * The IDs of the `dump` request to be answered and of the `images` request in flight; 0 if there is no such
+   * request.
+   */
   readonly dumpId: number;
   readonly imagesId: number;
   readonly deadlineMs: number;
@@ -108,7 +124,7 @@ export interface PendingCopy extends InDoubtState {
   readonly home: number;
   readonly source: number;
   readonly stage: 'prepared' | 'restoring' | 'paused';
-  /** The Restore that is to be answered; 0: none. */
+  /** The ID of the `restore` request to be answered; 0 if there is no such request. */
   readonly restoreId: number;
 }
 
@@ -117,7 +133,7 @@ export interface GuestCopy extends GuestRecord, InDoubtState {
   readonly hasExited: boolean;
 }
 
-/** A move that somebody here has asked for, at its home. */
+/** A migration that a caller on this node has requested from the tree's home node. */
 export interface MigrationRequest {
   readonly id: number;
   readonly target: number;
@@ -127,11 +143,14 @@ export interface MigrationRequest {
 export interface ProtocolState {
   readonly nodeId: number;
   readonly config: ProtocolConfig;
-  /** Of requests and of attempts; begins anew, higher, at each start of the agent. */
+  /** The last ID given to a request or a migration attempt. Each agent start begins a new, higher range. */
   readonly lastId: number;
-  /** How long this agent was awake; silence (`heardMs`, `joinedMs`, `silentSinceMs`) is counted by it. */
+  /**
+   * Elapsed time, excluding the agent's own stalls. `lastContactMs`, `joinedMs` and `silentSinceMs` use this
+   * clock, so that a stalled agent does not blame its peers for the silence.
+   */
   readonly awake: AwakeTime;
-  /** By PID, the latest. */
+  /** The latest migration request for each PID. */
   readonly requests: ReadonlyMap<number, MigrationRequest>;
   readonly homes: ReadonlyMap<number, HomeTree>;
   readonly frozen: ReadonlyMap<number, FrozenCopy>;
@@ -142,7 +161,10 @@ export interface ProtocolState {
 type Table = 'requests' | 'homes' | 'frozen' | 'pending' | 'guests';
 type Row<T extends Table> = ProtocolState[T] extends ReadonlyMap<number, infer Value> ? Value : never;
 
-/** A state that is being changed by one step. The state it began with stays as it is. */
+/**
+ * A copy-on-write view of the state during one step, which also collects the step's effects. The original
+ * state is not modified.
+ */
 export class Draft {
   readonly effects: ProtocolEffect[] = [];
   private readonly changed = new Set<Table>();
@@ -160,7 +182,7 @@ export class Draft {
     return this.state.nodeId;
   }
 
-  /** Puts, or without a row removes, what is known of a unit. */
+  /** Sets the row for a PID in one of the tables, or deletes the row if `row` is undefined. */
   set<T extends Table>(table: T, pid: number, row: Row<T> | undefined): void {
     if (!this.changed.has(table))
       this.state = { ...this.state, [table]: new Map(this.state[table] as ReadonlyMap<number, Row<T>>) };
@@ -180,7 +202,7 @@ export class Draft {
     this.effects.push(effect);
   }
 
-  /** Sends a request; its id. */
+  /** Sends a request and returns its ID. */
   request(
     to: number,
     kind: RequestKind,

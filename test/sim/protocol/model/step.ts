@@ -1,5 +1,6 @@
-// The model of a hand-off: one node's part of all moves as a pure machine driven by messages, so that a
-// simulator can lose, delay and double them and end agents and nodes between any two effects.
+// A model of krg's migration protocol (docs/design/migration-protocol.md). One node's part in all migrations
+// is written as a pure, message-driven state machine. A simulator can therefore drop, delay and duplicate
+// messages, and crash agents and nodes between any two effects.
 import { attemptsTick, onStepReply, onCommitted, onMigrate, onWhere } from './home-machine';
 import { tickAwakeTime, startAwakeTime } from '../../../../agent/platform/daemon/awake-time';
 import { adoptHome, homeTick, onRemoteExited, onJoinReply, onKilledAtHome } from './home-monitor';
@@ -41,28 +42,34 @@ import {
   targetTick,
 } from './target-machine';
 
-const IDS_PER_AGENT = 2 ** 32; // an agent that asks a thousand times a second needs seven weeks for them
+const IDS_PER_AGENT = 2 ** 32; // lasts seven weeks at a thousand requests per second
 
 /**
- * Shared with the agent: the home's record (home-record.ts), what source and target listen to
- * (source-copy.ts, target-copy.ts), and what a copy in doubt does (doubt.ts). unit-move.test.ts compares the
- * order of acts.
+ * The result of one step of the model.
  *
- * Modelled: gRPC calls as request and reply with a time limit, the relay as a join that is said again every
- * few seconds, adoption from durable records, time limits. Left out: streams, members of a unit, memory that
- * follows (a post-copy move is one whose restore is short), children that outlive a root, PIDs used twice.
+ * The model shares its decision functions with the real agent. They are in agent/migration/protocol/: the
+ * home record (home-record.ts), the messages that source and target accept (source-copy.ts, target-copy.ts),
+ * and the resolution of in-doubt copies (in-doubt.ts). tree-migration.test.ts checks that the model and the
+ * agent run the migration steps in the same order.
+ *
+ * The model includes gRPC calls (as a request and a reply, with a timeout), the relay connection between home
+ * and remote node (as a `join` request every few seconds), recovery from persistent records, and timeouts.
+ * The model omits streams, multi-process trees, post-copy (which appears only as a short restore), children
+ * that outlive the tree's root, and PID reuse.
  */
 export interface ProtocolStep {
   readonly state: ProtocolState;
   readonly effects: readonly ProtocolEffect[];
-  /** When to send the next tick at the latest; Infinity: not before something else happens. */
+  /** The deadline for the next `tick` event, or Infinity if no timer is pending. */
   readonly nextDueMs: number;
 }
 
 /**
- * An agent that starts with what is on disk and in the kernel: it adopts what is recorded and ends or thaws
- * what is not. `epoch` grows with every start on this node. `now`: ms of a monotonic clock of the node, from
- * its start on.
+ * Starts an agent from the records on disk and the process copies in the kernel. Adopts recorded copies, and
+ * discards or thaws unrecorded copies.
+ *
+ * @param epoch a number that increases with every agent start on this node
+ * @param now the node's monotonic clock, in milliseconds
  */
 export function startProtocol(
   nodeId: number,
@@ -108,7 +115,8 @@ export function startProtocol(
 }
 
 /**
- * One event. The engine performs the effects in order; what dies between two of them has not done the rest.
+ * Applies one event to a node's state. The simulator must execute the returned effects in order, and must
+ * drop the remaining effects if the agent crashes partway.
  */
 export function protocolStep(state: ProtocolState, event: ProtocolEvent, now: number): ProtocolStep {
   const draft = new Draft({ ...state, awake: tickAwakeTime(state.awake, now) }, now);
@@ -205,7 +213,8 @@ function onReply(draft: Draft, reply: ProtocolReply): void {
   }
 }
 
-// To whoever asked with that number; who has been told meanwhile does not wait for it any more.
+// Routes a `where` reply to the copy that sent the query. Drops the reply if the copy has been resolved in
+// the meantime.
 function onLocationReply(draft: Draft, { pid, id, answer }: ProtocolReply): void {
   const { frozen, pending, guests } = draft.state;
   const [asFrozen, asPending, asGuest] = [frozen.get(pid), pending.get(pid), guests.get(pid)];
@@ -261,8 +270,9 @@ function tick(draft: Draft): void {
   guestTick(draft);
 }
 
-// What was let go is let go again, which does no harm; what was held waits for its home; what has no process
-// is forgotten.
+// Recovers the guests (migrated trees) recorded on disk. A record without a process is deleted. A paused copy
+// waits for the home node's decision. A copy that is recorded as resumed but is still paused is resumed
+// again, which is idempotent.
 function adoptGuests(draft: Draft, disk: Disk, copies: readonly KernelCopy[]): void {
   for (const [pid, { tree, home, isPaused, isSuspended = false }] of disk.guests) {
     const copy = copies.find((other) => other.pid === pid && other.generation === tree.generation);
@@ -283,8 +293,8 @@ function adoptGuests(draft: Draft, disk: Disk, copies: readonly KernelCopy[]): v
   }
 }
 
-// The record is written before anything is frozen, and before anything that is held counts: without one it
-// belongs to a move that was not made.
+// Rolls back a copy that has no record. The source writes its record before freezing, and the target writes
+// its record before voting, so an unrecorded copy cannot belong to a committed migration.
 function cleanUpUnrecorded(draft: Draft, disk: Disk, { pid, generation, state }: KernelCopy): void {
   const tree = { pid, generation, migrationId: 0 };
   const isSuspended = disk.guests.get(pid)?.isSuspended === true;

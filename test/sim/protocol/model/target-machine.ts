@@ -1,5 +1,7 @@
-// The target in the model of a hand-off, which reserves, restores, holds, lets run or takes back, and the
-// host of a body that runs. What the home's answers mean is target-copy.ts and doubt.ts, as in the agent.
+// The target node's role in the migration protocol model (step.ts). The target prepares for a process tree,
+// restores it, and keeps it paused until the home node (the coordinator) commits or aborts. This file also
+// supervises the tree once it runs as a "guest". The decisions come from target-copy.ts and in-doubt.ts in
+// agent/migration/protocol/, which the real agent also uses.
 import type { RefusalKind } from '../../../../proto/errors';
 import { decideGuest, decidePaused } from '../../../../agent/migration/protocol/in-doubt';
 import type { EndReason, ProtocolReply, ProtocolRequest } from './messages';
@@ -24,7 +26,9 @@ function findPending(draft: Draft, tree: TreeRef): PendingCopy | undefined {
   return matchesPending(refOf(pending), tree) ? pending : undefined;
 }
 
-/** Prepare. `refusal`: what else speaks against it. */
+/**
+ * Handles `prepare`. `refusal` is set if the node declines for a reason outside the protocol, such as load.
+ */
 export function onPrepare(
   draft: Draft,
   home: number,
@@ -61,7 +65,9 @@ export function onPrepare(
   draft.reply(home, request);
 }
 
-/** The images have come: it is restored at once, before its home asks for that. */
+/**
+ * Handles `images`. Starts the restore immediately, without waiting for the home node's `restore` request.
+ */
 export function onImages(draft: Draft, source: number, request: ProtocolRequest): void {
   const pending = findPending(draft, request.tree);
   if (pending === undefined)
@@ -77,13 +83,13 @@ export function onImages(draft: Draft, source: number, request: ProtocolRequest)
   draft.reply(source, request);
 }
 
-/** It is restored and held, or that failed. */
+/** Handles the end of a restore. On success the copy is paused; on failure the arrival is aborted. */
 export function onRestored(draft: Draft, tree: TreeRef, ok: boolean, reason: string): void {
   const pending = findPending(draft, tree);
   if (pending?.stage !== 'restoring') return;
   const { home, restoreId } = pending;
   if (ok)
-    // before its home may count on it
+    // Write the record before replying, because the home node may commit as soon as it has the reply.
     draft.emit({ kind: 'persist', store: 'guests', pid: tree.pid, record: { tree, home, isPaused: true } });
   if (restoreId !== 0)
     draft.reply(
@@ -95,7 +101,10 @@ export function onRestored(draft: Draft, tree: TreeRef, ok: boolean, reason: str
   draft.set('pending', tree.pid, { ...pending, stage: 'paused', restoreId: 0, silentSinceMs: undefined });
 }
 
-/** Restore: answered when it is held. Asked again, whether it still is. */
+/**
+ * Handles `restore`: replies once the copy is restored and paused. A repeated request checks that the paused
+ * copy still exists.
+ */
 export function onRestore(draft: Draft, home: number, request: ProtocolRequest): void {
   const pending = findPending(draft, request.tree);
   if (pending === undefined || pending.stage === 'prepared')
@@ -108,14 +117,19 @@ export function onRestore(draft: Draft, home: number, request: ProtocolRequest):
   if (pending.stage === 'paused') draft.reply(home, request);
 }
 
-/** Abort. */
+/** Handles `abort`: discards the pending copy of the same migration attempt, and always replies. */
 export function onAbort(draft: Draft, home: number, request: ProtocolRequest): void {
   const pending = findPending(draft, request.tree);
   if (pending !== undefined) abortArrival(draft, pending);
   draft.reply(home, request);
 }
 
-/** Go, or what is as good. False: it is not held here. */
+/**
+ * Resumes a paused copy after the commit. A `resume` request, a `join` request or the reply to a poll can
+ * each prove the commit.
+ *
+ * @returns false if this node has neither a paused nor a running copy of that generation
+ */
 export function resume(draft: Draft, tree: TreeRef): boolean {
   const pending = draft.state.pending.get(tree.pid);
   const verdict = decideResume(draft.state.guests.get(tree.pid)?.tree.generation, refOf(pending), tree);
@@ -128,7 +142,7 @@ export function resume(draft: Draft, tree: TreeRef): boolean {
   return true;
 }
 
-/** A body as it is when it begins, or is found by an agent that begins. */
+/** Returns the initial state of a guest that has just resumed, or that a restarted agent has adopted. */
 export function newGuest(draft: Draft, tree: TreeRef, home: number, hasExited = false): GuestCopy {
   const {
     now,
@@ -147,12 +161,15 @@ export function newGuest(draft: Draft, tree: TreeRef, home: number, hasExited = 
   };
 }
 
-// One that stands still asks at once whether it may go on.
+// A suspended guest polls the home node immediately, to learn whether it may resume.
 function pollDelayOf({ isSuspended }: GuestCopy, { config }: ProtocolState): number {
   return isSuspended === true ? 0 : config.detachedTimeoutMs;
 }
 
-/** Join: news of the last commit, and that its home is there. */
+/**
+ * Handles `join`, the home node's heartbeat. A `join` also proves that its generation has committed, and so
+ * resumes a paused copy.
+ */
 export function onJoin(draft: Draft, home: number, request: ProtocolRequest): void {
   const { tree } = request;
   const { state, now, awakeMs } = draft;
@@ -185,14 +202,14 @@ export function onJoin(draft: Draft, home: number, request: ProtocolRequest): vo
   );
 }
 
-/** End: what stood for the body at home is gone. */
+/** Handles `end`: kills the guest, because its deputy (the stand-in on the home node) is gone. */
 export function onEnd(draft: Draft, home: number, request: ProtocolRequest): void {
   const guest = draft.state.guests.get(request.tree.pid);
   if (guest?.tree.generation === request.tree.generation) endGuest(draft, guest, 'ended-at-home');
   draft.reply(home, request);
 }
 
-/** A body has ended by itself: its home is told until it answers. */
+/** Handles a guest's exit. Reports the exit to the home node repeatedly, until the home node replies. */
 export function onExited(draft: Draft, pid: number): void {
   const guest = draft.state.guests.get(pid);
   if (guest === undefined || guest.hasExited) return;
@@ -200,13 +217,15 @@ export function onExited(draft: Draft, pid: number): void {
   guestTick(draft);
 }
 
-/** The home has heard of the end. */
+/** Removes an exited guest after the home node has acknowledged the exit. */
 export function onExitedReply(draft: Draft, reply: ProtocolReply): void {
   const guest = draft.state.guests.get(reply.pid);
   if (guest?.queryId === reply.id && guest.hasExited) endGuest(draft, guest, 'ended-at-home');
 }
 
-/** What held a unit, or ran it, died under it. */
+/**
+ * Handles the death of the shim (the parent process) of a paused or running copy, which destroys the copy.
+ */
 export function onDied(draft: Draft, pid: number, generation: number): void {
   const pending = draft.state.pending.get(pid);
   const guest = draft.state.guests.get(pid);
@@ -214,7 +233,10 @@ export function onDied(draft: Draft, pid: number, generation: number): void {
   if (guest?.tree.generation === generation) removeGuest(draft, guest);
 }
 
-/** The home's answer, or its silence, to a unit that is not running yet. */
+/**
+ * Applies the result of a `where` poll to a copy that is not running yet. `answer` is undefined if the home
+ * node did not reply.
+ */
 export function onPendingAnswer(draft: Draft, pending: PendingCopy, answer: HomeAnswer | undefined): void {
   const {
     self,
@@ -234,7 +256,10 @@ export function onPendingAnswer(draft: Draft, pending: PendingCopy, answer: Home
   else draft.set('pending', tree.pid, { ...pending, silentSinceMs, queryId: 0 });
 }
 
-/** The same to a body that nobody joins. */
+/**
+ * Applies the result of a `where` poll to a guest that has stopped receiving `join` requests. The guest is
+ * killed, suspended, resumed or left unchanged. `answer` is undefined if the home node did not reply.
+ */
 export function onGuestAnswer(draft: Draft, guest: GuestCopy, answer: HomeAnswer | undefined): void {
   const {
     self,
@@ -266,7 +291,7 @@ export function onGuestAnswer(draft: Draft, guest: GuestCopy, answer: HomeAnswer
   }
 }
 
-/** What time does to units on their way. */
+/** Handles the timers of incoming copies: polls the home node for the migration's outcome. */
 export function targetTick(draft: Draft): void {
   const {
     now,
@@ -285,7 +310,10 @@ export function targetTick(draft: Draft): void {
   }
 }
 
-/** What time does to guests: who is alone asks, who has ended says so. */
+/**
+ * Handles the timers of guests. A guest without recent `join` requests polls its home node, and an exited
+ * guest repeats its exit report.
+ */
 export function guestTick(draft: Draft): void {
   const {
     now,
@@ -304,7 +332,7 @@ export function guestTick(draft: Draft): void {
   }
 }
 
-// Nothing of it ever ran.
+// Discards an incoming copy, which is safe because the copy has never run.
 function abortArrival(draft: Draft, { tree, stage }: PendingCopy): void {
   draft.emit({ kind: 'discard', tree, endReason: 'given-up' });
   if (stage === 'paused') draft.emit({ kind: 'persist', store: 'guests', pid: tree.pid, record: undefined });
