@@ -18,7 +18,7 @@ struct sentinel {
      * the process limit is reached.
      */
     long long respawn_ms;
-    char **arguments;     /* argv of main(), which ps displays */
+    char **arguments; /* argv of main(), which ps displays */
 };
 
 /*

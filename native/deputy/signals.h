@@ -22,8 +22,8 @@ struct relayed_signal {
 };
 
 struct signal_queue {
-    int fd;                    /* signalfd */
-    uint32_t next_seq;         /* starts with 1: 0 means "none received" */
+    int fd;            /* signalfd */
+    uint32_t next_seq; /* starts with 1: 0 means "none received" */
     /*
      * This deputy forwards group signals to the processes of its group that were forked remotely and have no
      * deputy.

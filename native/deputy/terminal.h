@@ -16,7 +16,7 @@ struct home_tty {
      * be stopped for reading the terminal.
      */
     bool orphaned;
-    bool update_due;                        /* the window size or foreground state changed */
+    bool update_due; /* the window size or foreground state changed */
     /* Settings from the guest. Each entry waits until the output that precedes it has been written. */
     struct settings_queue pending_settings;
 };

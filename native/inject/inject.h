@@ -61,9 +61,9 @@ struct inject_options {
     pid_t pid;
     /* cgroup.procs file for the memory holder; NULL if the memory is no longer needed */
     const char *holder_cgroup_procs;
-    const char *path;        /* the program to execute */
-    bool wake;               /* if the process is stopped by a signal, continue it after execve */
-    bool was_stopped;        /* the process was stopped at the time of the dump */
+    const char *path;             /* the program to execute */
+    bool wake;                    /* if the process is stopped by a signal, continue it after execve */
+    bool was_stopped;             /* the process was stopped at the time of the dump */
     const char *run_cgroup_procs; /* cgroup.procs file of the unfrozen cgroup in which execve runs */
     /* cgroup.procs file of the cgroup to join after execve, which may be frozen; NULL: none */
     const char *final_cgroup_procs;

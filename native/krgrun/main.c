@@ -34,13 +34,13 @@ enum { MAX_NODES_BYTES = 1024 };
 struct options {
     /* "node", "best", "home", "distant", or "auto", which lets the agent decide by this node's load. */
     const char *placement;
-    const char *node;      /* the argument of --node */
+    const char *node; /* the argument of --node */
     /*
      * Which files the command sees: "home" for this node's, or "node" for those of the node that runs the
      * command.
      */
     const char *files;
-    const char *network;   /* "home" or "node"; NULL to follow `files` */
+    const char *network;      /* "home" or "node"; NULL to follow `files` */
     const char *allow, *deny; /* allowed and forbidden nodes; "" to inherit */
     bool lock;
     bool survive;       /* checkpoint periodically, and restart after a node failure */

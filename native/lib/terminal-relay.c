@@ -90,7 +90,6 @@ static char end_of_input_character(int master) {
     return tcgetattr(master, &settings) == 0 ? (char)settings.c_cc[VEOF] : 4;
 }
 
-
 struct stream *add_stream(struct terminal_relay *relay, const struct fdio *from, const struct fdio *to) {
     struct stream *stream = &relay->streams[relay->stream_count++];
     stream->from = *from;

@@ -23,9 +23,9 @@ struct stream {
 };
 
 struct terminal_relay {
-    int signals;         /* signalfd */
-    int wakeup_fd;       /* Triggers a call of `has_exited` when readable, as SIGCHLD does; -1 if unused. */
-    int master;          /* pty master, or -1 */
+    int signals;   /* signalfd */
+    int wakeup_fd; /* Triggers a call of `has_exited` when readable, as SIGCHLD does; -1 if unused. */
+    int master;    /* pty master, or -1 */
     /* Descriptor 0 is a terminal, which is kept in raw mode while this process is in the foreground. */
     bool outer_terminal;
     bool foreground;

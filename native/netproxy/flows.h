@@ -18,13 +18,12 @@ struct flow {
     struct event_handler handler;
     uint32_t id;
     struct endpoints endpoints;
-    bool is_initiator; /* this endpoint requested the flow */
-    bool is_answered;  /* the open request has been answered */
-    int error;         /* the answer: 0 or an errno */
-    bool is_open_sent; /* request or answer sent on the current link */
-    bool is_aborted;   /* send RESET, then free the flow */
-    long long
-        reset_deadline_ms; /* time when a pending reset stops waiting for data delivery; 0: none */
+    bool is_initiator;           /* this endpoint requested the flow */
+    bool is_answered;            /* the open request has been answered */
+    int error;                   /* the answer: 0 or an errno */
+    bool is_open_sent;           /* request or answer sent on the current link */
+    bool is_aborted;             /* send RESET, then free the flow */
+    long long reset_deadline_ms; /* time when a pending reset stops waiting for data delivery; 0: none */
     struct channel channel;
     struct event_handler connect_handler; /* handles completion of a non-blocking connect */
     int socket;     /* socket that is still connecting or awaiting the answer; else -1 */

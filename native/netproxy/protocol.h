@@ -43,8 +43,8 @@ enum message {
     MESSAGE_DEPARTURE_CANCELED, /* the guest stays on the node after all */
     /* struct departure, struct port. remote: pause forwarding on this port. home: confirms. */
     MESSAGE_PORT_DEPARTURE,
-    MESSAGE_SERVICES,           /* remote: requests the Unix services. home: their NUL-terminated names. */
-    MESSAGE_LOG,  /* remote: a guest's syslog message. home: acknowledges one message. */
+    MESSAGE_SERVICES, /* remote: requests the Unix services. home: their NUL-terminated names. */
+    MESSAGE_LOG,      /* remote: a guest's syslog message. home: acknowledges one message. */
     /* struct endpoints, whose local port is the ping identifier, then an ICMP echo request or reply. */
     MESSAGE_ECHO,
     /*

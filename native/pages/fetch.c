@@ -43,8 +43,7 @@ static bool handle_message(void *context, const struct message *message, const u
         return true;
     case MESSAGE_END_IMAGES:
         store_end(&fetch->store, message);
-        if (fetch->store.quota_bytes != 0)
-            /* images with a quota are only stored, so no memory follows */
+        if (fetch->store.quota_bytes != 0) /* images with a quota are only stored, so no memory follows */
             fetch->fill_allowed = fetch->ranges_known = true;
         fetch_handle_frame(fetch, &(struct frame){.type = FRAME_IMAGES_RECEIVED});
         return true;

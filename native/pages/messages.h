@@ -15,7 +15,7 @@ enum message_type {
     MESSAGE_END_IMAGES = 4, /* serve: `index` files with `length` bytes in total were sent */
     /* fetch: the payload lists the missing ranges (struct wire_range) of `image_pid` */
     MESSAGE_REQUEST = 5,
-    MESSAGE_URGENT = 6,     /* fetch: a thread is waiting for the page at `address` */
+    MESSAGE_URGENT = 6, /* fetch: a thread is waiting for the page at `address` */
     /*
      * serve: `length` bytes of memory at `address`, which occupy the slots of the page window (page-window.h)
      * from `index` on. The payload is a list of runs (enum run_kind), and the literal pages follow the

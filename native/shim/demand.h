@@ -55,13 +55,12 @@ struct poll_size {
  */
 size_t next_poll_size(struct poll_size *size, const struct thread *thread, uint64_t received);
 
-
 /* The guest's current demand for input on one channel. */
 struct channel_demand {
     /* The receiver's arrival count when the demand was made. Any later arrival satisfies the demand. */
     unsigned arrivals;
-    size_t bytes;      /* 0: no demand */
-    bool by_line;      /* a whole line may be read, even if longer than `bytes` */
+    size_t bytes; /* 0: no demand */
+    bool by_line; /* a whole line may be read, even if longer than `bytes` */
     struct poll_size polled;
     bool due;         /* not yet sent to the home node */
     bool nonblocking; /* the guest's descriptor is non-blocking, so no reader is ever seen waiting */

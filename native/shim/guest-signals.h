@@ -24,7 +24,6 @@ struct delivered_signal {
  */
 void deliver_signal(uint32_t pid, const struct delivered_signal *delivered);
 
-
 /*
  * Returns the process group that should receive a signal addressed to `group`, the group of the guest's root
  * process. A signal from a terminal key (SIGINT, SIGQUIT or SIGTSTP from the kernel) goes to the group that

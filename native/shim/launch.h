@@ -21,7 +21,6 @@
  */
 int start_launch(const struct plan *plan, struct ends *ends);
 
-
 /*
  * Gives the calling process the descriptors that the program had at home, under the same numbers, and marks
  * all other descriptors close-on-exec. Moves *keep_fd to a number that does not conflict. Returns false after

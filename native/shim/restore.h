@@ -48,7 +48,7 @@ void internal_ptys_close(struct internal_ptys *ptys);
 /* A restore in progress. CRIU waits in its post-restore notification until the agent sends RELEASE. */
 
 struct restore {
-    pid_t criu;    /* 0: not running */
+    pid_t criu; /* 0: not running */
     /*
      * Descriptor of a working directory that the guest's user may not enter. The shim moves CRIU into the
      * directory before CRIU creates processes. 0: not needed.

@@ -13,12 +13,12 @@
 struct pty {
     struct channel *channel; /* NULL if the guest has no terminal */
     struct kernel_termios settings;
-    bool foreground;                        /* the program is in the foreground at home */
-    pid_t guest_group;                      /* 0: not known yet */
+    bool foreground;   /* the program is in the foreground at home */
+    pid_t guest_group; /* 0: not known yet */
     /* Settings that the guest has changed and the shim has yet to send, ordered by output offset. */
     struct settings_queue pending_settings;
-    bool changed;                           /* the guest has changed the settings at least once */
-    bool pending_cr;                        /* a \r is withheld until the next byte is known */
+    bool changed;            /* the guest has changed the settings at least once */
+    bool pending_cr;         /* a \r is withheld until the next byte is known */
     bool closing;            /* the root process has exited, so a closed slave means EOF */
     long long read_retry_ms; /* when to resume reading; 0: not paused */
     long long write_retry_ms;
@@ -70,7 +70,6 @@ bool pty_is_input_consumed(const struct pty *pty);
 
 /* Reads back up to `size` bytes of input that the guest has not read. Returns the number of bytes. */
 size_t pty_drain_unread(struct pty *pty, unsigned char *buffer, size_t size);
-
 
 /*
  * Makes the channel read and write through the pty in packet mode. These operations reverse the pty's newline

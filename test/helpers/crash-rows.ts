@@ -101,10 +101,16 @@ export function markdownTable(): string {
     line(`${migration}: ${roleLabel(migration, role)} loses power`, row),
   );
   const healed = TEMPORARY_PARTITION.map(({ migration, between, row }) =>
-    line(`${migration}: partition ${between.map((role) => roleLabel(migration, role)).join('-')}, healed`, row),
+    line(
+      `${migration}: partition ${between.map((role) => roleLabel(migration, role)).join('-')}, healed`,
+      row,
+    ),
   );
   const lasting = LASTING_PARTITION.map(({ migration, between, row }) =>
-    line(`${migration}: partition ${between.map((role) => roleLabel(migration, role)).join('-')}, lasting`, row),
+    line(
+      `${migration}: partition ${between.map((role) => roleLabel(migration, role)).join('-')}, lasting`,
+      row,
+    ),
   );
   const helpers = HELPER_KILLED.map(({ migration, killTarget, row }) =>
     line(`${migration}: ${killTarget} killed`, row),

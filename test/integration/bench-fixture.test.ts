@@ -1,4 +1,5 @@
-// The victim of the benches writes what they read, and has the memory that they ask for.
+// Tests the C program that the downtime benchmark migrates. The program must allocate the requested memory,
+// and must log every pause in its own execution in the format that the benchmark reads.
 import { execFileSync, spawn } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -7,7 +8,7 @@ import { fixtureArguments, type MemoryProfile } from '../../bench/measures/downt
 import { readPausesFrom, readPauseLogHeader } from '../../bench/report/pauses';
 import { pollUntil } from '../../bench/measures/lab';
 
-const STOP_MS = 5; // shorter ones than 2 ms are none
+const STOP_MS = 5; // the fixture ignores pauses below 2 ms
 const folder = mkdtempSync(join(tmpdir(), 'krg-victim-'));
 const program = join(folder, 'gap');
 const recordPath = join(folder, 'notes');
@@ -33,7 +34,7 @@ test.each<MemoryProfile>([
   { sizeMib: 8 },
   { sizeMib: 8, dirtyMbS: 50, order: 'random' },
   { sizeMib: 8, nonZeroPageInterval: 16 },
-])('%j is resident, and a stop is a hole', async (memory) => {
+])('keeps the memory of profile %j resident, and logs a SIGSTOP as a pause', async (memory) => {
   const child = spawn(program, [recordPath, ...fixtureArguments(memory)], { stdio: 'ignore' });
   try {
     await pollUntil(() => heartbeats() > 5 || undefined);
@@ -45,7 +46,8 @@ test.each<MemoryProfile>([
     await pollUntil(() => readFileSync(`/proc/${child.pid}/stat`, 'latin1').includes(') T ') || undefined);
     const stoppedMs = Date.now();
     await pollUntil(() => Date.now() >= stoppedMs + STOP_MS || undefined);
-    const resumedMs = Date.now(); // before: the hole may end before kill has returned
+    // Read the clock before sending SIGCONT, because the pause may end before kill() returns.
+    const resumedMs = Date.now();
     child.kill('SIGCONT');
     const before = heartbeats();
     await pollUntil(() => heartbeats() > before + 5 || undefined);

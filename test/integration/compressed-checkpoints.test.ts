@@ -1,4 +1,5 @@
-// A save that was packed takes much more of the disk when it is begun again, and needs some while it is packed.
+// Tests the disk space checks for compressed checkpoints. Compression needs extra space temporarily, and a
+// restart needs space for a much larger decompressed copy.
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,7 +11,7 @@ const MEMORY = Buffer.alloc(30 * MIB, 'much the same ');
 const scratch = scratchDirectory();
 afterAll(() => scratch.remove());
 
-/** A save on a disk of its own that has so much room. */
+/** Mounts a new tmpfs of the given size and creates an empty checkpoint directory on it. */
 function createCheckpointDisk(mebibytes: number): { readonly disk: string; readonly checkpoint: string } {
   const disk = mkdtempSync(join(scratch.path, 'disk-'));
   execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${mebibytes}m`, 'none', disk]);
@@ -19,7 +20,7 @@ function createCheckpointDisk(mebibytes: number): { readonly disk: string; reado
   return { disk, checkpoint };
 }
 
-test('copies that are made at once leave some of the disk to others', async () => {
+test('refuses one of two concurrent decompressions that would leave too little free space', async () => {
   const { disk, checkpoint } = createCheckpointDisk(130);
   writeFileSync(join(checkpoint, 'pages-1.img'), MEMORY);
   await compressMemory(checkpoint);
@@ -36,14 +37,14 @@ test('copies that are made at once leave some of the disk to others', async () =
   expect(readdirSync(disk)).toHaveLength(3);
 });
 
-test('memory is not packed where that could fill the disk', async () => {
+test('skips compression when the compressed copy could fill the disk', async () => {
   const { checkpoint } = createCheckpointDisk(120);
   writeFileSync(join(checkpoint, 'pages-1.img'), MEMORY);
   await compressMemory(checkpoint);
   expect(readdirSync(checkpoint)).toEqual(['pages-1.img']);
 });
 
-test('memory that is mostly zeros takes no more when it is begun again', async () => {
+test('decompresses memory that is mostly zeros into a sparse file', async () => {
   const { checkpoint } = createCheckpointDisk(100);
   const file = join(checkpoint, 'pages-1.img');
   writeFileSync(file, MEMORY.subarray(0, MIB));

@@ -1,5 +1,8 @@
-// What krg-criu-worker and krg-shim do with a CRIU that works for them, played by a script. Whole packets: bash's
-// own printf would end one at a newline.
+// Tests how krg-criu-worker (which runs CRIU for a dump) and krg-shim (which runs CRIU for a restore, and
+// then is the parent of the restored process) speak CRIU's RPC protocol. A shell script stands in for CRIU.
+//
+// The script sends with the external printf, because bash's builtin flushes at every newline and would split
+// a packet.
 import { execFileSync } from 'node:child_process';
 import { chmodSync, existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,14 +21,17 @@ const NOTIFY_ACK_HEX = '08061801';
 const shims: NativeLink[] = [];
 
 afterAll(() => {
-  shims.forEach((shim) => shim.send(FRAME.abort)); // of a test that failed
+  shims.forEach((shim) => shim.send(FRAME.abort)); // stops shims that a failed test left running
   sockets.close();
   scratch.remove();
 });
 
 /**
- * A CRIU. In `script`, `hear` takes one packet and prints it in hex, `say` sends one that is given in octal
- * escapes.
+ * Writes a shell script that imitates `criu swrk`, and returns the script's path. `script` can call three
+ * shell functions:
+ * - `hear` receives one packet and prints the packet in hex.
+ * - `say` sends one packet, given in octal escapes.
+ * - `stage` sends CRIU's notification for the named stage.
  */
 function writeFakeCriu(name: string, script: string): string {
   const path = join(scratch.path, name);
@@ -53,7 +59,7 @@ function startWorker(name: string, script: string): CriuWorker {
 
 const TIMEOUT_MS = 60_000;
 
-test('a request goes there as it is, with the environment, and the answer comes back before the worker has ended', async () => {
+test('passes the request and environment to CRIU unchanged, and returns the response before CRIU exits', async () => {
   const criuWorker = startWorker(
     'good',
     'hear > request; echo "$KRG_TEST" > variable; say "\\010\\001\\020\\001"; hear > /dev/null',
@@ -65,28 +71,28 @@ test('a request goes there as it is, with the environment, and the answer comes 
 });
 
 test.each([
-  ['an answer that it failed', 'hear > /dev/null; say "\\010\\001\\020\\000"; exit 3', 1],
-  ['no answer, and a status', 'hear > /dev/null; exit 5', 5],
-  ['no answer, and success', 'hear > /dev/null', null],
-  ['a signal', 'kill -9 $$', 137],
-])('%s', async (_what, script, status) => {
+  ['responds with a failure', 'hear > /dev/null; say "\\010\\001\\020\\000"; exit 3', 1],
+  ['exits with an error without responding', 'hear > /dev/null; exit 5', 5],
+  ['exits with 0 without responding', 'hear > /dev/null', null],
+  ['is killed by a signal', 'kill -9 $$', 137],
+])('reports the status of a CRIU that %s', async (_what, script, status) => {
   expect(await startWorker('bad', script).request(Buffer.from([8, 1]), TIMEOUT_MS)).toBe(status);
 });
 
-test('one that takes too long is killed', async () => {
+test('kills a CRIU that exceeds the timeout', async () => {
   expect(
     await startWorker('stuck', 'hear > /dev/null; exec sleep 1000').request(Buffer.from([8, 1]), 100),
   ).toBe(137);
 });
 
-test('one that is not needed ends, and cannot be asked any more', async () => {
+test('stops an idle worker, which is unusable afterwards', async () => {
   const criuWorker = startWorker('idle', 'exec sleep 1000');
   criuWorker.stop();
   expect(await criuWorker.request(Buffer.from([8, 1]), TIMEOUT_MS)).toBe(137);
   expect(criuWorker.isUsable).toBe(false);
 });
 
-const SHIM_PID = 4_194_300; // above what this machine gives to anybody
+const SHIM_PID = 4_194_300; // higher than any PID in use on the test machine
 const RESTORE_SCRIPT =
   'hear > request; stage pre-restore; hear > first; stage post-restore; hear > second; stage post-resume; hear > third; exit 0';
 
@@ -118,7 +124,7 @@ async function startShim(
 
 const START = encodeStrings([`root=${SHIM_PID}`, `pids=${SHIM_PID}`, 'request=0802']);
 
-test('a shim says yes to every stage but the last that can be undone, and to that one when it is told to go', async () => {
+test('krg-shim withholds its acknowledgment of post-restore, the last reversible stage, until released', async () => {
   const shim = await startShim(1, RESTORE_SCRIPT);
   const paused = shim.expect([FRAME.paused, FRAME.failed], TIMEOUT_MS);
   shim.send(FRAME.start, START);
@@ -140,7 +146,7 @@ test('a shim says yes to every stage but the last that can be undone, and to tha
   await expect(closed).rejects.toThrow('closed');
 });
 
-test('a shim that is told to abort answers CRIU by hanging up, and ends when CRIU has', async () => {
+test('krg-shim aborts a restore by closing the connection to CRIU, and exits after CRIU', async () => {
   const shim = await startShim(
     2,
     `${RESTORE_SCRIPT.replace('hear > second;', 'hear > second; echo undone > third; exit 1;')}`,
@@ -154,7 +160,7 @@ test('a shim that is told to abort answers CRIU by hanging up, and ends when CRI
   expect([read('second'), read('third')]).toEqual(['', 'undone']);
 });
 
-test('a shim whose CRIU is killed while it holds does not say that it still holds', async () => {
+test('krg-shim reports failure instead of the paused state after CRIU is killed', async () => {
   const shim = await startShim(5, 'echo $$ > pid; hear > request; stage post-restore; exec sleep 1000');
   const paused = shim.expect([FRAME.paused, FRAME.failed], TIMEOUT_MS);
   shim.send(FRAME.start, START);
@@ -181,12 +187,12 @@ test.each<[string, string, RegExp]>([
     /^criu failed: Error \(x\.c:1\): no such thing$/,
   ],
   [
-    'asks nothing before it has ended',
+    'exits before the post-restore stage',
     'hear > request; stage pre-restore; hear > first; exit 0',
     /^criu exited without waiting for permission to resume/,
   ],
   ['is killed', 'hear > request; kill -9 $$', /^criu was killed/],
-])('a shim whose CRIU %s says so', async (_what, script, message) => {
+])('krg-shim reports the failure when CRIU %s', async (_what, script, message) => {
   writeFileSync(join(scratch.path, 'log'), '');
   const shim = await startShim(3, script);
   const failed = shim.expect([FRAME.paused, FRAME.failed], TIMEOUT_MS);
@@ -195,7 +201,7 @@ test.each<[string, string, RegExp]>([
   shim.close();
 });
 
-test('a shim that was only planned goes with its agent, and its CRIU with it', async () => {
+test('krg-shim exits together with CRIU when the agent disconnects before the restore starts', async () => {
   const shim = await startShim(4, 'echo $$ > planned; exec sleep 1000');
   const pid = await eventually(
     () => Promise.resolve(read('planned')),
@@ -208,14 +214,15 @@ test('a shim that was only planned goes with its agent, and its CRIU with it', a
   );
 });
 
-test("a file that root opens for a user's program stays root's, whatever number it has in CRIU", async () => {
+test('krg-shim leaves root as the owner of a root-opened file, whatever its descriptor number in CRIU', async () => {
   const log = join(scratch.path, 'roots.log');
   writeFileSync(log, '', { mode: 0o600 });
   chmodSync(scratch.path, 0o755);
   const { dev, ino } = statSync(log);
   const shim = await startShim(6, 'hear > /dev/null; exit 1', [
     ...Array.from({ length: 20 }, (_, id) => `chan=${id}:pipe:in:${200 + id}`),
-    ...[30, 31].map((fd) => `root-opened=${fd}:1:0:${dev}:${ino}:${log}`), // a pipe has one of these in the shim
+    // With 20 pipe channels open, a pipe occupies one of these descriptor numbers in the shim.
+    ...[30, 31].map((fd) => `root-opened=${fd}:1:0:${dev}:${ino}:${log}`),
     'user=1000:1000:0:',
     `images=${scratch.path}`,
   ]);

@@ -1,4 +1,6 @@
-// What a machine at which anybody may be root gets of a user's files, speaking FUSE by hand.
+// Tests which of a user's files an untrusted node can access through homefs, the FUSE file system that serves
+// the home node's files. Anybody may be root on an untrusted node, so the server grants the user's own access
+// only to exported paths. The tests play the untrusted node by sending raw FUSE requests.
 import { chmodSync, chownSync, existsSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
@@ -67,20 +69,20 @@ const rename = async (from: string, name: string, to: string, newName: string): 
     Buffer.concat([encodeUint32s(await nodeIdOf(to), 0), names(name, newName)]),
   );
 
-test('it has the directory in which a program stands, and all else as everybody may read it', async () => {
+test('grants full access to the exported working directory, and read access only to other world-readable files', async () => {
   expect([await open('anna/job/result', WRITE), await create('anna/job', 'new')]).toEqual([0, 0]);
   expect(existsSync(join(userHome, 'job/new'))).toBe(true);
   expect([await open('public', READ), await open('public', WRITE)]).toEqual([0, EROFS]);
   expect([await open('private', READ), await create('open', 'new')]).toEqual([EACCES, EROFS]);
   await expect(nodeIdOf('anna/notes')).rejects.toThrow(`-${EACCES}`);
   expect(await errnoOf(FUSE.opendir, await nodeIdOf('anna'), encodeUint32s(0, 0))).toBe(EACCES);
-  // nor by way of what it has
+  // Renaming or linking must not move a file across the boundary of the export.
   expect(await rename('anna/job', 'result', 'open', 'result')).toBe(EROFS);
   const link = Buffer.concat([encodeUint32s(await nodeIdOf('private'), 0), names('mine')]);
   expect(await errnoOf(FUSE.link, await nodeIdOf('anna/job'), link)).toBe(EROFS);
 });
 
-test('with a home directory it does not get what its user obeys at the next login', async () => {
+test('withholds login scripts such as .profile when the home directory is exported', async () => {
   await home.request(FRAME.exportPaths, encodeStrings(`path=${userHome}`));
   expect(await open('anna/notes', WRITE)).toBe(0);
   await expect(nodeIdOf('anna/.profile')).rejects.toThrow(`-${EACCES}`);
@@ -88,11 +90,12 @@ test('with a home directory it does not get what its user obeys at the next logi
     EROFS,
     EROFS,
   ]);
-  await home.request(FRAME.exportPaths, encodeStrings(`path=${userHome}/.profile`)); // a program has it open
+  // The agent exports a single file when a migrating process has the file open.
+  await home.request(FRAME.exportPaths, encodeStrings(`path=${userHome}/.profile`));
   expect(await open('anna/.profile', WRITE)).toBe(0);
 });
 
-test('no other file gets the number of a lent one that is removed, and is lent with it', async () => {
+test('prevents new files from reusing the inode number, and so the export, of a deleted exported file', async () => {
   createOwned('log', 0o600, 'lent\n');
   await home.request(FRAME.exportPaths, encodeStrings(`path=${scratch.path}/log`));
   const { ino } = statSync(join(scratch.path, 'log'));

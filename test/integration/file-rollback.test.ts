@@ -1,4 +1,6 @@
-// A job's file is neither copied nor put back where that would tear it, or take away what others have written.
+// Tests how the open files of a job (a periodically checkpointed process tree) are copied at a checkpoint and
+// rolled back at a restart. Neither step may produce an inconsistent file or discard the writes of other
+// processes.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,7 +21,12 @@ beforeAll(() => {
 });
 afterAll(() => scratch.remove());
 
-/** All that a script says on a small disk of its own, where `base` has "now" and its copy "then". */
+/**
+ * Runs a shell script on a private 256 KiB tmpfs, and returns stdout and stderr combined. The file `base`
+ * contains "now", and its checkpointed copy contains "then". The script can call two shell functions:
+ * - `back [WRAPPER...]` rolls `base` back and prints its first four bytes.
+ * - `locked COMMAND...` runs a command while another process holds a lock on `base`.
+ */
 function runScript(script: string): string {
   const prelude = `
     mount -t tmpfs -o size=256k disk "$PWD"; cd "$PWD"; umask 022
@@ -36,31 +43,35 @@ function runScript(script: string): string {
 
 const FUTURE_CHECKPOINT = 'since=99999999999999';
 
-test('one that nobody else has touched is put back', () => {
+test('rolls back a file that no other process has touched', () => {
   expect(runScript('back')).toMatch(/base was rolled back; .*\nthen$/);
 });
 
 test.each([
   ['is locked', 'back locked', '.* is locked by another process'],
-  ['others may write to', `chmod g+w base; ${FUTURE_CHECKPOINT}; back`, '.* is writable by other users'],
+  ['other users may write to', `chmod g+w base; ${FUTURE_CHECKPOINT}; back`, '.* is writable by other users'],
   [
-    'is an old one in its place',
+    'was replaced by an older file',
     'echo now > old; touch -d 2020-01-01 old; mv old base; back',
     '.* was modified by another process',
   ],
-  ['finds no room', 'yes then | head -c 160k > copies/open-0; back', 'cannot reserve space to roll back .*'],
-])('one that %s is left', (_name, script, reason) => {
+  [
+    'would not fit on the disk',
+    'yes then | head -c 160k > copies/open-0; back',
+    'cannot reserve space to roll back .*',
+  ],
+])('does not roll back a file that %s', (_name, script, reason) => {
   expect(runScript(script)).toMatch(new RegExp(`not rolled back: ${reason}\nnow\n$`));
 });
 
-test('one that somebody is writing to under a lock is not copied', () => {
+test('refuses to copy a file that another process has locked for writing', () => {
   const copy = `${REPO_ROOT}/native/build/krg-user-files snapshot 0:0: new 4:$PWD/base`;
   expect(runScript(`mkdir new; locked ${copy}; rm new/*; ${copy} && cat new/open-0`)).toMatch(
     /^krg-user-files: another process is writing to \S+\nnow\n$/,
   );
 });
 
-test('nor one that somebody writes to without a lock meanwhile', () => {
+test('refuses to copy a file that another process writes to during the copy', () => {
   const delayPrefix = 'strace -o /dev/null -e inject=sendfile:delay_exit=1s';
   const copy = `${REPO_ROOT}/native/build/krg-user-files snapshot 0:0: new 4:$PWD/base`;
   expect(
@@ -71,7 +82,7 @@ test('nor one that somebody writes to without a lock meanwhile', () => {
 });
 
 test.each([1, 2, 3, 4])(
-  'what was there is whole somewhere when putting back is killed (write %i)',
+  'keeps an intact copy of the current contents when the rollback is killed at write %i',
   (writeNumber) => {
     const killPrefix = `strace -o /dev/null -e inject=sendfile:signal=KILL:when=${writeNumber}`;
     const output = runScript(`back ${killPrefix} &> /dev/null; cat base .krg-*-base 2> /dev/null`);

@@ -1,4 +1,7 @@
-// What programs of a room have done to their home's files since a mark can be undone. KRG_LONG=1 tries more.
+// Tests that homefs, the FUSE file system that serves the home node's files to migrated processes, can roll
+// back the file changes that a job has made since a savepoint. A job is a periodically checkpointed process
+// tree, and each checkpoint sets a savepoint in the server's undo log. The processes run in real sandboxes
+// (mount namespaces whose root is homefs). KRG_LONG=1 runs more random seeds.
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -40,7 +43,7 @@ function createUserDirectory(): string {
   return path;
 }
 
-/** What all names below `directory` lead to. */
+/** Maps every path below `directory` to the file's contents, the link's target, or '' for a directory. */
 function snapshotOf(directory: string): Record<string, string> {
   const names = readdirSync(directory, { recursive: true }) as string[];
   const entries = names.sort().map((name) => {
@@ -51,14 +54,19 @@ function snapshotOf(directory: string): Record<string, string> {
   return Object.fromEntries(entries);
 }
 
-// Each run of the same letter by its length: a difference is to be read.
+// Reads a file in run-length encoding ("aaab" becomes "a3 b1 "), so that failure diffs stay readable.
 const text = (path: string): string =>
   readFileSync(path, 'latin1').replace(/(.)\1*/gs, (run, letter: string) => `${letter}${run.length} `);
 
 const setSavepoint = (savepoint: number, { home } = sandbox, pid = JOB): Promise<Buffer> =>
   home.request(FRAME.savepoint, encodeProgramSavepoint({ savepoint, pid }));
 
-/** `leftMs`: when the job went to the next room (Unix time). */
+/**
+ * Rolls the job's files back to `savepoint`.
+ *
+ * @param leftMs when the job migrated from this sandbox to the next, in ms since the Unix epoch
+ * @returns the number of changes that could not be rolled back
+ */
 async function rollBackTo(savepoint: number, { home } = sandbox, leftMs?: number): Promise<number> {
   const until = Buffer.from(BigUint64Array.of(BigInt(leftMs ?? -1)).buffer);
   return (
@@ -69,7 +77,10 @@ async function rollBackTo(savepoint: number, { home } = sandbox, leftMs?: number
   ).readUInt32LE();
 }
 
-/** As an agent has a body: in a cgroup with this name. */
+/**
+ * Starts a command in the sandbox, in the cgroup where the agent would put a migrated process. homefs derives
+ * the process tree behind each request from the cgroup name `guest`, which has the form PID.GENERATION.
+ */
 function startAsGuest(guest: string, command: readonly string[], targetSandbox = sandbox): ChildProcess {
   const cgroup = join(cgroups.path, 'krg/guests', guest, 'none');
   mkdirSync(cgroup, { recursive: true });
@@ -86,7 +97,7 @@ const runAsGuest = (
 const run = (directory: string, script: string, targetSandbox = sandbox): Promise<string> =>
   runAsGuest(`${JOB}.1`, directory, script, targetSandbox);
 
-test.each(SEEDS)('whatever they have done, at random (%i)', async (seed) => {
+test.each(SEEDS)('rolls back a random sequence of changes (seed %i)', async (seed) => {
   const directory = createUserDirectory();
   await runOutside(UID, 'changes.py', directory, String(1000 + seed), '60');
   const snapshots = [];
@@ -102,12 +113,12 @@ test.each(SEEDS)('whatever they have done, at random (%i)', async (seed) => {
   expect(snapshotOf(directory)).toEqual(snapshots[mark - 1]);
 });
 
-// More than there is room for in the journals of names and contents.
+// The 4,200 files exceed the capacity of the undo logs for names and for contents.
 test.each([
-  { files: 'one after the other', overlap: 0, outcome: 'is undone' },
-  { files: 'that overlap', overlap: 1, outcome: 'is said to be left' },
+  { files: 'with consecutive lifetimes', overlap: 0, outcome: 'rolls back' },
+  { files: 'with overlapping lifetimes', overlap: 1, outcome: 'reports as not rolled back' },
 ])(
-  'what came before thousands of brief files $files $outcome',
+  '$outcome an overwrite that is followed by thousands of short-lived files $files',
   async ({ overlap }) => {
     const directory = createUserDirectory();
     await run(directory, 'echo old > base');
@@ -136,7 +147,7 @@ threads = [threading.Thread(target=write, args=(own,)) for own in range(8)]
 for thread in threads: thread.start()
 for thread in threads: thread.join()`;
 
-test('what a program has written at once is not taken for the work of others', async () => {
+test("does not mistake the concurrent writes of a job's threads for changes by other processes", async () => {
   const file = join(createUserDirectory(), 'file');
   writeFileSync(file, Buffer.alloc(2_000_000, 'old'));
   chownSync(file, UID, UID);
@@ -152,9 +163,10 @@ test('what a program has written at once is not taken for the work of others', a
 
 test.each([
   { deed: 'echo more >>new; echo more >>old', left: 0 },
-  // What the next home makes again is another file than the one that was written over.
+  // The second sandbox's server recreates `old` as a new inode, so the first server no longer finds the file
+  // that the job overwrote.
   { deed: 'echo other >other; mv other old', left: 1 },
-])('what was done in one room and then in the next ($deed)', async ({ deed, left }) => {
+])('rolls back changes made in two consecutive sandboxes ($deed)', async ({ deed, left }) => {
   const directory = createUserDirectory();
   writeFileSync(join(directory, 'old'), 'old');
   chownSync(join(directory, 'old'), UID, UID);
@@ -180,14 +192,14 @@ const mmapWriteScript = (text: string, wait = ''): string =>
 test.each([
   { who: 'another job', guest: `${OTHER}.1`, isCheckpointed: true, files: 3 },
   {
-    who: 'another program, with more files than are noted',
+    who: 'another program that overflows the undo log',
     guest: `${OTHER}.1`,
     isCheckpointed: false,
     files: 4200,
   },
-  { who: 'what it has left behind', guest: `${JOB}.-1`, isCheckpointed: false, files: 3 },
+  { who: 'a process that the job left behind', guest: `${JOB}.-1`, isCheckpointed: false, files: 3 },
 ])(
-  "what a job's children and mappings have done is undone beside $who",
+  "rolls back changes by a job's children and mappings, but not changes by $who",
   async ({ guest, isCheckpointed, files }) => {
     const [jobDir, otherDir] = [createUserDirectory(), createUserDirectory()];
     const work = `sh -c 'echo new 1<> old'; mkdir made; rm gone; sh -c 'echo more >> log'; ${PYTHON} -c "${mmapWriteScript('new')}"`;
@@ -204,7 +216,7 @@ test.each([
   60_000,
 );
 
-describe.each([true, false])('beside a program that is saved (%s)', (isCheckpointed) => {
+describe.each([true, false])('with a second program in the sandbox (checkpointed: %s)', (isCheckpointed) => {
   test.each([
     { job: 'echo job 1<> old', other: 'echo O 1<> old' },
     { job: 'echo job 1<> old', other: 'echo other > new; mv new old' },
@@ -216,7 +228,7 @@ describe.each([true, false])('beside a program that is saved (%s)', (isCheckpoin
     { job: 'echo job > new; mv new old', other: 'echo other >> old' },
     { job: 'ln -s job new', other: 'sleep 0.02; rm new; ln -s other new' },
     { job: 'echo job 1<> old', other: 'echo half > old-journal' },
-  ])('what that has done stays, and is told of: $job; $other', async ({ job, other }) => {
+  ])("keeps the second program's change and reports the conflict: $job; $other", async ({ job, other }) => {
     const directory = createUserDirectory();
     await run(directory, 'echo old > old');
     await setSavepoint(1);
@@ -227,7 +239,7 @@ describe.each([true, false])('beside a program that is saved (%s)', (isCheckpoin
     expect(snapshotOf(directory)).toEqual(after);
   });
 
-  test('what that has made, and a job has taken away, is there again', async () => {
+  test('restores a file that the second program created and the job deleted', async () => {
     const directory = createUserDirectory();
     await setSavepoint(1);
     if (isCheckpointed) await setSavepoint(2, sandbox, OTHER);
@@ -238,7 +250,7 @@ describe.each([true, false])('beside a program that is saved (%s)', (isCheckpoin
   });
 });
 
-test('a log that was forgotten for those of another job is said to be left', async () => {
+test("reports an append as not rolled back if another job's appends evicted its record", async () => {
   const directory = createUserDirectory();
   await run(directory, 'echo old > log');
   for (let name = 1; name <= 9000; name++) {
@@ -253,7 +265,7 @@ test('a log that was forgotten for those of another job is said to be left', asy
   expect(readFileSync(join(directory, 'log'), 'utf8')).toBe(left === 0 ? 'old\n' : 'old\njob\n');
 }, 60_000);
 
-test('a file that two programs have mapped stays as it is', async () => {
+test('does not roll back a file that two programs have mapped', async () => {
   const directory = createUserDirectory();
   await run(directory, 'echo old > mapped');
   await setSavepoint(1);
@@ -266,7 +278,7 @@ test('a file that two programs have mapped stays as it is', async () => {
   expect([await rollBackTo(1), readFileSync(join(directory, 'mapped'), 'utf8')]).toEqual([1, 'new\n']);
 });
 
-test('names of one file are its names again', async () => {
+test('restores the original name of a hard-linked file on the same inode', async () => {
   const directory = createUserDirectory();
   await setSavepoint(1);
   expect(await run(directory, 'echo old >old')).toBe('');
@@ -279,7 +291,7 @@ test('names of one file are its names again', async () => {
   expect(lstatSync(join(directory, 'old')).ino).toBe(ino);
 });
 
-test('files that are removed under all their names are as they were', async () => {
+test('restores a file that was deleted under all its names', async () => {
   const directory = createUserDirectory();
   await setSavepoint(1);
   expect(await run(directory, 'echo old >old')).toBe('');
@@ -290,7 +302,7 @@ test('files that are removed under all their names are as they were', async () =
   expect(snapshotOf(directory)).toEqual({ old: 'o1 l1 d1 \n1 ' });
 });
 
-test('what programs of root have removed belongs again to whom it did', async () => {
+test('restores the owner and mode of files that a root process deleted', async () => {
   await sandbox.close();
   sandbox = await Sandbox.open({ uid: 0 });
   const directory = createUserDirectory();
@@ -312,7 +324,7 @@ test('what programs of root have removed belongs again to whom it did', async ()
   expect(readdirSync(directory)).toEqual(['folder']);
 });
 
-test('nobody hinders with a name that a removed file comes back', async () => {
+test('restores a deleted file even if the name .krg-undo is already taken', async () => {
   const directory = createUserDirectory();
   writeFileSync(join(directory, 'old'), 'old');
   mkdirSync(join(directory, '.krg-undo'));

@@ -1,5 +1,9 @@
-// What programs notice of being in a room, and what the home's end gives away. KRG_LONG=1 breaks things for
-// longer.
+// Tests both ends of krg-homefs, the FUSE file system that serves the home node's files to migrated
+// processes. Processes in a sandbox (a mount namespace whose root is homefs) must see the same behavior as on
+// a local disk, and the server must not expose hidden files to a malicious client. Both ends run on this
+// machine, connected through a TCP proxy that the tests can break.
+//
+// KRG_LONG=1 injects faults for longer and runs more random seeds.
 import { execFileSync, spawnSync, type ChildProcess } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -40,20 +44,21 @@ import {
 } from '../helpers/sandbox';
 
 const NATIVE = join(__dirname, '../../native/build');
-const UID = 1234; // nobody else's here, and not known by name
+const UID = 1234; // unused on the test machine, and has no passwd entry
 const LONG = process.env.KRG_LONG === '1';
 const SECONDS = LONG ? 60 : 2;
 const FAULT_COUNT = LONG ? 180 : 5;
-const FAULT_TEST_TIMEOUT_MS = LONG ? 400_000 : 120_000; // on a busy machine a program may not even begin before all is whole again
+// The timeout is generous, because on a busy machine the test program may not even start until the faults
+// have stopped.
+const FAULT_TEST_TIMEOUT_MS = LONG ? 400_000 : 120_000;
 const SEEDS = Array.from({ length: LONG ? 200 : 2 }, (_, seed) => seed);
 
 const scratch = scratchDirectory();
-chmodSync(scratch.path, 0o711); // as /home often is: its user goes through it and cannot list it
+chmodSync(scratch.path, 0o711); // like /home on many systems: users can traverse it but not list it
 const hidden = join(scratch.path, 'hidden');
 mkdirSync(hidden);
 writeFileSync(join(hidden, 'key'), 'secret\n');
 
-/** A fresh directory of the user's. */
 function createUserDirectory(): string {
   const path = mkdtempSync(join(scratch.path, 'of-user-'));
   chownSync(path, UID, UID);
@@ -67,7 +72,7 @@ afterAll(async () => {
   scratch.remove();
 });
 
-test('programs see of files what they see on a disk', async () => {
+test('gives processes the same file semantics as a local disk', async () => {
   const [remote, local] = await Promise.all([
     sandbox.run('semantics.py', createUserDirectory()),
     runOutside(UID, 'semantics.py', createUserDirectory()),
@@ -76,15 +81,16 @@ test('programs see of files what they see on a disk', async () => {
   expect(remote).toBe(local);
 });
 
-test('a new file has nothing of one that was removed', async () => {
+test('shows no stale state of a deleted file in a new file of the same name', async () => {
   expect(await sandbox.run('recreate.py', createUserDirectory(), '100')).toBe('0 wrong\n');
 });
 
-test('a file has nothing of a removed one whose number on the disk it has got', async () => {
+test('shows no stale data of a deleted file in a new file that reuses the inode number', async () => {
   const privateSandbox = await Sandbox.open({ uid: UID });
   for (const pid of privateSandbox.home.pids())
     execFileSync('prlimit', ['--nofile=100', '--pid', pid], { uid: UID, gid: UID });
-  privateSandbox.home.killWorker(); // the next one keeps half as many files open
+  // The replacement worker adapts to the new limit and keeps at most half that many files open.
+  privateSandbox.home.killWorker();
   const [directory, stagingDir] = [createUserDirectory(), createUserDirectory()];
   const replaceFile = (text: string): void => {
     writeFileSync(join(stagingDir, text), text);
@@ -107,13 +113,13 @@ test('a file has nothing of a removed one whose number on the disk it has got', 
   await privateSandbox.close();
 });
 
-test('what is done on one side is seen on the other', async () => {
+test('makes changes on either node visible on the other node', async () => {
   expect(await sandbox.run('invalidation.py', createUserDirectory(), '/proc/self/fd/3')).toBe(
     'that was all\n',
   );
 });
 
-test('programs read more files than whoever started the agent may have open', async () => {
+test('serves more files than the inherited RLIMIT_NOFILE allows to be open', async () => {
   const limitedSandbox = await Sandbox.open({ uid: UID, openFiles: 500 });
   const directory = createUserDirectory();
   for (let file = 0; file < 1000; file++) writeFileSync(join(directory, String(file)), 'x');
@@ -122,7 +128,8 @@ test('programs read more files than whoever started the agent may have open', as
   expect(read).toBe('1000\n');
 });
 
-// A lock on one file is no reason to tell the home of others that are closed.
+// Opens and closes a file 3,000 times while holding a lock on another file. The lock must not cause each
+// close to be sent to the home node.
 const OPEN_LOOP_SCRIPT = `
 import fcntl, os, sys
 lock = open(sys.argv[1] + '.lock', 'w'); fcntl.lockf(lock, fcntl.LOCK_EX)
@@ -133,10 +140,10 @@ const close = (file: string): void => chmodSync(dirname(file), 0o300);
 const open = (file: string): void => chmodSync(dirname(file), 0o700);
 
 test.each([
-  ['with several names', addHardLink, noop],
-  ['that have got another name', noop, addHardLink],
-  ['in directories that their user may read by now', close, open],
-])('about files %s the home is not asked each time either', async (_, before, after) => {
+  ['with several hard links', addHardLink, noop],
+  ['that have gained a hard link', noop, addHardLink],
+  ['in directories that have become readable', close, open],
+])('answers repeated opens from the cache for files %s', async (_, before, after) => {
   const file = join(createUserDirectory(), 'one');
   writeFileSync(file, '');
   before(file);
@@ -149,7 +156,7 @@ test.each([
   expect((await requestCount()) - requestsBefore).toBeLessThan(3000);
 });
 
-describe('everything is done once, although', () => {
+describe('executes every operation exactly once when', () => {
   const runWithFaults = async (injectFault: () => void): Promise<string> => {
     const rounds = sandbox.run('rounds.py', createUserDirectory(), String(SECONDS));
     for (let times = 0; times < FAULT_COUNT; times++) {
@@ -161,8 +168,8 @@ describe('everything is done once, although', () => {
 
   test.each<[string, () => void]>([
     ['connections break', () => sandbox.proxy.disconnect(true)],
-    ["the home's worker is killed", () => sandbox.home.killWorker()],
-    ["the host's worker is killed", () => sandbox.remote.killWorker()],
+    ['the worker on the home node is killed', () => sandbox.home.killWorker()],
+    ['the worker on the remote node is killed', () => sandbox.remote.killWorker()],
   ])(
     '%s',
     async (_, injectFault) => {
@@ -172,7 +179,7 @@ describe('everything is done once, although', () => {
   );
 });
 
-test('a worker that is killed while it tells of changes does not leave programs waiting', async () => {
+test('does not leave processes blocked when a worker is killed while delivering invalidations', async () => {
   const directory = createUserDirectory();
   const change = 'while :; do mkdir a; mv a b; rmdir b; echo >>c; done';
   const use =
@@ -193,17 +200,19 @@ test('a worker that is killed while it tells of changes does not leave programs 
     await delay(400);
     sandbox.remote.killWorker();
   }
-  for (const other of others) other.kill('SIGKILL'); // nothing wakes who waits now
+  // With the writers gone, no further invalidation can wake a process that is stuck.
+  for (const other of others) other.kill('SIGKILL');
   expect(await Promise.race([all, delay(15000)])).toEqual(['done\n', 'done\n', 'done\n']);
 }, 40000);
 
-test.each(SEEDS)('whatever programs do, at random, has the same result (%i)', async (seed) => {
+test.each(SEEDS)('gives the same results as a local disk for random operations (seed %i)', async (seed) => {
   const run = ['random-ops.py', createUserDirectory(), String(seed), '1500'] as const;
   const remote = await sandbox.run(...run);
   expect(remote).toBe(await runOutside(UID, run[0], createUserDirectory(), ...run.slice(2)));
 });
 
-// Maps a file, reads a part of it and waits.
+// Maps a file privately and a second file shared, and then prints one line per further argument, waiting for
+// input after each line. The argument "read" reads 1 MiB of the private mapping.
 const READER_SCRIPT = `
 import mmap, os, sys
 part = slice(4 << 20, 5 << 20)
@@ -215,7 +224,7 @@ with open(sys.argv[1], 'rb') as file:
         sys.stdin.readline()
 `;
 
-test('what a program uses of its files can be fetched before it comes, and needs no home then', async () => {
+test('prefetches the resident parts of mapped files, which can then be read without the home node', async () => {
   const file = join(createUserDirectory(), 'mapped');
   writeFileSync(file, Buffer.alloc(8 << 20, 'x'));
   writeFileSync(`${file}.shared`, 'changed without a word');
@@ -252,7 +261,8 @@ test('what a program uses of its files can be fetched before it comes, and needs
   await Promise.all([inside, outside].map((program) => once(program, 'close')));
 });
 
-// Opens a file each time that it is told to, and shows or changes how it begins through a mapping.
+// For each input line, opens and maps the file. "look" prints the first four bytes; any other line overwrites
+// them through the mapping.
 const MAPPER_SCRIPT = `
 import mmap, os, sys
 for word in map(str.strip, sys.stdin):
@@ -261,7 +271,7 @@ for word in map(str.strip, sys.stdin):
     seen = memory[:].decode(); memory.close(); os.close(file); print(seen, flush=True)
 `;
 
-test('who opens a file for writing finds what others have changed through their mappings', async () => {
+test("shows changes made through another node's mapping to a process that opens the file for writing", async () => {
   const file = join(createUserDirectory(), 'mapped');
   writeFileSync(file, 'zero');
   chownSync(file, UID, UID);
@@ -280,7 +290,7 @@ test('who opens a file for writing finds what others have changed through their 
   for (const program of [local, remote]) program.stdin?.end();
 });
 
-test('locks count on both sides, and the home knows whose they are', async () => {
+test('enforces a remote lock on the home node, and lists the lock with its owner', async () => {
   const file = join(createUserDirectory(), 'locked');
   const isFree = (): boolean => spawnSync('flock', ['--nonblock', file, 'true']).status === 0;
   const locks = async (): Promise<string> => (await sandbox.home.request(FRAME.locks)).toString();
@@ -295,14 +305,16 @@ test('locks count on both sides, and the home knows whose they are', async () =>
   expect(isFree()).toBe(true);
 });
 
-// With a lock that it has taken outside, as one that was just sent away still has it at its home.
+// Simulates a process that has just migrated, whose original still holds a read lock on the home node. The
+// script takes a read lock outside the sandbox (through descriptor 3), releases that lock after 0.3 s, and
+// meanwhile requests a non-blocking write lock through homefs.
 const STALE_LOCK_SCRIPT = `
 import fcntl, os, sys, threading
 outside = os.open('locked', os.O_RDWR, dir_fd=3); fcntl.lockf(outside, fcntl.LOCK_SH)
 threading.Timer(0.3, fcntl.lockf, (outside, fcntl.LOCK_UN)).start()
 fcntl.lockf(os.open(sys.argv[1], os.O_RDWR), fcntl.LOCK_EX | fcntl.LOCK_NB); print('locked')`;
 
-test('a program waits for what it has left at home to let go of its locks for reading', async () => {
+test("waits for a process's original on the home node to release its read locks", async () => {
   const directory = createUserDirectory();
   const file = join(directory, 'locked');
   writeFileSync(file, '');
@@ -312,7 +324,7 @@ test('a program waits for what it has left at home to let go of its locks for re
   ).toBe('locked\n');
 });
 
-test('locks of a program that comes are handed over when the home has heard of it', async () => {
+test('hands over the locks of a migrating process only after the server has acknowledged the migration', async () => {
   const { home } = sandbox;
   const handedOver: unknown[] = [];
   const none = (): Promise<undefined> => Promise.resolve(undefined);
@@ -341,8 +353,9 @@ test('locks of a program that comes are handed over when the home has heard of i
   expect(handedOver).toEqual([['locks', 'homefs-locks-room', '', '70001:1']]);
 });
 
-test('a program that waits for a home that is gone can be killed, and the others go on when it is back', async () => {
-  // In one directory the kernel has one wait for the other, and who does cannot be killed.
+test('lets a blocked process be killed while the home node is unreachable, and resumes the others afterwards', async () => {
+  // Use two directories. The kernel serializes file creation within a directory, and a process that waits for
+  // the directory's lock cannot be killed.
   const directories = [createUserDirectory(), createUserDirectory()];
   const [killed, survivor] = directories.map((directory) =>
     sandbox.start(['/bin/sh', '-c', 'cd "$0"; echo ready; read line; echo there >said', directory]),
@@ -359,7 +372,7 @@ test('a program that waits for a home that is gone can be killed, and the others
   expect(readFileSync(join(directories[1] ?? '', 'said'), 'utf8')).toBe('there\n');
 });
 
-test('another agent hears where things stand', async () => {
+test('reports the current state to a restarted agent', async () => {
   await Promise.all([sandbox.home.reconnect(), sandbox.remote.reconnect()]);
   const [holder] = await Promise.all([
     sandbox.remote.receive(FRAME.sandbox),
@@ -371,27 +384,27 @@ test('another agent hears where things stand', async () => {
   expect((await sandbox.remote.request(FRAME.stats)).readBigUInt64LE()).toBeGreaterThan(0n);
 });
 
-test('nobody but its user finds anything in a room, root neither', async () => {
+test('denies other users, including root, access to a sandbox', async () => {
   const list = ['/bin/ls', '-d', hidden];
   expect(await collectOutput(sandbox.start(list, { uid: 0 }))).toMatch(/Permission denied/);
   expect(await collectOutput(sandbox.start(list, { uid: UID + 1 }))).toMatch(/Permission denied/);
   expect(await collectOutput(sandbox.start(list))).toBe(`${hidden}\n`);
 });
 
-test('whoever runs as nobody cannot end the rooms of others', async () => {
+test('does not let the user "nobody" kill the processes of a sandbox', async () => {
   const ids = [sandbox.holderPid, ...sandbox.remote.pids()].join(' ');
   const script = `for pid in ${ids}; do kill -9 $pid && echo killed $pid; done 2>&1 | grep killed`;
   expect(await collectOutput(runAs(65534, ['/bin/sh', '-c', script]))).toBe('');
 });
 
-test('a room has its own host name, /dev and /run, and what is hidden is empty', async () => {
+test('gives a sandbox its own hostname, /dev and /run, and shows hidden directories as empty', async () => {
   const look = `hostname; ls ${hidden}; ls /run; test -e /dev/fuse || echo no fuse; echo fine >/dev/null`;
   expect(await collectOutput(sandbox.start(['/bin/sh', '-c', look]))).toBe(
     'elsewhere\nkrg\nkrg-programs\nuser\nno fuse\n',
   );
 });
 
-test('what programs write waits in their own memory when the home is silent', async () => {
+test('blocks writers instead of buffering without limit while the home node is unreachable', async () => {
   const write = `
 import os, sys, threading
 files = [os.open(str(i), os.O_CREAT | os.O_WRONLY | os.O_APPEND) for i in range(80)]
@@ -428,7 +441,7 @@ print(sum(os.stat(file).st_size for file in files) >> 20)`;
   expect(await collectOutput(writer)).toBe('80\n');
 });
 
-test('a home that speaks for itself does not fill the memory with what it says has changed', async () => {
+test('limits memory use when a malicious server floods the remote node with invalidations', async () => {
   const token = randomBytes(32);
   const server = createServer({ minVersion: 'TLSv1.3', pskCallback: () => token }).listen(0, '127.0.0.1');
   await once(server, 'listening');
@@ -438,7 +451,8 @@ test('a home that speaks for itself does not fill the memory with what it says h
   host.link.send(FRAME.connect, encodeStrings(...args));
   const [socket] = (await once(server, 'secureConnection')) as [TLSSocket];
   const [hello] = (await once(socket, 'data')) as [Buffer];
-  const changes = Buffer.alloc(40 * 400_000); // fuse_out_header and fuse_notify_inval_inode_out
+  // 400,000 invalidations, each a fuse_out_header followed by a fuse_notify_inval_inode_out.
+  const changes = Buffer.alloc(40 * 400_000);
   for (let at = 0; at < changes.length; at += 40) {
     changes.writeUInt32LE(40, at);
     changes.writeInt32LE(2, at + 4);
@@ -452,7 +466,7 @@ test('a home that speaks for itself does not fill the memory with what it says h
   server.close();
 });
 
-test('with its home a room ends', async () => {
+test('ends the sandbox when the server on the home node shuts down', async () => {
   const temporarySandbox = await Sandbox.open({ uid: UID });
   const look = 'echo ready; while ls / >/dev/null; do sleep 0.1; done';
   const started = temporarySandbox.start(['/bin/sh', '-c', look]);
@@ -467,8 +481,9 @@ test('with its home a room ends', async () => {
   await temporarySandbox.close();
 });
 
-// While somebody changes what they read, a thread of krg-homefs waits in the kernel for what it should answer itself.
-test('programs end when all that answers them on their node is killed', async () => {
+// While a file is both changed and read, a thread of krg-homefs blocks in the kernel on a FUSE request that
+// krg-homefs itself has to answer. Killing krg-homefs in that state must not deadlock.
+test('fails pending reads when all homefs processes on the remote node are killed', async () => {
   const directory = createUserDirectory();
   const change = `
 import os
@@ -491,7 +506,7 @@ while True:
   await temporarySandbox.close();
 });
 
-describe('a host that speaks for itself', () => {
+describe('the server, facing a malicious client,', () => {
   let home: SandboxEndpoint;
   let port: number;
   let token: Buffer;
@@ -505,10 +520,11 @@ describe('a host that speaks for itself', () => {
   };
   const name = (text: string): Buffer => Buffer.from(`${text}\0`);
 
-  test('is let in with the token alone, and its place is taken by the next that has it', async () => {
+  test('requires the token, and replaces the session when a new client presents the token', async () => {
     await expect(RawFuse.connect(port, Buffer.alloc(32, 1))).rejects.toThrow();
     const first = await RawFuse.connect(port, token, 5n);
-    await expect(RawFuse.connect(port, token)).rejects.toThrow('closed'); // and the home's end begins afresh
+    // A new session ID makes the server close the connection and restart with empty state.
+    await expect(RawFuse.connect(port, token)).rejects.toThrow('closed');
     const next = await eventually(
       () => RawFuse.connect(port, token).catch(() => undefined),
       (fuse) => fuse !== undefined,
@@ -519,7 +535,7 @@ describe('a host that speaks for itself', () => {
     next?.socket.destroy();
   });
 
-  test('gets errors for what makes no sense, and nothing that is hidden', async () => {
+  test('returns errors for invalid requests, and finds no hidden paths', async () => {
     const fuse = await RawFuse.connect(port, token);
     const errorOf = async (opcode: number, node: number | bigint, body: Buffer): Promise<number> =>
       -(await fuse.request(opcode, node, body)).error;
@@ -544,7 +560,7 @@ describe('a host that speaks for itself', () => {
     fuse.socket.destroy();
   });
 
-  test('does not get what takes the place of something hidden either', async () => {
+  test('denies access to a file that replaces a hidden file', async () => {
     const [before, after] = ['1', '2'].map((version) => join(scratch.path, version)) as [string, string];
     writeFileSync(before, 'one\n');
     const { home: server, port: at, token: serverToken } = await startHome({ uid: UID, hide: [before] });
@@ -552,7 +568,7 @@ describe('a host that speaks for itself', () => {
     const directory = await fuse.lookupPath(scratch.path);
     const read = async (file: string): Promise<number> =>
       (await fuse.request(FUSE.lookup, directory, name(file))).error;
-    expect(await read('1')).toBe(0); // what covers it
+    expect(await read('1')).toBe(0); // finds the empty file mounted over the hidden file
     writeFileSync(after, 'two\n');
     renameSync(after, before);
     expect(await read('1')).toBe(-constants.errno.EACCES);
@@ -562,7 +578,7 @@ describe('a host that speaks for itself', () => {
     await server.end();
   });
 
-  test('does not get what is hidden below directories that are made later, renamed or led to', async () => {
+  test('hides paths below directories that are created later, renamed or reached through a symlink', async () => {
     const top = createUserDirectory();
     const hide = [join(top, 'a/b/keys'), join(top, 'link/keys')];
     const { home: server, port: at, token: serverToken } = await startHome({ uid: UID, hide });
@@ -577,7 +593,7 @@ describe('a host that speaks for itself', () => {
     for (const directory of ['a/b/keys', 'a/b/other', 'real/keys'])
       mkdirSync(join(top, directory), { recursive: true });
     symlinkSync('real', join(top, 'link'));
-    // before anybody has asked for it
+    // Rename the parent directory before any request has looked up the hidden path.
     const rename = Buffer.concat([number(node), name('a'), name('c')]);
     expect((await fuse.request(FUSE.rename, node, rename)).error).toBe(0);
     expect(await look('c/b/other')).toBe(0);
@@ -588,7 +604,7 @@ describe('a host that speaks for itself', () => {
     await server.end();
   });
 
-  test('lists a directory as itself alone', async () => {
+  test("lists a directory handle only under the directory's own node ID", async () => {
     const fuse = await RawFuse.connect(port, token);
     const directory = await fuse.lookupPath('/usr/bin');
     const opened = await fuse.request(FUSE.opendir, directory, number(0));
@@ -604,7 +620,7 @@ describe('a host that speaks for itself', () => {
     fuse.socket.destroy();
   });
 
-  test('does not make what is hidden where there is none yet', async () => {
+  test('refuses to create a hidden path that does not exist yet', async () => {
     const directory = createUserDirectory();
     const [folder, file] = [join(directory, 'folder'), join(directory, 'file')];
     const {
@@ -630,7 +646,7 @@ describe('a host that speaks for itself', () => {
     await server.end();
   });
 
-  test('is cut off for a length that cannot be, and can come back', async () => {
+  test('disconnects after an impossible message length, and accepts a new connection', async () => {
     for (const length of [0, 39, 2 ** 31, 2 ** 32 - 1]) {
       const fuse = await RawFuse.connect(port, token);
       fuse.send(FUSE.lookup, 1, name('etc'), length);
@@ -641,8 +657,9 @@ describe('a host that speaks for itself', () => {
     fuse.socket.destroy();
   });
 
-  // The kernel forgets at once what it hears of a file that it does not know yet, but waits for who looks for its name.
-  test('hears of a file that is changed first by its name', async () => {
+  // The kernel drops an invalidation for an inode that the kernel does not know yet, as during a lookup in
+  // progress. Invalidating the name first closes this race, because that invalidation waits for the lookup.
+  test('invalidates the name of a changed file before the inode', async () => {
     const fuse = await RawFuse.connect(port, token);
     const file = join(createUserDirectory(), 'changed');
     writeFileSync(file, '');

@@ -1,5 +1,5 @@
-// What machines without a disk run: what gets into the image and what does not. The whole of it is built and booted by
-// test/machines/image.test.ts.
+// Tests the scripts that assemble the netboot image for diskless machines, above all which files the image
+// may contain. test/machines/image.test.ts builds and boots a complete image.
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, existsSync, mkdirSync, rmSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
@@ -7,7 +7,8 @@ import { join } from 'node:path';
 import { scratchDirectory } from '../helpers/scratch';
 
 const SCRIPTS = join(__dirname, '../../scripts');
-const folder = scratchDirectory('/var/tmp'); // for everybody to pass through, unlike what tests have elsewhere
+// All users can traverse /var/tmp, unlike the default location of scratch directories.
+const folder = scratchDirectory('/var/tmp');
 afterAll(() => folder.remove());
 
 const run = (
@@ -19,7 +20,7 @@ const run = (
   return { status, stdout, stderr: stderr.toString() };
 };
 
-describe('what somebody adds to it', () => {
+describe('additions to the image', () => {
   const expectRejection = (addition: string): string => {
     const { status, stderr } = run('make-image', [join(folder.path, 'image'), addition]);
     expect(status).not.toBe(0);
@@ -34,7 +35,7 @@ describe('what somebody adds to it', () => {
 
   beforeAll(() => chmodSync(folder.path, 0o755));
 
-  test('a file that not everybody may read is refused, also behind a link or in a folder that is closed', () => {
+  test('refuses a file that is not world-readable, also behind a symlink or in a private directory', () => {
     const secret = writeFile('wifi.conf', 0o600);
     const expectedMessage =
       'is not world-readable. Add only public files, because anyone on the network can read the image.\n';
@@ -46,7 +47,7 @@ describe('what somebody adds to it', () => {
     expect(expectRejection(writeFile('closed/motd', 0o644))).toContain(expectedMessage);
   });
 
-  test('what is neither a file nor the name of a package is said before anything is fetched', () => {
+  test('refuses an argument that is neither a file nor a package name before downloading anything', () => {
     expect(expectRejection(`${folder.path}/nothing`)).toBe(`${folder.path}/nothing is not a regular file.\n`);
     expect(expectRejection('--allow-anything')).toMatch(
       /expected a Debian package, or a file path with a slash/,
@@ -54,7 +55,7 @@ describe('what somebody adds to it', () => {
   });
 });
 
-test('it has drivers for networks, and for no disk', () => {
+test('includes network drivers and no disk drivers', () => {
   const offered = [
     'drivers/net/ethernet/realtek/r8169',
     'drivers/net/virtio_net',
@@ -73,7 +74,7 @@ test('it has drivers for networks, and for no disk', () => {
   expect(stdout.toString().trim().split('\n')).toEqual([...offered.slice(0, 4), offered.at(-1)]);
 });
 
-test('an update that is broken off leaves nothing in memory', async () => {
+test('removes the download from /run when an update is interrupted', async () => {
   writeFileSync(
     join(folder.path, 'busybox'),
     '#!/bin/sh\nshift $(($# - 2))\necho "${1%/*}"\nexec sleep 10\n',
@@ -88,13 +89,13 @@ test('an update that is broken off leaves nothing in memory', async () => {
   const directory = fetched.toString().trim();
   expect(existsSync(directory)).toBe(true);
   update.kill();
-  await once(update, 'close'); // also of what it has started
+  await once(update, 'close'); // 'close' also waits for children that hold the stdout pipe
   const stillExists = existsSync(directory);
   rmSync(directory, { recursive: true, force: true });
   expect([directory, stillExists]).toEqual([expect.stringMatching(/^\/run\/krg-next\./), false]);
 });
 
-test('the same files are the same bytes, whenever and in whatever order they were written', () => {
+test('packs identical files into identical bytes, regardless of timestamps and creation order', () => {
   const packTree = (name: string, files: readonly string[], mtime: number): Buffer => {
     const tree = join(folder.path, name);
     mkdirSync(join(tree, 'etc'), { recursive: true });

@@ -1,4 +1,5 @@
-// krg-inject by hand, on programs that a signal has stopped.
+// Tests krg-inject, without an agent, on processes that SIGSTOP has stopped. krg-inject uses ptrace to make a
+// process execute krg-deputy, the relay that replaces a migrated process on its home node.
 import { execFileSync, spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,7 +9,7 @@ import { eventually } from '../helpers/migration';
 const native = join(__dirname, '../../native/build');
 const PROGRAMS = 10;
 
-test('who becomes a deputy while it is stopped is left as soon as it listens', async () => {
+test('detaches from a stopped process as soon as the deputy listens, and leaves the process stopped', async () => {
   const programs = Array.from({ length: PROGRAMS }, () => spawn('sleep', ['600']));
   const ownGroup = readFileSync('/proc/self/cgroup', 'utf8').match(/^0::(.*)$/m)?.[1] ?? '';
   const mount = readFileSync('/proc/mounts', 'utf8').match(/^\S+ (\S+) cgroup2 /m)?.[1] ?? '';
@@ -40,7 +41,8 @@ test('who becomes a deputy while it is stopped is left as soon as it listens', a
         (state) => state === 'T',
       );
     }
-    expect(elapsedMs).toBeLessThan(800 * PROGRAMS); // an injector that never hears of it gives up after 1 s
+    // If krg-inject missed the deputy's readiness, each run would last until the timeout of 1 s.
+    expect(elapsedMs).toBeLessThan(800 * PROGRAMS);
   } finally {
     programs.forEach((program) => program.kill('SIGKILL'));
   }

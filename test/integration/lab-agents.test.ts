@@ -1,4 +1,5 @@
-// A lab with agents: when start and boot return, who runs, what the agent finds in its node.
+// Tests a lab (virtual nodes on one machine, started by krglab) that runs agents: when `start` and `boot`
+// return, how agents are restarted, and which files each agent gets.
 import { startLab, type Lab } from '../helpers/lab';
 
 let lab: Lab;
@@ -7,7 +8,7 @@ beforeAll(async () => {
   lab = await startLab({ nodes: 3 });
 });
 
-/** The node's row of krglab status. */
+/** Returns the node's line in the output of `krglab status`. */
 async function statusRowOf(node: string): Promise<string> {
   return (await lab.status()).split('\n').find((line) => line.startsWith(node)) ?? '';
 }
@@ -29,12 +30,12 @@ async function waitUntil(condition: () => Promise<boolean>): Promise<void> {
   throw new Error('it did not come to be');
 }
 
-test('start returns when every agent sees all others', async () => {
+test('start returns once every agent sees all other agents', async () => {
   for (const node of ['n1', 'n2', 'n3']) expect(await statusRowOf(node)).toMatch(/ up +n1 n2 n3$/);
   expect(await lab.output('n2', ['krgadm', 'nodes', 'status'])).toBe('1:online\n2:online\n3:online');
 });
 
-test('a node finds its configuration and keys in /run/krg, readable by root only, and its own log', async () => {
+test('gives each node a log in /run/krg, and a configuration and keys that only root can read', async () => {
   expect(
     await lab.output('n2', [
       'sh',
@@ -46,7 +47,7 @@ test('a node finds its configuration and keys in /run/krg, readable by root only
   );
 });
 
-test('an agent that ends is started again', async () => {
+test('restarts an agent that was killed', async () => {
   const before = await agentPid('n3');
   expect(before).toMatch(/^\d+$/);
   await lab.output('n3', ['kill', '-KILL', before]);
@@ -54,11 +55,12 @@ test('an agent that ends is started again', async () => {
   await waitUntil(async () => (await statusRowOf('n3')).endsWith('n1 n2 n3'));
 });
 
-test('boot returns when the node and the others see each other again', async () => {
+test('boot returns once the node and the other nodes see each other again', async () => {
   await lab.kill('n2');
   await lab.boot('n2');
   expect(await statusRowOf('n2')).toMatch(/ up +n1 n2 n3$/);
-  // what the others have heard of its end may still reach one of them, until it objects
+  // Delayed gossip about the death of n2 may still reach a node, which then lists n2 as dead until n2 refutes
+  // the report.
   for (const node of ['n1', 'n3'])
     await waitUntil(async () => (await statusRowOf(node)).endsWith(' n1 n2 n3'));
 });

@@ -1,5 +1,6 @@
-// A bare lab: nodes as machines before krg, whose /etc and /var/lib are their own, and nobody's but the lab's
-// when it ends.
+// Tests a bare lab: virtual nodes, started by krglab, that resemble machines on which krg has not been set up
+// yet. Each node has a private /etc and /var/lib, which never affect the test machine and disappear with the
+// lab.
 import { existsSync } from 'node:fs';
 import { startLab, type Lab } from '../helpers/lab';
 import { leftoversOf } from '../helpers/lab-leftovers';
@@ -10,7 +11,7 @@ beforeAll(async () => {
   lab = await startLab({ nodes: 2, bare: true });
 });
 
-test('no agent runs, and nobody has made a cluster', async () => {
+test('starts with no agent and no cluster configuration', async () => {
   expect(
     await lab.output('n1', [
       'sh',
@@ -20,7 +21,7 @@ test('no agent runs, and nobody has made a cluster', async () => {
   ).toBe('krg-init ps sh sort tr uniq krgd.log\nnone');
 });
 
-test('what a node writes to /etc and /var/lib is its own, and survives a loss of power', async () => {
+test('keeps writes to /etc and /var/lib private to the node, and preserves them across a power loss', async () => {
   await lab.output('n1', [
     'sh',
     '-c',
@@ -35,7 +36,7 @@ test('what a node writes to /etc and /var/lib is its own, and survives a loss of
   expect(await lab.output('n1', ['cat', '/etc/krg/probe', '/var/lib/krg/probe'])).toBe('1\n2');
 });
 
-test('what is started in the background ends with the lab', async () => {
+test('kills background processes when the lab stops', async () => {
   await lab.output('n2', ['sh', '-c', 'setsid sleep 1000 </dev/null >/dev/null 2>&1 &']);
   await lab.stop();
   expect(leftoversOf(lab.name)).toEqual([]);

@@ -1,5 +1,5 @@
-// The demo as a program: it ends well with loops too short to be watched, and an interrupted one leaves
-// nothing.
+// Runs the load-balancing demo as a program. The demo must succeed even if its loops finish too quickly to be
+// observed, and must leave nothing behind when interrupted.
 import { readdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,7 +14,7 @@ function expectNoLeftovers(demo: TestProcess): void {
   expect(leftoversOf(`demo${demo.child.pid}`)).toEqual([]);
 }
 
-test('six loops end with 0 and have written what they should, twice', async () => {
+test('runs six loops to completion with correct output, with balancing off and on', async () => {
   const folders = readdirSync(tmpdir()).filter((name) => name.startsWith('krg-demo-'));
   const demo = startDemo('--seconds', '0.5');
   const { code, stdout, stderr } = await demo.result(60_000);
@@ -28,7 +28,7 @@ test('six loops end with 0 and have written what they should, twice', async () =
   expect(readdirSync(tmpdir()).filter((name) => name.startsWith('krg-demo-'))).toEqual(folders);
 });
 
-test('an interrupted demo ends with 130 and takes its lab along', async () => {
+test('exits with status 130 and removes its lab when interrupted', async () => {
   const demo = startDemo('--seconds', '5');
   await demo.waitForOutput(/balancing off \d.* n1 \d.\d: \d+/);
   demo.kill('SIGINT');
@@ -36,7 +36,7 @@ test('an interrupted demo ends with 130 and takes its lab along', async () => {
   expectNoLeftovers(demo);
 });
 
-test('what it does not understand it says in a sentence', async () => {
+test('rejects invalid arguments with a one-line error', async () => {
   expect(await startDemo('--seconds', 'many').result()).toMatchObject({
     code: 2,
     stderr: expect.stringMatching(

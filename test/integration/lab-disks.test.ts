@@ -1,4 +1,5 @@
-// Nodes with disks of their own: what one writes no other sees, and its disk lives as long as the lab.
+// Tests a lab (virtual nodes on one machine, started by krglab) whose nodes have private disks. No node sees
+// another node's writes, and each disk lasts as long as the lab.
 import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -22,7 +23,7 @@ afterAll(() => {
   rmSync(minimalRoot, { recursive: true });
 });
 
-test("a node has the machine's files, and what it writes, changes or removes is its own", async () => {
+test("shows a node the machine's files, and keeps the node's changes private", async () => {
   const file = `/usr/bin/krg-probe-${process.pid}`;
   await shell('n1', `echo mine >${file}; echo more >>/etc/passwd; rm /usr/bin/env; ls -ld /tmp`);
   expect(await shell('n2', `ls ${file} 2>&1; tail -n 1 /etc/passwd; ls /usr/bin/env`)).toMatch(
@@ -32,7 +33,7 @@ test("a node has the machine's files, and what it writes, changes or removes is 
   expect(await shell('n1', 'stat -c %a / /tmp')).toBe('755\n1777');
 });
 
-test('a directory that the machine shares with one node is that of no other', async () => {
+test('shares a directory of the machine with one node only', async () => {
   const { path, remove } = scratchDirectory(); // shared with n1
   await shell('n1', `echo kept >${path}/n1`);
   await shell('n2', `mkdir -p ${path}; echo lost >${path}/n2`);
@@ -40,7 +41,7 @@ test('a directory that the machine shares with one node is that of no other', as
   remove();
 });
 
-test('it survives a loss of power', async () => {
+test("preserves a node's disk across a power loss", async () => {
   await lab.kill('n1');
   await lab.boot('n1');
   expect(await shell('n1', `cat /usr/bin/krg-probe-*; ls /usr/bin/env 2>&1 || true`)).toMatch(
@@ -48,7 +49,7 @@ test('it survives a loss of power', async () => {
   );
 });
 
-test('a node can have the files of another distribution, with krg and nothing else of the machine', async () => {
+test('runs a node on another root file system, with only krg added from the machine', async () => {
   expect(
     await shell('n3', 'krglab --version; ls -d /usr/bin/python3 /usr/bin/gcc /home 2>&1 || true'),
   ).toMatch(/^\d[.\d]+\n(.*No such file.*\n?){3}$/);
@@ -56,13 +57,13 @@ test('a node can have the files of another distribution, with krg and nothing el
   expect(existsSync(join(minimalRoot, 'usr/probe'))).toBe(false);
 });
 
-test('its disk is gone with the lab', async () => {
+test('removes the disks when the lab stops', async () => {
   await lab.stop();
   expect(leftoversOf(lab.name)).toEqual([]);
   expect(existsSync('/usr/bin/env') && existsSync(join(minimalRoot, 'usr/bin'))).toBe(true);
 });
 
-test('a tree without what a node needs is refused with what is missing', async () => {
+test('refuses an incomplete root file system and names the missing part', async () => {
   const empty = mkdtempSync(join(tmpdir(), 'krg-empty-'));
   const start = ['start', '--name', `${lab.name}e`, '--nodes', '1', '--root', `n1=${empty}`];
   expect(await spawnKrglab(start, { stdin: '' }).result()).toMatchObject({

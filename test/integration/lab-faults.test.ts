@@ -1,4 +1,5 @@
-// What can happen to a node and to the cables between nodes: power loss, reboot, cut, heal.
+// Tests the faults that krglab can inject into its virtual nodes and their network: power loss, reboot, and
+// network partitions (`krglab cut` and `krglab heal`).
 import { readFileSync, readlinkSync } from 'node:fs';
 import { eventually } from '../helpers/eventually';
 import { startLab, type Lab } from '../helpers/lab';
@@ -13,7 +14,7 @@ beforeAll(async () => {
 });
 
 describe('krglab kill and boot', () => {
-  test('kill ends everything in the node at once and empties its cgroup; boot brings it back empty', async () => {
+  test('kill ends all processes of a node and removes its cgroup, and boot starts the node afresh', async () => {
     const sleeper = lab.spawn('n2', [
       'sh',
       '-c',
@@ -44,8 +45,9 @@ describe('krglab kill and boot', () => {
   test.each([
     ['poweroff', '0x4321fedc'],
     ['reboot', '0x1234567'],
-  ])('%s in a node ends that node only, and a reboot brings it back', async (name, rebootCommand) => {
-    // Outside a PID namespace this would be the machine itself: three proofs that it is not.
+  ])('%s inside a node stops only that node, which can then boot again', async (name, rebootCommand) => {
+    // Outside a PID namespace, reboot(2) would shut down the test machine itself. Therefore check in several
+    // independent ways, here and in the script, that the call runs inside the node's namespace.
     const machinePidNamespace = readlinkSync('/proc/self/ns/pid');
     expect(await lab.output('n3', ['readlink', '/proc/self/ns/pid'])).not.toBe(machinePidNamespace);
     expect(/^NSpid:\t\d+(\t\d+)*\t1$/m.test(readFileSync(`/proc/${lab.initPid('n3')}/status`, 'utf8'))).toBe(
@@ -58,7 +60,8 @@ describe('krglab kill and boot', () => {
       'os.sync()',
       `ctypes.CDLL(None).reboot(${rebootCommand})`,
     ].join('\n');
-    // The kernel lets the caller itself end with 0, unless the end of its namespace reaches it first.
+    // The caller of reboot(2) exits with status 0, unless the teardown of its PID namespace kills the caller
+    // first.
     expect([0, 137]).toContain((await lab.exec('n3', ['python3', '-c', script])).code);
     expect(await lab.output('n1', ['hostname'])).toBe('n1');
     if (name === 'poweroff') {
@@ -73,7 +76,7 @@ describe('krglab kill and boot', () => {
 });
 
 describe('krglab partition and heal', () => {
-  test('a cut loses everything both ways, between these two nodes only, until it is healed', async () => {
+  test('a partition drops all traffic between two nodes, and no other traffic, until healed', async () => {
     const servers = await Promise.all([serve(lab, 'n1'), serve(lab, 'n2')]);
     await lab.partition('n1', 'n2');
     const reachable = await Promise.all([
@@ -94,7 +97,7 @@ describe('krglab partition and heal', () => {
     for (const server of servers) server.kill();
   });
 
-  test('a one-way cut loses what the first sends to the second, and a reboot does not mend it', async () => {
+  test('a one-way partition drops traffic from the first node to the second, and survives a reboot', async () => {
     const second = await serve(lab, 'n2');
     await lab.partition('n1', 'n2', { oneWay: true });
     await lab.kill('n1');
@@ -110,7 +113,7 @@ describe('krglab partition and heal', () => {
     for (const server of [first, second]) server.kill();
   });
 
-  test('an established connection stands still during a cut and goes on after it', async () => {
+  test('an established connection stalls during a partition and resumes afterwards', async () => {
     const echo = "require('net').createServer((s) => s.pipe(s)).listen(9001, () => console.log('listening'))";
     const client =
       "const s = require('net').connect(9001, process.argv[1]); s.on('data', (d) => console.log('back ' + d)); process.stdin.on('data', (d) => s.write(d))";

@@ -1,5 +1,5 @@
-// A lab's own life: two side by side, sentences for what cannot be, and that no way of ending one leaves
-// anything.
+// Tests the lifecycle of a lab (virtual nodes on one machine, started by krglab): running two labs
+// concurrently, error messages, and complete cleanup however a lab ends.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -16,7 +16,7 @@ import { refusalStderr, refusalText } from '../helpers/refusal-matchers';
 
 const krglab = async (...args: string[]): Promise<CommandResult> => spawnKrglab(args, { stdin: '' }).result();
 
-test('two labs run side by side, with the same addresses, and do not see each other', async () => {
+test('isolates two labs that use the same addresses', async () => {
   const [first, second] = await Promise.all([startLab({ agent: false }), startLab({ agent: false })]);
   const server = await serve(first, 'n2');
   expect(await canConnect(first, 'n1', 'n2')).toBe(true);
@@ -28,7 +28,7 @@ test('two labs run side by side, with the same addresses, and do not see each ot
   expect((await server.result()).code).toBe(137);
 });
 
-test('stop leaves nothing, whatever runs in the nodes', async () => {
+test('stop cleans up everything, including frozen processes and processes that ignore signals', async () => {
   const links = hostLinks();
   const lab = await startLab({ nodes: 3, agent: false });
   const unkillable = lab.spawn('n1', [
@@ -54,7 +54,7 @@ test.each([
   ['as soon as its folder exists', '.'],
   ['when its network is up', 'hub/init.json'],
   ['when its first node is up', 'n1/init.json'],
-])('a start interrupted %s leaves nothing', async (_when, file) => {
+])('leaves nothing behind when start is interrupted %s', async (_when, file) => {
   const name = freshLabName();
   const start = spawnKrglab(['start', '--name', name, '--nodes', '4', '--no-agent'], { stdin: '' });
   while (!start.hasEnded && file !== '' && !existsSync(join('/run', `krglab-${name}`, file)))
@@ -65,7 +65,7 @@ test.each([
   expect(leftoversOf(name)).toEqual([]);
 });
 
-test('neither does that of krgview --demo, and it complains of nothing', async () => {
+test('leaves nothing behind and prints no error when krgview --demo is interrupted', async () => {
   const krgview = new TestProcess(join(__dirname, '../../bin/krgview'), ['--demo', '--no-browser']);
   const name = `view${krgview.child.pid}`;
   while (!krgview.hasEnded && !existsSync(join('/run', `krglab-${name}`, 'hub/init.json')))
@@ -75,7 +75,7 @@ test('neither does that of krgview --demo, and it complains of nothing', async (
   expect(leftoversOf(name)).toEqual([]);
 });
 
-test('a krgview --demo that is killed leaves nothing either', async () => {
+test('leaves nothing behind when krgview --demo is killed', async () => {
   const krgview = new TestProcess(join(__dirname, '../../bin/krgview'), ['--demo', '--no-browser']);
   const name = `view${krgview.child.pid}`;
   while (!krgview.hasEnded && !existsSync(join('/run', `krglab-${name}`, 'n1/init.json')))
@@ -87,10 +87,10 @@ test('a krgview --demo that is killed leaves nothing either', async () => {
   );
 });
 
-// takes the kernel a while to end
+// A process with 300 MiB of memory, which the kernel needs a while to tear down.
 const LARGE_PROCESS = 'import time; large = b"x" * (300 << 20); print("up", flush=True); time.sleep(60)';
 
-test('what enters the cgroup of a node that is being ended is ended, too', async () => {
+test("kills a process that joins a node's cgroup while the cgroup is being destroyed", async () => {
   const cgroup = join(cgroup2Mount(), freshLabName());
   makeCgroup(cgroup);
   const [inside, late] = [spawn('python3', ['-c', LARGE_PROCESS]), spawn('sleep', ['60'])];
@@ -104,7 +104,7 @@ test('what enters the cgroup of a node that is being ended is ended, too', async
   expect(existsSync(cgroup)).toBe(false);
 });
 
-test('stop ends a lab whose start was killed half-way', async () => {
+test('stop cleans up a lab whose start was killed halfway', async () => {
   const name = freshLabName();
   const start = spawnKrglab(['start', '--name', name, '--nodes', '4', '--no-agent'], { stdin: '' });
   while (!existsSync(join('/run', `krglab-${name}`, 'n1/init.json'))) await new Promise(setImmediate);
@@ -117,9 +117,9 @@ test('stop ends a lab whose start was killed half-way', async () => {
   expect(leftoversOf(name)).toEqual([]);
 });
 
-test('a node that cannot start takes the lab back, says why and what its log says', async () => {
+test('removes the lab and prints the end of the log when a node fails to start', async () => {
   const name = freshLabName();
-  // No node can mount its cgroups with a search path where mount is something else.
+  // Put a failing `mount` first in PATH, so that no node can mount its cgroup file system.
   const folder = mkdtempSync(join(tmpdir(), 'krg-lab-'));
   try {
     writeFileSync(join(folder, 'mount'), '#!/bin/sh\necho no mounting today >&2\nexit 1\n', { mode: 0o755 });
@@ -137,7 +137,7 @@ test('a node that cannot start takes the lab back, says why and what its log say
   }
 });
 
-test('logs are kept where KRGLAB_KEEP_LOGS says', async () => {
+test('copies the logs to the directory named by KRGLAB_KEEP_LOGS', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'krg-lab-'));
   const name = freshLabName();
   const env = { ...process.env, KRGLAB_KEEP_LOGS: folder };
@@ -147,7 +147,7 @@ test('logs are kept where KRGLAB_KEEP_LOGS says', async () => {
   rmSync(folder, { recursive: true });
 });
 
-describe('what cannot be is one sentence', () => {
+describe('one-line error messages', () => {
   test.each([
     [2, [], 'missing subcommand; use start, exec, status, stop, kill, boot, partition or heal'],
     [2, ['dance'], "unknown command 'dance'; see krglab --help"],
@@ -172,14 +172,14 @@ describe('what cannot be is one sentence', () => {
       ['--name', 'krgtnone', 'status'],
       refusalText('lab-not-running', 'krgtnone', 'krglab --name krgtnone start'),
     ],
-  ] as const)('%i: %j', async (code, args, message) => {
+  ] as const)('exits with status %i for the arguments %j', async (code, args, message) => {
     const result = await krglab(...args);
     expect(result).toMatchObject({ code, stdout: '' });
     expect(result.stderr).toMatch(typeof message === 'string' ? `krglab: ${message}\n` : /./);
     if (message instanceof RegExp) expect(result.stderr.replace(/^krglab: |\n$/g, '')).toMatch(message);
   });
 
-  test('1: a second lab of the same name, an unknown node, a cable to oneself', async () => {
+  test('rejects a duplicate lab name, an unknown node, and a partition that does not name two nodes', async () => {
     await withLab({ agent: false, nodes: 2 }, async (lab) => {
       expect(await krglab('--name', lab.name, 'start')).toMatchObject({
         code: 1,

@@ -1,5 +1,5 @@
-// krglab from outside: what a node is cut off from, what a command in it sees, and that nothing is left
-// behind.
+// Tests krglab, which runs virtual nodes on one machine, through its command line: how a node is isolated,
+// and how `krglab exec` runs a command inside a node.
 import { readFileSync } from 'node:fs';
 import { KRGLAB, startLab, type Lab } from '../helpers/lab';
 import { ADDRESS, canConnect, serve } from '../helpers/lab-network';
@@ -14,7 +14,7 @@ beforeAll(async () => {
 });
 
 describe('a node', () => {
-  test('has its own host name, address, processes, cgroup root, terminals and boot id', async () => {
+  test('has its own hostname, address, processes, cgroup root, terminals and boot ID', async () => {
     const script =
       'hostname; ip -4 -o addr show eth0; ps -e -o pid=,comm=; tail -n 1 /proc/self/cgroup; ls /dev/pts; ' +
       'cat /proc/sys/kernel/random/boot_id; ls /run /dev/shm; id -u';
@@ -34,7 +34,7 @@ describe('a node', () => {
     expect(first).not.toContain('krglab-');
   });
 
-  test('sees only its own part of the cgroup hierarchy and may divide it', async () => {
+  test('sees only its own cgroup subtree and can create child cgroups', async () => {
     const mount =
       (await lab.output('n1', ['sh', '-c', 'awk \'$3 == "cgroup2" { print $2 }\' /proc/mounts']))
         .split('\n')
@@ -49,7 +49,7 @@ describe('a node', () => {
     expect(cgroupsOf(lab.name)).toContain('n1/krg/deep');
   });
 
-  test('gives its processes PIDs of its own range, on its own CPU', async () => {
+  test('allocates PIDs from its own range and is pinned to its assigned CPU', async () => {
     const script = 'echo $$ && taskset -cp $$ | sed "s/.*: //"';
     const outputs = await Promise.all(
       ['n1', 'n2', 'n3'].map((node) => lab.output(node, ['sh', '-c', script])),
@@ -60,7 +60,7 @@ describe('a node', () => {
     expect(outputs.map((text) => Number(text.split('\n')[0]) >>> 16)).toEqual([1, 2, 3]);
   });
 
-  test('reaches the others and not the machine', async () => {
+  test('reaches the other nodes but not the host machine', async () => {
     const server = await serve(lab, 'n2');
     expect(await canConnect(lab, 'n1', 'n2')).toBe(true);
     expect(await canConnect(lab, 'n3', 'n2')).toBe(true);
@@ -88,29 +88,29 @@ describe('krglab exec', () => {
     });
   });
 
-  test('finds the commands of this tree first', async () => {
+  test('puts the commands of this checkout first in PATH', async () => {
     expect(await lab.output('n1', ['sh', '-c', 'command -v krglab'])).toMatch(/\/bin\/krglab$/);
   });
 
-  test('passes a second -- and options of the command on', async () => {
+  test("passes a second -- and the command's own options through", async () => {
     expect(await lab.output('n1', ['printf', '%s|', '--', '--name', 'x'])).toBe('--|--name|x|');
   });
 
-  test('loses no byte of a megabyte', async () => {
+  test('relays a megabyte of input without loss', async () => {
     const stdin = 'x'.repeat(1 << 20);
     expect((await lab.exec('n2', ['cat'], { stdin })).stdout.length).toBe(stdin.length);
   });
 
-  test('ends with 128 + N when a signal ended the command, 127 when there is none', async () => {
+  test('exits with 128 + N if signal N killed the command, and with 127 if the command does not exist', async () => {
     expect((await lab.exec('n1', ['sh', '-c', 'kill -KILL $$'])).code).toBe(137);
     expect((await lab.exec('n1', ['no-such-command'])).code).toBe(127);
   });
 
   test.each(['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const)(
-    'passes %s on',
+    'forwards %s',
     async (signal) => {
       const script = `trap 'echo ${signal}; exit 9' ${signal.slice(3)}; echo ready; while :; do sleep 0.05; done`;
-      // dash forgets a signal that comes between its vfork and the exec
+      // Use bash, because dash loses a signal that arrives between its vfork and the exec.
       const command = lab.spawn('n1', ['bash', '-c', script]);
       await command.waitForOutput(/ready/);
       command.kill(signal);
@@ -118,7 +118,7 @@ describe('krglab exec', () => {
     },
   );
 
-  test('gives the command a terminal when there is one', async () => {
+  test('gives the command a terminal when krglab itself has a terminal', async () => {
     const script = [
       'import os,pty,sys,fcntl,termios,struct',
       'pid,fd=pty.fork()',

@@ -1,5 +1,6 @@
-// An agent that tells a native program to end closes the connection at once. The program may be about to say
-// something itself.
+// Tests the frame reader that krg's C helpers share (native/lib/frames.c). The agent closes the connection
+// immediately after telling a helper to exit. The helper may be writing at that moment, and must still
+// receive the last frame.
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { scratchDirectory } from '../helpers/migration';
@@ -9,7 +10,7 @@ const root = join(__dirname, '..', '..');
 
 afterAll(() => scratch.remove());
 
-test('what was said before the other side closed is read, also by a program that was writing to it', () => {
+test('delivers a frame sent before the peer closed, even after a write to the peer has failed', () => {
   const program = join(scratch.path, 'last-frame');
   const sources = ['test/fixtures/last-frame.c', 'native/lib/frames.c', 'native/lib/byte-queue.c'].map(
     (path) => join(root, path),

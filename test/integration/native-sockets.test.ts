@@ -1,4 +1,5 @@
-// Who answers at the address of a native program: the kernel is asked, and nobody else is spoken to.
+// Tests the Unix sockets between the agent and krg's C helpers. Any user can bind an abstract socket name, so
+// the agent checks the peer's credentials with the kernel and sends nothing to an impostor.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
@@ -28,7 +29,7 @@ afterAll(() => {
   scratch.remove();
 });
 
-/** Somebody who is at an address, and says what he hears. */
+/** Starts a process, as `uid`, that listens on an abstract socket address and prints the data it receives. */
 async function squat(address: string, uid: number): Promise<ChildProcess> {
   const squatter = spawn('python3', ['-c', SQUAT_SCRIPT, address], {
     uid,
@@ -43,7 +44,7 @@ async function squat(address: string, uid: number): Promise<ChildProcess> {
 const nextReceived = async (squatter: ChildProcess): Promise<string> =>
   String((await once(squatter.stdout as never, 'data'))[0]).trim();
 
-test('a user at the address of a program of root gets no word, and root does', async () => {
+test('sends nothing to an ordinary user who listens at the address of a root helper, but talks to root', async () => {
   const user = await squat(sockets.address('shim', '1'), ATTACKER);
   const userReceived = nextReceived(user);
   await expect(sockets.open('shim', '1', { tries: 1 })).rejects.toThrow('krg-shim for 1 is not listening');
@@ -54,13 +55,13 @@ test('a user at the address of a program of root gets no word, and root does', a
   expect(await rootReceived).toBe(String.raw`b'\x01\x00\x00\x00 '`);
 });
 
-test('a deputy is the process that became it, whoever else its user has', async () => {
+test('accepts a deputy only if the listening process has the expected PID', async () => {
   const deputy = await squat(sockets.address('deputy', '1'), ATTACKER);
   await expect(sockets.open('deputy', '1', { tries: 1, outerPid: process.pid })).rejects.toThrow('listen');
   (await sockets.open('deputy', '1', { tries: 1, outerPid: deputy.pid })).close();
 });
 
-test('the next agent finds who is there, also when krg-listener has ended; another place has other addresses', async () => {
+test('finds helpers after the agent or krg-listener restarts, and uses different addresses per directory', async () => {
   const other = scratchDirectory();
   const next = new NativeSockets(nativeDirectory, scratch.path);
   const root = await squat(sockets.address('shim', '3'), 0);
@@ -83,7 +84,7 @@ for _ in range(20): threading.Thread(target=connect, daemon=True).start()
 print(flush=True)
 sys.stdin.read()`;
 
-test('who connects to one socket all the time does not keep others from the next', async () => {
+test('keeps serving one socket while a client floods another socket with connections', async () => {
   const end = (socket: Socket): void => void socket.destroy();
   const paths = ['one', 'next'].map((name) => join(scratch.path, name));
   const endpoints = paths.map((path) => ({ path, service: { serve: end, refuse: end } }));

@@ -1,5 +1,9 @@
-// Connections and ports of programs that move when something is in the way: nobody reads, the peer resets, a move is
-// refused half-way, the host's end means ill.
+// Tests krg-netproxy, which relays a migrated process's sockets through its home node, under adverse
+// conditions: full buffers, a reset by the peer, a migration that is refused halfway, and a malicious remote
+// node.
+//
+// No agent or CRIU is involved. A migration is simulated by handing the sockets to a new Python process in
+// another network namespace (see test/helpers/netproxy.ts).
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { chmodSync, chownSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
@@ -37,7 +41,12 @@ beforeAll(async () => {
 });
 afterAll(() => Promise.all(nodes.map((place) => place.close())));
 
-/** From home to the first place, and then from each to the other. `stop`: in every one. */
+/**
+ * Migrates a connected program from its home node to the first remote node, and then `count` times between
+ * the two remote nodes. `atEachStop` runs before each of those `count` migrations.
+ *
+ * @returns the process that owns the socket at the end
+ */
 async function migrateRepeatedly(
   { program, addresses }: ConnectedProgram,
   count: number,
@@ -61,7 +70,7 @@ async function migrateRepeatedly(
 const BLOCK = Buffer.from(Array.from({ length: 251 * 4096 }, (_, at) => at % 251));
 
 withTun(
-  'what a program writes and nobody reads is kept over many moves',
+  'preserves data that the peer has not read across many migrations',
   async () => {
     const connection = await startConnected();
     const { peerSocket } = connection;
@@ -94,7 +103,7 @@ withTun(
 );
 
 withTun(
-  'what a program is sent and does not read is kept over many moves',
+  'preserves data that the process has not read across many migrations',
   async () => {
     const connection = await startConnected();
     const { peerSocket } = connection;
@@ -119,7 +128,7 @@ withTun(
   60_000,
 );
 
-withTun('what came before a connection was reset is read', async () => {
+withTun('delivers data that arrived before a connection reset', async () => {
   const server = await Program.start();
   await server.evaluate("s = socket.create_server(('127.0.0.1', 0))");
   const port = await server.evaluate('s.getsockname()[1]');
@@ -136,7 +145,7 @@ withTun('what came before a connection was reset is read', async () => {
   server.end();
 });
 
-withTun('a server that hears by several sockets loses nobody', async () => {
+withTun('loses no client of a server that listens on several SO_REUSEPORT sockets', async () => {
   const [firstNode, secondNode] = nodes;
   const listen = async (server: Program, port: string): Promise<string[]> => {
     await server.evaluate('all = [socket.socket(), socket.socket()]');
@@ -173,7 +182,7 @@ withTun('a server that hears by several sockets loses nobody', async () => {
   third.end();
 });
 
-withTun('a server can begin anew beside a connection that has moved', async () => {
+withTun('lets a server rebind the port of a migrated connection', async () => {
   const [firstNode] = nodes;
   const first = await Program.start();
   await first.evaluate("s = socket.create_server(('127.0.0.1', 0))");
@@ -192,7 +201,7 @@ withTun('a server can begin anew beside a connection that has moved', async () =
   second.end();
 });
 
-withTun('a program that has just been settled can leave at once, however slow its home is', async () => {
+withTun('migrates again immediately after a commit, even if the home endpoint is slow', async () => {
   const connection = await startConnected();
   await lendSocket(connection.program, nodes[0]);
   let last = await takeOverSocket(connection.program, nodes[0], connection.addresses);
@@ -202,7 +211,8 @@ withTun('a program that has just been settled can leave at once, however slow it
     for (const pid of homePids) process.kill(pid, 'SIGSTOP');
     from.settle(true);
     const departure = detachSocket(last, from, to);
-    await new Promise((resolve) => setTimeout(resolve, 100)); // the host has asked its home by then
+    // Wait until the remote endpoint has sent its request to the stopped home endpoint.
+    await new Promise((resolve) => setTimeout(resolve, 100));
     for (const pid of homePids) process.kill(pid, 'SIGCONT');
     await departure;
     last = await takeOverSocket(last, to, connection.addresses);
@@ -216,7 +226,7 @@ withTun('a program that has just been settled can leave at once, however slow it
   last.end();
 });
 
-withTun('a program that is refused half-way goes on at once', async () => {
+withTun('resumes a connection immediately when the migration is refused halfway', async () => {
   const [firstNode] = nodes;
   const { program, addresses, peerSocket } = await startConnected();
   await lendSocket(program, firstNode);
@@ -238,7 +248,7 @@ withTun('a program that is refused half-way goes on at once', async () => {
   second.end();
 });
 
-describe('a host that means ill', () => {
+describe('the home endpoint, facing a malicious remote node,', () => {
   const token = randomBytes(32);
   const sockets = `krg-test-raw-${randomBytes(8).toString('hex')}`.padEnd(107, '.');
   let home: SandboxEndpoint;
@@ -257,7 +267,7 @@ describe('a host that means ill', () => {
   });
   afterEach(() => {
     host.socket.destroy();
-    home.kill(0); // else it would wait for another host
+    home.kill(0); // Kill the home endpoint, which would otherwise wait for the remote node to reconnect.
   });
 
   const begin = async (): Promise<Socket> => {
@@ -270,7 +280,7 @@ describe('a host that means ill', () => {
     return far.resume();
   };
 
-  test('has nothing done for ever by sending nothing', async () => {
+  test('does not loop forever on an empty data message', async () => {
     const far = await begin();
     const ended = once(far, 'end');
     host.send(MESSAGE.data, 2, encodeUint64(0));
@@ -279,15 +289,17 @@ describe('a host that means ill', () => {
     far.destroy();
   });
 
-  test('is heard by the agent once for each connection', async () => {
+  test('closes the link on a second hello, so that the agent is notified once per link', async () => {
     host.socket.resume();
     const closed = once(host.socket, 'close');
     host.send(MESSAGE.hello, 0, encodeUint64(7));
     await closed;
   });
 
-  test('is heard no more while it does not hear the answers, and then again', async () => {
-    const [asked, answer] = [2_500_000, 9]; // of 17 bytes, about a connection that there is not
+  test('stops reading requests while the replies are not read, and resumes afterwards', async () => {
+    // The number of requests, and the size of one reply in bytes. Each request has 17 bytes and refers to a
+    // connection that does not exist.
+    const [asked, answer] = [2_500_000, 9];
     host.socket.pause();
     const request = Buffer.from('0d000000050700000000000000000000' + '00', 'hex');
     host.socket.write(Buffer.alloc(asked * request.length, request));
@@ -305,12 +317,12 @@ describe('a host that means ill', () => {
     );
   });
 
-  test('has the kernel look for ports no more often, however often it asks', async () => {
+  test('rate-limits its scans for used ports, however often the remote node requests them', async () => {
     const received: Buffer[] = [];
     const requestCount = 5000;
     host.socket.on('data', (data: Buffer) => received.push(data));
     for (let asked = 0; asked < requestCount; asked++) host.send(MESSAGE.usedPorts, 0, Buffer.alloc(0));
-    const opened = host.receive(MESSAGE.opened, [2]); // behind all answers
+    const opened = host.receive(MESSAGE.opened, [2]); // arrives after all replies to the port requests
     const far = await begin();
     await opened;
     far.destroy();
@@ -322,7 +334,7 @@ describe('a host that means ill', () => {
     expect(answers).toBeLessThan(requestCount / 10);
   });
 
-  test('reaches nothing but services, however it writes their names', async () => {
+  test('connects only to permitted Unix services, however the path is spelled', async () => {
     const [open, closed] = ['/run/test-services-', '/run/krg-test-'].map((prefix) => mkdtempSync(prefix)) as [
       string,
       string,
@@ -343,7 +355,7 @@ describe('a host that means ill', () => {
     expect(answers.map((answer) => answer.readInt32LE(0))).toEqual([0, ENOENT, ENOENT, ENOENT]);
   });
 
-  test('hears of services, not of what anybody could have made', async () => {
+  test('lists Unix services, but not sockets that any user could have created', async () => {
     const [service, worldWritable] = ['/run/test-services-', '/run/test-anybody-'].map((prefix) =>
       mkdtempSync(prefix),
     ) as [string, string];
@@ -353,7 +365,8 @@ describe('a host that means ill', () => {
     const make = (name: string): string =>
       `(s := socket.socket(socket.AF_UNIX), s.bind('${name}'), s.listen())[0]`;
     await program.evaluate('os.umask(0)');
-    const line = `\\n0: 2 0 00010000 0001 01 1 ${service}/it`; // as /proc/net/unix has it
+    // Imitates a line of /proc/net/unix, to be injected through the name of an abstract socket.
+    const line = `\\n0: 2 0 00010000 0001 01 1 ${service}/it`;
     await program.evaluate(`len(all := [${make(`${worldWritable}/%d' % n + '`)} for n in range(300)])`);
     await program.evaluate(`len(more := [${make(`\\0%d' % n + '${line}`)} for n in range(300)])`);
     const server = createServer().listen(`${service}/it`);
@@ -368,7 +381,7 @@ describe('a host that means ill', () => {
     expect(names.filter((name) => name.startsWith('test-'))).toEqual([`${basename(service)}/it`]);
   });
 
-  test('is connected with a busy service when that has room', async () => {
+  test('retries a connection to a Unix service until the backlog has space', async () => {
     const directory = mkdtempSync('/run/test-services-');
     chmodSync(directory, 0o755);
     chownSync(directory, UID, UID);
@@ -387,7 +400,7 @@ describe('a host that means ill', () => {
     rmSync(directory, { recursive: true });
   });
 
-  test('does not have a connection begin anew that has ended', async () => {
+  test('does not hand a closed connection over to another node', async () => {
     const far = await begin();
     const ended = once(far, 'end');
     host.send(MESSAGE.eof, 2, encodeUint64(0));

@@ -1,5 +1,8 @@
-// Sockets of programs that move: they stay at home, and the program has them wherever it comes, with all that it had not
-// read.
+// Tests how krg-netproxy hands sockets over during a migration. The real socket stays on the home node, and
+// the process can use the socket on every node, including all data that the process had not read yet.
+//
+// No agent or CRIU is involved. A migration is simulated by handing the sockets to a new Python process in
+// another network namespace (see test/helpers/netproxy.ts).
 import { randomBytes } from 'node:crypto';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
@@ -15,7 +18,8 @@ import {
 } from '../helpers/netproxy';
 import { withTun } from '../helpers/tun';
 
-const CLOSE_DELAY_MS = 200; // the host has long told its home by then
+// Long enough for the remote endpoint to report a closed socket to the home endpoint.
+const CLOSE_DELAY_MS = 200;
 
 let nodes: [ProxiedNetwork, ProxiedNetwork];
 beforeAll(async () => {
@@ -23,7 +27,7 @@ beforeAll(async () => {
 });
 afterAll(() => Promise.all(nodes.map((place) => place.close())));
 
-/** Whoever connects says "hello", and resolves with what he hears. */
+/** Connects to a local port, sends "hello", and resolves with the reply. */
 async function sendHello(port: number): Promise<string> {
   const socket = connect(port, '127.0.0.1');
   socket.write('hello');
@@ -33,7 +37,7 @@ async function sendHello(port: number): Promise<string> {
 }
 
 withTun.each(['127.0.0.1', '::1'])(
-  'a connection to %s goes on from place to place, with all that was unread',
+  'keeps a connection to %s and its unread data across migrations',
   async (address) => {
     const { program: first, addresses, peerSocket } = await startConnected(address);
     const heard: Buffer[] = [];
@@ -70,14 +74,15 @@ withTun.each(['127.0.0.1', '::1'])(
   },
 );
 
-withTun('the end of what a program has left behind is heard by nobody', async () => {
+withTun('keeps the connection open when the copy on the source node exits', async () => {
   const [firstNode, secondNode] = nodes;
   const { program: first, addresses, peerSocket } = await startConnected();
   await lendSocket(first, firstNode);
   const second = await takeOverSocket(first, firstNode, addresses);
   firstNode.settle(true);
   await detachSocket(second, firstNode, secondNode);
-  const third = await takeOverSocket(second, secondNode, addresses); // the second ends, and closes its socket
+  // This call also ends `second`, which closes its socket.
+  const third = await takeOverSocket(second, secondNode, addresses);
   secondNode.settle(true);
   await new Promise((resolve) => setTimeout(resolve, CLOSE_DELAY_MS));
   firstNode.settle(false);
@@ -88,7 +93,7 @@ withTun('the end of what a program has left behind is heard by nobody', async ()
   third.end();
 });
 
-withTun('who has called a server is answered where it is by then', async () => {
+withTun('delivers pending connections to a server after the server has migrated', async () => {
   const [firstNode, secondNode] = nodes;
   const listen = (port: string): string => `it = socket.create_server(('127.0.0.1', ${port}))`;
   const answer = "it.setblocking(True); other = it.accept()[0]; other.sendall(other.recv(9) + b' from HERE')";
@@ -115,7 +120,7 @@ withTun('who has called a server is answered where it is by then', async () => {
   third.end();
 });
 
-withTun('a program that does not move after all has lost nothing', async () => {
+withTun('loses no data when a migration is rolled back', async () => {
   const [firstNode, secondNode] = nodes;
   const { program: first, addresses, peerSocket } = await startConnected();
   const heard: Buffer[] = [];
@@ -150,7 +155,7 @@ withTun('a program that does not move after all has lost nothing', async () => {
   second.end();
 });
 
-withTun('a member of a multicast group stays', async () => {
+withTun('refuses to migrate a member of a multicast group', async () => {
   const [firstNode] = nodes;
   const program = await Program.start();
   const handOver = (): Promise<unknown> => lendSocket(program, firstNode);
@@ -171,7 +176,7 @@ withTun('a member of a multicast group stays', async () => {
   program.end();
 });
 
-withTun('datagrams find a program wherever it is', async () => {
+withTun('delivers datagrams to a process across migrations', async () => {
   const [firstNode, secondNode] = nodes;
   const client = createSocket('udp4').bind(0, '127.0.0.1');
   await once(client, 'listening');

@@ -1,5 +1,6 @@
-// What programs notice of the network of a room, which is their home's: their connections are made there, and their
-// ports heard there. The home is this machine, and all traffic its own loopback's.
+// Tests krg-netproxy, which gives migrated processes the network of their home node: outgoing connections
+// originate on the home node, and listening ports are bound there. The test machine is the home node, a
+// network namespace plays the sandbox on the remote node, and all traffic uses the loopback interface.
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
 import { createSocket } from 'node:dgram';
@@ -11,9 +12,9 @@ import { eventually } from '../helpers/eventually';
 import { collectOutput, SandboxEndpoint, encodeStrings, TcpProxy } from '../helpers/sandbox';
 import { withTun } from '../helpers/tun';
 
-const UID = 1234; // nobody else's here
+const UID = 1234; // unused on the test machine
 const SETPRIV_ARGS = ['--reuid', String(UID), '--regid', String(UID), '--clear-groups'];
-const HOME_ADDRESS = '127.77.7.7'; // which the programs believe to be their home's
+const HOME_ADDRESS = '127.77.7.7'; // the home node's address, as seen inside the sandbox
 
 let home: SandboxEndpoint;
 let remote: SandboxEndpoint;
@@ -43,7 +44,7 @@ afterAll(async () => {
   holder.kill('SIGKILL');
 });
 
-/** Starts Python in the room, as its user. */
+/** Starts a Python script in the sandbox's network namespace, as the sandbox's user. */
 function startInSandbox(script: string, ...args: readonly (string | number)[]): ChildProcess {
   const python = ['/usr/bin/python3', '-c', `import os, socket, sys\n${script}`, ...args.map(String)];
   return spawn('nsenter', ['--target', String(holder.pid), '--net', 'setpriv', ...SETPRIV_ARGS, ...python], {
@@ -59,7 +60,7 @@ async function serve(address: string, onConnection: (socket: Socket) => void): P
   return [server, (server.address() as AddressInfo).port];
 }
 
-/** In MB. */
+/** Returns the total resident memory of the home endpoint's processes. */
 function homeRssMib(): number {
   const sizes = home
     .pids()
@@ -72,7 +73,7 @@ made = socket.create_connection((sys.argv[1], int(sys.argv[2])), 20)
 print(made.getsockname()[1], made.recv(99).decode())`;
 
 withTun.each(['127.0.0.1', '::1'])(
-  "programs reach the home's own services at %s, from the port that they believe in",
+  "connects to the home node's services at %s from the source port that the process sees",
   async (address) => {
     const [server, port] = await serve(address, (socket) => socket.end(String(socket.remotePort)));
     expect(await runInSandbox(CLIENT_SCRIPT, address, port)).toMatch(/^(\d+) \1\n$/);
@@ -80,7 +81,7 @@ withTun.each(['127.0.0.1', '::1'])(
   },
 );
 
-withTun('what the home cannot reach a program hears as it would there', async () => {
+withTun('reports connection errors as the home node would', async () => {
   const attempt = `
 for place in (('127.0.0.1', 1), ('::1', 1), ('127.0.0.1', 9)):
     made = socket.socket(socket.AF_INET6 if ':' in place[0] else socket.AF_INET, socket.SOCK_DGRAM if place[1] == 9 else socket.SOCK_STREAM)
@@ -92,7 +93,7 @@ for place in (('127.0.0.1', 1), ('::1', 1), ('127.0.0.1', 9)):
 });
 
 withTun(
-  'bytes arrive whole and once both ways, though the link breaks',
+  'delivers every byte exactly once although the link breaks',
   async () => {
     const [server, port] = await serve('127.0.0.1', (socket) => {
       const sum = createHash('sha256');
@@ -115,7 +116,7 @@ print(made.recv(99, socket.MSG_WAITALL).decode() == sum.hexdigest(), made.recv(9
 );
 
 withTun(
-  'a link that breaks again and again costs the home no memory',
+  'leaks no memory on the home node when the link breaks repeatedly',
   async () => {
     const data = Buffer.alloc(1 << 20);
     const [server, port] = await serve('127.0.0.1', (socket) => {
@@ -142,13 +143,13 @@ for _ in range(60): made.recv(1 << 21, socket.MSG_WAITALL); print('read', flush=
   90_000,
 );
 
-withTun('datagrams go both ways, and to who asks first', async () => {
+withTun('relays datagrams in both directions, including from a new sender', async () => {
   const server = createSocket('udp4').bind(0, '127.0.0.1');
   await once(server, 'listening');
   server.on('message', (data, { port }) => server.send(`${data.length} from ${port}`, port, '127.0.0.1'));
   const request = `
 made = socket.socket(type=socket.SOCK_DGRAM); made.settimeout(0.5); said = ''
-while said == '': # one may be lost, as the link may still be broken
+while said == '': # retry: a datagram is lost if the link is still down after the previous test
     made.sendto(b'x' * 5000, ('127.0.0.1', int(sys.argv[1])))
     try: said = made.recv(99).decode()
     except TimeoutError: pass
@@ -166,7 +167,7 @@ data, who = made.recvfrom(99); made.sendto(data + b' yourself', who)`;
   server.close();
 });
 
-withTun("a datagram is answered, though its port is somebody else's at home", async () => {
+withTun('delivers the reply to a datagram whose source port is in use on the home node', async () => {
   const [portOwner, server] = [
     createSocket('udp4').bind(0, '0.0.0.0'),
     createSocket('udp4').bind(0, '127.0.0.1'),
@@ -182,7 +183,7 @@ made.sendto(b'x', ('127.0.0.1', int(sys.argv[1]))); print(made.recv(99).decode()
   server.close();
 });
 
-withTun('a program hears at its home, where nobody else can have its port', async () => {
+withTun('binds a listening port exclusively on the home node', async () => {
   const listen = `
 made = socket.create_server(('0.0.0.0', 0)); print(made.getsockname()[1], flush=True)
 for _ in range(3):
@@ -206,7 +207,7 @@ for _ in range(3):
   await eventually(request, (heard) => heard === undefined);
 });
 
-withTun("a program cannot have a port that is somebody else's at home", async () => {
+withTun('refuses to bind a port that is in use on the home node', async () => {
   const listen = 'socket.create_server((sys.argv[1], int(sys.argv[2]))); print("heard")';
   const attempt = (address: string, port: number): Promise<string> =>
     runInSandbox(`try: ${listen}\nexcept OSError as error: print(error.errno == 98)`, address, port);
@@ -225,7 +226,7 @@ withTun("a program cannot have a port that is somebody else's at home", async ()
 });
 
 withTun(
-  'who calls a home that has no descriptor left is turned away, not left to wait',
+  'closes new connections when the home endpoint is out of descriptors',
   async () => {
     const program = startInSandbox(`
 made = socket.create_server(('127.0.0.1', 0)); print(made.getsockname()[1], flush=True); all = []
@@ -258,7 +259,7 @@ while True: all.append(made.accept()[0]); all[-1].sendall(b'hello')`);
   20_000,
 );
 
-withTun('at home it has the rights of the user alone', () => {
+withTun("runs the home endpoint with only the user's credentials", () => {
   for (const pid of home.pids()) {
     const status = readFileSync(`/proc/${pid}/status`, 'utf8');
     expect(status).toMatch(new RegExp(`^Uid:(\\t${UID}){4}$`, 'm'));

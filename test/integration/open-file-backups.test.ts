@@ -1,4 +1,5 @@
-// Files that a saved program had open to write to are there when it is begun again, whatever became of them.
+// Tests the `keep` and `make` commands of krg-user-files. A checkpoint copies the files that the process has
+// open for writing, so that a restart can recreate any such file that has since been renamed or deleted.
 import { spawnSync } from 'node:child_process';
 import { chownSync, mkdirSync, readFileSync, renameSync, statSync, unlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -38,7 +39,7 @@ beforeAll(() => {
 
 afterAll(() => scratch.remove());
 
-test('they are made again with what was in them, and what is there stays as it is', () => {
+test('recreates missing files with their contents, and leaves existing files unchanged', () => {
   expect(runUserFiles('backup', renamed, removed, modified)).toBe('');
   renameSync(renamed, join(userDir, 'another'));
   unlinkSync(removed);
@@ -53,7 +54,7 @@ test('they are made again with what was in them, and what is there stays as it i
   expect(readFileSync(modified, 'utf8')).toBe('changed');
 });
 
-test('a save is of no use when one is gone before it is copied, and root has no say', () => {
+test("fails if a file disappears before the copy, and never uses root's privileges", () => {
   expect(runUserFiles('backup', join(userDir, 'gone'))).toMatch(/gone disappeared before it could be copied/);
   const rootFile = join(scratch.path, 'roots');
   writeFileSync(rootFile, 'secret', { mode: 0o600 });

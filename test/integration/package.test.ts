@@ -1,5 +1,5 @@
-// The package as another machine gets it: npm pack, npm install -g without a network, krgadm install, and
-// everything gone again.
+// Tests the npm package end to end, as another machine would receive it: `npm pack`, an offline `npm install
+// -g`, `krgadm install`, and a complete uninstall.
 import { execFileSync, spawnSync } from 'node:child_process';
 import {
   chmodSync,
@@ -65,7 +65,7 @@ beforeAll(() => {
 }, 240_000);
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-test('every command of the tree is there, finds its parts and says its version', () => {
+test('installs every command, and the commands find their helpers and print their version', () => {
   const names = readdirSync(join(ROOT, 'bin')).sort();
   expect(readdirSync(join(prefix, 'bin')).sort()).toEqual(names);
   const { version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { version: string };
@@ -74,7 +74,7 @@ test('every command of the tree is there, finds its parts and says its version',
   expect(run(commandPath('krgps'), '-o', 'nonsense,node')).toMatchObject({
     status: 2,
     stderr: expect.stringContaining('nonsense') as string,
-  }); // krg-proc-view, and from it dist/
+  }); // krgps runs the C program krg-proc-view, which in turn has to find the JavaScript in dist/.
   expect(run(commandPath('krgrun'), '--nonsense').stderr).toMatch(/^krgrun: unknown option --nonsense/);
   expect(run(commandPath('krgd'), '--config', join(folder, 'none.toml')).stderr).toContain('none.toml');
   expect(
@@ -83,7 +83,7 @@ test('every command of the tree is there, finds its parts and says its version',
   ).toBe(`exec ${join(prefix, 'bin/krgtop')}`);
 });
 
-test('what only builds and tests is not in it', () => {
+test('omits files that are needed only for building and testing', () => {
   const parts = readdirSync(join(prefix, 'lib/node_modules/krg')).sort();
   expect(parts).toEqual([
     'CHANGELOG.md',
@@ -114,7 +114,7 @@ test('what only builds and tests is not in it', () => {
   ).toEqual([]);
 });
 
-test('krgadm install puts units, pages, completion and CRIU in place, again and again, and uninstall leaves nothing', () => {
+test('krgadm install is idempotent, and krgadm uninstall removes exactly the installed files', () => {
   const criu = join(folder, 'criu');
   mkdirSync(criu);
   writeFileSync(join(criu, 'criu'), '#!/bin/sh\necho Version: 4.2\n');
@@ -146,7 +146,7 @@ test('krgadm install puts units, pages, completion and CRIU in place, again and 
   });
 });
 
-test('on a machine that reaches no archive of Debian it says where else a CRIU is to be had', () => {
+test('suggests --criu-from when no Debian archive is reachable', () => {
   const settings = join(folder, 'apt.conf');
   writeFileSync(settings, 'Dir::Etc::sourcelist "/dev/null"; Dir::Etc::sourceparts "/dev/null";\n');
   const { status, stderr } = run(
@@ -165,7 +165,7 @@ test('on a machine that reaches no archive of Debian it says where else a CRIU i
   mkdirSync(root);
 });
 
-test('what somebody else put there stays, and programs that need krg keep it', () => {
+test('refuses to overwrite foreign files, and to uninstall while migrated processes need krg', () => {
   mkdirSync(join(root, 'usr/local/lib/sysctl.d'), { recursive: true });
   writeFileSync(join(root, 'usr/local/lib/sysctl.d/60-krg.conf'), 'mine\n');
   expect(run(commandPath('krgadm'), 'install', '--root', root, '--no-criu')).toMatchObject({
@@ -200,7 +200,7 @@ test('what somebody else put there stays, and programs that need krg keep it', (
   expect(listFiles(root).filter((name) => name !== 'run')).toEqual([]);
 });
 
-test('bash completes verbs, options and words, man finds every page', () => {
+test('installs working bash completion and a man page for every command', () => {
   expect(run(commandPath('krgadm'), 'install', '--root', root, '--no-criu').status).toBe(0);
   const script = join(root, 'usr/local/share/bash-completion/completions/krgadm');
   const complete = (commandLine: string): string[] =>
@@ -225,7 +225,8 @@ test('bash completes verbs, options and words, man finds every page', () => {
   expect(run('man', '-M', pages, '-P', 'cat', 'krgrun').stdout).toMatch(/krgrun - /);
 }, 60_000);
 
-// As npm does it for somebody in his own directory; resolves with where the commands are.
+// Installs the package with npm into the directory `home`, as an unprivileged user, and returns the directory
+// that contains the commands.
 function installAsUser(home: string): string {
   const credentials = process.getuid?.() === 0 ? { uid: 65534, gid: 65534 } : {};
   if (credentials.uid !== undefined) chownSync(home, credentials.uid, credentials.gid);
@@ -238,7 +239,7 @@ function installAsUser(home: string): string {
   return join(home, 'node_modules/.bin');
 }
 
-test('a user without root installs it, and a task of his hops ten times and has the right sum', async () => {
+test('can be installed without root, and migrates a task ten times with the correct result', async () => {
   chmodSync(folder, 0o755);
   const {
     nodes: [first],

@@ -1,4 +1,6 @@
-// A krg-pages that is killed and started again at the same address.
+// Tests restarting krg-pages, the helper that transfers process memory, at the same socket address. A killed
+// krg-pages closes its connection to the agent before the kernel releases the listening address, so the agent
+// may start the replacement while the address is still in use.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
@@ -12,7 +14,7 @@ const nativeDirectory = join(__dirname, '../../native/build');
 const scratch = scratchDirectory();
 afterAll(() => scratch.remove());
 
-test('krg-pages waits for its address: one that is killed closes its connection to the agent, which starts the next, before the kernel gives that up', async () => {
+test("krg-pages waits until its predecessor's address is released", async () => {
   const id = `again-${process.pid}`;
   const sockets = new NativeSockets(nativeDirectory, scratch.path);
   const address = sockets.address('pages-serve', id);
@@ -26,9 +28,9 @@ test('krg-pages waits for its address: one that is killed closes its connection 
   await eventually(
     () => Promise.resolve(readStat(next.pid ?? 0)?.state),
     (state) => state !== 'R' && state !== 'D',
-  ); // it has tried in vain, and waits or has ended
+  ); // By now, krg-pages has failed to bind once, and is either sleeping or has exited.
   previousServer.close();
-  expect(await ended).toEqual([0, null]); // the rest of it is in the background
+  expect(await ended).toEqual([0, null]); // the daemonized child keeps running
   const link = await sockets.open('pages-serve', id);
   link.send(FRAME.shutdown);
   await once(link, 'close');

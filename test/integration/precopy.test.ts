@@ -1,4 +1,6 @@
-// krg-precopy by hand: who is borrowed to watch its memory goes on by itself if krg-precopy is killed meanwhile.
+// Tests krg-precopy without an agent. To track writes to a process's memory, krg-precopy briefly takes
+// control of the process with ptrace. The process must recover on its own if krg-precopy is killed at any
+// point.
 import { spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,44 +11,49 @@ import { eventually } from '../helpers/eventually';
 const PRECOPY = join(__dirname, '../../native/build/krg-precopy');
 const KILLS = 25;
 const STEP_MS = 0.1;
-// a wait that the kernel would end, one that it takes up again, and none
+// Three states of the traced process: in a system call that fails with EINTR when interrupted, in a system
+// call that the kernel restarts, and in user space.
 const PROGRAMS = {
   epoll: 'import select; e = select.epoll(); print(1, flush=True)\nwhile True: assert e.poll(30) == []',
   sleep: 'import time; print(1, flush=True)\nwhile True: time.sleep(30)',
   busy: 'n = 0; print(1, flush=True)\nwhile True: n = (n + 1) * 3 % 1000003',
 };
 
-test.each(Object.entries(PROGRAMS))('one in %s', async (_, program) => {
-  const directory = mkdtempSync(join(tmpdir(), 'krg-precopy-'));
-  const fixture = spawn('python3', ['-c', program], {
-    stdio: ['ignore', 'pipe', 'inherit'],
-  });
-  const pid = fixture.pid ?? 0;
-  const status = (): string[] | null =>
-    readFileSync(`/proc/${pid}/status`, 'latin1').match(/^(State:\t[^T]|SigBlk|TracerPid).*$/gm);
-  try {
-    await once(fixture.stdout, 'data');
-    const snapshot = (): string =>
-      JSON.stringify({ status: status()?.slice(1), descriptors: readdirSync(`/proc/${pid}/fd`) });
-    const before = snapshot();
-    for (let kill = 0; kill <= KILLS; kill++) {
-      const precopy = spawn(PRECOPY, [directory, join(directory, 'skip')], {
-        stdio: ['pipe', 'pipe', 'ignore'],
-      });
-      const ended = once(precopy, 'exit');
-      precopy.stdin.write(`process ${pid} ${pid} ${pid} 0\n`);
-      if (kill === KILLS) expect(String(await once(precopy.stdout, 'data'))).toBe('ok 0\n');
-      else for (const startMs = performance.now(); performance.now() < startMs + kill * STEP_MS;);
-      precopy.kill('SIGKILL');
-      await ended;
+test.each(Object.entries(PROGRAMS))(
+  'leaves the traced process intact when krg-precopy is killed (%s)',
+  async (_, program) => {
+    const directory = mkdtempSync(join(tmpdir(), 'krg-precopy-'));
+    const fixture = spawn('python3', ['-c', program], {
+      stdio: ['ignore', 'pipe', 'inherit'],
+    });
+    const pid = fixture.pid ?? 0;
+    const status = (): string[] | null =>
+      readFileSync(`/proc/${pid}/status`, 'latin1').match(/^(State:\t[^T]|SigBlk|TracerPid).*$/gm);
+    try {
+      await once(fixture.stdout, 'data');
+      const snapshot = (): string =>
+        JSON.stringify({ status: status()?.slice(1), descriptors: readdirSync(`/proc/${pid}/fd`) });
+      const before = snapshot();
+      for (let kill = 0; kill <= KILLS; kill++) {
+        const precopy = spawn(PRECOPY, [directory, join(directory, 'skip')], {
+          stdio: ['pipe', 'pipe', 'ignore'],
+        });
+        const ended = once(precopy, 'exit');
+        precopy.stdin.write(`process ${pid} ${pid} ${pid} 0\n`);
+        if (kill === KILLS) expect(String(await once(precopy.stdout, 'data'))).toBe('ok 0\n');
+        else for (const startMs = performance.now(); performance.now() < startMs + kill * STEP_MS;);
+        precopy.kill('SIGKILL');
+        await ended;
+      }
+      expect(fixture.exitCode ?? fixture.signalCode).toBeNull();
+      await eventually(
+        // The process restores its own state as soon as the process is scheduled.
+        () => Promise.resolve(snapshot()),
+        (current) => current === before,
+      );
+    } finally {
+      fixture.kill('SIGKILL');
+      rmSync(directory, { recursive: true });
     }
-    expect(fixture.exitCode ?? fixture.signalCode).toBeNull();
-    await eventually(
-      () => Promise.resolve(snapshot()), // it puts itself back when it gets a CPU
-      (current) => current === before,
-    );
-  } finally {
-    fixture.kill('SIGKILL');
-    rmSync(directory, { recursive: true });
-  }
-});
+  },
+);

@@ -1,4 +1,7 @@
-// What programs of a room have changed at home is undone when their host is lost: never what others have done.
+// Tests conflicts during a file rollback. When a remote node fails, homefs (the FUSE file system that serves
+// the home node's files) rolls a job's changes back to the savepoint of the last checkpoint, but must never
+// discard the changes of other processes. The tests play the remote node by sending raw FUSE requests. A
+// rollback returns the number of changes that could not be rolled back.
 import { execFileSync } from 'node:child_process';
 import {
   appendFileSync,
@@ -20,7 +23,8 @@ import { startHome, encodeStrings, type SandboxEndpoint } from '../helpers/sandb
 
 const UID = 1234;
 const [READ, READ_WRITE, APPEND] = [0, 2, 0o2000];
-const [JOB, OTHER, UNKNOWN] = [11, 22, 2 ** 31 - 1]; // native/homefs/protocol.h
+// The root PIDs of two process trees, and UNKNOWN_TREE from native/homefs/protocol.h.
+const [JOB, OTHER, UNKNOWN] = [11, 22, 2 ** 31 - 1];
 const SAVEPOINT = 1;
 const ORIGINAL_TEXT = 'as it was before\n';
 const scratch = scratchDirectory();
@@ -46,7 +50,8 @@ beforeEach(async () => {
   await mark(SAVEPOINT);
 });
 afterEach(async () => {
-  const ended = home.end(); // also when nobody got in
+  // Request the shutdown before disconnecting, so that the server also ends if the client never connected.
+  const ended = home.end();
   fuse.socket.destroy();
   await ended;
 });
@@ -57,7 +62,12 @@ const encodeSavepoint = (savepoint: number, pid: number): Buffer =>
 const mark = (number: number, pid = JOB): Promise<Buffer> =>
   home.request(FRAME.savepoint, encodeSavepoint(number, pid));
 
-/** Returns the number of the error. `named`: the file that the host says it is. */
+/**
+ * Opens `path` and writes `text` on behalf of the process tree `pid`.
+ *
+ * @param claimedNode a false FUSE node ID to send with the write, as a malicious remote node might
+ * @returns the errno, or 0 on success
+ */
 async function write(
   pid: number,
   path: string,
@@ -86,7 +96,7 @@ function writeRequest(handle: bigint, flags: number, offset: number, text: strin
   return Buffer.concat([header, Buffer.from(text)]);
 }
 
-/** The job makes a file in the directory that is lent. */
+/** Creates a file in the exported directory on behalf of the job. */
 async function create(name: string): Promise<void> {
   fuse.pid = JOB;
   const createArgs = Buffer.from(Uint32Array.of(READ_WRITE, 0o644, 0, 0).buffer);
@@ -101,13 +111,13 @@ async function rollBack(...programs: Buffer[]): Promise<number> {
   return rollBackUntil(2n ** 64n - 1n, ...programs);
 }
 
-/** The programs have left this room then (Unix time in ms). */
+/** Rolls back process trees that migrated away from this remote node at `ms` (since the Unix epoch). */
 async function rollBackUntil(ms: bigint, ...programs: Buffer[]): Promise<number> {
   const until = Buffer.from(BigUint64Array.of(ms).buffer);
   return (await home.request(FRAME.rollback, Buffer.concat([until, ...programs]))).readUInt32LE();
 }
 
-/** Resolves when the home has heard that others have changed this file. */
+/** Resolves once the server has noticed another process's change to `file` and has sent an invalidation. */
 async function awaitInvalidation(file: string): Promise<void> {
   const node = await fuse.lookupPath(file);
   await eventually(
@@ -116,14 +126,14 @@ async function awaitInvalidation(file: string): Promise<void> {
   );
 }
 
-test('what a program has written over is as it was', async () => {
+test('restores data that the job overwrote', async () => {
   const file = createOwnedFile('lent/own');
   expect(await write(JOB, file, READ_WRITE, 0, 'JOB')).toBe(0);
   expect(await rollBack(encodeSavepoint(SAVEPOINT, JOB))).toBe(0);
   expect(readFileSync(file, 'utf8')).toBe(ORIGINAL_TEXT);
 });
 
-test('what a program writes at once is not taken for the work of others', async () => {
+test("does not mistake the job's concurrent writes for changes by other processes", async () => {
   const file = createOwnedFile('lent/busy');
   const node = await fuse.lookupPath(file);
   const handle = await open(node, READ_WRITE);
@@ -140,7 +150,7 @@ test('what a program writes at once is not taken for the work of others', async 
   expect(readFileSync(file, 'utf8')).toBe(ORIGINAL_TEXT);
 });
 
-test('what another program has written to the same file stays', async () => {
+test('keeps the writes of another process tree to the same file', async () => {
   const [overwritten, log] = [createOwnedFile('lent/shared'), createOwnedFile('lent/log')];
   for (const [index, pid] of [OTHER, JOB, OTHER].entries()) {
     expect(await write(pid, overwritten, READ_WRITE, 3 * index, `-${pid}`)).toBe(0);
@@ -152,14 +162,14 @@ test('what another program has written to the same file stays', async () => {
   expect(readFileSync(log, 'utf8')).toBe(`${ORIGINAL_TEXT}22\n11\n22\n11\n`);
 });
 
-/** Of which the kernel tells nobody. */
+/** Changes a file through a memory mapping, for which the kernel generates no fanotify modify event. */
 function changeByMapping(file: string): void {
   const change =
     'import mmap, sys; file = open(sys.argv[1], "r+b"); mmap.mmap(file.fileno(), 0)[0:3] = b"new"';
   execFileSync('python3', ['-c', change, file]);
 }
 
-test('what others have changed by way of a mapping stays', async () => {
+test('keeps changes that another process made through a mapping', async () => {
   const file = createOwnedFile('lent/mapped');
   expect(await write(JOB, file, READ_WRITE, 3, 'JOB')).toBe(0);
   changeByMapping(file);
@@ -168,7 +178,7 @@ test('what others have changed by way of a mapping stays', async () => {
   expect(readFileSync(file, 'utf8')).toBe(`newBOJ${ORIGINAL_TEXT.slice(6)}`);
 });
 
-test('a host has nothing put back in a file that it may only read', async () => {
+test('rolls nothing back in a file that the remote node may only read', async () => {
   const file = createOwnedFile('public');
   expect(await write(JOB, file, READ, 0, 'JOB')).toBe(constants.errno.EBADF);
   changeByMapping(file);
@@ -177,7 +187,7 @@ test('a host has nothing put back in a file that it may only read', async () => 
   expect(readFileSync(file, 'utf8')).toBe(ORIGINAL_TEXT.replace('as ', 'new'));
 });
 
-test('what others have appended before a later save stays', async () => {
+test('keeps lines that another process appended before a later savepoint', async () => {
   const log = createOwnedFile('lent/log');
   const append = (): Promise<number> => write(JOB, log, READ_WRITE | APPEND, 0, 'JOB\n');
   await append();
@@ -188,7 +198,7 @@ test('what others have appended before a later save stays', async () => {
   expect(readFileSync(log, 'utf8')).toBe(`${ORIGINAL_TEXT}JOB\nothers\nJOB\n`);
 });
 
-test('what others have appended to a file that a program has made stays', async () => {
+test('keeps lines that another process appended to a file that the job created', async () => {
   const log = join(exportedDir, 'new');
   await create('new');
   await write(JOB, log, READ_WRITE | APPEND, 0, 'JOB\n');
@@ -199,7 +209,7 @@ test('what others have appended to a file that a program has made stays', async 
   expect(readFileSync(log, 'utf8')).toBe('JOB\nothers\nJOB\n');
 });
 
-test('what others have written to a file that a program has made, and writes over, is there again', async () => {
+test("restores another process's data in a file that the job created and then overwrote", async () => {
   const file = join(exportedDir, 'made');
   await create('made');
   await write(JOB, file, READ_WRITE, 0, 'JOB');
@@ -210,7 +220,7 @@ test('what others have written to a file that a program has made, and writes ove
   expect(readFileSync(file, 'utf8')).toBe('others');
 });
 
-test('what others have written after a program has left stays', async () => {
+test('keeps data that another process wrote after the job had migrated away', async () => {
   const file = createOwnedFile('lent/config');
   await write(JOB, file, READ_WRITE, 0, 'JOB');
   const left = BigInt(Date.now());
@@ -220,7 +230,7 @@ test('what others have written after a program has left stays', async () => {
   expect(readFileSync(file, 'utf8')).toBe(`${ORIGINAL_TEXT.replace('as ', 'JOB')}others\n`);
 });
 
-test('all stays while nobody knows whose something is', async () => {
+test('rolls nothing back if a change cannot be attributed to a process tree', async () => {
   const files = ['one', 'two'].map((name) => createOwnedFile(join('lent', name)));
   for (const [index, file] of files.entries())
     await write(index === 0 ? JOB : UNKNOWN, file, READ_WRITE, 0, 'JOB');
@@ -228,7 +238,7 @@ test('all stays while nobody knows whose something is', async () => {
   for (const file of files) expect(readFileSync(file, 'utf8')).toBe(ORIGINAL_TEXT.replace('as ', 'JOB'));
 });
 
-test('of two programs that are lost one has its files back though the other cannot', async () => {
+test('rolls back one of two failed process trees even if the other tree has a conflict', async () => {
   const [jobFile, touched] = [createOwnedFile('lent/of-job'), createOwnedFile('lent/of-other')];
   await mark(SAVEPOINT + 1, OTHER);
   await write(JOB, jobFile, READ_WRITE, 0, 'JOB');
@@ -244,28 +254,31 @@ test('of two programs that are lost one has its files back though the other cann
   expect(readFileSync(touched, 'utf8')).toBe(`${ORIGINAL_TEXT.replace('as ', 'TWO')}others\n`);
 });
 
-test('of a program that a home has never marked it does not say that all is undone', async () => {
+test('does not report a complete rollback for a process tree without a savepoint', async () => {
   await write(OTHER, createOwnedFile('lent/unmarked'), READ_WRITE, 0, 'TWO');
   expect(await rollBack(encodeSavepoint(SAVEPOINT, OTHER))).toBe(1);
 });
 
-test('a home tells which mark it has, if that is a later one', async () => {
+test('replies with the newer savepoint when asked to set an older savepoint', async () => {
   expect((await mark(SAVEPOINT + 2)).readBigUInt64LE()).toBe(BigInt(SAVEPOINT + 2));
   expect((await mark(SAVEPOINT + 1)).readBigUInt64LE()).toBe(BigInt(SAVEPOINT + 2));
 });
 
-test.each([0, APPEND])('a host has no file cut off that it names for another one (%i)', async (flag) => {
-  const [thesis, jobFile] = [createOwnedFile('thesis'), createOwnedFile('lent/empty')];
-  truncateSync(jobFile);
-  const claimedNode = await fuse.lookupPath(thesis);
-  expect(await write(JOB, jobFile, READ_WRITE | flag, 0, '-'.repeat(ORIGINAL_TEXT.length), claimedNode)).toBe(
-    0,
-  );
-  expect(await rollBack(encodeSavepoint(SAVEPOINT, JOB))).toBe(0);
-  expect([thesis, jobFile].map((file) => readFileSync(file, 'utf8'))).toEqual([ORIGINAL_TEXT, '']);
-});
+test.each([0, APPEND])(
+  'does not truncate a file whose node ID was sent with a write to another file (flags %i)',
+  async (flag) => {
+    const [thesis, jobFile] = [createOwnedFile('thesis'), createOwnedFile('lent/empty')];
+    truncateSync(jobFile);
+    const claimedNode = await fuse.lookupPath(thesis);
+    expect(
+      await write(JOB, jobFile, READ_WRITE | flag, 0, '-'.repeat(ORIGINAL_TEXT.length), claimedNode),
+    ).toBe(0);
+    expect(await rollBack(encodeSavepoint(SAVEPOINT, JOB))).toBe(0);
+    expect([thesis, jobFile].map((file) => readFileSync(file, 'utf8'))).toEqual([ORIGINAL_TEXT, '']);
+  },
+);
 
-test('what others have moved, and changed there, stays', async () => {
+test('keeps a file that another process has moved and then changed', async () => {
   const [file, folder] = [createOwnedFile('lent/moved'), join(scratch.path, 'kept')];
   expect(await write(JOB, file, READ_WRITE, 0, 'JOB')).toBe(0);
   mkdirSync(folder);
@@ -276,7 +289,7 @@ test('what others have moved, and changed there, stays', async () => {
   expect(readFileSync(join(folder, 'moved'), 'utf8')).toBe(`${ORIGINAL_TEXT.replace('as ', 'JOB')}others\n`);
 });
 
-test('what others have put in the place of a file stays, and with it what belongs together', async () => {
+test("skips the rollback of all the job's overwrites if another process has replaced one of the files", async () => {
   const [config, data] = [createOwnedFile('lent/replaced'), createOwnedFile('lent/data')];
   for (const file of [config, data]) await write(JOB, file, READ_WRITE, 0, 'JOB');
   renameSync(createOwnedFile('lent/edited'), config);
@@ -287,7 +300,7 @@ test('what others have put in the place of a file stays, and with it what belong
   ]);
 });
 
-test('lines that others have taken over into another file of that name count as left', async () => {
+test('reports appended lines as not rolled back if another process copied them into a replacement file', async () => {
   const log = createOwnedFile('lent/rewritten');
   expect(await write(JOB, log, READ_WRITE | APPEND, 0, 'JOB\n')).toBe(0);
   const edited = createOwnedFile('lent/edited');
@@ -297,7 +310,7 @@ test('lines that others have taken over into another file of that name count as 
   expect(readFileSync(log, 'utf8')).toBe(`${ORIGINAL_TEXT}JOB\n`);
 });
 
-test('what others change stays though more has changed than the kernel tells', async () => {
+test('keeps the changes of other processes when the fanotify queue overflows', async () => {
   const file = createOwnedFile('lent/changed');
   expect(await write(JOB, file, READ_WRITE, 0, 'JOB')).toBe(0);
   const maxQueuedEvents = Number(readFileSync('/proc/sys/fs/fanotify/max_queued_events', 'utf8'));

@@ -1,4 +1,5 @@
-// Tasks in a cluster of agents without root, as an ordinary user runs them.
+// Tests tasks (JavaScript programs that declare their state and migrate without CRIU) in a cluster of
+// rootless agents, run by an ordinary user.
 import { readdirSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expectAllLines } from '../helpers/task-lines';
@@ -21,7 +22,8 @@ const eventually = async (description: string, condition: () => Promise<boolean>
   const end = performance.now() + 60_000;
   while (!(await condition())) if (performance.now() > end) throw new Error(`${description}: never`);
 };
-// Beside its standard streams it opens one socket, that to the agent.
+// Whether a command has connected to the agent. Apart from the standard streams, that connection is the
+// command's only socket.
 const hasConnected = (pid: number): boolean =>
   readdirSync(`/proc/${pid}/fd`).some(
     (fd) => Number(fd) > 2 && linkOf(`/proc/${pid}/fd/${fd}`).startsWith('socket:'),
@@ -30,12 +32,12 @@ const linkOf = (path: string): string => {
   try {
     return readlinkSync(path);
   } catch {
-    return ''; // closed meanwhile
+    return ''; // the descriptor was closed in the meantime
   }
 };
 const psColumns = async (pid: number, keys: string): Promise<string> =>
   (await n1!.output('krgps', '--no-headers', '-p', String(pid), '-o', keys)).trim().replace(/ +/g, ' ');
-test('a task moves there and back, and its output is whole', async () => {
+test('migrates a task to another node and back without losing output', async () => {
   const end = join(cluster.directory, 'end-1');
   const task = n1!.spawn('krgrun', '--task', LINES, end);
   await task.waitForOutput(/line 3\n/);
@@ -52,7 +54,7 @@ test('a task moves there and back, and its output is whole', async () => {
   expectAllLines(task.stdout);
 });
 
-test('a large state is whole after moves for which most of it went ahead', async () => {
+test('keeps a large state intact across migrations that pre-copy most of the state', async () => {
   const task = n1!.spawn('krgrun', '--task', HEAVY, join(cluster.directory, 'end-heavy'));
   const pid = task.child.pid!;
   await eventually('it runs', async () => (await n1!.run('krgps', '-p', String(pid))).code === 0);
@@ -62,7 +64,7 @@ test('a large state is whole after moves for which most of it went ahead', async
   expect(await task.result()).toMatchObject({ code: 0, stdout: 'whole\n', stderr: '' });
 });
 
-test('it ends as its krgrun is told to, and is listed nowhere any more', async () => {
+test('ends krgrun with the signal that killed the remote task, and stops listing the task', async () => {
   const task = n1!.spawn('krgrun', '--node', 'n2', '--task', LINES, join(cluster.directory, 'never'));
   await task.waitForOutput(/line 3\n/);
   expect(await psColumns(task.child.pid!, 'node')).toBe('n2');
@@ -75,7 +77,7 @@ test('it ends as its krgrun is told to, and is listed nowhere any more', async (
   expect(await n1!.output('krgps', '--no-headers')).toBe('');
 });
 
-test('a node that dies costs a task with checkpoints nothing that anybody sees', async () => {
+test('resumes a checkpointed task after its node dies, with no lost or repeated output', async () => {
   const task = n1!.spawn(
     'krgrun',
     '--node',
@@ -97,7 +99,7 @@ test('a node that dies costs a task with checkpoints nothing that anybody sees',
   await n2!.start();
 });
 
-test('the scheduler is asked and set as anywhere', async () => {
+test('supports querying and configuring the scheduler', async () => {
   const task = n1!.spawn('krgrun', '--best', '--task', LINES, join(cluster.directory, 'end-4'));
   await task.waitForOutput(/line 3\n/);
   const pid = (await n2!.output('krgps', '-o', 'pid=')).trim();
@@ -111,7 +113,7 @@ test('the scheduler is asked and set as anywhere', async () => {
   expect(await task.result()).toMatchObject({ code: 0 });
 });
 
-test('what is wrong is said in a sentence', async () => {
+test('reports errors in one line', async () => {
   expect(await n1!.run('krgrun', '--task', 'nothing.ts')).toMatchObject({
     code: 2,
     stderr: expect.stringMatching(

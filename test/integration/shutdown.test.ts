@@ -1,4 +1,5 @@
-// A machine that systemd switches off while programs of it run elsewhere.
+// Tests the deputy, the relay that replaces a migrated process on its home node, when systemd shuts the home
+// node down.
 import { execFileSync } from 'node:child_process';
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,7 +10,12 @@ afterAll(() => scratch.remove());
 
 const SIGTERM = 128 + 15;
 
-/** How a deputy ends that the first process, a program of this name, sends a SIGTERM and then, late, a SIGKILL. */
+/**
+ * Starts a deputy in a new PID namespace whose PID 1 is called `name`. PID 1 sends SIGTERM, and SIGKILL
+ * follows a second later.
+ *
+ * @returns the deputy's exit status as the shell reports it (128 + the signal number)
+ */
 function deputyExitCode(name: string): number {
   const initPath = join(scratch.path, name);
   const deputy = join(__dirname, '../../native/build/krg-deputy');
@@ -25,6 +31,6 @@ function deputyExitCode(name: string): number {
   );
 }
 
-test('what a program has left at home does not hold up the shutdown, and no other SIGTERM ends it', () => {
+test('a deputy exits on the SIGTERM of systemd-shutdown, but not on another SIGTERM', () => {
   expect([deputyExitCode('systemd-shutdown'), deputyExitCode('systemd')]).toEqual([SIGTERM, 128 + 9]);
 });

@@ -1,4 +1,5 @@
-// Tasks whose checkpoints krgrun keeps on disk, when everything that krg runs is gone at once.
+// Tests restarting a task (a JavaScript program that declares its state) from the checkpoints that krgrun
+// writes to disk, after all of krg's processes have died at the same time.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestProcess } from '../helpers/running';
@@ -16,7 +17,7 @@ afterAll(() => cluster.stop());
 const lineNumbers = ({ stdout }: TestProcess): number[] =>
   [...stdout.matchAll(/^line (\d+)$/gm)].map(([, number]) => Number(number));
 
-test('a task goes on from disk when krgrun and all agents were killed', async () => {
+test('resumes a task from disk after krgrun and all agents were killed', async () => {
   const [n1, n2] = cluster.nodes;
   const checkpointDir = join(cluster.directory, 'kept');
   const start = (...options: string[]): TestProcess =>
@@ -31,7 +32,7 @@ test('a task goes on from disk when krgrun and all agents were killed', async ()
       LINES,
       join(cluster.directory, 'end'),
     );
-  // as a line of a crontab would have it: there is nothing yet
+  // Pass --restart although no checkpoint exists yet, as a crontab entry would.
   const first = start('--restart', '--node', 'n2');
   await first.waitForOutput(/line 9\n/);
   first.kill('SIGKILL');
@@ -58,12 +59,12 @@ test('a task goes on from disk when krgrun and all agents were killed', async ()
   const [before, after] = [lineNumbers(first), lineNumbers(second)];
   const firstLine = after[0] ?? 0;
   expect(firstLine).toBeGreaterThan(1);
-  // nothing is missing; what was delivered in the last moment may come again
+  // No line is missing, but the lines printed just before the crash may be repeated.
   expect(firstLine).toBeLessThanOrEqual((before.at(-1) ?? 0) + 1);
   expect(after).toEqual(after.map((_, index) => firstLine + index));
   expect(second.stdout).toContain(`end after ${after.at(-1)}, `);
   expect(await start().result()).toMatchObject({
     code: 0,
     stdout: expect.stringContaining('end after 0') as string,
-  }); // what has returned leaves nothing behind
+  }); // A finished task leaves no checkpoint, so the next run starts from the beginning.
 });

@@ -1,4 +1,5 @@
-// Tasks in real runner processes: they hop, come back, end and fail as their callers and users are promised.
+// Tests tasks (JavaScript programs that declare their state and migrate without CRIU) in real runner
+// processes, without an agent: migration, resumption, exit statuses and error reports.
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -33,7 +34,7 @@ const nextEvent = async <Type extends keyof FromRunner>(
   type: Type,
 ): Promise<FromRunner[Type]> => (await once(runner, type))[0] as FromRunner[Type];
 
-/** The checkpoint after which the task stands still. */
+/** Requests a checkpoint for a migration, and resolves with the checkpoint at which the task pauses. */
 async function pauseAtCheckpoint({ runner }: RunningTask): Promise<FromRunner['checkpoint']> {
   runner.requestCheckpoint('move');
   for (;;) {
@@ -42,7 +43,7 @@ async function pauseAtCheckpoint({ runner }: RunningTask): Promise<FromRunner['c
   }
 }
 
-test('a task that hops ten times has the right sum, and each byte of its output once', async () => {
+test('computes the correct sum across ten migrations, and emits each byte of output once', async () => {
   const bundle = await bundleTask(fixturePath('count.ts'));
   let output = '';
   let running = startTask(bundle, ['30000000']);
@@ -64,7 +65,7 @@ test('a task that hops ten times has the right sum, and each byte of its output 
   );
 });
 
-test('of a state that was sent ahead only what has changed since travels', async () => {
+test('sends only the changes to a state that was pre-copied', async () => {
   const bundle = await bundleTask(fixturePath('heavy.ts'));
   const directory = mkdtempSync(join(tmpdir(), 'krg-heavy-'));
   const end = join(directory, 'end');
@@ -87,13 +88,13 @@ test('of a state that was sent ahead only what has changed since travels', async
   rmSync(directory, { recursive: true });
 });
 
-describe('manners', () => {
+describe('task behaviors', () => {
   let bundle: Bundle;
   beforeAll(async () => {
     bundle = await bundleTask(fixturePath('behaviors.ts'));
   });
 
-  test('a move that does not come about leaves the task where it was', async () => {
+  test('resumes the task in place after a canceled migration', async () => {
     const running = startTask(bundle, ['asking']);
     await pauseAtCheckpoint(running);
     running.runner.resume();
@@ -106,7 +107,7 @@ describe('manners', () => {
   test.each([
     ['asking', 'SIGINT'],
     ['waiting', 'SIGTERM'],
-  ] as const)('one that is %s ends by the signal it is sent', async (behavior, signal) => {
+  ] as const)('ends the "%s" task with the signal that the task receives', async (behavior, signal) => {
     const running = startTask(bundle, [behavior]);
     const failed = nextEvent(running.runner, 'failed');
     await nextEvent(running.runner, behavior === 'waiting' ? 'log' : 'checkpoint');
@@ -119,7 +120,7 @@ describe('manners', () => {
     expect(await running.stderr).toBe(behavior === 'waiting' ? "waits { for: 'ever' }\n" : '');
   });
 
-  test('one that never asks is known to be late, and ended without being asked', async () => {
+  test('reports a task that never calls checkpoint() as late, and can abort that task', async () => {
     const running = startTask(bundle, ['deaf']);
     await nextEvent(running.runner, 'began');
     const { ms } = await nextEvent(running.runner, 'late');
@@ -136,19 +137,22 @@ describe('manners', () => {
     ],
     ['stuck', 1, /run\(\) awaits a promise that can never settle/],
     ['leaving', 3, /^$/],
-  ] as const)('one that is %s fails with status %i and says why', async (behavior, status, said) => {
-    const running = startTask(bundle, [behavior]);
-    expect(await running.exit).toEqual([status, null]);
-    expect(await running.stderr).toMatch(said);
-  });
+  ] as const)(
+    'ends the "%s" task with status %i and the expected error output',
+    async (behavior, status, said) => {
+      const running = startTask(bundle, [behavior]);
+      expect(await running.exit).toEqual([status, null]);
+      expect(await running.stderr).toMatch(said);
+    },
+  );
 
-  test('progress is told, and a result is a line that other programs read', async () => {
+  test('reports progress, and prints the result as one line of JSON', async () => {
     const running = startTask(bundle, ['half']);
     expect(await nextEvent(running.runner, 'progress')).toEqual({ fraction: 0.5 });
     expect(await running.stdout).toBe('{"big":18446744073709551616,"seen":["a"]}\n');
   });
 
-  test('a checkpoint that somebody changed, or of another program, begins nothing', async () => {
+  test("refuses to start from a modified checkpoint or from another program's checkpoint", async () => {
     const first = startTask(bundle, ['asking']);
     const { sealed } = await pauseAtCheckpoint(first);
     first.runner.leave();

@@ -1,4 +1,7 @@
-// The temporary files of a job are there again when it is begun again, and those of nobody else.
+// Tests the `save-temporary` and `restore-temporary` commands of krg-user-files, which recreate the temporary
+// files of a job (a periodically checkpointed process tree) before a restart. The checkpoint archives all
+// recent temporary files of the user. The restart restores only files that the job "knows", meaning that the
+// path occurs in the job's memory images.
 import { spawnSync } from 'node:child_process';
 import { chmodSync, mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,7 +12,14 @@ const scratch = scratchDirectory();
 chmodSync(scratch.path, 0o755);
 afterAll(() => scratch.remove());
 
-/** All that a script says in `tmp`, a disk of its own that is written as TMP. `known`: what the job has in its memory. */
+/**
+ * Runs a shell script in a private tmpfs that plays /tmp. Returns stdout and stderr combined, with the path
+ * of the tmpfs replaced by "TMP". The script can call these shell functions:
+ * - `anna` and `bob` run a command as the job's user and as another user.
+ * - `known` writes the given paths into the job's memory image.
+ * - `save` archives the temporary files; its arguments are the job's environment.
+ * - `restore` restores the files, and `again` does so without printing messages.
+ */
 function runScript(script: string): string {
   const prelude = `
     mkdir -m 700 saved saved/temporary; mkdir -p tmp images/pre-1; top=$PWD; umask 022; since=0
@@ -29,7 +39,7 @@ function runScript(script: string): string {
   return stdout.replaceAll(join(cwd, 'tmp'), 'TMP');
 }
 
-test('files, directories and links are as they were', () => {
+test('restores files, directories and links with their attributes', () => {
   const [before, after] = runScript(`
     show() { find . -mindepth 1 -printf '%p %y %m %U %l\\n' -type f -printf '%T@\\n' -exec cksum {} \\; | sort; }
     anna 'seq 99999 > cc.s; : > empty; mkdir -p build/a; echo b > "build/a/new
@@ -39,7 +49,7 @@ line"; ln -s a build/link; mkfifo build/fifo; chmod 500 build/a cc.s'
   expect(after).toBe(before);
 });
 
-test('what is there stays as it is, and a directory gets what it lacks', () => {
+test('leaves existing files unchanged, and adds missing files to an existing directory', () => {
   expect(
     runScript(`
       anna 'mkdir build; echo then | tee file build/one > build/two'; known file build; save
@@ -47,7 +57,7 @@ test('what is there stays as it is, and a directory gets what it lacks', () => {
   ).toBe('now\nnow\nthen\n');
 });
 
-test("what the job does not know, was handed or is older than it, and other users' stay away", () => {
+test('skips files that are unknown to the job, named in its environment, older, or owned by another user', () => {
   expect(
     runScript(`
       anna ': > old'; sleep 0.05; since=$(date +%s%3N); sleep 0.05
@@ -58,15 +68,18 @@ test("what the job does not know, was handed or is older than it, and other user
   );
 });
 
-test.each(['part-7.txt', 'part-*.txt', 'part-'])('of a series it has all where it knows %s', (knownName) => {
-  expect(
-    runScript(
-      `anna 'seq -f part-%g.txt 300 | xargs touch; : > partner-1'; known '${knownName}'; save; rm *; again; ls | wc -l`,
-    ),
-  ).toBe('300\n');
-});
+test.each(['part-7.txt', 'part-*.txt', 'part-'])(
+  'restores a whole numbered series of files if the job knows %s',
+  (knownName) => {
+    expect(
+      runScript(
+        `anna 'seq -f part-%g.txt 300 | xargs touch; : > partner-1'; known '${knownName}'; save; rm *; again; ls | wc -l`,
+      ),
+    ).toBe('300\n');
+  },
+);
 
-test('what was made for a job by its series gives way to the copy of one that knows it', () => {
+test('replaces a file restored as part of a series with the copy of a job that knows the exact path', () => {
   expect(
     runScript(`
       anna 'echo early | tee out-1 > out-2'; save; mv $top/saved/temporary/files $top/early
@@ -76,7 +89,7 @@ test('what was made for a job by its series gives way to the copy of one that kn
   ).toBe('early\nlate\n');
 });
 
-test('a job neither gets nor waits for the files of other runs of its script', () => {
+test('neither restores nor waits for the files of other runs of the same script', () => {
   expect(
     runScript(`
       anna ': > work.65601; : > work.65602; : > part-1; truncate -s 17M part-2'; known work.65601 part-1
@@ -84,13 +97,13 @@ test('a job neither gets nor waits for the files of other runs of its script', (
   ).toBe('0 part-1 work.65601\n');
 });
 
-test('it is told of a directory that was too large, and is there', () => {
+test('warns about an existing directory that was too large to archive', () => {
   expect(runScript(`anna 'mkdir own; truncate -s 17M own/a'; known own; save; rm own/a; restore`)).toMatch(
     /^krg-user-files: 1 .* too large to copy\nkrg-user-files: 1 .* files deleted there since the checkpoint were not restored\n$/,
   );
 });
 
-test('a journal comes back with its database alone', () => {
+test('restores a SQLite journal only together with its database', () => {
   expect(
     runScript(`
       anna 'mkdir own; touch base base-journal own/base own/base-wal'; known base base-journal own; save
@@ -101,14 +114,14 @@ test('a journal comes back with its database alone', () => {
 const IN_TMPDIR = `
   anna 'mkdir -p a/b; echo secret > a/b/own'; known a/b/own a/b; save TMPDIR=$PWD/a/b/ PWD=$PWD/a; rm -r *`;
 
-test('its $TMPDIR is there again, with them', () => {
+test("recreates the job's $TMPDIR together with its files", () => {
   expect(runScript(`${IN_TMPDIR}; again; stat -c '%n %u %a' a a/b/own`)).toBe(
     'a 51000 700\na/b/own 51000 644\n',
   );
 });
 
 test.each(['mkdir -m 777 a', 'mkdir -m 777 his; ln -s his a'])(
-  'not where another user says: %s',
+  'does not restore into a $TMPDIR path that another user has taken: %s',
   (attackerScript) => {
     expect(runScript(`${IN_TMPDIR}; bob '${attackerScript}'; restore; grep -r secret .`)).toMatch(
       /^krg-user-files: .* now belongs to another user\n$/,
@@ -116,7 +129,7 @@ test.each(['mkdir -m 777 a', 'mkdir -m 777 his; ln -s his a'])(
   },
 );
 
-test('a $TMPDIR that is a link leads to nothing', () => {
+test('archives nothing from a $TMPDIR that is a symlink', () => {
   expect(
     runScript(`
       anna 'mkdir hidden; ln -s hidden link'; sleep 0.05; since=$(date +%s%3N); sleep 0.05
@@ -124,7 +137,7 @@ test('a $TMPDIR that is a link leads to nothing', () => {
   ).toMatch(/^krg-user-files: .* its path contains a symbolic link\n$/);
 });
 
-test('a job never goes on with a name that another user takes and drops', () => {
+test('never reports success without the files while another user keeps creating and removing the name', () => {
   const racing =
     'import os, contextlib\nwhile True:\n  with contextlib.suppress(OSError): os.symlink("x", "own"); os.unlink("own")';
   expect(
@@ -135,13 +148,13 @@ test('a job never goes on with a name that another user takes and drops', () => 
   ).toBe('');
 });
 
-test('it is told when there are too many names to look at', () => {
+test('warns when the directory has too many entries to scan', () => {
   expect(runScript(`bob 'seq 9000 | xargs touch'; save`)).toMatch(
     /^krg-user-files: TMP has too many entries/,
   );
 });
 
-test("another program's large file does not take the room of the job's", () => {
+test("does not let another program's large file crowd the job's files out of the archive", () => {
   expect(
     runScript(
       `anna 'echo own > own; truncate -s 16360K large'; known own; save 2> /dev/null; rm *; again; cat own`,
@@ -153,15 +166,18 @@ test.each([
   ['a file', ': > own', ': > own; chmod 666 own'],
   ['a directory', 'mkdir own; echo secret > own/file', 'mkdir -m 777 own'],
   ['a link', 'mkdir own; echo secret > own/file', 'mkdir -m 777 his; ln -s his own'],
-])('a job waits where another user has taken the name for %s', (_kind, jobScript, attackerScript) => {
-  expect(
-    runScript(
-      `anna '${jobScript}'; known own; save; rm -r *; bob '${attackerScript}'; restore; grep -r secret .`,
-    ),
-  ).toBe('krg-user-files: temporary file TMP/own now belongs to another user\n');
-});
+])(
+  'refuses to restore when another user has created %s under the same name',
+  (_kind, jobScript, attackerScript) => {
+    expect(
+      runScript(
+        `anna '${jobScript}'; known own; save; rm -r *; bob '${attackerScript}'; restore; grep -r secret .`,
+      ),
+    ).toBe('krg-user-files: temporary file TMP/own now belongs to another user\n');
+  },
+);
 
-test('of a directory that is too large it has nothing, and waits for it', () => {
+test('archives nothing of an oversized directory, and refuses to restore until the directory exists', () => {
   expect(
     runScript(`
       anna 'echo small > small; sleep 0.02; mkdir large; : > large/a; truncate -s 17M large/b'; known small large
@@ -171,7 +187,7 @@ test('of a directory that is too large it has nothing, and waits for it', () => 
   );
 });
 
-test('a save is of use though a temporary file that was open is gone before it is copied', () => {
+test('takes an open temporary file from the archive if the file is deleted before being copied', () => {
   const keep = `${KRG_FILES} backup 51000:51000: $top/saved`;
   expect(
     runScript(`
@@ -180,7 +196,7 @@ test('a save is of use though a temporary file that was open is gone before it i
   ).toBe('one\ntwo\nkrg-user-files: TMP/cc/cc disappeared before it could be copied\n');
 });
 
-test('a full disk leaves no half of a file', () => {
+test('leaves no partial file when the disk is full', () => {
   expect(
     runScript(`
       anna 'head -c 10M /dev/zero > own'; known own; save; rm own; head -c 35M /dev/zero > full
@@ -188,7 +204,7 @@ test('a full disk leaves no half of a file', () => {
   ).toMatch(/cannot recreate temporary file \S+: No space left on device\nfull\n10485760 own\n$/);
 });
 
-test('no link is followed, no FIFO opened and no mount entered', () => {
+test('does not follow symlinks, open FIFOs or enter mounts', () => {
   expect(
     runScript(`
       anna 'mkfifo fifo; mkdir mounted; ln -s /etc link'; mount -t tmpfs -o uid=51000 other mounted

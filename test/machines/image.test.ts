@@ -1,5 +1,8 @@
-// What krgadm image makes: on this machine's kernel as a host that loses everything, and in emulated machines, which boot
-// from the network with a BIOS and from a stick with Secure Boot. By hand and before a release: npm run test:machines.
+// Tests the netboot image that `krgadm image` builds. The image first runs on this machine's kernel, as an
+// untrusted lab node that loses all its state. The image then boots in QEMU, from the network with a BIOS and
+// from a USB stick with Secure Boot.
+//
+// Run these tests manually and before each release, with `npm run test:machines`.
 import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,7 +12,7 @@ import { eventually } from '../helpers/migration';
 
 const FIRMWARE = '/usr/share/OVMF';
 const SCRIPTS = join(__dirname, '../../scripts');
-const NETBOOT_DIR = '/var/lib/krg/netboot'; // where krgadm image puts it
+const NETBOOT_DIR = '/var/lib/krg/netboot'; // the output directory of `krgadm image`
 const BUILD_TOOLS = ['mmdebstrap', 'mksquashfs', 'unsquashfs', 'cpio'].map((tool) => `/usr/bin/${tool}`);
 const BOOT_TOOLS = [
   ...['qemu-system-x86_64', 'swtpm', 'xorriso', 'mformat'].map((tool) => `/usr/bin/${tool}`),
@@ -17,9 +20,10 @@ const BOOT_TOOLS = [
   `${FIRMWARE}/OVMF_CODE_4M.secboot.fd`,
 ];
 const IMAGE_TIMEOUT_MS = 900_000;
-const BOOT_TIMEOUT_MS = 900_000; // every instruction is emulated
+const BOOT_TIMEOUT_MS = 900_000; // QEMU emulates every instruction in software
 
-// Its clock goes by what it has computed, so that a busy machine is a slow one and nothing is late.
+// With -icount, the virtual clock follows the number of executed instructions. A busy test machine then slows
+// the whole virtual machine down instead of triggering timeouts inside the virtual machine.
 const QEMU_COMMAND =
   'qemu-system-x86_64 -accel tcg,thread=single -icount shift=2,sleep=on -rtc clock=vm -cpu max,la57=off -m 2048 -display none' +
   ' -netdev tap,id=lan,ifname=tap0,script=no,downscript=no -object rng-random,id=random,filename=/dev/urandom -device virtio-rng-pci,rng=random';
@@ -36,18 +40,21 @@ const BRIDGE = [
   'dnsmasq -C /dev/null -u root -p 0 -l /tmp/leases -F 10.77.0.100,10.77.0.200 --interface=br0 --bind-interfaces',
 ].join(' && ');
 
-// Addresses are the lab's here, and no DHCP server gives others. Who boots is told by the kernel's command line where to ask.
+// Unpacks the image's root file system, and masks systemd-networkd, because the lab assigns the addresses and
+// has no DHCP server. A booting machine reads the address for its join request from the kernel command line,
+// which REQUEST_JOIN_SCRIPT fakes.
 const UNPACK_SCRIPT = `cd "$1" && cpio -i --quiet root.squashfs <"$2/initrd.img" && unsquashfs -q -n -d tree root.squashfs
   ln -s /dev/null tree/etc/systemd/system/systemd-networkd.service
   ln -s /dev/null tree/etc/systemd/system/systemd-networkd.socket`;
 const REQUEST_JOIN_SCRIPT = 'echo "$1" >/run/words && mount --bind /run/words /proc/cmdline && exec krg-ask';
 const WIPE_STATE_SCRIPT =
   'systemctl stop krgd && rm -r /etc/krg /etc/hostname && find /var/lib/krg -mindepth 1 -delete';
-// Counts, and computes each number from the one before.
+// Prints a numbered sequence in which each value depends on the previous value, so that any corrupted state
+// shows in the output.
 const COUNT_SCRIPT =
   'n=1; for i in $(seq 50); do for j in $(seq 500); do n=$(((n * 1664525 + 1013904223) % 4294967296)); done; echo $i $n; sleep 0.1; done';
 
-const CLEAN_ENVIRONMENT = { cwd: '/', env: {} }; // nothing of this tree is there
+const CLEAN_ENVIRONMENT = { cwd: '/', env: {} }; // this checkout does not exist inside the image
 
 jest.setTimeout(BOOT_TIMEOUT_MS + 60_000);
 
@@ -57,7 +64,12 @@ function describeWith(title: string, tools: readonly string[], tests: () => void
   else describe['skip'](`${title} (krg-skip-ok: no ${missing.join(', ')})`, tests);
 }
 
-/** Lets in a machine that asks by this name, and says which node it was. */
+/**
+ * Waits for a join request from a machine whose name matches the regular expression `name`, and approves the
+ * request.
+ *
+ * @returns the node ID that the machine had before, or "new"
+ */
 async function approveJoin(
   lab: Lab,
   name: string,
@@ -81,9 +93,10 @@ const awaitNodeState = (lab: Lab, id: number, state = 'online'): Promise<unknown
     BOOT_TIMEOUT_MS,
   );
 
-describeWith('an image', BUILD_TOOLS, () => {
+describeWith('the netboot image', BUILD_TOOLS, () => {
   let files: { path: string; remove: () => void };
-  // As krgadm image does, but here: a node of a lab reaches no archive.
+  // Builds the image as `krgadm image` does, but on the test machine, because lab nodes cannot reach a Debian
+  // archive.
   const makeImage = (...added: string[]): void => {
     const env = { ...process.env, KRG_IMAGE_BASE: `${files.path}/debian` };
     execFileSync(join(SCRIPTS, 'make-image'), [`${files.path}/image`, ...added], { env, stdio: 'pipe' });
@@ -95,7 +108,7 @@ describeWith('an image', BUILD_TOOLS, () => {
   }, IMAGE_TIMEOUT_MS);
   afterAll(() => files.remove());
 
-  test('runs programs of another node, and is the same node after it has lost everything', async () => {
+  test("runs another node's processes, and keeps its node ID after losing all state", async () => {
     execFileSync('sh', ['-ec', UNPACK_SCRIPT, 'sh', files.path, `${files.path}/image`], { stdio: 'pipe' });
     const roots = ['n1', 'n2'].map((node) => `${node}=${files.path}/tree`);
     const lab = await startLab({ nodes: 2, systemd: true, roots });
@@ -166,7 +179,7 @@ describeWith('an image', BUILD_TOOLS, () => {
     afterAll(() => lab.stop());
 
     test(
-      'boots from the network, joins, and gets a new image as the same node',
+      'boots from the network, joins, and keeps its node ID across an image update',
       async () => {
         const machine = start('-machine q35 -boot n -device virtio-net-pci,netdev=lan,mac=52:54:00:99:00:01');
         await approveJoin(lab, 'krg-990001');
@@ -186,7 +199,7 @@ describeWith('an image', BUILD_TOOLS, () => {
     );
 
     test(
-      'boots from a stick with UEFI and Secure Boot, and again without being asked for',
+      'boots from a USB stick with UEFI and Secure Boot, and rejoins without a second approval',
       async () => {
         const script = await lab.output('n1', ['cat', '/run/krg/netboot/boot.ipxe']);
         const args = /krg\.at=\S+ krg\.authority=\S+/.exec(script)?.[0] ?? '';

@@ -1,5 +1,7 @@
-// krg on separate machines, as users have them: Debian 13 and 12 with systemd, disks, host names and machine ids of
-// their own, onto which one file brings krg. By hand and before a release: npm run test:machines.
+// Tests krg on realistic machines: lab nodes that boot Debian 13 and Debian 12 with systemd, each with its
+// own disk, hostname and machine ID. krg is installed from a single .deb file. The tests build on each other.
+//
+// Run these tests manually and before each release, with `npm run test:machines`.
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { eventually } from '../helpers/eventually';
@@ -10,15 +12,19 @@ import type { TestProcess } from '../helpers/running';
 const SUITES = ['trixie', 'bookworm'];
 const NEXT_VERSION = '9.9.9';
 const NODES = ['n1', 'n2'];
-const START_TIMEOUT_MS = 1_800_000; // the first time both are fetched
+const START_TIMEOUT_MS = 1_800_000; // the first run downloads both Debian releases
 const COMMAND_TIMEOUT_MS = 300_000; // apt writes 200 MB
-const SHUTDOWN_TIMEOUT_MS = 20_000; // systemd waits for 90 s when something does not end
+const SHUTDOWN_TIMEOUT_MS = 20_000; // systemd would wait 90 s for a process that does not exit
 const skipReason = machinesSkipReason();
 const describeOnMachines = skipReason === undefined ? describe : describe['skip'];
 
 jest.setTimeout(600_000);
 
-/** An archive for apt with the package of a later version, in a directory of its own in that of the package. */
+/**
+ * Repackages the .deb file in `folder` as NEXT_VERSION, and creates an apt repository for the new package.
+ *
+ * @returns the repository's directory, a subdirectory of `folder`
+ */
 function buildUpgradeArchive(folder: string): string {
   const script = `cd "$1" && dpkg-deb -R krg_*.deb next && mkdir archive
     sed -i 's/^Version: .*/Version: ${NEXT_VERSION}/' next/DEBIAN/control
@@ -40,20 +46,23 @@ describeOnMachines(`two machines${skipReason === undefined ? '' : ` (krg-skip-ok
       throw new Error(`${command} on ${node}: ${result.code} ${result.stdout}${result.stderr}`);
     return result.stdout.trimEnd();
   };
-  /** Every file but those that others than krg write all the time. */
+  /** Lists all files on a node, except in directories that other software changes constantly. */
   const filesOf = async (node: string): Promise<string[]> =>
     (
       await run(node, 'find / -xdev -regex "/tmp\\|/var/\\(tmp\\|log\\|cache\\|lib/apt\\)" -prune -o -print')
     ).split('\n');
 
-  /** Starts a program of alice's on n1, which writes its PID first. */
+  /** Starts a command on n1 as the user alice, and returns the process with its PID. */
   const startProgram = async (command: string): Promise<{ program: TestProcess; pid: string }> => {
     const program = login(lab, 'n1', 'alice', `echo $$; exec ${command}`);
     return { program, pid: (await program.waitForOutput(/^(\d+)\n/))[1] ?? '' };
   };
   const nodeOf = async (pid: string): Promise<string | undefined> =>
     new RegExp(`^ *${pid} (\\S+)`, 'm').exec(await run('n1', 'krgps -o pid,node'))?.[1];
-  /** Counts into a file at home, until `hasCounted` has looked whether a number is missing. */
+  /**
+   * Starts a program that writes consecutive numbers to `file` on n1, until expectCompleteCount() stops the
+   * program and checks that no number is missing.
+   */
   const count = (file: string): Promise<{ program: TestProcess; pid: string }> =>
     startProgram(`sh -c 'until [ -e ${file}.end ]; do i=$((i+1)); echo $i; sleep 0.1; done' >${file}`);
   const expectCompleteCount = async ({ program }: { program: TestProcess }, file: string): Promise<void> => {
@@ -80,7 +89,7 @@ describeOnMachines(`two machines${skipReason === undefined ? '' : ` (krg-skip-ok
     files.remove();
   });
 
-  test('one file and two lines make them a cluster', async () => {
+  test('form a cluster after installing one package and running two commands', async () => {
     await Promise.all(NODES.map((node) => run(node, `apt-get -qq install ${files.path}/krg_*.deb`)));
     const output = await run('n1', 'krgadm init');
     const line = /^ +(krgadm join \S+ --token \S+)$/m.exec(output)?.[1] ?? '';
@@ -88,7 +97,7 @@ describeOnMachines(`two machines${skipReason === undefined ? '' : ` (krg-skip-ok
     expect(await run('n1', 'krgsh -a systemctl is-enabled krgd')).toBe('enabled\nenabled');
   });
 
-  test("a user's program goes there and back, in his session and with his file at home", async () => {
+  test("migrate a user's process there and back, keeping its login session and its file on the home node", async () => {
     await run('n2', 'echo of n2 >counted', 'alice');
     const counter = await count('counted');
     await run('n1', `migrate ${counter.pid} n2`, 'alice');
@@ -100,7 +109,7 @@ describeOnMachines(`two machines${skipReason === undefined ? '' : ` (krg-skip-ok
     expect(await run('n2', 'cat counted', 'alice')).toBe('of n2');
   });
 
-  test('with nothing in common between the machines a program moves whatever it writes, wherever it is', async () => {
+  test('migrate processes with various output files and working directories, without shared storage', async () => {
     const script = `i=0; while :; do i=$((i+1)); [ $((i%1000)) != 0 ] || echo $i; done`;
     await run('n1', `mkdir project; echo '${script}' >loop.sh`, 'alice');
     const rows = [
@@ -121,7 +130,7 @@ describeOnMachines(`two machines${skipReason === undefined ? '' : ` (krg-skip-ok
     for (const { program } of programs) await program.result();
   });
 
-  test('what a user types and computes for long spreads by itself', async () => {
+  test("balance a user's long-running processes automatically", async () => {
     const loops = await startProgram(
       `sh -c 'for i in 1 2 3 4; do awk "BEGIN { while (1) n++ }" & done; wait'`,
     );
@@ -138,14 +147,14 @@ describeOnMachines(`two machines${skipReason === undefined ? '' : ` (krg-skip-ok
     );
   });
 
-  test('its service is started anew on both machines while a program is away', async () => {
+  test('keep a remote process running while krgd restarts on both machines', async () => {
     const counter = await count('restarted');
     await run('n1', `migrate ${counter.pid} n2`, 'alice');
     for (const node of NODES) await run(node, 'systemctl restart krgd');
     await expectCompleteCount(counter, 'restarted');
   });
 
-  test('a new version comes by apt to one machine after the other, and a job that is away goes on', async () => {
+  test('keep a remote process running during a rolling upgrade with apt', async () => {
     const archive = buildUpgradeArchive(files.path);
     for (const node of NODES)
       await run(node, `echo 'deb [trusted=yes] file:${archive} ./' >/etc/apt/sources.list.d/local.list`);
@@ -159,7 +168,7 @@ describeOnMachines(`two machines${skipReason === undefined ? '' : ` (krg-skip-ok
     await expectCompleteCount(counter, 'upgraded');
   });
 
-  test('a machine is rebooted, and what it was computing for others comes back to it', async () => {
+  test('migrate guests back to a machine after rebooting the machine', async () => {
     const counter = await count('rebooted');
     await run('n1', `migrate ${counter.pid} n2`, 'alice');
     expect(await run('n1', 'krgadm nodes reboot n2')).toMatch(
@@ -169,7 +178,7 @@ describeOnMachines(`two machines${skipReason === undefined ? '' : ` (krg-skip-ok
     await expectCompleteCount(counter, 'rebooted');
   });
 
-  test('a machine shuts down at once though one of its programs is away and another was, and boots as a node', async () => {
+  test('shut down promptly with one remote and one returned process, and rejoin after booting', async () => {
     const [remote, returned] = [await startProgram('sleep 9876'), await startProgram('sleep 9875')];
     for (const { pid } of [remote, returned]) await run('n1', `migrate ${pid} n2`, 'alice');
     await run('n1', `migrate ${returned.pid} home`, 'alice');
@@ -190,7 +199,7 @@ describeOnMachines(`two machines${skipReason === undefined ? '' : ` (krg-skip-ok
     );
   });
 
-  test('apt purge leaves nothing of it', async () => {
+  test('keep no trace of krg after apt purge', async () => {
     await run('n1', 'krgadm nodes del -n 2');
     await run('n2', 'rm /etc/apt/sources.list.d/local.list ~alice/counted; apt-get -qq purge krg');
     const originalFiles = new Set(filesBefore);

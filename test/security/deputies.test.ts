@@ -1,5 +1,6 @@
-// A user who wants to be the deputy of root's program, or speaks for it by way of his own: he gets nothing that
-// kill(2) and the modes of files do not give him.
+// Security tests for the deputy, the relay that replaces a migrated process on its home node. An unprivileged
+// attacker impersonates the deputy of a root process, or abuses the attacker's own deputy. The attacker must
+// gain nothing beyond what kill(2) and file permissions already allow.
 import { chmodSync, copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ATTACKER, asUser, startAsUser } from '../helpers/attacker';
@@ -27,7 +28,10 @@ afterAll(async () => {
   scratch.remove();
 });
 
-/** A program that says what is typed into it; `child`: one of its processes, which has nothing open. */
+/**
+ * Starts a shell on n1, as `uid`, that echoes its input and starts a setuid-root process on the input "go".
+ * `child` is the PID of a child of the shell that has no open descriptors.
+ */
 async function start(uid: number): Promise<{ run: TestProcess; pid: number; child: number }> {
   const script = `sleep 1000 <&- >&- 2>&- & until grep -q sleep /proc/$!/comm; do sleep 0.1; done
     echo $$ $! there
@@ -44,7 +48,7 @@ async function expectOnlyOwnInput(run: TestProcess): Promise<void> {
   expect(run.stdout.match(/^heard .*$/gm)).toEqual(['heard mine']);
 }
 
-test('who is at every address that he can know keeps no deputy from its own, and is told nothing', async () => {
+test('migrates a process although an attacker squats on every predictable socket address', async () => {
   const { run, pid } = await start(0);
   const squatter = startAsUser(lab, 'n1', `exec python3 ${attackScript} squat ${pid}`);
   await squatter.waitForOutput(/^waits$/m);
@@ -54,7 +58,7 @@ test('who is at every address that he can know keeps no deputy from its own, and
   squatter.kill();
 });
 
-test('who has a deputy of his own speaks for that process alone: not for one of root that it started there', async () => {
+test("does not let a user's deputy signal a setuid-root process or write to the streams of other processes", async () => {
   const { run, pid, child } = await start(ATTACKER);
   await migrateTo(lab, pid, 'n2');
   run.stdin.write('go\n');
@@ -69,7 +73,7 @@ test('who has a deputy of his own speaks for that process alone: not for one of 
   );
 });
 
-test('who says that a file of root is appended to has no say in how it is written afterwards', async () => {
+test("ignores an attacker's claim that a root-owned file is open for appending", async () => {
   const log = `${scratch.path}/log`;
   const flag = 'import fcntl; print("append", bool(fcntl.fcntl(8, fcntl.F_GETFL) & 1024))';
   const script = `exec 8>${log}; sleep 1000 >&8 & echo $! there; wait; python3 -c '${flag}'`;

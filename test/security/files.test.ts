@@ -1,5 +1,6 @@
-// A user who points names elsewhere, holds very many files, or one that nobody answers for: he reaches nobody's
-// files on another node, and holds up nobody.
+// Security tests for files. An unprivileged attacker redirects file names, opens thousands of descriptors, or
+// uses a file on a hung file system. The attacker must neither reach other users' files on another node nor
+// stall the agent.
 import { chmodSync, chownSync, mkdirSync, writeFileSync } from 'node:fs';
 import { ATTACKER, setprivFor, startAsUser } from '../helpers/attacker';
 import type { Lab } from '../helpers/lab';
@@ -11,7 +12,7 @@ import { refusalLike, refusalText } from '../helpers/refusal-matchers';
 import { formatRefusal } from '../../proto/errors';
 
 const scratch = scratchDirectory();
-const MAX_RESPONSE_MS = 1000; // a node that is silent for some seconds is taken for dead
+const MAX_RESPONSE_MS = 1000; // a node that stalls for a few seconds is declared dead
 let lab: Lab;
 
 beforeAll(async () => {
@@ -23,7 +24,10 @@ afterAll(async () => {
   scratch.remove();
 });
 
-/** Starts Python as the attacker on n1; resolves when it has printed its PID, as it has to. */
+/**
+ * Runs a Python script on n1 as the attacker. Resolves once the script has finished and printed its PID; the
+ * process then sleeps for a minute.
+ */
 async function startPython(script: string): Promise<{ run: TestProcess; pid: number }> {
   const file = `${scratch.path}/${Math.random()}.py`;
   writeFileSync(file, `import os, time\n${script}\nprint(os.getpid(), flush=True)\ntime.sleep(60)\n`);
@@ -43,7 +47,7 @@ async function checkpointRefusal(pid: number): Promise<string> {
   return result.ok ? '' : formatRefusal(result.error);
 }
 
-/** The longest that n1 took to say which nodes there are, while `work` went on. */
+/** Queries the node list of n1 repeatedly until `work` finishes, and returns the highest latency. */
 async function slowestResponseMs(work: Promise<unknown>): Promise<number> {
   let isDone = false;
   let slowestMs = 0;
@@ -64,7 +68,7 @@ const blockedReasonOf = async (pid: number): Promise<string | undefined> => {
   return list.ok ? list.value.processes[0]?.cantmove : list.error.message;
 };
 
-test("root's file on another node stays root's, though his own has its name, size, mode and number", async () => {
+test("refuses to reopen root's file in place of the attacker's file with the same name, size, mode and inode", async () => {
   const rootFile = '/dev/shm/victim';
   const inode = await lab.output('n1', [
     'bash',
@@ -80,7 +84,8 @@ os.write(fd, b'mine..\\n')
 os.rename('${rootFile}.t', '${rootFile}')
 print(os.getpid(), flush=True)
 time.sleep(60)`;
-  // with the files of his home he would find his own
+  // `--files node` makes the process use the files of n2. With the files of the home node, the path would
+  // name the same file on both nodes.
   const run = startAsUser(lab, 'n1', `exec krgrun --node n2 --files node /usr/bin/python3 -c "${script}"`);
   const pid = Number((await run.waitForOutput(/^(\d+)$/m))[1]);
   expect(await tryMigrate(lab, pid, 'n1')).toMatchObject({
@@ -90,14 +95,14 @@ time.sleep(60)`;
   expect(await lab.output('n1', ['cat', rootFile])).toBe('secret');
 });
 
-test("root's files that he has open, and may not open, are no more to him on another node", async () => {
+test("gives the attacker no additional access to root's open files after a migration", async () => {
   const [shared, attackerDir] = [`${scratch.path}/shared`, `${scratch.path}/own`];
   mkdirSync(shared);
   chmodSync(shared, 0o1777);
   mkdirSync(attackerDir);
   writeFileSync(`${attackerDir}/log`, 'secret', { mode: 0o600 });
   chownSync(attackerDir, ATTACKER, ATTACKER);
-  // his own removed file was called what root's is called now
+  // The attacker holds a deleted file whose former name now belongs to a file of root's.
   const script = `exec 5<>${shared}/x; rm ${shared}/x; echo gone; read; exec /usr/bin/python3 -c '
 import os
 known = os.open("${shared}/x", os.O_PATH)
@@ -116,9 +121,10 @@ print(os.pread(5, 9, 0))'`;
   expect(await migrationRefusal(pid)).toBe('');
   run.stdin.end('\n');
   expect((await run.result()).stdout).toMatch(
-    /Bad file descriptor\n(has b''|Resource temporarily unavailable)\nb''\n$/, // an empty pipe
+    // the O_PATH descriptor now refers to an empty pipe
+    /Bad file descriptor\n(has b''|Resource temporarily unavailable)\nb''\n$/,
   );
-  // root's in his directory, where he could exchange it
+  // Second case: root's file is in the attacker's directory, where the attacker could replace the file.
   const opened = [
     'bash',
     '-c',
@@ -132,14 +138,15 @@ print(os.pread(5, 9, 0))'`;
   other.stdin.end('\n');
 });
 
-test('a file system that does not answer, and thousands of descriptors, keep a program where it is and hold up nobody', async () => {
+test('refuses processes with a hung file system or thousands of descriptors, without stalling the agent', async () => {
   const fusePath = `${scratch.path}/far`;
   writeFileSync(fusePath, '');
   const server = lab.spawn('n1', [compileFixture('silent-fs', scratch.path), fusePath]);
   await server.waitForOutput(/^(ready)$/m);
   const hung = await startPython(`far = open('${fusePath}')`);
   const many = await startPython(`for _ in range(9000): os.dup(0)`);
-  // the time that it sleeps stands in that file by now
+  // A thread sleeps in nanosleep, and the hung file is then mapped over the page that holds the sleep
+  // duration. Reading that duration therefore blocks.
   const asleep = await startPython(`
 import ctypes, threading
 libc = ctypes.CDLL(None)
@@ -169,7 +176,7 @@ os.close(far)`);
   await lab.output('n1', ['umount', '--lazy', fusePath]);
 });
 
-test('a number that is somebody else on another node does not go there', async () => {
+test('refuses a migration when the UID belongs to a different user on the target', async () => {
   const bob = `bob:x:${ATTACKER}:${ATTACKER}::/:/bin/sh`;
   await lab.output('n2', [
     'sh',
@@ -183,7 +190,7 @@ test('a number that is somebody else on another node does not go there', async (
   run.kill('SIGKILL');
 });
 
-test('a program whose memory is locked for ever holds up nobody who looks at the processes', async () => {
+test('keeps listing processes while one process holds its mmap lock indefinitely', async () => {
   const fusePath = `${scratch.path}/slow`;
   writeFileSync(fusePath, '');
   const server = lab.spawn('n1', [
@@ -222,10 +229,12 @@ test('a program whose memory is locked for ever holds up nobody who looks at the
     const slowestMs = await slowestResponseMs(waitUntilArgsHidden());
     expect(slowestMs).toBeLessThan(MAX_RESPONSE_MS);
   } finally {
-    await lab.output('n1', ['kill', '-KILL', serverPid]); // whoever runs ps on this machine waits, too
+    // Always release the lock, which would also block anybody who runs ps on the test machine.
+    await lab.output('n1', ['kill', '-KILL', serverPid]);
   }
   await lab.output('n1', ['umount', '--lazy', fusePath]);
-  // Nothing of the same user's is looked at for a while.
+  // After the hang, the agent refuses to inspect this user's processes for a while. Wait for that period to
+  // end.
   const next = await startPython('');
   await eventually(
     () => migrationRefusal(next.pid),

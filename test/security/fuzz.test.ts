@@ -1,5 +1,6 @@
-// Whatever is said to an agent, by other nodes, by users or by root, it goes on, answers within a second, and
-// keeps its size. KRG_LONG=1: a million calls.
+// Fuzzes the agent's RPC interfaces as another node, as an ordinary user and as root, and fuzzes the C
+// helpers. The agent must keep running, answer within a second, and not leak memory. KRG_LONG=1 sends a
+// million calls.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -11,11 +12,12 @@ import { agentRssKib, connectTo } from '../helpers/node-client';
 const RPC_FUZZER = join(__dirname, '../helpers/fuzz-client.cjs');
 const FRAME_FUZZER = join(__dirname, '../fixtures/fuzz-frames.py');
 const NATIVE = join(__dirname, '../../native/build');
-const CALLS = process.env['KRG_LONG'] === '1' ? 333_000 : 3_300; // of each of the three
+const CALLS = process.env['KRG_LONG'] === '1' ? 333_000 : 3_300; // for each of the three callers
 const TIMEOUT_MS = 110_000 + 20 * CALLS;
-// the heap of a busy Node.js breathes; a kilobyte kept of each of the many would be as much
+// The limit is generous, because the heap of a busy Node.js process fluctuates. In a long run, a leak of one
+// kilobyte per call still exceeds the limit.
 const MAX_GROWTH_KIB = 100 << 10;
-const SEED = 20_261; // the same nonsense every time, so that what is found can be found again
+const SEED = 20_261; // fixed, so that failures are reproducible
 let lab: Lab;
 
 beforeAll(async () => {
@@ -34,7 +36,10 @@ async function runFuzzer(node: string, args: readonly string[]): Promise<Record<
   return JSON.parse(stdout) as Record<string, number>;
 }
 
-/** Asks n1 what is asked all the time until `work` is done: how long 19 of 20 answers took at most, in ms. */
+/**
+ * Sends a cheap query to n1 every 50 ms until `work` finishes, and returns the 95th percentile of the latency
+ * in ms.
+ */
 async function p95LatencyDuring(work: Promise<unknown>): Promise<number> {
   const agent = connectTo(lab, 'n1');
   const latenciesMs: number[] = [];
@@ -53,7 +58,7 @@ test.each([
   ['a user', 'n1', ATTACKER, []],
   ['root', 'n1', 0, []],
 ])(
-  'nonsense of %s',
+  'the agent survives random requests from %s',
   async (_caller, node, uid, addresses) => {
     const fuzz = (count: number, seed: number): Promise<Record<string, number>> =>
       runFuzzer(node, [
@@ -61,7 +66,7 @@ test.each([
         ...['node', RPC_FUZZER, String(count), String(seed), ...addresses],
       ]);
     const pid = await agentPid();
-    await fuzz(200, 1); // what is loaded late is there then
+    await fuzz(200, 1); // warm-up, so that lazily loaded modules count in the baseline
     const before = await agentRssKib(lab, 'n1');
     const fuzzing = fuzz(CALLS, SEED);
     const latencyMs = await p95LatencyDuring(fuzzing);
@@ -71,7 +76,7 @@ test.each([
       `${JSON.stringify(counts)}, answers within ${Math.round(latencyMs)} ms, ${before} KiB before and ${after} KiB after\n`,
     );
     expect(counts['messages']).toBe(CALLS);
-    // some of it makes sense, and reaches what there is
+    // Some requests must be valid, so that the fuzzer reaches the handlers.
     expect(counts['status 0'] ?? 0).toBeGreaterThan(CALLS / 10);
     expect(latencyMs).toBeLessThan(1000);
     expect(await agentPid()).toBe(pid);
@@ -80,14 +85,14 @@ test.each([
       (output) => output === '1:online\n2:online',
     );
     expect(after - before).toBeLessThan(MAX_GROWTH_KIB);
-    // no exception that nobody caught
+    // The log must contain no stack trace of an uncaught exception.
     expect(readFileSync(`/run/krglab-${lab.name}/n1/krgd.log`, 'utf8')).not.toMatch(/^\s+at .*agent\//m);
   },
   TIMEOUT_MS,
 );
 
 test(
-  'nonsense to the programs that hold streams and memory',
+  'the deputy, the shim and krg-pages survive random frames',
   async () => {
     const count = CALLS / 6;
     const report = JSON.parse(

@@ -1,5 +1,6 @@
-// Somebody removes the directory in which a program stands and puts a link to one of root's in its place, then
-// has the program moved. What had lost its name is made anew by name.
+// Security tests for deleted directories. An attacker deletes the working directory of a process, puts a
+// symlink to a root-owned directory in its place, and has the process migrated or restarted. The restore
+// recreates deleted files and directories by name, and must not follow the symlink into root's directory.
 import { chmodSync, chownSync, mkdirSync, mkdtempSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { ATTACKER, asUser } from '../helpers/attacker';
@@ -26,7 +27,7 @@ afterAll(async () => {
   scratch.remove();
 });
 
-/** What would show that anything of root's was touched, if only for a moment. */
+/** Returns the attributes of root's directories that would reveal even a temporary change. */
 const statRootDirs = (): unknown =>
   [rootDir, join(rootDir, 'etc')].map((path) => {
     const { uid, mode, mtimeMs, ctimeMs } = statSync(path);
@@ -35,7 +36,10 @@ const statRootDirs = (): unknown =>
 
 const PROGRAM = 'exec 7<>../../f/new; echo $$; read; echo >&7 && echo goes on; read';
 
-/** Starts the program in a directory that is not there any more; what was above it leads to root's now. */
+/**
+ * Starts PROGRAM as `uid`. The attacker then deletes the working directory and the open file of the process,
+ * and replaces their parent directories with symlinks to root's directory.
+ */
 async function start(uid: number, linkPrefix: string): Promise<{ running: TestProcess; pid: number }> {
   const attackerDir = mkdtempSync(join(scratch.path, 'own-'));
   chownSync(attackerDir, ATTACKER, ATTACKER);
@@ -58,10 +62,10 @@ async function expectToContinue(running: TestProcess): Promise<void> {
 }
 
 test.each([
-  ['a program of his own', ATTACKER, ''],
-  ["a program of root's that was started there", 0, ''],
-  ["a program of his own, by way of a process of root's", ATTACKER, '/proc/1/root'],
-])('%s moves and goes on, and root has what root had', async (_title, uid, linkPrefix) => {
+  ["the attacker's process", ATTACKER, ''],
+  ["a root process in the attacker's directory", 0, ''],
+  ["the attacker's process with a symlink through /proc/1/root", ATTACKER, '/proc/1/root'],
+])("migrates %s without touching root's directory", async (_title, uid, linkPrefix) => {
   const before = statRootDirs();
   const { running, pid } = await start(uid, linkPrefix);
   await migrateTo(lab, pid, 'n2');
@@ -71,9 +75,9 @@ test.each([
 });
 
 test.each([
-  ['of his own', ATTACKER],
-  ["of root's", 0],
-])('so it is when root starts a saved program %s again', async (_title, uid) => {
+  ["the attacker's checkpoint", ATTACKER],
+  ["root's checkpoint", 0],
+])("lets root restart %s without touching root's directory", async (_title, uid) => {
   const before = statRootDirs();
   const { running, pid } = await start(uid, '');
   await lab.output('n1', ['checkpoint', '--kill', String(pid)]);

@@ -1,4 +1,6 @@
-// A user who stops what starts his saved program again: CRIU has his rights, and reads a copy of the save.
+// Security test for restarts from a checkpoint. CRIU runs with the user's credentials and reads a temporary
+// copy of the checkpoint, so the user can stop CRIU in the middle of a restart. That must not let the user
+// fill the disk with copies or leave the restart stuck.
 import { chmodSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ATTACKER, asUser, setprivFor, startAsUser } from '../helpers/attacker';
@@ -8,7 +10,8 @@ import { sharedLab } from '../helpers/shared-lab';
 import { refusalStderr } from '../helpers/refusal-matchers';
 
 const CTRL_Z = '\x1a';
-const SIGTSTP_PENDING = /^ShdPnd:\t[0-9a-f]*[89a-f][0-9a-f]{4}$/m; // SIGTSTP, the 20th
+// matches bit 19 of the mask: SIGTSTP is signal 20
+const SIGTSTP_PENDING = /^ShdPnd:\t[0-9a-f]*[89a-f][0-9a-f]{4}$/m;
 let lab: Lab;
 
 beforeAll(async () => {
@@ -17,7 +20,7 @@ beforeAll(async () => {
 
 afterAll(() => lab.stop());
 
-test('he has one copy on the disk at a time, and stops nothing that he cannot have go on', async () => {
+test('allows one checkpoint copy per user at a time, and finishes the restart after Ctrl-Z and SIGCONT', async () => {
   const nodeRoot = join('/proc', String(lab.initPid('n1')), 'root');
   const [pidFile, criu] = ['/tmp/told', '/tmp/criu'];
   const failpoint = join(nodeRoot, 'run/krg/failpoints/criu-restore');
@@ -44,7 +47,8 @@ test('he has one copy on the disk at a time, and stops nothing that he cannot ha
   );
   expect((await copies()).trim().split('\n')).toHaveLength(1);
   const status = (): Promise<string> => lab.output('n1', ['cat', `/proc/${stoppedPid}/status`]);
-  await eventually(status, (text) => /^State:\tT/m.test(text)); // else that would be what stops it
+  // Wait until CRIU has stopped itself. Otherwise the SIGTSTP would stop CRIU instead of staying pending.
+  await eventually(status, (text) => /^State:\tT/m.test(text));
   restarting.stdin.write(CTRL_Z);
   await eventually(status, (text) => SIGTSTP_PENDING.test(text));
   rmSync(failpoint);

@@ -1,4 +1,5 @@
-// What a user may have tasks do, and what they may do themselves: no more than he, and nothing to the agent.
+// Security tests for tasks, the JavaScript programs that the agent starts on a user's behalf and migrates
+// without CRIU. A task must have no more privileges than its user, and must not be able to harm the agent.
 import { join } from 'node:path';
 import { asUser, ATTACKER, startAsUser } from '../helpers/attacker';
 import type { Lab } from '../helpers/lab';
@@ -8,8 +9,11 @@ import type { TestProcess } from '../helpers/running';
 import { sharedLab } from '../helpers/shared-lab';
 
 const LAUNCH = join(__dirname, '../fixtures/launch-tasks.cjs');
-const ROOT_ONLY_DIR = '/run/krg-hostile'; // of each node
-/** As a program that asks sees itself: its directory and all that limits it. */
+const ROOT_ONLY_DIR = '/run/krg-hostile'; // created on each node
+/**
+ * A task body that reports the task's working directory, resource limits, nice value, groups and session
+ * keyring.
+ */
 const REPORT_SCRIPT = `const { execFileSync } = require('child_process');
   const ring = 'import ctypes; print(ctypes.CDLL(None).syscall(250, 0, -3, 0))'; // KEYCTL_GET_KEYRING_ID, session
   const sh = (...words) => execFileSync(words[0], words.slice(1), { encoding: 'utf8' }).trim();
@@ -40,7 +44,7 @@ async function launch(cases: readonly object[], shellPrefix = ''): Promise<TaskR
   return JSON.parse(stdout) as TaskResult[];
 }
 
-test('a task has the limits, the priority and the directories of its user, on every node', async () => {
+test("runs a task with its user's limits, priority and directory permissions on every node", async () => {
   for (const node of ['n1', 'n2'])
     await lab.output(node, ['bash', '-c', `mkdir -m 700 ${ROOT_ONLY_DIR} && mkdir ${ROOT_ONLY_DIR}/open`]);
   const nodes = ['n1', 'n1', 'n2'];
@@ -51,10 +55,10 @@ test('a task has the limits, the priority and the directories of its user, on ev
   const reports = results.map(({ output }) => JSON.parse(output) as { ring: string });
   for (const report of reports)
     expect(report).toMatchObject({ cwd: '/', limits: '300\n256\n60', nice: '7', groups: String(ATTACKER) });
-  expect(reports[0]?.ring).not.toBe(reports[1]?.ring); // nobody's but its own
+  expect(reports[0]?.ring).not.toBe(reports[1]?.ring); // each task has its own session keyring
 });
 
-test('a program that is born or restored elsewhere has a session keyring of its own', async () => {
+test('gives a process a new session keyring after a remote exec or a migration', async () => {
   const keyringCommand = `python3 -c 'import ctypes, time
 while True: print(ctypes.CDLL(None).syscall(250, 0, -3, 0), flush=True); time.sleep(0.05)'`;
   const start = async (placementOption: string): Promise<{ run: TestProcess; ring: string }> => {
@@ -70,7 +74,7 @@ while True: print(ctypes.CDLL(None).syscall(250, 0, -3, 0), flush=True); time.sl
   launched.run.kill();
 });
 
-test('no task ends the agent, whatever is said of it or by it', async () => {
+test('keeps the agent running despite invalid launch requests and hostile tasks', async () => {
   const pid = await agentPid();
   const start = { node: 'n1' };
   const results = await launch([
@@ -84,7 +88,8 @@ test('no task ends the agent, whatever is said of it or by it', async () => {
     { end: 'error', text: 'Launch: start.environment contains a NUL character' },
     { end: 'refused', text: expect.stringContaining('E2BIG') as string },
     { end: 'done', output: '/\n' },
-    { end: expect.stringMatching(/^(failed|refused)$/) as string }, // as it has begun by then or not
+    // Either result is possible, depending on whether the task counts as started when the task kills itself.
+    { end: expect.stringMatching(/^(failed|refused)$/) as string },
     { end: 'refused', text: expect.stringMatching(/^process \d+ already runs a task\./) as string },
     { end: 'done', output: 'first\n' },
   ]);

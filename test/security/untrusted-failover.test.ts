@@ -1,9 +1,12 @@
-// A room whose machines are switched off whenever somebody likes: a job goes on on another one, with the files that it
-// had there.
+// Tests failover between untrusted nodes, such as classroom PCs that anybody may switch off. A job (a
+// periodically checkpointed process tree) must restart on another untrusted node with access to the same
+// files.
 import { startLab, type Lab } from '../helpers/lab';
 import { eventually } from '../helpers/migration';
 
-/** It is saved often, and nobody is waited for for long. */
+/**
+ * Makes a node checkpoint every 2 s and declare other nodes dead after a few seconds, and reloads the agent.
+ */
 const SHORTEN_TIMEOUTS_SCRIPT = `sed -i 's/^# interval = .*/interval = "2s"/; s/^# remote_timeout_s = .*/remote_timeout_s = 5/; s/^# home_timeout_s = .*/home_timeout_s = 4/' /etc/krg/krg.toml
   kill -HUP $(fuser /run/krg/krgd.lock 2>/dev/null)`;
 let lab: Lab;
@@ -25,9 +28,9 @@ beforeAll(async () => {
 }, 120_000);
 afterAll(() => lab.stop());
 
-test('a job of a host that is switched off goes on on another, in its directory', async () => {
+test('restarts a job on another untrusted node, in the same directory, after a power loss', async () => {
   await runOnHome(`useradd -m anna; mkdir -m 700 /srv/job; chown anna /srv/job
-    for each in 1 2 3; do (while :; do :; done) >/dev/null 2>&1 & done`); // there is more room elsewhere
+    for each in 1 2 3; do (while :; do :; done) >/dev/null 2>&1 & done`); // The busy loops load n1, so that the scheduler prefers n3 for the restart.
   const job =
     'cd /srv/job; krgrun --node n2 --survive sh -c "while sleep 0.1; do echo on >>log; done" >/srv/job/out 2>&1 &';
   await lab.exec('n1', ['su', 'anna', '-s', '/bin/bash', '-c', job], { cwd: '/' });
@@ -35,7 +38,8 @@ test('a job of a host that is switched off goes on on another, in its directory'
     JSON.parse(await runOnHome('krgadm jobs --json')) as { node: number; checkpointAgeMs: number }[];
   await eventually(jobs, ([first]) => first?.node === 2 && first.checkpointAgeMs > 0, 60_000);
   await lab.kill('n2');
-  await eventually(jobs, ([first]) => first?.node === 3, 60_000); // not before the lease of n2 is over
+  // The restart has to wait until the lease of n2 has expired.
+  await eventually(jobs, ([first]) => first?.node === 3, 60_000);
   const logSize = (): Promise<string> => runOnHome('stat -c %s /srv/job/log');
   const before = await logSize();
   await eventually(logSize, (size) => Number(size) > Number(before));

@@ -1,4 +1,5 @@
-// A machine at which anybody may be root computes for the others: what its key opens, and which programs it gets.
+// Security tests for untrusted nodes, which run other nodes' processes although anybody may be root on them.
+// The tests check which RPCs the node's certificate permits, and which processes and files the node receives.
 import { join } from 'node:path';
 import { ATTACKER, setprivFor } from '../helpers/attacker';
 import { startLab, type Lab } from '../helpers/lab';
@@ -10,7 +11,10 @@ import { formatRefusal } from '../../proto/errors';
 
 const EVERY_CALL = join(__dirname, '../helpers/every-call.cjs');
 const CALLS = Object.keys(methodsOf('Peer'));
-/** About a program that is at home elsewhere, and runs there. */
+/**
+ * The RPCs that an untrusted node may call when the request names a process that belongs to another node and
+ * runs on that other node.
+ */
 const ALLOWED_CALLS = [
   ...[
     'Gossip',
@@ -45,13 +49,14 @@ beforeAll(async () => {
     () => lab.output('n1', ['krgadm', 'nodes', '--long']),
     (output) => /2 +n2 +\S+ +untrusted +\d/.test(output),
   );
-  await lab.output('n1', ['krgadm', 'cluster', 'stop', '--stay']); // a program is where the test has put it
+  // Turn automatic balancing off, so that each process stays where the test puts it.
+  await lab.output('n1', ['krgadm', 'cluster', 'stop', '--stay']);
 }, 120_000);
 afterAll(async () => {
   await lab.stop();
 });
 
-/** A program that says what is typed into it. */
+/** Starts a shell on `node`, as `uid`, that echoes its input. */
 async function start(node: string, uid: number): Promise<{ run: TestProcess; pid: number }> {
   const run = lab.spawn(
     node,
@@ -66,7 +71,7 @@ const migrationRefusal = async (pid: number, target: string, from = 'n1'): Promi
   return result.ok ? 'moved' : formatRefusal(result.error);
 };
 
-test("a user's program computes there and comes home; root's stays, and so does what is at home there", async () => {
+test("accepts and returns a user's process, but refuses root's processes and the untrusted node's own", async () => {
   const [anna, root, localProgram] = [
     await start('n1', ATTACKER),
     await start('n1', 0),
@@ -76,7 +81,8 @@ test("a user's program computes there and comes home; root's stays, and so does 
   expect(await locateProcess(lab, anna.pid)).toBe('n2');
   anna.run.stdin.write('there\n');
   await anna.run.waitForOutput(/^heard there$/m);
-  await lab.output('n2', ['krgadm', 'nodes', 'expel', 'n2']); // it gives back what it was sent
+  // An untrusted node may send its guests back to their home node.
+  await lab.output('n2', ['krgadm', 'nodes', 'expel', 'n2']);
   expect(await locateProcess(lab, anna.pid)).toBe('n1');
   anna.run.stdin.write('home\n');
   await anna.run.waitForOutput(/^heard home$/m);
@@ -91,7 +97,7 @@ test("a user's program computes there and comes home; root's stays, and so does 
   for (const { run } of [anna, root, localProgram]) run.kill();
 });
 
-test('there it has of the files and services of its home what it works with', async () => {
+test('limits a guest to its working directory, world-readable files and non-loopback services', async () => {
   const files = `mkdir -p /srv/anna/job; cd /srv/anna; echo hers >private; echo all >public; chmod 600 private
     chown -R ${ATTACKER} .`;
   await lab.output('n1', ['bash', '-c', files]);
@@ -119,7 +125,7 @@ test('there it has of the files and services of its home what it works with', as
   server.kill();
 });
 
-test('what is saved there goes on at home, with each save upon the last', async () => {
+test('restarts on the home node from incremental checkpoints taken on the untrusted node', async () => {
   const { run, pid } = await start('n1', ATTACKER);
   await migrateTo(lab, pid, 'n2');
   await lab.output('n1', ['checkpoint', String(pid)]);
@@ -131,7 +137,7 @@ test('what is saved there goes on at home, with each save upon the last', async 
   restarted.kill();
 });
 
-test('it does not keep the files of a program that has ended, though it says that a child lives on', async () => {
+test('revokes file access when a process exits, even if the untrusted node reports a surviving child', async () => {
   const script = 'cd /tmp; echo $$ there; read -r; setsid sleep 600 & read -r; exit';
   const parent = lab.spawn('n1', [...setprivFor(ATTACKER), 'bash', '-c', script], { cwd: '/' });
   const localProgram = Number((await parent.waitForOutput(/^(\d+) there$/m))[1]);
@@ -142,13 +148,14 @@ test('it does not keep the files of a program that has ended, though it says tha
   const children = async (): Promise<string> =>
     (await lab.exec('n2', ['pgrep', '-c', 'sleep'])).stdout.trim();
   parent.stdin.write('\n');
-  await eventually(children, (count) => count === '1'); // without those files it could not become that
+  // The child needs the home node's files to execute `sleep`, so wait for that before the parent exits.
+  await eventually(children, (count) => count === '1');
   parent.stdin.write('\n');
   await eventually(servers, (count) => count === '0');
   expect(await children()).toBe('1');
 });
 
-test('its key opens what is about itself and its guests, and nothing of anybody is done by it', async () => {
+test('denies all RPCs except those about the untrusted node itself and its guests', async () => {
   const { run, pid } = await start('n1', ATTACKER);
   const refused = JSON.parse(
     await lab.output('n2', ['node', EVERY_CALL, '10.77.0.1', String(pid)], { cwd: '/' }),

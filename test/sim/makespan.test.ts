@@ -47,10 +47,13 @@ function makespanSeconds({ specs, jobs }: Workload, seed: number, balance: boole
 
 const SEEDS = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10];
 
-test.each(SEEDS)('finishes a random batch on a random cluster within 15 %% of the ideal time (seed %i)', (seed) => {
-  const workload = randomWorkload(seed);
-  expect(makespanSeconds(workload, seed, true) / idealSeconds(workload)).toBeLessThan(1.15);
-});
+test.each(SEEDS)(
+  'finishes a random batch on a random cluster within 15 %% of the ideal time (seed %i)',
+  (seed) => {
+    const workload = randomWorkload(seed);
+    expect(makespanSeconds(workload, seed, true) / idealSeconds(workload)).toBeLessThan(1.15);
+  },
+);
 
 test('finishes work started on one of three nodes in a third of the time, to within ten percent', () => {
   const workload: Workload = {

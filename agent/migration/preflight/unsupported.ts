@@ -28,7 +28,6 @@ export function unsupportedObjectReason(link: string, holder: { pid: number; fd?
     : refusal(code, holder);
 }
 
-
 // These locks belong to the open file description, so any process that shares the description keeps them. In
 // contrast, a POSIX lock belongs to one process, and a lease signals one process.
 const OPEN_FILE_LOCK_KINDS = new Set(['FLOCK', 'OFDLCK']);

@@ -51,7 +51,6 @@ export class TaskState {
   }
 }
 
-
 const CHECKPOINT_TIMEOUT_MS = 60_000; // after this, the migration is aborted and the task stays
 
 /** Waits for a requested checkpoint, with a timeout. */
@@ -94,7 +93,6 @@ export class StateWait {
     return settle !== undefined;
   }
 }
-
 
 /**
  * Forwards a task's checkpoints to a krgrun that saves them to disk. If krgrun is slow, only one checkpoint

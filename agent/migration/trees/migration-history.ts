@@ -43,7 +43,6 @@ export class Bandwidth {
   }
 }
 
-
 const RATE_TTL_MS = 600_000; // programs have phases, so a ten-minute-old rate means little
 
 interface Rate {

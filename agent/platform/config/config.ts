@@ -282,7 +282,6 @@ function findPeerConflict(config: Config, locate: (key: string) => string): Refu
   return undefined;
 }
 
-
 /**
  * Adapts a configuration for the rootless agent (`krgd --user`). Each path that still has its system-wide
  * default is replaced by a directory of the user.

@@ -83,7 +83,6 @@ function runDueLoops(): void {
   for (const { tick } of due) void tick();
 }
 
-
 // Event loop iterations until a message is sent: one writes a reply, one reads the reply if this agent called
 // itself, and two more send the follow-up call.
 const ROUNDS_TO_SEND = 4;

@@ -87,7 +87,6 @@ export class FramedSocket extends EventEmitter<FramedEvents> {
   }
 }
 
-
 type CollectGarbage = (options: { type: 'minor' }) => void;
 
 // Forwarded data arrives in fresh buffers. When the buffers allocated since the last collection reach tens of

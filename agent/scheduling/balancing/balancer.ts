@@ -388,7 +388,6 @@ export class Balancer {
   }
 }
 
-
 /**
  * Returns the ID of the eligible online node that accepts processes and has the lowest load relative to its
  * CPU count and speed, or undefined if no node qualifies.

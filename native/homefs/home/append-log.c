@@ -29,9 +29,9 @@ static const struct length_record UNKNOWN_LENGTH;
 struct appended_file {
     uint64_t dev, ino; /* ino 0: the slot is free */
     uint32_t node;
-    uint32_t tree_pid;              /* the process tree that appended last */
-    uint64_t end;                   /* file offset at which the last append ended */
-    struct timespec last_mtime;     /* mtime after the last append */
+    uint32_t tree_pid;          /* the process tree that appended last */
+    uint64_t end;               /* file offset at which the last append ended */
+    struct timespec last_mtime; /* mtime after the last append */
     /* The latest savepoint after which another writer's data was interleaved with the appends. */
     uint64_t interleaved_savepoint;
     /*

@@ -37,11 +37,9 @@ struct change {
     uint64_t offset;
     uint64_t size;
     struct timespec modified;
-    struct timespec
-        last_mtime;           /* mtime after the tree's last change; in the latest WHOLE_FILE record */
-    uint32_t active_requests; /* FUSE requests that are changing the file right now */
-    uint64_t
-        foreign_change_ms; /* Unix time of the first foreign change since this record; 0: none */
+    struct timespec last_mtime; /* mtime after the tree's last change; in the latest WHOLE_FILE record */
+    uint32_t active_requests;   /* FUSE requests that are changing the file right now */
+    uint64_t foreign_change_ms; /* Unix time of the first foreign change since this record; 0: none */
     uint32_t node, tree_pid;
     bool is_pinned;      /* the inode is pinned, so that a rollback can find the file */
     uint32_t next;       /* next record in the hash bucket, as index + 1 */

@@ -46,7 +46,7 @@ struct cache_entry {
     uint64_t changed_sequence; /* replies to requests older than this sequence are stale */
     struct fuse_attr attributes;
     bool has_attributes, has_no_xattrs;
-    uint64_t link_epoch;                /* the global link_epoch when `attributes` were cached */
+    uint64_t link_epoch; /* the global link_epoch when `attributes` were cached */
     struct shared_handle *shared_handle;
     bool can_share; /* new opens may use `shared_handle` */
     struct {
@@ -59,8 +59,8 @@ static struct {
     struct shared_handle shared_handles[MAX_SHARED_HANDLES]; /* slot 0 is unused */
     /* Hash set of the owners that may hold a lock on a file. Only their FUSE_FLUSH goes to the home. */
     bool lock_owners[LOCK_OWNER_SLOTS];
-    uint64_t home_root;                 /* node ID of the home's / */
-} *persistent;                          /* shared memory; outlives a killed worker process */
+    uint64_t home_root; /* node ID of the home's / */
+} *persistent;          /* shared memory; outlives a killed worker process */
 
 static struct cache_entry *buckets[BUCKETS];
 static uint32_t first_free;

@@ -40,9 +40,8 @@ static struct service *services[MAX_SERVICES];
 static size_t count;
 static bool has_run_directory, has_service_list;
 static long long requested_ms;
-static int loop_epoll_fd,
-    unacked_log_messages;      /* syslog messages not yet written at home */
-static int reconnect_listener; /* listens on RECONNECT_ADDRESS */
+static int loop_epoll_fd, unacked_log_messages; /* syslog messages not yet written at home */
+static int reconnect_listener;                  /* listens on RECONNECT_ADDRESS */
 
 void init_services(long sandbox_pid) {
     char run_path[64];

@@ -1,18 +1,20 @@
-// Loops that all begin on one node, and what the nodes make of it by themselves: asked for room, sent for,
-// and with an agent that dies between.
+// Tests automatic load balancing on three virtual nodes. Each test starts busy loops on n1 and checks where
+// the schedulers migrate the loops. The tests cover capacity reservations, work stealing by idle nodes,
+// draining a node, and an agent that crashes between a reservation and the migration.
 import { CrashLab } from '../../helpers/crash-lab';
 import { eventually } from '../../helpers/migration';
 import { connectTo } from '../../helpers/node-client';
 
 const LOOPS = 9;
-const MIN_LOOPS_PER_NODE = 2; // of nine on three equal nodes; three would be even
+const MIN_LOOPS_PER_NODE = 2; // an even split of nine loops over three nodes would be 3
 const SPREAD_TIMEOUT_MS = 120_000;
 const crashLab = new CrashLab();
 let loops: readonly number[] = [];
 
 beforeAll(async () => {
   await crashLab.ensureReady();
-  // what was refused is tried again sooner, and a promise that nobody keeps is forgotten sooner
+  // Shorten the timers, so that a refused migration is retried sooner and an unused reservation expires
+  // sooner.
   await crashLab.shell('n1').run('krgadm scheduler set reservation-ms=1000 initial-backoff-ms=500');
 }, 120_000);
 beforeEach(() => startBalancing(), 60_000);
@@ -31,7 +33,10 @@ afterEach(async () => {
 }, 120_000);
 afterAll(() => crashLab.stop(), 60_000);
 
-/** On all nodes; an agent that was started anew is as its configuration says, and may not listen yet. */
+/**
+ * Enables load balancing on all nodes. A restarted agent reverts to its configured setting, and may not
+ * accept connections yet, so the command is retried until it succeeds.
+ */
 async function startBalancing(): Promise<void> {
   await eventually(
     () => crashLab.shell('n1').run('krgadm cluster start 2>&1'),
@@ -39,7 +44,7 @@ async function startBalancing(): Promise<void> {
   );
 }
 
-/** PIDs of as many loops, begun on n1 and allowed to move. */
+/** Starts `count` migratable busy loops on n1 and returns their PIDs. */
 async function startLoops(count: number): Promise<readonly number[]> {
   const printed = await crashLab
     .shell('n1')
@@ -48,7 +53,10 @@ async function startLoops(count: number): Promise<readonly number[]> {
   return loops;
 }
 
-/** The ids of the nodes they run on; one on its way may be seen at both ends. */
+/**
+ * Returns the IDs of the nodes on which the processes run, or [-1] if the request fails. A process that is
+ * being migrated may be listed on both the source and the target.
+ */
 async function locations(pids: readonly number[]): Promise<number[]> {
   const agent = connectTo(crashLab.lab, 'n1');
   try {
@@ -62,7 +70,7 @@ async function locations(pids: readonly number[]): Promise<number[]> {
 const isSpread = (nodes: readonly number[]): boolean =>
   [1, 2, 3].every((id) => nodes.filter((node) => node === id).length >= MIN_LOOPS_PER_NODE);
 
-test('loops of one node spread over all, each asked for', async () => {
+test('spreads busy loops from one node over all nodes and logs the decisions', async () => {
   const pids = await startLoops(LOOPS);
   await eventually(() => locations(pids), isSpread, SPREAD_TIMEOUT_MS);
   expect(await crashLab.shell('n1').run('krgadm log')).toMatch(
@@ -70,7 +78,7 @@ test('loops of one node spread over all, each asked for', async () => {
   );
 }, 300_000);
 
-test('loops that a user typed move by themselves where sessions do, and end as ever', async () => {
+test('migrates the loops of a login session in mode "sessions" and preserves their exit statuses', async () => {
   const shell = crashLab.shell('n1');
   await shell.run('krgadm scheduler automatic sessions');
   const login = 'echo 1234 > /proc/self/loginuid; exec setpriv --reuid 1234 --regid 1234 --clear-groups';
@@ -93,7 +101,7 @@ test('loops that a user typed move by themselves where sessions do, and end as e
   expect(await read('statuses')).toEqual(['143', '143', '143', '143']);
 }, 300_000);
 
-test('an agent killed between the promise of room and the move leaves nothing that stops others', async () => {
+test('resumes balancing after an agent crashes between a reservation and the migration', async () => {
   const before = await crashLab.shell('n1').run("pgrep -o -f '^[^ ]*/node .*dist/agent/main.js --config'");
   crashLab.arm('n1', 'requester-reserved', 'exit');
   const pids = await startLoops(LOOPS);
@@ -108,29 +116,34 @@ test('an agent killed between the promise of room and the move leaves nothing th
   await eventually(() => locations(pids), isSpread, SPREAD_TIMEOUT_MS);
 }, 300_000);
 
-test('an idle node sends for work where the busy one cannot offer it', async () => {
-  crashLab.arm('n1', 'requester-reserved', 'fail'); // room is held for n1, and it never comes
+test('lets an idle node steal work when the busy node cannot send it', async () => {
+  // Targets reserve capacity for n1, but n1 then fails and never uses the reservation.
+  crashLab.arm('n1', 'requester-reserved', 'fail');
   const pids = await startLoops(LOOPS);
   await eventually(
     () => locations(pids),
     (nodes) => nodes.some((node) => node > 1),
     SPREAD_TIMEOUT_MS,
   );
-  // who had its answer late does not say so, though the process comes
+  // A node that receives a late reply to its work-stealing request does not log the request, although the
+  // process still arrives. Poll until one request has been logged.
   await eventually(
     () => crashLab.shell('n1').run('krgadm log'),
     (log) => /n[23] requested work from n1 and receives \d+/.test(log),
     40_000,
   );
   crashLab.releaseAll();
-  await eventually(() => locations(pids), isSpread, SPREAD_TIMEOUT_MS); // what was held in vain has been let go
+  // An even spread shows that the unused reservations were released.
+  await eventually(() => locations(pids), isSpread, SPREAD_TIMEOUT_MS);
 }, 300_000);
 
-test('a node that is emptied is given nothing, and its share when it takes processes again', async () => {
+test('sends no processes to a draining node, and sends its share once the drain has ended', async () => {
   const shell = crashLab.shell('n1');
   const guest = Number(await shell.run('setsid sleep 1000 & echo $!'));
   await shell.run(`migrate ${guest} n2`);
-  crashLab.arm('n2', 'source-frozen'); // the guest is on its way for as long as this holds
+  // The failpoint pauses the migration of the process off n2, so n2 keeps draining until the failpoint is
+  // disarmed.
+  crashLab.arm('n2', 'source-frozen');
   await shell.run('krgadm nodes expel n2 > /dev/null & echo');
   await eventually(
     () => Promise.resolve(crashLab.isReached('n2', 'source-frozen')),

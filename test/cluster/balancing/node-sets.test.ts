@@ -1,5 +1,7 @@
-// On which nodes processes may run, as people say it: at birth, later, inherited, moved along, through
-// restarts; and that nothing breaks it.
+// Tests node sets: the lists of nodes on which a user allows or forbids a process to run. The tests set the
+// lists at launch (krgrun --allow and --deny) and later (krgadm allow and deny). The lists must be inherited
+// by children, follow the process through migrations, survive agent restarts, and be respected by every way
+// of moving a process.
 import { connectTo } from '../../helpers/node-client';
 import { CrashLab } from '../../helpers/crash-lab';
 import { eventually, PRINT_NODE } from '../../helpers/migration';
@@ -20,7 +22,10 @@ afterEach(async () => {
 });
 afterAll(() => crashLab.stop(), 60_000);
 
-/** On all nodes; one that a busy machine holds up may not hear of it at once. */
+/**
+ * Enables load balancing on all nodes. Retries, because a node may not respond in time when the test machine
+ * is busy.
+ */
 async function startBalancing(): Promise<void> {
   await eventually(
     () => crashLab.shell('n1').run('krgadm cluster start 2>&1'),
@@ -30,7 +35,10 @@ async function startBalancing(): Promise<void> {
 
 const run = (node: string, command: string): Promise<string> =>
   crashLab.shell(node).run(`( ${command} ) 2>&1; echo "[$?]"`);
-/** The same on n1 for what may begin elsewhere only: a node that is suspected takes nothing for a moment. */
+/**
+ * Runs a command on n1 that launches a program which is allowed only on other nodes. Retries while no allowed
+ * node accepts the program, because a node that is briefly suspected of failure accepts nothing.
+ */
 const runRemotely = (command: string): Promise<string> =>
   eventually(
     () => run('n1', command),
@@ -44,7 +52,10 @@ const waitUntilOnNode = (pid: number, node: string): Promise<string> =>
     (text) => text.startsWith(`${node} `),
   );
 
-/** The PID of a process that krgrun starts on n1 with these options; the program replaces krgrun. */
+/**
+ * Starts a command on n1 with the given krgrun options, and returns the PID once krgrun has executed the
+ * command.
+ */
 async function start(options: string, command = 'sleep 1000'): Promise<number> {
   const pid = Number(
     await crashLab
@@ -59,12 +70,13 @@ async function start(options: string, command = 'sleep 1000'): Promise<number> {
   return pid;
 }
 
-test('a program begins only where it may, also when nothing is born away by itself', async () => {
+test('launches a program only on an allowed node, even with automatic placement turned off', async () => {
   expect(await runRemotely(`krgrun --deny n1,3 ${PRINT_NODE}`)).toBe('n2\n[0]');
   await crashLab.shell('n1').run('krgadm scheduler set policy=none; krgadm cluster stop --stay');
   expect(await runRemotely(`krgrun --allow n3 ${PRINT_NODE}`)).toBe('n3\n[0]');
   expect(await run('n1', `krgrun --allow n1,n2 ${PRINT_NODE}`)).toBe('n1\n[0]');
-  // moved before it begins, for nobody could make that namespace anew
+  // A private IPC namespace cannot be re-created by a remote launch, so krgrun itself migrates before it
+  // executes the program.
   expect(await runRemotely(`krgrun --ipc --allow n2 ${PRINT_NODE}`)).toBe('n2\n[0]');
 });
 
@@ -83,14 +95,14 @@ test.each([
     1,
     refusalText('placement-denied-by-node-sets', '--node n2', 'n2', 'allows only n1'),
   ],
-])('krgrun %s', async (options, code, message) => {
+])('validates the node sets in krgrun %s', async (options, code, message) => {
   const output = await runRemotely(`krgrun ${options}`);
   if (typeof message === 'string')
     expect(output).toBe(`${message === '' ? '' : `krgrun: ${message}\n`}[${code}]`);
   else expect(output).toMatch(new RegExp(`^krgrun: .*${message.source}\n\\[${code}\\]$`));
 });
 
-test('where no node that it may run on is there, it does not begin at all', async () => {
+test('refuses to launch a program when none of its allowed nodes is up', async () => {
   await crashLab.lab.kill('n3');
   await eventually(
     () => crashLab.shell('n1').run('krgadm nodes'),
@@ -103,7 +115,7 @@ test('where no node that it may run on is there, it does not begin at all', asyn
   await crashLab.waitUntilSeesAllNodes('n1');
 });
 
-test('it moves along, is inherited by children, survives agents, and no hand breaks it', async () => {
+test('keeps node sets across migration, fork and agent restart, and enforces them on manual migrations', async () => {
   const pid = await start('--home --allow n1,n2 --deny 3', "bash -c 'sleep 1001 & wait'");
   const child = Number(
     await eventually(
@@ -131,7 +143,7 @@ test('it moves along, is inherited by children, survives agents, and no hand bre
   expect(await crashLab.shell('n3').run(`krgadm why ${pid}`)).toContain(
     'The user of the process allows only n1, n2 and denies n3.',
   );
-  // of one member only, and it holds for what moves with it
+  // Restrict only the child. The restriction applies to the whole process tree, which migrates together.
   expect(await run('n3', `krgadm allow ${child} n2`)).toBe('[0]');
   expect(await run('n1', `migrate ${pid} home`)).toMatch(
     refusalTranscript(
@@ -152,7 +164,7 @@ test('it moves along, is inherited by children, survives agents, and no hand bre
   expect(await listPlacement(pid)).toBe('n3 all none');
 });
 
-test('a process on a node that it may no longer run on leaves, from home and from its host, asleep or busy, under any policy', async () => {
+test('evicts idle and busy processes from a newly forbidden home or remote node, even with policy "none"', async () => {
   await crashLab.shell('n1').run('krgadm scheduler set policy=none');
   const asleep = await start('--home');
   const busy = await start('--home', "awk 'BEGIN { while (1) n++ }'");
@@ -163,7 +175,7 @@ test('a process on a node that it may no longer run on leaves, from home and fro
     await waitUntilOnNode(pid, 'n2');
     expect(await run('n3', `krgadm allow ${pid} n3; krgadm deny ${pid} none`)).toMatch(
       refusalText('empty-node-set'),
-    ); // in one step it would be nowhere
+    ); // n3 is still denied when the first command runs, so allowing only n3 would leave no node.
     await run('n3', `krgadm deny ${pid} none; krgadm allow ${pid} 3`);
     await waitUntilOnNode(pid, 'n3');
   }
@@ -172,7 +184,7 @@ test('a process on a node that it may no longer run on leaves, from home and fro
   );
 });
 
-test('what nothing moves by itself stays, and it is said how it goes', async () => {
+test('does not evict a process without CAN_MIGRATE, and tells the user to migrate it manually', async () => {
   const plain = Number(
     await crashLab
       .shell('n1')
@@ -189,26 +201,27 @@ test('what nothing moves by itself stays, and it is said how it goes', async () 
       'n1',
       `krgcapset -k ${plain} -l; migrate ${plain} n1; krgcapset -k ${plain} -u; migrate ${plain} n1`,
     ),
-  ).toBe('[0]'); // it is there: nothing moves, so nothing forbids it
+    // The process is already on n1, so the request is a no-op that neither the lock nor the node set forbids.
+  ).toBe('[0]');
   await run('n1', `krgadm allow ${plain} 2`);
   await eventually(
     () => run('n1', `migrate ${plain} balance`),
     (text) => text.endsWith('[0]'),
-  ); // a node that is suspected is not chosen
+  ); // Retry, because a node is not chosen while it is suspected of failure.
   expect(await listPlacement(plain)).toBe('n2 n2 n1');
 });
 
-test('a node is emptied with regard to them, and what may run nowhere else stays like what cannot move', async () => {
+test('respects node sets during a drain, and leaves a process that is allowed on no other node', async () => {
   const third = await start('--home --deny n2');
   const only = await start('--home --allow n1');
   const done = await run('n2', 'krgadm nodes expel n1');
   expect(done).toContain(`${third} (sleep) migrated to n3\n`);
   expect(done).toContain(`${only} (sleep) not migrated: no other node is allowed: its user allows only n1\n`);
-  // other tests' programs may be on their way still
+  // The counts vary, because programs of earlier tests may still be running.
   expect(done).toMatch(/\nn1: \d+ process(es)? migrated, \d+ not migratable\n\[0\]$/);
 });
 
-test('a process that is being moved is not touched', async () => {
+test('refuses to change the node sets of a process that is being migrated', async () => {
   const pid = await start('--home');
   crashLab.arm('n1', 'home-restored');
   const migration = run('n3', `migrate ${pid} n2`);
@@ -224,7 +237,7 @@ test('a process that is being moved is not touched', async () => {
   expect(await listPlacement(pid)).toBe('n2 all none');
 });
 
-test('an agent older than a set is asked nothing it does not know: ids travel, not names', async () => {
+test('accepts numeric node IDs in a request to the agent, and rejects an unknown ID', async () => {
   const pid = await start('--home');
   const agent = connectTo(crashLab.lab, 'n2');
   try {

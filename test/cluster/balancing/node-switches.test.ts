@@ -1,4 +1,6 @@
-// mosctl and krgadm node: who leaves a node and comes to it by itself, and that this lasts.
+// Tests the per-node switches of `mosctl` and `krgadm node`, which control automatic migration: stay (no
+// process leaves the node), lstay (the node's own processes do not leave), block (no process arrives) and
+// quiet (the node does not report its load). Also checks that a switch survives a reboot.
 import { eventually, locateProcess } from '../../helpers/migration';
 import { startLab, type Lab } from '../../helpers/lab';
 import { refusalTranscript } from '../../helpers/refusal-matchers';
@@ -26,9 +28,9 @@ const stateOf = async (node: string): Promise<string | undefined> =>
     .map((line) => line.trim().split(/\s+/))
     .find(([, name]) => name === node)?.[3];
 
-test('with stay nothing leaves by itself, which krgadm why says; with nostay it does', async () => {
+test('stops automatic migration with stay, explains that in krgadm why, and resumes with nostay', async () => {
   expect(await run('n2', 'mosctl stay n1')).toBe('[0]');
-  // on a busy machine a node is suspected for a moment
+  // Poll, because a node may be briefly suspected of failure when the test machine is busy.
   await eventually(
     () => run('n2', 'krgadm node status 1'),
     (text) => text === 'n1 is online\nstay is on: no process migrates off the node automatically\n[0]',
@@ -47,13 +49,14 @@ test('with stay nothing leaves by itself, which krgadm why says; with nostay it 
   );
   expect(await nodes()).toEqual(['n1', 'n1']);
   expect(await run('n1', 'mosctl nostay')).toBe('[0]');
-  await eventually(nodes, (found) => found.includes('n2'), 60_000); // when it has computed enough
+  // A loop migrates only after it has used enough CPU time.
+  await eventually(nodes, (found) => found.includes('n2'), 60_000);
   await run('n1', `kill -9 ${loops.join(' ')}`);
 });
 
-test('bring fetches what is away and keeps it; expel sends guests away and lets none in, which outlasts the power of the node', async () => {
+test('brings remote processes home with bring, and sends guests away with expel, whose block survives a reboot', async () => {
   const pid = await start('n1', 'sleep 1000');
-  // it is told of by the name that it has when it moves
+  // Wait for the exec, because the output below shows the name that the process has when it migrates.
   await eventually(
     () => run('n1', `cat /proc/${pid}/comm`),
     (name) => name === 'sleep\n[0]',
@@ -80,7 +83,7 @@ test('bring fetches what is away and keeps it; expel sends guests away and lets 
   expect(await run('n1', `mosctl noblock n2 && migrate ${pid} n2; kill -9 ${pid}`)).toBe('[0]');
 });
 
-test('a quiet node is online, and what it tells others of its load is nothing', async () => {
+test('keeps a quiet node online but hides its load from other nodes', async () => {
   expect(await run('n2', 'mosctl quiet')).toBe('[0]');
   await eventually(
     () => stateOf('n2'),

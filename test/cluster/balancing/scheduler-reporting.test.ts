@@ -1,5 +1,6 @@
-// What people are told of the scheduler, and what lasts of what they told it: declines, draining nodes,
-// settings, processes from before krg, ends, what stays at home.
+// Tests what krgadm reports about the scheduler, and that scheduler settings persist. The tests cover
+// rejected migrations, draining nodes, processes that were started before krg, the accounting of exited
+// programs, and the reasons why a process is not migrated automatically.
 import { CrashLab } from '../../helpers/crash-lab';
 import { eventually, PRINT_NODE } from '../../helpers/migration';
 import { connectTo } from '../../helpers/node-client';
@@ -20,7 +21,10 @@ afterAll(() => crashLab.stop(), 60_000);
 
 const run = (node: string, command: string): Promise<string> =>
   crashLab.shell(node).run(`( ${command} ) 2>&1; echo "[$?]"`);
-/** Before that it is still the shell, or krgrun, which does not move. */
+/**
+ * Waits until the process on n1 has executed the program `name`. Until then the process is still the shell or
+ * krgrun, and krgrun cannot be migrated.
+ */
 const waitForComm = (pid: string, name: string): Promise<string> =>
   eventually(
     () => crashLab.shell('n1').run(`cat /proc/${pid}/comm`),
@@ -32,7 +36,7 @@ const stateOf = async (node: string): Promise<string> =>
     .map((line) => line.trim().split(/\s+/))
     .find(([, name]) => name === node)?.[3] ?? '';
 
-test('a node that is emptied is shown as draining everywhere, and what it declines is told with its reason', async () => {
+test('shows a node as draining on other nodes until the drain ends', async () => {
   const shell = crashLab.shell('n1');
   started.push(await shell.run('setsid sleep 1000 < /dev/null > /dev/null 2>&1 & echo $!'));
   await shell.run(`migrate ${started[0] ?? ''} n2`);
@@ -42,7 +46,8 @@ test('a node that is emptied is shown as draining everywhere, and what it declin
     () => stateOf('n2'),
     (state) => state === 'draining',
   );
-  // as Kerrighed's scripts expect it; on a busy machine a node is suspected for a moment
+  // The short listing still shows a draining node as online, which Kerrighed's scripts expect. Poll, because
+  // a node may be briefly suspected of failure when the test machine is busy.
   await eventually(
     () => shell.run('krgadm nodes'),
     (text) => text === '1:online\n2:online\n3:online',
@@ -54,10 +59,10 @@ test('a node that is emptied is shown as draining everywhere, and what it declin
   );
 });
 
-test('why a process stays tells who declined it, when and why, and so does the log', async () => {
+test('reports which node rejected a process, when and why, in krgadm why and in the log', async () => {
   const shell = crashLab.shell('n1');
   for (const node of ['n2', 'n3'])
-    // short of memory, by their own word
+    // Make the node consider itself short of memory.
     await shell.run(`krgadm scheduler set --node ${node} min-free-share=0.99`);
   const loops = await shell.run(
     "for i in 1 2 3; do setsid krgrun --home awk 'BEGIN { while (1) n++ }' < /dev/null > /dev/null 2>&1 & echo $!; done",
@@ -80,7 +85,7 @@ test('why a process stays tells who declined it, when and why, and so does the l
     await shell.run(`krgadm scheduler set --node ${name} min-free-share=default`);
 });
 
-test('what could not come home, since it has a file locked, does not leave by itself', async () => {
+test('does not automatically migrate a process whose file lock would keep it from returning home', async () => {
   const shell = crashLab.shell('n1');
   const program = "import fcntl; f = open('/root/locked', 'w'); fcntl.lockf(f, 2)\nwhile True: pass";
   await shell.run('krgadm cluster start; krgrun --node n2 true');
@@ -95,7 +100,7 @@ test('what could not come home, since it has a file locked, does not leave by it
   );
 });
 
-test('settings outlast the power of a node', async () => {
+test('keeps scheduler settings across a power failure', async () => {
   await crashLab.shell('n1').run('krgadm scheduler set --node n3 policy=none migration-attempts=2 speed=1.5');
   await crashLab.lab.kill('n3');
   await crashLab.lab.boot('n3');
@@ -108,28 +113,29 @@ test('settings outlast the power of a node', async () => {
     .run('krgadm scheduler set --node n3 policy=default migration-attempts=default speed=default');
 });
 
-test('programs that are started one after the other find the CPU that the one before has left, at once', async () => {
+test('places sequential programs at home, because each exit frees its CPU immediately', async () => {
   const shell = crashLab.shell('n1');
-  // four that have ended would count, what a busy machine lets wait does not
+  // Choose a load margin that four exited programs would exceed if the scheduler still counted them, but that
+  // the run-queue delays of a busy test machine do not.
   await shell.run('krgadm cluster start; krgadm scheduler set --node n1 noise-runnable=3.5');
   const names = (): Promise<string> => shell.run(`for i in $(seq 15); do krgrun ${PRINT_NODE}; done`);
-  // when the node has come to rest
+  // Retry until the load of n1 has settled.
   await eventually(names, (text) => text === Array.from({ length: 15 }, () => 'n1').join('\n'), 60_000);
   await shell.run('krgadm scheduler set --node n1 noise-runnable=default');
 });
 
-test('--best finds the best node though the policy is none, which bears nothing away', async () => {
+test('picks the best node for --best even under policy "none", which otherwise starts programs at home', async () => {
   const shell = crashLab.shell('n1');
   await shell.run('krgadm scheduler set policy=none; krgadm scheduler set --node n1 speed=0.01');
   await eventually(
     () => shell.run(`krgrun --best ${PRINT_NODE}`),
     (name) => /^n[23]$/.test(name),
-  ); // as soon as they are heard of
+  ); // Retry until n1 has received load reports from the other nodes.
   expect(await shell.run(`krgrun ${PRINT_NODE}`)).toBe('n1');
   await shell.run('krgadm scheduler set policy=default speed=default');
 });
 
-test('a process from before krg is known by the PID that ps shows and by its alias; one that is not there is not', async () => {
+test('identifies a process started before krg by its local PID or its alias, and rejects unknown PIDs', async () => {
   const shell = crashLab.shell('n1');
   const preexistingPid = await eventually(
     () =>
@@ -151,7 +157,7 @@ test('a process from before krg is known by the PID that ps shows and by its ali
   );
 });
 
-test('the way of deciding is shown, set on all nodes or one, refused in a sentence, and survives the agent', async () => {
+test('shows and sets scheduler settings on one or all nodes, rejects bad values, and keeps them across an agent restart', async () => {
   expect(await run('n1', 'krgadm scheduler set policy=best')).toMatch(
     new RegExp(
       `^krgadm: .*${refusalText('invalid-scheduler-choice', '"best"', 'policy', 'balance, mosix, round-robin, none').source}\n\\[2\\]$`,
@@ -162,7 +168,7 @@ test('the way of deciding is shown, set on all nodes or one, refused in a senten
       `^krgadm: .*${refusalText('invalid-scheduler-number', '"7"', 'reservation-ms', 1000, 60_000).source}\n\\[2\\]$`,
     ),
   );
-  // nothing was changed by half
+  // The rejected command must not have applied its valid half (policy=none).
   expect(await run('n1', 'krgadm scheduler')).toMatch(/^n1, n2, n3:\n[^]*\npolicy +balance +balance +\S/);
   expect(await run('n1', 'krgadm scheduler set policy=mosix migration-attempts=2')).toBe('[0]');
   expect(await run('n1', 'krgadm scheduler set --node n2 policy=none speed=2.5')).toBe('[0]');
@@ -186,7 +192,7 @@ test('the way of deciding is shown, set on all nodes or one, refused in a senten
   expect(await run('n1', 'krgadm scheduler')).toMatch(/^n1, n2, n3:\n[^]*\npolicy +balance +balance/);
 }, 120_000);
 
-test('why a process is where it is, wherever it runs', async () => {
+test('explains the location of a local or remote process from any node', async () => {
   const shell = crashLab.shell('n1');
   const loop = "awk 'BEGIN { while (1) n++ }' < /dev/null > /dev/null 2>&1 & echo $!";
   const migratable = await shell.run(`setsid krgrun --home ${loop}`);
@@ -212,7 +218,7 @@ test('why a process is where it is, wherever it runs', async () => {
   ]);
 }, 120_000);
 
-test("what is at somebody's screen stays, busy or not, and what has started a keeper of secrets", async () => {
+test('does not automatically migrate a busy process on a raw-mode terminal, or the parent of a non-dumpable process', async () => {
   const shell = crashLab.shell('n1');
   const login = 'echo 1234 > /proc/self/loginuid; exec setpriv --reuid 1234 --regid 1234 --clear-groups';
   await shell.run(
@@ -243,7 +249,7 @@ sh -c 'echo $$ > secrets.pid; ${login} sh /tmp/kept/secrets' > /dev/null 2>&1 &`
       return cantmove === '' ? (noAutoReason ?? '') : (cantmove ?? 'gone');
     });
   };
-  // once they have computed for a second
+  // The reasons appear only after the processes have used about a second of CPU time.
   const isClassified = ([keys = '', lines, secrets = '']: string[]): boolean =>
     keys.endsWith('[interactive-terminal]') && lines === '' && /keeper\) is non-dumpable/.test(secrets);
   await eventually(reasons, isClassified, 60_000);

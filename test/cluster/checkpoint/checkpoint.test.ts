@@ -1,5 +1,6 @@
-// checkpoint and restart as people type them: nothing is lost but what was done since, a failure costs
-// nothing, and nobody gains by it.
+// Tests the `checkpoint` and `restart` commands on two virtual nodes. A restart must lose only the work done
+// since the checkpoint, a failed checkpoint must not harm the program, and neither command may give a user
+// additional privileges.
 import {
   chmodSync,
   mkdtempSync,
@@ -55,9 +56,12 @@ const waitForGrowth = async (journal: string): Promise<void> => {
   );
 };
 
-/** Counts into a journal of its own, which has begun when this resolves. */
+/**
+ * Starts the counter fixture on n1 as user `uid`. The fixture appends increasing numbers to a new journal
+ * file. Resolves once the journal is growing.
+ */
 async function start(name: string, uid = 0): Promise<{ run: TestProcess; pid: number; journal: string }> {
-  const directory = mkdtempSync(join(scratch.path, name)); // the test may run again
+  const directory = mkdtempSync(join(scratch.path, name)); // unique, because the test may be retried
   chmodSync(directory, 0o777);
   const journal = join(directory, 'journal');
   const run = lab.spawn(
@@ -80,7 +84,10 @@ async function start(name: string, uid = 0): Promise<{ run: TestProcess; pid: nu
   return { run, pid, journal };
 }
 
-/** Has the program print its count and end, by way of the restart that stands for it. */
+/**
+ * Sends SIGTERM to the `restart` command, which is the program's parent and forwards signals. Expects the
+ * program to print its count and exit with status 5.
+ */
 async function terminateViaRestart(
   run: TestProcess,
   node: string,
@@ -92,7 +99,10 @@ async function terminateViaRestart(
   expect(await run.result()).toMatchObject({ code: 5, stdout: expect.stringMatching(/^\d+\n$/) as string });
 }
 
-/** Once it goes back, to where it was saved, and from there on nothing is missing. */
+/**
+ * Expects the counts to jump back exactly once, to the count at the checkpoint, and to be consecutive
+ * otherwise.
+ */
 function expectOneRewind(counts: readonly number[]): void {
   const discontinuities = counts.filter(
     (count, index) => index > 0 && count !== (counts[index - 1] ?? 0) + 1,
@@ -101,7 +111,7 @@ function expectOneRewind(counts: readonly number[]): void {
   expect(discontinuities[0]).toBeLessThanOrEqual(counts.indexOf(discontinuities[0] ?? 0) + 1);
 }
 
-test('what root had opened for a user it opens again, unless it is another file by now', async () => {
+test('reopens a file that root had opened for the user, unless the file has been replaced', async () => {
   const restricted = mkdtempSync(join(scratch.path, 'closed-'));
   const log = join(restricted, 'log');
   const credentials = `setpriv --reuid ${USER} --regid ${USER} --clear-groups`;
@@ -122,7 +132,7 @@ test('what root had opened for a user it opens again, unless it is another file 
   expect(readFileSync(log, 'utf8')).toBe('goes on\n');
 });
 
-test('a program that was killed goes on from its checkpoint, with its PID and the streams of restart', async () => {
+test('restarts a killed program from its checkpoint, with its PID and the streams of the restart command', async () => {
   const { run, pid, journal } = await start('killed');
   const output = await lab.output('n2', ['checkpoint', String(pid)]);
   expect(output).toMatch(
@@ -142,7 +152,7 @@ test('a program that was killed goes on from its checkpoint, with its PID and th
   expectOneRewind(countsIn(journal));
 });
 
-test('memory that is for one copy alone is empty after a restart, and kept in a move', async () => {
+test('preserves MADV_WIPEONFORK memory in a migration and clears it in a restart', async () => {
   const program = compileFixture('wipe-on-fork', scratch.path);
   const run = lab.spawn('n1', ['sh', '-c', `echo $$; exec ${program}`]);
   const pid = (await run.waitForOutput(/^(\d+)$/m))[1] ?? '';
@@ -156,7 +166,7 @@ test('memory that is for one copy alone is empty after a restart, and kept in a 
   expect(await restarted.result()).toMatchObject({ code: 0, stdout: '[] [text]\n' });
 });
 
-test('a dump that fails leaves the program as it is and nothing on disk', async () => {
+test('leaves the program running and nothing on disk when the dump fails', async () => {
   const { run, pid, journal } = await start('failing');
   const store = mkdtempSync(join(scratch.path, 'store'));
   await lab.output('n1', ['sh', '-c', 'echo CRIU_FAULT=1 > /run/krg/failpoints/criu-dump']);
@@ -181,7 +191,7 @@ test('a dump that fails leaves the program as it is and nothing on disk', async 
   expect(counts).toEqual(counts.map((_, index) => index + 1));
 });
 
-test('a program that is just being born on another node is waited for', async () => {
+test('waits for a remote launch to finish before checkpointing the program', async () => {
   const store = mkdtempSync(join(scratch.path, 'store'));
   const failpoint = '/run/krg/failpoints/launch-done';
   await lab.output('n1', ['sh', '-c', `echo pause > ${failpoint}`]);
@@ -194,7 +204,7 @@ test('a program that is just being born on another node is waited for', async ()
   await launched.result();
 });
 
-test('only who may signal it saves it and starts it again, with the files that it had', async () => {
+test("lets only a user who may signal a program checkpoint and restart it, and reopens files with that user's permissions", async () => {
   const { run, pid, journal } = await start('users', USER);
   const as = (uid: number, ...command: string[]): string[] => [
     'setpriv',
@@ -221,7 +231,7 @@ test('only who may signal it saves it and starts it again, with the files that i
   });
   expect(await lab.output('n1', as(USER, 'restart', '--list'), { cwd: '/' })).toContain(String(pid));
   const secret = join(scratch.path, 'secret');
-  writeFileSync(secret, 'root\n', { mode: 0o644 }); // as the journal has it, which CRIU looks at
+  writeFileSync(secret, 'root\n', { mode: 0o644 }); // the journal's mode, because CRIU compares the modes
   renameSync(journal, `${journal}.kept`);
   symlinkSync(secret, journal);
   expect(await lab.exec('n1', ['restart', String(pid)])).toMatchObject({
@@ -252,7 +262,7 @@ test('only who may signal it saves it and starts it again, with the files that i
   const first = lab.spawn('n1', as(USER, 'restart', String(pid)), { stdin: '', cwd: '/' });
   await waitForGrowth(journal);
   await lab.output('n1', as(USER, 'checkpoint', '--kill', String(pid)), { cwd: '/' });
-  await first.result(); // what was begun again is saved and begun again like any other
+  await first.result(); // A restarted program can itself be checkpointed and restarted.
   const restarted = lab.spawn('n1', as(USER, 'sh', '-c', `cd /; echo $$; exec restart ${pid}`), {
     stdin: '',
   });
@@ -265,19 +275,21 @@ test('only who may signal it saves it and starts it again, with the files that i
     stdout: expect.stringMatching(/^\d+\n\d+\n$/) as string,
   });
   const counts = countsIn(journal);
-  expect(counts).toEqual(counts.map((_, index) => index + 1)); // it ended with what was saved
+  // --kill ended the program at the checkpoint, so no count is repeated.
+  expect(counts).toEqual(counts.map((_, index) => index + 1));
   const remove = ['checkpoint', '--remove', String(pid)];
   expect((await lab.exec('n1', as(USER + 1, ...remove), { cwd: '/' })).code).toBe(1);
   await lab.output('n1', as(USER, ...remove), { cwd: '/' });
   expect(await lab.output('n1', ['checkpoint', '--list'])).not.toContain(String(pid));
 });
 
-test('what ran elsewhere is saved, too; and when its home has lost power it goes on on another node', async () => {
+test('checkpoints a remote program, and restarts the program on another node after its home node loses power', async () => {
   const { run, pid, journal } = await start('power');
   const store = mkdtempSync(join(scratch.path, 'store'));
   await lab.output('n1', ['migrate', String(pid), 'n2']);
   await lab.output('n1', ['checkpoint', '-q', String(pid)]);
-  expect(await locateProcess(lab, pid)).toBe('n2'); // it came home for that
+  // The program still runs on n2, although the checkpoint is stored on its home node.
+  expect(await locateProcess(lab, pid)).toBe('n2');
   await lab.output('n1', ['checkpoint', '-q', '-d', store, String(pid)]);
   await waitForGrowth(journal);
   expect((await lab.exec('n2', ['restart', '-d', store, String(pid)])).code).toBe(1);
@@ -297,7 +309,8 @@ test('what ran elsewhere is saved, too; and when its home has lost power it goes
     () => lab.output('n2', ['krgps', '-o', 'args']),
     (text) => !text.includes('sleep 1078'),
   );
-  await lab.output('n2', ['krgkill', daemon]); // was not saved, and has gone on
+  // The daemon was not part of the checkpoint, so it is still running.
+  await lab.output('n2', ['krgkill', daemon]);
   await ended.result();
   await lab.kill('n1');
   await run.result();

@@ -1,5 +1,6 @@
-// checkpoint copies the memory of a program while that runs: nothing of it is old when the program is started again, and
-// whoever dies in the middle harms neither it nor what was saved before.
+// Tests checkpoints that copy a program's memory while the program keeps running. A restarted program must
+// see no stale memory. A crash of krg-precopy (the helper that copies the memory) or of the agent during a
+// checkpoint must harm neither the program nor earlier checkpoints.
 import { chmodSync } from 'node:fs';
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
@@ -34,7 +35,10 @@ afterAll(async () => {
 
 const linesIn = (logFile: string): string[] => readFileOrEmpty(logFile).split('\n').slice(0, -1);
 
-/** Resolves with what it says when it has added up its memory some times more. */
+/**
+ * Waits for the fixture to verify its memory checksum CHECK_COUNT more times, and returns the new log lines.
+ * Each line is "right" or "wrong" for the checksum, then "kept" or "empty" for a MADV_WIPEONFORK page.
+ */
 async function waitForChecks(logFile: string): Promise<string[]> {
   const before = linesIn(logFile).length;
   const lines = await eventually(
@@ -57,11 +61,12 @@ async function restart({ pid, logFile }: { pid: number; logFile: string }): Prom
   await shell.run(`setsid restart ${pid} >/dev/null & while [ ! -e /proc/${pid} ]; do sleep 0.05; done`);
   await eventually(
     () => Promise.resolve(linesIn(logFile).length),
-    (now) => now > before, // it may have looked before it was saved, and only now says so
+    // Skip one line, because the first line after the restart may report a check made before the checkpoint.
+    (now) => now > before,
   );
 }
 
-test('a program that writes all the time comes back with all of its memory, but for what only one copy may have', async () => {
+test('restores all memory of a continuously writing program, except for MADV_WIPEONFORK pages', async () => {
   const { pid, logFile } = await start('writes');
   for (let version = 1; version <= CHECKPOINT_COUNT; version++) {
     await lab.output('n1', ['checkpoint', '-q', String(pid)]);
@@ -76,7 +81,7 @@ test('a program that writes all the time comes back with all of its memory, but 
   await shell.run(`kill -9 ${pid}`);
 }, 120_000);
 
-test('a save has links to the memory that has not changed since the one before, which may be removed', async () => {
+test('hard-links unchanged memory to the previous checkpoint, which can still be removed', async () => {
   const { pid, logFile } = await start('seldom', 100);
   const checkpointDirectory = `/run/krg/lib/checkpoints/${pid}`;
   for (let version = 1; version <= 3; version++) await lab.output('n1', ['checkpoint', '-q', String(pid)]);
@@ -97,7 +102,7 @@ test('a save has links to the memory that has not changed since the one before, 
 }, 120_000);
 
 test.each(['source-round', 'source-frozen', 'source-dumped'])(
-  'when krg-precopy or the agent is killed at %s the program goes on, and the last save is good',
+  'keeps the program and its last checkpoint intact when krg-precopy or the agent is killed at %s',
   async (failpoint) => {
     const { pid, logFile } = await start(failpoint);
     const file = `/run/krg/failpoints/${failpoint}`;
@@ -107,11 +112,12 @@ test.each(['source-round', 'source-frozen', 'source-dumped'])(
     await shell.run(
       `until [ -e ${file}.reached ]; do sleep 0.02; done; kill -9 $(pgrep -x krg-precopy); rm ${file}`,
     );
-    expect((await checkpointing.result()).code).toBe(0); // it is written while it stands still
+    // The checkpoint falls back to copying the memory while the program is frozen.
+    expect((await checkpointing.result()).code).toBe(0);
     expect(await shell.run('krgadm log')).toMatch(/pre-copy was not used: krg-precopy exited$/m);
     await shell.run(`echo exit > ${file}`);
     expect((await lab.exec('n1', ['checkpoint', '-q', String(pid)])).code).not.toBe(0);
-    // restart asks the next agent
+    // Wait for the agent to restart, because the `restart` command needs a running agent.
     await shell.run(`rm -f ${file}; until krgadm nodes >/dev/null; do sleep 0.1; done`);
     expect(await waitForChecks(logFile)).toEqual(Array(CHECK_COUNT).fill('right kept'));
     expect(await shell.run(`ls /run/krg/lib/checkpoints/${pid}`)).toBe('v1\nv2');

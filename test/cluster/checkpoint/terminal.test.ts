@@ -1,4 +1,5 @@
-// What a user starts again at a terminal has that, as it had its own: it can open it, is stopped and goes on.
+// Tests restarting a checkpointed program from an interactive shell. The user's new terminal must replace the
+// program's original terminal: the program can open /dev/tty, and Ctrl-Z, `fg` and Ctrl-C work.
 import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from '../../helpers/lab';
@@ -25,7 +26,7 @@ afterAll(async () => {
   scratch.remove();
 });
 
-/** A shell of the user's at a terminal, where `stdin` is typed. */
+/** Starts an interactive shell as USER on a new terminal on n1. Writes to `stdin` arrive as keystrokes. */
 function terminal(): TestProcess {
   const user = ['--reuid', '--regid'].map((option) => `${option} ${USER}`).join(' ');
   const shell = `chown ${USER} $(tty); cd /; PS1='ready ' exec setpriv ${user} --clear-groups bash --norc -i`;
@@ -38,7 +39,11 @@ async function typeAndExpect(shell: TestProcess, keys: string, answer: RegExp): 
   return shell.waitForOutput(answer);
 }
 
-/** Starts it at a terminal, saves and ends it. */
+/**
+ * Runs the echo script on a terminal with the command prefix `start`, then checkpoints and kills the script.
+ *
+ * @returns the script's PID
+ */
 async function startAndCheckpoint(start: string): Promise<string> {
   const shell = terminal();
   const [, pid = ''] = await typeAndExpect(
@@ -55,10 +60,10 @@ async function startAndCheckpoint(start: string): Promise<string> {
 const AT_PROMPT = /ready $/;
 
 test.each([
-  ['a job of a shell', 'sh'],
-  ['the leader of its session', 'exec sh'],
+  ['a shell job', 'sh'],
+  ['a session leader', 'exec sh'],
 ])(
-  '%s has the terminal where its user restarts it',
+  'attaches %s to the terminal from which its user restarts it',
   async (_, start) => {
     const pid = await startAndCheckpoint(start);
     const shell = terminal();

@@ -1,5 +1,6 @@
-// The lines of the guides of Kerrighed's time, as typed into a shell: after them ordinary scripts spread,
-// started without any wrapper.
+// Runs the commands from the user guides of Kerrighed, an earlier single-system-image cluster whose commands
+// krg supports. After those commands, ordinary programs started from the shell must spread over the nodes
+// without a wrapper such as krgrun.
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually, locateProcess } from '../../helpers/migration';
 import { refusalStderr } from '../../helpers/refusal-matchers';
@@ -14,7 +15,7 @@ afterAll(async () => {
   await lab.stop();
 });
 
-test('krgadm cluster start, krgcapset -d +CAN_MIGRATE, and ordinary loops of that shell spread; the shell stays', async () => {
+test("spreads a shell's loops, but not the shell, after krgadm cluster start and krgcapset -d +CAN_MIGRATE", async () => {
   const lines = [
     'krgadm cluster start',
     'krgcapset -d +CAN_MIGRATE',
@@ -31,7 +32,7 @@ test('krgadm cluster start, krgcapset -d +CAN_MIGRATE, and ordinary loops of tha
   expect(run.stdout).toMatch(
     /^Starting cluster\.\.\. done\nPermitted Capabilities: 011067\n[^]*Inheritable Effective Capabilities: 043\n\tCHANGE_KERRIGHED_CAP, CAN_MIGRATE, USE_REMOTE_MEMORY\n/,
   );
-  // what went to stderr earlier may be heard later
+  // Poll, because stderr may arrive after stdout even if it was written earlier.
   await eventually(
     () => Promise.resolve(run.stderr),
     (text) =>
@@ -48,7 +49,7 @@ test('krgadm cluster start, krgcapset -d +CAN_MIGRATE, and ordinary loops of tha
   expect((await run.result()).code).toBe(0);
 });
 
-test('sets change for whom they are: children inherit, a foreign user is refused, what is not supported is kept', async () => {
+test('passes capabilities on to children, keeps unsupported ones, and refuses changes by another user', async () => {
   const output = await lab.output('n1', [
     'bash',
     '-c',

@@ -1,4 +1,6 @@
-// krgsh as shell, as remote shell and on several nodes, and the old names, against real agents.
+// Tests krgsh against real agents: as an interactive shell, as a replacement for rsh and ssh, and as a way to
+// run a command on several nodes. Also tests the compatibility commands from openMosix and BProc (mosrun,
+// runon, bpsh and others).
 import type { Lab } from '../../helpers/lab';
 import { eventually, PRINT_NODE, locateProcess } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
@@ -20,7 +22,7 @@ const shell = async (
 ): Promise<{ code: number | null; stdout: string; stderr: string }> =>
   lab.exec('n1', ['bash', '-c', script], env === undefined ? {} : { env });
 
-test('as a remote shell it takes what rsh and ssh take: words joined, home directory, plain environment, status and streams', async () => {
+test('behaves like rsh and ssh: joins arguments, starts in the home directory with a clean environment, relays status and streams', async () => {
   const done = await shell(
     'cd /tmp; export ODD=1; echo input | krgsh -x -q -l root -p 22 n2 "hostname; pwd; echo \\${ODD-none} \\$USER; cat" "; echo two  words >&2; exit 5"; echo "status $?"',
   );
@@ -28,14 +30,14 @@ test('as a remote shell it takes what rsh and ssh take: words joined, home direc
   expect(done.stderr).toBe('two words\n');
 });
 
-test('a listening socket that a launcher leaves open does not keep the command from going there', async () => {
+test('runs a command remotely even if the caller leaks a listening socket to it', async () => {
   const done = await shell(
     'python3 -c \'import os, socket, subprocess; s = socket.create_server(("0.0.0.0", 0)); os.set_inheritable(s.fileno(), True); subprocess.run(["krgsh", "n3", "hostname"], close_fds=False)\'',
   );
   expect(done).toMatchObject({ stdout: 'n3\n', stderr: '' });
 });
 
-test('it becomes the command: the PID it had, on the node it was told, with words as they are', async () => {
+test('executes the command under its own PID, on the requested node, with the arguments unchanged', async () => {
   const run = lab.spawn(
     'n1',
     [
@@ -51,11 +53,13 @@ test('it becomes the command: the PID it had, on the node it was told, with word
   expect(result.stdout).toContain('status 6\n');
 });
 
-// As GNU parallel's wrapper does, which ends then.
+// A command that prints its PID and polls getppid() until /tmp/krgsh-end exists. The exit status is 7, or 1
+// if the parent PID has changed. GNU parallel's wrapper polls in the same way, and exits when its parent PID
+// changes.
 const WATCH_PARENT_COMMAND =
   'exec perl -e "\\$| = 1; \\$p = getppid; print qq(\\$\\$\\n); select undef, undef, undef, 0.05 while getppid == \\$p and ! -e q(/tmp/krgsh-end); exit(getppid == \\$p ? 7 : 1)"';
 
-test('commands on the node of the caller have the same parent wherever they move', async () => {
+test("keeps the parent PID of commands started on the caller's node constant across migrations", async () => {
   const both = [1, 2].map((job) => `krgsh n1 '${WATCH_PARENT_COMMAND}' & job${job}=$!`).join('\n');
   const script = `${both}\nwait $job1; echo "status $?"; wait $job2; echo "status $?"`;
   const run = lab.spawn('n1', ['bash', '-c', script]);
@@ -67,7 +71,7 @@ test('commands on the node of the caller have the same parent wherever they move
   expect((await run.result()).stdout).toMatch(/\nstatus 7\nstatus 7\n$/);
 });
 
-test('what a shell of it starts may move, the shell itself stays', async () => {
+test('makes the children of an interactive krgsh migratable, but not the shell itself', async () => {
   const run = lab.spawn('n1', ['env', 'SHELL=/bin/bash', 'krgsh']);
   run.stdin.write('sleep 1000 & echo "child $! of $$"\n');
   const [, child, shellPid] = (await run.waitForOutput(/^child (\d+) of (\d+)$/m)).map(Number);
@@ -78,7 +82,7 @@ test('what a shell of it starts may move, the shell itself stays', async () => {
   expect((await run.result()).code).toBe(4);
 });
 
-test('on several nodes each has its lines, after its name or in order, and the highest status is that of all', async () => {
+test('runs on several nodes, prefixes or orders their output, and exits with the highest status', async () => {
   const lines = async (script: string): Promise<string[]> => (await shell(script)).stdout.trim().split('\n');
   expect((await lines('krgsh -a hostname')).sort()).toEqual(['n1', 'n2', 'n3']);
   expect((await lines('krgsh -a -p "hostname"')).sort()).toEqual(['n1: n1', 'n2: n2', 'n3: n3']);
@@ -89,7 +93,7 @@ test('on several nodes each has its lines, after its name or in order, and the h
   expect((await lines('bpsh -p 2-3 hostname')).sort()).toEqual(['n2: n2', 'n3: n3']);
 });
 
-test('the old names put programs where they did, and keep them there', async () => {
+test('places programs with the openMosix commands and locks them to the chosen node', async () => {
   expect(
     (
       await shell(
@@ -107,7 +111,7 @@ test('the old names put programs where they did, and keep them there', async () 
   expect((await shell('mps')).stdout).toMatch(
     new RegExp(`^ *PID +TTY +NODE +STAT +TIME +COMMAND\n[^]*^ *${pid} +\\? +n2 `, 'm'),
   );
-  // a node that stands still for a second is not up meanwhile
+  // Poll, because bpstat does not show a node as up while the node stalls for a second.
   await eventually(
     () => shell('bpstat'),
     ({ stdout }) => stdout.includes('\n1-3                            up '),
@@ -130,6 +134,6 @@ test.each([
   ],
   ['bpsh -1 true', 2, expect.stringMatching(refusalStderr('bpsh', 'no-master-node', '-1')) as string],
   ['bpstat -l', 2, 'bpstat: -l: options are not supported; for details, run krgadm nodes status --long\n'],
-])('%s ends with %d and says why', async (command, code, stderr) => {
+])('%s exits with status %d and an error message', async (command, code, stderr) => {
   expect(await shell(command)).toMatchObject({ code, stdout: '', stderr });
 });

@@ -1,5 +1,5 @@
-// krgtop as a person uses it, in a real terminal: keys, a process that moves while it is looked at,
-// priorities and signals for other nodes, htop.
+// Tests krgtop, the cluster-wide top, in a real terminal (tmux): top's keys, live updates from other nodes,
+// renicing and signaling migrated processes, and the htop variant.
 import { join } from 'node:path';
 import type { Lab } from '../../helpers/lab';
 import { eventually, migrateTo, readFileOrEmpty, scratchDirectory } from '../../helpers/migration';
@@ -22,7 +22,7 @@ afterAll(async () => {
   await lab.stop();
 });
 
-test('top’s keys work, it sees what begins later on another node, and leaves the terminal as it was', async () => {
+test('handles top’s keys, shows a process that starts later on another node, and restores the terminal', async () => {
   terminal.type('krgtop -d 0.5', 'Enter');
   await terminal.waitForScreen(/^top - .*\n/);
   const busy = lab.spawn('n2', ['awk', 'BEGIN{for(;;);}']);
@@ -42,7 +42,7 @@ test('top’s keys work, it sees what begins later on another node, and leaves t
   expect(terminal.modes()).toMatch(/^second screen 0, cursor 1/);
 });
 
-test('--htop is htop, with the processes and processors of both nodes', async () => {
+test('runs htop with the processes and CPUs of both nodes for --htop', async () => {
   await terminal.run('krgtop --htop');
   const screen = await terminal.waitForScreen(
     (text) =>
@@ -56,7 +56,10 @@ test('--htop is htop, with the processes and processors of both nodes', async ()
   await terminal.waitForPrompt();
 });
 
-/** A child of a shell at n2 that runs at n1: the shell tells how it ends. */
+/**
+ * Starts `sleep` from a shell on n2 and migrates the process to n1. `ended` returns the exit status that the
+ * shell reports, and `nice` returns the current nice value.
+ */
 async function startMigrated(): Promise<{
   pid: number;
   ended: () => Promise<string>;
@@ -76,8 +79,8 @@ async function startMigrated(): Promise<{
 }
 
 /**
- * A key of top's, its two questions, and what is typed then; one at a time, for top drops what comes too
- * early.
+ * Presses one of top's keys and answers the two prompts that follow. Waits for each prompt before typing,
+ * because top discards input that arrives too early.
  */
 async function answerPrompts(
   key: string,
@@ -99,7 +102,7 @@ const waitForHelperExit = (): Promise<string> =>
     (pids) => pids === '',
   );
 
-test('top’s r and k reach a process that left its node, and say of one that has ended that it is not there', async () => {
+test('renices and signals a migrated process with top’s r and k, and reports a process that has exited', async () => {
   const { pid, ended, nice } = await startMigrated();
   terminal.type('krgtop -d 0.5', 'Enter');
   await terminal.waitForScreen(/^top - .*\n/);
@@ -108,7 +111,7 @@ test('top’s r and k reach a process that left its node, and say of one that ha
   await answerPrompts('k', 'PID to signal', String(pid), `Send pid ${pid} signal`);
   expect(await ended()).toBe('ended 143');
   const sent = join(scratch.path, 'sent');
-  terminal.record(sent); // top takes its answer off the screen after a second
+  terminal.record(sent); // Record the output, because top clears its message from the screen after a second.
   await answerPrompts('k', 'PID to signal', String(pid), `Send pid ${pid} signal`);
   await eventually(
     () => Promise.resolve(readFileOrEmpty(sent)),
@@ -119,9 +122,10 @@ test('top’s r and k reach a process that left its node, and say of one that ha
   await waitForHelperExit();
 });
 
-test('htop’s F8, F7 and F9 reach a process that left its node', async () => {
+test('renices and signals a migrated process with htop’s F8, F7 and F9', async () => {
   const { pid, ended, nice } = await startMigrated();
-  // in a longer list the bar may be on another one by the time of the key
+  // List only this process. In a longer list, the selection could move to another process before the key
+  // arrives.
   await terminal.run(`krgtop --htop -p ${pid}`);
   await terminal.waitForScreen(new RegExp(`^ *${pid} root +20 +0 `, 'm'));
   terminal.type('F8');

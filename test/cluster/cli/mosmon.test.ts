@@ -1,4 +1,4 @@
-// mosmon in a real terminal (tmux), with a real cluster under it.
+// Tests mosmon, the full-screen load monitor, in a real terminal (tmux) on a cluster of virtual nodes.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from '../../helpers/lab';
@@ -19,13 +19,16 @@ const pidOfMosmon = (): Promise<string> =>
     (pids) => /^\d+$/.test(pids),
   );
 
-/** A program in n1 that computes and may move. */
+/** Starts a migratable busy loop on n1 and returns its PID. */
 async function startLoop(): Promise<number> {
   await terminal.run("krgrun awk 'BEGIN{for(;;);}' & clear");
   return pidOf(lab, 'awk');
 }
 
-/** Starts mosmon behind a word that must be on the screen again when it has gone. */
+/**
+ * Prints the marker "behind", starts mosmon and waits for the first frame. After mosmon exits, the shell
+ * prints the exit status and whether the terminal modes are unchanged; see `expectCleanExit`.
+ */
 async function open(command = 'mosmon'): Promise<void> {
   await terminal.run(
     `stty -a > ${scratch.path}/before; echo behind; ${command}; echo status $?; stty -a | diff - ${scratch.path}/before && echo same modes`,
@@ -33,7 +36,10 @@ async function open(command = 'mosmon'): Promise<void> {
   await terminal.waitForScreen(/^LOAD [^]*\n +n1 +n2 +n3\n/);
 }
 
-/** mosmon has ended with this status and left the terminal as it was. */
+/**
+ * Expects that mosmon has exited with `status` and has restored the previous screen and the terminal modes.
+ * Returns the screen contents.
+ */
 async function expectCleanExit(status: number): Promise<string> {
   const screen = await terminal.waitForScreen(new RegExp(`behind\\n[^]*status ${status}\\nsame modes\\n`));
   expect(terminal.modes()).toBe(NORMAL_MODES);
@@ -54,13 +60,13 @@ afterAll(async () => {
   await lab.stop();
 });
 
-// A test that failed leaves one behind, into which the next would type.
+// A failed test leaves mosmon running, and that mosmon would receive the next test's keystrokes.
 afterEach(async () => {
   const expectCleanExit = (await lab.exec('n1', ['pgrep', '-f', '^node .*bin/mosmon'])).stdout.trim();
   if (expectCleanExit !== '') await lab.exec('n1', ['kill', '-KILL', expectCleanExit]);
 });
 
-test('draws a bar for each node, and something else for each key', async () => {
+test('draws a bar for each node and changes the view for each key', async () => {
   await open();
   terminal.type('m');
   await terminal.waitForScreen(/^MEMORY [^]*\+{4}[^]*[█▁-▇]{4}/);
@@ -85,7 +91,7 @@ test('draws a bar for each node, and something else for each key', async () => {
   await expectCleanExit(0);
 });
 
-test('draws anew when the window changes, down to one that is too small', async () => {
+test('redraws when the window is resized, and reports a window that is too small', async () => {
   await open();
   terminal.resize(40, 10);
   await terminal.waitForScreen((screen) => screen.split('\n').length === 11 && /n1 +n2 +n3/.test(screen));
@@ -97,7 +103,7 @@ test('draws anew when the window changes, down to one that is too small', async 
   await expectCleanExit(0);
 });
 
-test('a process is found on its node and moved from there with a keypress; the move is seen as it happens', async () => {
+test("lists a node's processes, migrates one from the keyboard, and shows the migration live", async () => {
   const pid = await startLoop();
   const sent = join(scratch.path, 'moves');
   terminal.record(sent);
@@ -106,7 +112,7 @@ test('a process is found on its node and moved from there with a keypress; the m
   expect(await terminal.waitForScreen(new RegExp(`^n1  node 1 .*online\\n[^]*\\n *${pid} n1 .*awk`))).toMatch(
     /from guests[^]* CANTMOVE +COMMAND\n/,
   );
-  // The agent has computed, too, and comes first for a moment.
+  // Wait until the loop is the first row. The agent has also used CPU time, and sorts first for a moment.
   await terminal.waitForScreen(
     new RegExp(`^n1 [^]*, (?!0\\.00)\\d+\\.\\d\\d busy\\n[^]* COMMAND\\n *${pid} `),
   );
@@ -128,8 +134,8 @@ test('a process is found on its node and moved from there with a keypress; the m
   );
   await runInNode('migrate', String(pid), 'n3');
   await terminal.waitForScreen(new RegExp(`${pid} awk n2 > n3 \\d+ ms`));
-  await terminal.waitForScreen(/\+-+\n +n1/); // the marks have gone again
-  // The axis is one line in pieces of several colours, which are of no interest here.
+  await terminal.waitForScreen(/\+-+\n +n1/); // the migration markers have left the axis
+  // Strip the color codes, which split the axis line into pieces, before looking for the markers ^ and v.
   await eventually(
     () => Promise.resolve(readFileOrEmpty(sent).replace(/\x1b\[[\d;]*m/g, '')),
     (text) => /\+-+\^-+v-+\x1b/.test(text),
@@ -143,7 +149,7 @@ test('a process is found on its node and moved from there with a keypress; the m
   await runInNode('kill', String(pid));
 });
 
-test('Ctrl-Z gives the terminal to the shell, fg brings the picture back; so does a stop from outside', async () => {
+test('returns the terminal to the shell on Ctrl-Z or an external stop signal, and redraws after fg', async () => {
   await open();
   terminal.type('m', 'C-z');
   await terminal.waitForScreen(/behind\n[^]*Stopped +mosmon/);
@@ -158,7 +164,8 @@ test('Ctrl-Z gives the terminal to the shell, fg brings the picture back; so doe
   expect(terminal.modes()).toBe(NORMAL_MODES);
   terminal.type('fg', 'Enter');
   await terminal.waitForScreen(/^MEMORY /);
-  await runInNode('kill', '-STOP', pid); // cannot be noticed: the shell has the terminal as it is
+  // SIGSTOP cannot be caught, so mosmon cannot restore the terminal for the shell.
+  await runInNode('kill', '-STOP', pid);
   await terminal.waitForScreen(/Stopped +mosmon/);
   terminal.type('fg', 'Enter');
   await terminal.waitForScreen(/^MEMORY /);
@@ -177,7 +184,7 @@ test.each([
   ['HUP', 129],
   ['QUIT', 131],
   ['INT', 130],
-])('SIG%s ends it and the terminal is as it was', async (signal, status) => {
+])('exits on SIG%s and restores the terminal', async (signal, status) => {
   await open();
   await runInNode('kill', `-${signal}`, await pidOfMosmon());
   await expectCleanExit(status);
@@ -186,13 +193,13 @@ test.each([
 test.each([
   ['C-c', 130],
   ['C-\\', 131],
-])('%s ends it and the terminal is as it was', async (key, status) => {
+])('exits on the key %s and restores the terminal', async (key, status) => {
   await open();
   terminal.type(key);
   await expectCleanExit(status);
 });
 
-test('a bug ends it with a sentence on the screen that stays', async () => {
+test('exits on an uncaught exception with a message that stays on the screen', async () => {
   const bug = join(scratch.path, 'bug.cjs');
   writeFileSync(bug, "process.on('SIGUSR2', () => { throw new Error('boom'); });\n");
   await open(`NODE_OPTIONS='--require ${bug}' mosmon`);
@@ -200,16 +207,16 @@ test('a bug ends it with a sentence on the screen that stays', async () => {
   expect(await expectCleanExit(1)).toContain('mosmon: internal error in mosmon: boom\n');
 });
 
-test('an agent that does not answer is said to be gone, and asked until it is back', async () => {
+test('reports an unresponsive agent and retries until an agent responds', async () => {
   await open();
   const agent = await runInNode('pgrep', '-o', '-f', AGENT_PATTERN);
   await runInNode('kill', '-STOP', agent);
   await terminal.waitForScreen(
     /^LOAD [^\n]*data \d+ s old\n[^]*\nagent unreachable, retrying \(the agent at /,
   );
-  terminal.type('m'); // it still listens
+  terminal.type('m'); // mosmon still handles keys
   await terminal.waitForScreen(/^MEMORY /);
-  await runInNode('kill', '-KILL', agent); // the next one is another process
+  await runInNode('kill', '-KILL', agent); // mosmon must reconnect to the newly started agent
   await terminal.waitForScreen(
     (screen) => screen.split('\n')[23]?.startsWith('q quit') === true && !/ s old\n/.test(screen),
   );
@@ -217,21 +224,21 @@ test('an agent that does not answer is said to be gone, and asked until it is ba
   await expectCleanExit(0);
 });
 
-test('colours only where they are wanted', async () => {
+test('uses colors by default, and none with NO_COLOR', async () => {
   await open();
-  terminal.type('m'); // some is always used
+  terminal.type('m'); // Some memory is always in use, so the memory view always has a colored bar.
   await terminal.waitForScreen(() => /\x1b\[3[123]m/.test(terminal.screenWithColors()));
   terminal.type('q');
   await expectCleanExit(0);
   await open('NO_COLOR=1 LC_ALL=C mosmon');
-  expect(terminal.screenWithColors()).not.toMatch(/\x1b\[(\d+;)*3[0-7][;m]/); // 39: as usual
+  expect(terminal.screenWithColors()).not.toMatch(/\x1b\[(\d+;)*3[0-7][;m]/); // 39 (default color) is allowed
   terminal.type('m');
   await terminal.waitForScreen(/^MEMORY [^]*#{4}/);
   terminal.type('q');
   await expectCleanExit(0);
 });
 
-test('what changes is sent, each picture in one piece, and nothing is erased to be drawn again', async () => {
+test('sends only changes, in one synchronized update per frame, and clears the screen only once', async () => {
   const sent = join(scratch.path, 'sent');
   terminal.record(sent);
   await open('mosmon -i 0.1');
@@ -247,7 +254,7 @@ test('what changes is sent, each picture in one piece, and nothing is erased to 
   );
   terminal.type('q');
   await expectCleanExit(0);
-  // the file may have it later than the screen
+  // Poll, because the recording can lag behind the screen.
   const all = await eventually(
     () => Promise.resolve(readFileOrEmpty(sent)),
     (text) => text.includes('\x1b[?1049l'),
@@ -258,11 +265,11 @@ test('what changes is sent, each picture in one piece, and nothing is erased to 
   expect(all.split('\x1b[?1049h')[1]?.match(/\x1b\[2J/g)).toHaveLength(1);
 });
 
-test('where stdout is no terminal it prints one picture', async () => {
+test('prints a single frame when stdout is not a terminal', async () => {
   expect(await runInNode('mosmon', '-t')).toMatch(/^LOAD [^\x1b]*\n +n1 +n2 +n3\nTotal: 3 nodes, [^\x1b]*$/);
 });
 
-test('a node that has lost its power is gone, and d shows what it is', async () => {
+test('hides a node that has lost power, and shows its state after the key d', async () => {
   await open();
   await lab.kill('n3');
   await terminal.waitForScreen(/\n +n1 +n2\n/);

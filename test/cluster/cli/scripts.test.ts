@@ -1,5 +1,5 @@
-// Ordinary scripts see nothing unusual while their children are moved about at random: output and status are
-// those of an undisturbed run.
+// Tests that migration is invisible to ordinary shell scripts. Each script runs once undisturbed and once
+// while its child processes are migrated at random. The output and the exit status must be the same.
 import { writeFileSync } from 'node:fs';
 import type { Lab } from '../../helpers/lab';
 import { scratchDirectory } from '../../helpers/migration';
@@ -60,7 +60,9 @@ const scripts: readonly (readonly [string, string])[] = [
 
 const MAX_SLOWDOWN = 4;
 
-// On a busy machine a script can end before anything of it moved: then it runs again, and sleeps for longer.
+// Runs the script with and without random migrations, expects equal results, and returns the output. On a
+// busy machine, a script can finish before any of its processes has migrated. The script is then run again
+// with longer sleeps and timeouts.
 async function expectUnaffectedByMigration(script: string): Promise<string> {
   for (
     let migrations = 0, attemptsLeft = 5, slowdown = 1;
@@ -79,11 +81,11 @@ async function expectUnaffectedByMigration(script: string): Promise<string> {
   }
 }
 
-test.each(sample(scripts, 5))('%s', async (_name, script) => {
+test.each(sample(scripts, 5))('gives the same result with random migrations: %s', async (_name, script) => {
   await expectUnaffectedByMigration(script);
 });
 
-test('make -j 4 with recipes that move', async () => {
+test('completes make -j 4 while the recipes migrate', async () => {
   writeFileSync(
     `${scratch.path}/Makefile`,
     `all: sum\n%.n:\n\t@sleep 0.6; echo $* > $@\nsum: ${Array.from({ length: 12 }, (_unused, index) => `${index + 1}.n`).join(' ')}\n\t@cat $^ | awk '{s+=$$1}END{print s}'\nbad:\n\t@sleep 1; exit 3\n`,

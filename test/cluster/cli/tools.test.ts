@@ -1,4 +1,5 @@
-// The tools as a user types them, against real agents.
+// Tests the command-line tools (krgrun, krgcapset, krgadm, krgps, migrate and krgwait) from a shell, against
+// real agents on two virtual nodes.
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually, locateProcess } from '../../helpers/migration';
 import { refusalStderr } from '../../helpers/refusal-matchers';
@@ -17,7 +18,7 @@ async function shell(script: string): Promise<{ code: number | null; stdout: str
   return lab.exec('n1', ['bash', '-c', script]);
 }
 
-test('krgrun --node starts a command there: PID, home, output and status are those of a child of the shell', async () => {
+test('runs a command remotely with krgrun --node, with the PID, home node, streams and status of a local child', async () => {
   const done = await shell(
     "krgrun --node n2 bash -c 'krgps --no-headers -p $$ -o node,home,nmigs; exit 6'; echo $?; seq 3 | krgrun --node n2 awk '{print $1*2}'",
   );
@@ -37,11 +38,11 @@ test.each([
   ],
   ['krgrun /nonexistent', 127, 'krgrun: /nonexistent: command not found\n'],
   ['krgrun /etc/passwd', 126, 'krgrun: /etc/passwd: Permission denied\n'],
-])('%s ends with %d and says why', async (command, code, stderr) => {
+])('%s exits with status %d and an error message', async (command, code, stderr) => {
   expect(await shell(command)).toMatchObject({ code, stdout: '', stderr });
 });
 
-test('krgcapset -d in a shell makes its future children migratable, not the shell, and krgrun the command itself', async () => {
+test("makes a shell's future children migratable with krgcapset -d, and the command itself with krgrun", async () => {
   const done = await shell(
     "krgcapset -d +CAN_MIGRATE; sleep 100 & krgcapset -k $! -s | sed -n 4,5p; krgcapset -s | sed -n 5p; kill $!; krgrun --lock bash -c 'krgcapset -s | sed -n 5p; krgps --no-headers -o cantmove -p $$ | sed s/$$/PID/g; true'",
   );
@@ -50,7 +51,7 @@ test('krgcapset -d in a shell makes its future children migratable, not the shel
   );
 });
 
-test('with balancing on two loops spread by themselves, a locked one stays, and every decision is in the log', async () => {
+test('balances two loops automatically, leaves the locked loop in place, and logs each decision', async () => {
   const loops = lab.spawn('n1', [
     'bash',
     '-c',
@@ -77,13 +78,13 @@ test('with balancing on two loops spread by themselves, a locked one stays, and 
   const migrationLogPattern = new RegExp(
     `n1 decision .*migrating ${unlocked} \\(awk\\)[^]*n1 migration ${unlocked} \\(awk\\) migrated to n2 \\(balancing\\)`,
   );
-  // told a moment after it runs there
+  // Poll, because the migration is logged shortly after the process resumes on n2.
   await eventually(
     () => shell('krgadm log'),
     ({ stdout }) => migrationLogPattern.test(stdout),
   );
   expect((await shell(`migrate ${unlocked} home`)).code).toBe(0);
-  // refused until both nodes have told how busy they are now
+  // Retry, because the request is refused until both nodes have reported their current load.
   await eventually(
     () => shell(`migrate ${unlocked} balance`),
     ({ code }) => code === 0,
@@ -93,7 +94,7 @@ test('with balancing on two loops spread by themselves, a locked one stays, and 
   await loops.result();
 });
 
-test('the agent runs what only asks and prints: nobody starts Node.js for it', async () => {
+test('executes simple commands inside the agent, without starting Node.js', async () => {
   const done = await shell(
     `krg=$(dirname "$(command -v krgadm)"); sleep 100 & until [ "$(cat /proc/$!/comm)" = sleep ]; do sleep 0.1; done; PATH=/nowhere
     $krg/krgadm nodes; $krg/krgps --no-headers -o node,comm -p $!; $krg/migrate $! n2 && $krg/krgps --no-headers -o node -p $!
@@ -103,7 +104,7 @@ test('the agent runs what only asks and prints: nobody starts Node.js for it', a
   expect(done.stderr).toBe('krgadm: node: command not found\n');
 });
 
-test('krgadm nodes status --long says what each node is made of', async () => {
+test("describes each node's hardware and system in krgadm nodes status --long", async () => {
   const output = await eventually(
     async () => (await shell('krgadm nodes status --long')).stdout,
     (text) => /^n1 +processor/m.test(text) && /^n2 +processor/m.test(text),
@@ -112,7 +113,7 @@ test('krgadm nodes status --long says what each node is made of', async () => {
   for (const node of ['n1', 'n2']) expect(output).toMatch(new RegExp(`^${node} +system +.*Linux \\d`, 'm'));
 });
 
-test('a node that does not answer is named on stderr and nothing hangs', async () => {
+test('names an unresponsive node on stderr instead of hanging', async () => {
   await lab.kill('n2');
   const output = await shell('krgps --no-headers -o node -p 65601');
   expect(output).toMatchObject({
@@ -122,8 +123,8 @@ test('a node that does not answer is named on stderr and nothing hangs', async (
   });
 });
 
-test('a command whose agent ends before it answers says so', async () => {
-  // once it is connected it asks within a moment
+test('reports an error when the agent dies before replying to a command', async () => {
+  // krgwait sends its request right after connecting, so the script waits for the socket and one more second.
   const done = await shell(
     `sleep 60 & krgwait $! & waiting=$!; until ls -l /proc/$waiting/fd | grep -q socket:; do sleep 0.1; done; sleep 1
     kill -9 $(pgrep -f '^/[^ ]*node .*dist/agent/main.js'); wait $waiting; echo $?`,

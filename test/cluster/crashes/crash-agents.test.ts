@@ -1,5 +1,9 @@
-// kill -9 of an agent at every moment of a move. The others go on at once, before it is back. The programs have a
-// connection with a service of their home's, of which no byte may be missing either.
+// Crash tests that kill an agent with SIGKILL at each step (failpoint) of a migration. The other agents
+// continue immediately, without waiting for the killed agent to restart. Each test program also holds a TCP
+// connection to an echo service on its home node, and that connection must not lose a byte.
+//
+// A "first" migration goes from the home node n1 to n2, and an "onward" migration from n2 to n3. The expected
+// outcomes are in test/helpers/crash-table.ts.
 import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CrashLab } from '../../helpers/crash-lab';
@@ -20,7 +24,7 @@ beforeAll(() => {
   chmodSync(program, 0o755);
 });
 
-/** Says back what it hears, in the lab that runs. */
+/** Starts a TCP echo service on port 7003 of n1 in the current lab, unless the service is already running. */
 async function startEchoService(): Promise<void> {
   const service = `
 import socket, threading
@@ -40,7 +44,7 @@ afterAll(async () => {
 });
 
 describe.each(sample(AGENT_KILLED, 3))(
-  '$migration move, the agent of its $role is killed',
+  '$migration migration, the agent on the $role node is killed',
   ({ migration, role, row }) => {
     const node = nodeOf(migration, role);
     testEachFailpoint(crashLab, {

@@ -1,4 +1,9 @@
-// Moves that meet CRIU's own faults, a CRIU or an injector that is killed half-way, no memory and full disks.
+// Crash tests for migrations that hit faults injected into CRIU, a CRIU or krg-inject process that is killed
+// midway, a lack of memory, or a full disk. krg-inject is the helper that turns the original process into a
+// deputy, the relay that stays on the home node.
+//
+// A "first" migration goes from the home node n1 to n2, and an "onward" migration from n2 to n3. The expected
+// outcome "source" or "target" is the node on which the program must continue.
 import { chmodSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
@@ -14,7 +19,8 @@ const CRIU = existsSync('dist/criu-command')
   : defaults.criu.command;
 
 const scratch = scratchDirectory();
-const crashLab = new CrashLab({ scratch: 'everywhere' }); // programs that CRIU is exchanged for are there
+// Every node must see the scratch directory, which holds the wrapper scripts that replace CRIU.
+const crashLab = new CrashLab({ scratch: 'everywhere' });
 let program: string;
 
 beforeAll(() => {
@@ -30,7 +36,10 @@ type ReplaceableStep = 'criu-dump' | 'criu-restore' | 'krg-inject';
 
 const roleOf = (step: ReplaceableStep): Role => (step === 'criu-restore' ? 'target' : 'source');
 
-/** A program that runs instead of the real one, whose path is $REAL. */
+/**
+ * Writes a bash script that an agent will run instead of CRIU or krg-inject, and returns the script's path.
+ * The script finds the real program in $REAL.
+ */
 function wrapper(name: string, script: string): string {
   const path = join(scratch.path, name);
   writeFileSync(path, `#!/bin/bash\n${script}\n`);
@@ -56,23 +65,31 @@ async function migrateWithFault(
   expect(await crashLab.findLeftovers()).toBe('');
 }
 
-// 1 early in the dump, 3 while pages are dumped, 5 when the parasite connects; 2 only the root is restored, 6
-// after all are; 136 crash on the error path, of which there is none here.
+// The numbers are CRIU's fault injection points:
+// - 1: early in the dump
+// - 2: after restoring only the root process
+// - 3: while dumping pages
+// - 5: when the parasite code connects
+// - 6: after restoring all processes
+// - 136: a crash on the error path, which has no effect here because no error occurs
 describe.each([
   ['criu-dump', { 1: 'source', 2: 'target', 3: 'source', 5: 'source', 6: 'target', 136: 'target' }],
   ['criu-restore', { 1: 'target', 2: 'source', 3: 'target', 5: 'target', 6: 'source', 136: 'target' }],
 ] as const)('%s with CRIU_FAULT', (step, faults) => {
-  test.each(Object.entries(faults))('%s: %s', async (fault, expected) => {
-    await migrateWithFault('first', step, `CRIU_FAULT=${fault}`, expected);
-  });
+  test.each(Object.entries(faults))(
+    'fault %s leaves the program running on the %s',
+    async (fault, expected) => {
+      await migrateWithFault('first', step, `CRIU_FAULT=${fault}`, expected);
+    },
+  );
 
-  test('again, for a program that moves on', async () => {
+  test('rolls back an onward migration after each of the fatal faults', async () => {
     for (const [fault, expected] of Object.entries(faults))
       if (expected === 'source') await migrateWithFault('onward', step, `CRIU_FAULT=${fault}`, expected);
   });
 });
 
-test('who comes while CRIU looks the kernel over for the first time since a boot waits for that', async () => {
+test("delays a migration until CRIU's first kernel feature check after boot has finished", async () => {
   const slow = wrapper('slow-check', 'sleep 1; exec "$REAL" "$@"');
   const observed = await attemptMigration(crashLab, program, scratch.path, {
     move: 'first',
@@ -88,9 +105,9 @@ test('who comes while CRIU looks the kernel over for the first time since a boot
   expectOutcome({ expected: 'target' }, observed, true);
 });
 
-describe.each<[MigrationKind]>([['first'], ['onward']])('%s move', (move) => {
+describe.each<[MigrationKind]>([['first'], ['onward']])('%s migration', (move) => {
   const killedAfter = (step: ReplaceableStep, afterMs: number): string => {
-    // The killer is nobody's child that CRIU would wait for.
+    // The killer is double-forked, so that it does not become a child for which CRIU would wait.
     const path = wrapper(
       `${move}-${step}-${afterMs}`,
       `( ( sleep ${afterMs / 1000}; kill -9 $$; : > "$0".done ) & ); exec "$REAL" "$@"`,
@@ -98,7 +115,7 @@ describe.each<[MigrationKind]>([['first'], ['onward']])('%s move', (move) => {
     return `REAL=${CRIU} KRG_CRIU_COMMAND=${path}`;
   };
 
-  test('criu dump is killed before it has begun', async () => {
+  test('rolls back when criu dump is killed before it starts', async () => {
     await migrateWithFault(
       move,
       'criu-dump',
@@ -107,25 +124,32 @@ describe.each<[MigrationKind]>([['first'], ['onward']])('%s move', (move) => {
     );
   });
 
-  // While its parasite is inside the program, nobody can put the program back: it may die of that, by a
-  // signal of its own. Nothing else may happen. The killer may also be late, and the program moves.
-  test.each([4, 8, 12])('criu dump is killed after %d ms', async (afterMs) => {
-    const node = nodeOf(move, 'source');
-    const observed = await attemptMigration(crashLab, program, scratch.path, {
-      move,
-      expected: 'either',
-      before: () => crashLab.arm(node, 'criu-dump', killedAfter('criu-dump', afterMs)),
-      after: () => crashLab.disarm(node, 'criu-dump'),
-    });
-    expect(observed).toMatchObject({ fault: undefined, extraMigrations: 0, isOutputCorrect: true });
-    expect([7, 128 + constants.signals.SIGTRAP, 128 + constants.signals.SIGSEGV]).toContain(observed.status);
-    if (observed.status !== 7)
-      console.warn(`criu killed after ${afterMs} ms: the program ended with status ${observed.status}`);
-    expect(await crashLab.findLeftovers()).toBe('');
-  });
+  // If CRIU is killed while its parasite code is inside the program, nothing can repair the program, which
+  // may then die of SIGTRAP or SIGSEGV. No other damage is acceptable. The kill may also come too late, in
+  // which case the migration succeeds.
+  test.each([4, 8, 12])(
+    'neither duplicates the program nor corrupts its output when criu dump is killed after %d ms',
+    async (afterMs) => {
+      const node = nodeOf(move, 'source');
+      const observed = await attemptMigration(crashLab, program, scratch.path, {
+        move,
+        expected: 'either',
+        before: () => crashLab.arm(node, 'criu-dump', killedAfter('criu-dump', afterMs)),
+        after: () => crashLab.disarm(node, 'criu-dump'),
+      });
+      expect(observed).toMatchObject({ fault: undefined, extraMigrations: 0, isOutputCorrect: true });
+      expect([7, 128 + constants.signals.SIGTRAP, 128 + constants.signals.SIGSEGV]).toContain(
+        observed.status,
+      );
+      if (observed.status !== 7)
+        console.warn(`criu killed after ${afterMs} ms: the program ended with status ${observed.status}`);
+      expect(await crashLab.findLeftovers()).toBe('');
+    },
+  );
 
-  // On a busy machine the killer may be late: the home waits for it before it commits.
-  test.each([3, 8, 15])('criu restore is killed after %d ms', async (afterMs) => {
+  // On a busy machine the kill may come late, so a failpoint keeps the home node from committing until the
+  // kill has happened.
+  test.each([3, 8, 15])('rolls back when criu restore is killed after %d ms', async (afterMs) => {
     const done = join(scratch.path, `${move}-criu-restore-${afterMs}.done`);
     let killed: Promise<unknown> | undefined;
     await migrateWithFault(move, 'criu-restore', killedAfter('criu-restore', afterMs), 'source', () => {
@@ -138,7 +162,7 @@ describe.each<[MigrationKind]>([['first'], ['onward']])('%s move', (move) => {
     await killed;
   });
 
-  test('the agent of the source is killed while CRIU dumps, which outlives it', async () => {
+  test('rolls back when the source agent is killed during the dump and CRIU keeps running', async () => {
     const node = nodeOf(move, 'source');
     const [started, pauseFile] = ['started', 'held'].map((name) => join(scratch.path, `${move}-${name}`)) as [
       string,
@@ -157,7 +181,8 @@ describe.each<[MigrationKind]>([['first'], ['onward']])('%s move', (move) => {
       const oldAgentPid = await crashLab.killAgent(node);
       crashLab.disarm(node, 'criu-dump');
       await crashLab.waitForAgentRestart(node, oldAgentPid);
-      // Let go now it would be frozen for good when CRIU is done.
+      // The new agent must wait for CRIU to exit. If the agent thawed the program now, CRIU would leave the
+      // program frozen permanently at the end of the dump.
       await eventually(
         () => crashLab.lab.output(node, ['krgps', '--no-headers', '-o', 'cantmove']),
         (text) => text.includes('frozen until the CRIU dump exits'),
@@ -171,7 +196,7 @@ describe.each<[MigrationKind]>([['first'], ['onward']])('%s move', (move) => {
         writeFileSync(pauseFile, '');
         crashLab.arm(node, 'criu-dump', `REAL=${CRIU} KRG_CRIU_COMMAND=${slow}`);
         event = killInTheMiddle();
-        event.catch(() => undefined); // judged below
+        event.catch(() => undefined); // a rejection surfaces at `await event` below
       },
       after: () => undefined,
     });
@@ -180,29 +205,33 @@ describe.each<[MigrationKind]>([['first'], ['onward']])('%s move', (move) => {
     expect(await crashLab.findLeftovers()).toBe('');
   });
 
-  test('no memory for the restore', async () => {
+  test('rolls back when the restore runs out of memory', async () => {
     const starved = wrapper(`${move}-starved`, 'ulimit -v 16000; exec "$REAL" "$@"');
     await migrateWithFault(move, 'criu-restore', `REAL=${CRIU} KRG_CRIU_COMMAND=${starved}`, 'source');
   });
 });
 
-// The injector is killed at its first attempt only; each attempt finds the process as the last one left it.
+// Only the first run of krg-inject is killed. The retry must cope with whatever state the killed run left the
+// process in.
 describe('krg-inject is killed', () => {
-  test.each([0, 1, 2, 4, 8, 12])('after %d ms', async (afterMs) => {
-    const once = join(scratch.path, `injected-${afterMs}`);
-    const killed = wrapper(
-      `inject-${afterMs}`,
-      `[ -e ${once} ] && exec "$REAL" "$@"; touch ${once}; "$REAL" "$@" & sleep ${afterMs / 1000}; kill -9 $!; wait $!`,
-    );
-    await migrateWithFault(
-      'first',
-      'krg-inject',
-      `REAL=${join(__dirname, '../../../native/build/krg-inject')} KRG_INJECT_COMMAND=${killed}`,
-      'target',
-    );
-  });
+  test.each([0, 1, 2, 4, 8, 12])(
+    'completes the migration when the kill comes after %d ms',
+    async (afterMs) => {
+      const once = join(scratch.path, `injected-${afterMs}`);
+      const killed = wrapper(
+        `inject-${afterMs}`,
+        `[ -e ${once} ] && exec "$REAL" "$@"; touch ${once}; "$REAL" "$@" & sleep ${afterMs / 1000}; kill -9 $!; wait $!`,
+      );
+      await migrateWithFault(
+        'first',
+        'krg-inject',
+        `REAL=${join(__dirname, '../../../native/build/krg-inject')} KRG_INJECT_COMMAND=${killed}`,
+        'target',
+      );
+    },
+  );
 
-  test('again and again: it says so, the program runs at its target, and it becomes a deputy when it can', async () => {
+  test('reports repeated failures, keeps the program running on the target, and creates the deputy once it can', async () => {
     let noticed: Promise<unknown> = Promise.resolve();
     const readReasons = (): Promise<string> =>
       crashLab.shell('n1').run("krgps --no-headers -o comm,cantmove | grep '^journal.*deputy'");
@@ -214,7 +243,7 @@ describe('krg-inject is killed', () => {
         noticed = eventually(readReasons, (text) => text !== '', 30_000).finally(() =>
           crashLab.disarm('n1', 'krg-inject'),
         );
-        noticed.catch(() => undefined); // judged below
+        noticed.catch(() => undefined); // a rejection surfaces at `await noticed` below
       },
       after: () => undefined,
     });
@@ -224,8 +253,8 @@ describe('krg-inject is killed', () => {
   });
 });
 
-// A file system of a few KiB over a directory of the node's own; what the agent has open or wrote before lies
-// below it.
+// Simulates a full disk by mounting a full 16 KiB tmpfs over a directory of one node. Files that the agent
+// has open or wrote earlier stay intact beneath the mount.
 async function fillDisk(node: string, directory: string): Promise<void> {
   await crashLab
     .shell(node)
@@ -238,7 +267,7 @@ async function freeDisk(node: string, directory: string): Promise<void> {
   await crashLab.shell(node).run(`umount -l ${directory}`);
 }
 
-test('no room at the source, and CRIU crashes on its error path', async () => {
+test("rolls back when the source's disk is full and CRIU crashes on its error path", async () => {
   const observed = await attemptMigration(crashLab, program, scratch.path, {
     move: 'first',
     expected: 'source',
@@ -261,8 +290,8 @@ describe.each<[Role, string, readonly MigrationKind[]]>([
   ['target', '/run/krg/state/guests', ['first', 'onward']],
   ['home', '/run/krg/state/homes', ['first']],
   ['source', '/run/krg/state/frozen', ['first', 'onward']],
-])('no room at the %s in %s', (role, directory, migrations) => {
-  test.each(migrations.map((move) => [move]))('%s move', async (move) => {
+])('disk full on the %s node in %s', (role, directory, migrations) => {
+  test.each(migrations.map((move) => [move]))('rolls back the %s migration', async (move) => {
     const node = nodeOf(move, role);
     const observed = await attemptMigration(crashLab, program, scratch.path, {
       move,

@@ -1,5 +1,9 @@
-// kill -9 of everything that is no agent, at every moment of a move at which it exists: the target's CRIU,
-// shims, deputies, and the program itself as its home sees it.
+// Crash tests that send SIGKILL to processes other than the agents, at each step (failpoint) of a migration
+// at which the process exists. The killed processes are the target's CRIU, krg-pages (which transfers
+// memory), the shim (the program's parent on a remote node), and the program's PID on its home node, which is
+// either the original process or its deputy (the relay that replaces the original).
+//
+// A "first" migration goes from the home node n1 to n2, and an "onward" migration from n2 to n3.
 import { join } from 'node:path';
 import { CrashLab } from '../../helpers/crash-lab';
 import { expectOutcome, runScenario, type PausedMigration } from '../../helpers/crash-matrix';
@@ -23,7 +27,8 @@ afterAll(async () => {
   scratch.remove();
 });
 
-// Each by its own command line, so that only those of the victims are meant.
+// Kills `killTarget` for each paused migration. Helpers are matched by command line, so that only the helpers
+// of these test programs are killed.
 async function kill(
   move: MigrationKind,
   killTarget: KillTarget,
@@ -41,7 +46,7 @@ async function kill(
 }
 
 describe.each(sample(HELPER_KILLED, 5))(
-  '$migration move, the $killTarget is killed',
+  '$migration migration, the $killTarget is killed',
   ({ migration, killTarget, row }) => {
     testEachFailpoint(crashLab, {
       cells: cellsOf(row),
@@ -59,7 +64,7 @@ describe.each(sample(HELPER_KILLED, 5))(
   },
 );
 
-test('the sender is killed of a program that is held until its memory is across: another one goes on', async () => {
+test('restarts a killed memory sender while the restored program is paused waiting for its memory', async () => {
   await crashLab.ensureReady();
   const fixture = await LazyFixture.start(crashLab.lab, compileFixture('lazy', scratch.path), 'check', 64);
   crashLab.arm('n2', 'target-arrived');
@@ -68,7 +73,7 @@ test('the sender is killed of a program that is held until its memory is across:
     () => Promise.resolve(crashLab.isReached('n2', 'target-arrived')),
     (isTrue) => isTrue,
   );
-  // so that nothing is across when it dies
+  // Stop the sender, so that no memory has been transferred when the sender is killed.
   await crashLab.shell('n1').run("kill -STOP $(pgrep -f 'krg-pages serve')");
   crashLab.disarm('n2', 'target-arrived');
   await eventually(
@@ -85,9 +90,10 @@ test('the sender is killed of a program that is held until its memory is across:
   expect(await crashLab.findLeftovers()).toBe('');
 });
 
-// Each is entered before the move, CRIU leaves it with EINTR, and nobody may notice.
+// The program enters each blocking system call before the migration. CRIU's dump interrupts the calls with
+// EINTR, and the rollback must hide the interruption from the program.
 test.each(['threads', 'processes'])(
-  'waits of a program whose move fails after the dump last as long as they were to: %s',
+  'preserves the full duration of blocking calls in %s when a migration fails after the dump',
   async (killTarget) => {
     await crashLab.ensureReady();
     const [program, file] = [compileFixture('waits', scratch.path), join(scratch.path, killTarget)];
@@ -97,7 +103,7 @@ test.each(['threads', 'processes'])(
     await eventually(
       () => crashLab.shell('n1').run(`cat /proc/${pid}/syscall`),
       (text) => text.startsWith('34 '),
-    ); // pause(2): all others have begun
+    ); // System call 34 is pause(2), which the program enters after starting all the other calls.
     crashLab.arm('n1', 'source-dumped', 'fail');
     const result = await crashLab.lab.exec('n1', ['migrate', pid, 'n2']);
     crashLab.disarm('n1', 'source-dumped');

@@ -1,5 +1,7 @@
-// The network between two nodes is cut at every moment of a move, both ways or one way, for longer than any
-// call waits, and healed.
+// Crash tests that partition the network between two nodes at each step (failpoint) of a migration, in one
+// direction or both. The partition outlasts every RPC timeout and is then healed.
+//
+// A "first" migration goes from the home node n1 to n2, and an "onward" migration from n2 to n3.
 import { setTimeout as delay } from 'node:timers/promises';
 import { CrashLab } from '../../helpers/crash-lab';
 import { expectOutcome, runScenario } from '../../helpers/crash-matrix';
@@ -20,15 +22,16 @@ const crashLab = new CrashLab();
 let program: string;
 
 /**
- * Longer than what a silent peer is given (8 s until the connection counts as dead), far below the limit for
- * a lost host.
+ * Duration of the partition. The value exceeds the 8 s after which a connection to a silent peer counts as
+ * dead, and is far below the timeout after which a remote node is considered lost.
  */
 const PARTITION_MS = 12_000;
 
 type Direction = 'both ways' | 'one way' | 'the other way';
 const DIRECTIONS: readonly Direction[] = ['both ways', 'one way', 'the other way'];
 
-// Of the one-way cuts all but one only in the long form: what differs between them is who notices first.
+// Only one of the one-way partitions runs unless KRG_LONG is set, because these scenarios differ only in
+// which node notices the partition first.
 const SCENARIOS = TEMPORARY_PARTITION.flatMap((row) =>
   DIRECTIONS.filter(
     (direction) =>
@@ -57,8 +60,8 @@ async function partition(from: string, to: string, direction: Direction): Promis
   else await crashLab.lab.partition(from, to, { oneWay: direction === 'one way' });
 }
 
-// One direction still carries what the source does with the word to dump, once it has that: the home may hear
-// of the images, and then the move goes on.
+// Failpoints at which the source has already received the Dump request. A one-way partition may still let the
+// source's reply reach the home node, in which case the migration continues.
 const DUMPING: readonly MigrationFailpoint[] = [
   'source-frozen',
   'source-dumped',
@@ -66,8 +69,8 @@ const DUMPING: readonly MigrationFailpoint[] = [
   'source-sent',
 ];
 
-// So does one with what the target does once it is asked to restore: the home may hear that it holds, and
-// needs no more.
+// Failpoints at which the target has already been asked to restore. A one-way partition may still let the
+// home node learn that the restored copy is paused and ready, which is enough for the commit.
 const RESTORING: readonly MigrationFailpoint[] = ['target-restoring', 'target-paused'];
 
 function mayStillCommit(move: MigrationKind, { failpoint, expected }: Cell): boolean {
@@ -78,7 +81,7 @@ function mayStillCommit(move: MigrationKind, { failpoint, expected }: Cell): boo
 }
 
 describe.each(sample(SCENARIOS, 3))(
-  '$migration move, cut between $between $direction',
+  '$migration migration, temporary partition between $between ($direction)',
   ({ migration, from, to, direction, row }) => {
     testEachFailpoint(crashLab, {
       cells: cellsOf(row).map((cell) =>
@@ -93,7 +96,7 @@ describe.each(sample(SCENARIOS, 3))(
           event: async () => {
             await partition(from, to, direction);
             crashLab.releaseAll();
-            await delay(PARTITION_MS); // the length of the cut is the event itself
+            await delay(PARTITION_MS); // a fixed delay, because the duration is what is tested
             await crashLab.lab.heal();
           },
         }),

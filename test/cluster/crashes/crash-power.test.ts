@@ -1,4 +1,7 @@
-// Power loss of a node at every moment of a move. The others go on at once; then it boots again, empty.
+// Crash tests that cut a node's power at each step (failpoint) of a migration. The other nodes continue
+// immediately. The failed node then boots again, without any of its former processes.
+//
+// A "first" migration goes from the home node n1 to n2, and an "onward" migration from n2 to n3.
 import { CrashLab } from '../../helpers/crash-lab';
 import { expectOutcome, runScenario } from '../../helpers/crash-matrix';
 import { testEachFailpoint } from '../../helpers/crash-suite';
@@ -20,25 +23,28 @@ afterAll(async () => {
   scratch.remove();
 });
 
-describe.each(sample(POWER_LOST, 3))('$migration move, its $role loses power', ({ migration, role, row }) => {
-  const node = nodeOf(migration, role);
-  testEachFailpoint(crashLab, {
-    cells: cellsOf(row),
-    run: (cells) =>
-      runScenario(crashLab, program, scratch.path, {
-        migration,
-        cells,
-        event: async () => {
-          await crashLab.powerOff(node);
-          crashLab.releaseAll();
-          await crashLab.boot(node);
-        },
-      }),
-    check: (cell, observed) => expectOutcome(cell, observed, role !== 'home'),
-  });
-});
+describe.each(sample(POWER_LOST, 3))(
+  '$migration migration, the $role node loses power',
+  ({ migration, role, row }) => {
+    const node = nodeOf(migration, role);
+    testEachFailpoint(crashLab, {
+      cells: cellsOf(row),
+      run: (cells) =>
+        runScenario(crashLab, program, scratch.path, {
+          migration,
+          cells,
+          event: async () => {
+            await crashLab.powerOff(node);
+            crashLab.releaseAll();
+            await crashLab.boot(node);
+          },
+        }),
+      check: (cell, observed) => expectOutcome(cell, observed, role !== 'home'),
+    });
+  },
+);
 
-test('who cannot know stays frozen until its home is back, and krgps says so', async () => {
+test('keeps in-doubt copies frozen until their home node is back, and shows that in krgps', async () => {
   const cells = cellsOf('---- --G- -G- --- ---');
   const listProcesses = (): Promise<string> =>
     crashLab.shell('n2').run("krgps --no-headers -o comm,stat,cantmove | grep '^journal'");

@@ -1,4 +1,7 @@
-// The network is cut at every moment of a move and not healed before both sides have given each other up.
+// Crash tests that partition the network at each step (failpoint) of a migration, and heal the partition only
+// after both sides have timed out.
+//
+// A "first" migration goes from the home node n1 to n2, and an "onward" migration from n2 to n3.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { CrashLab } from '../../helpers/crash-lab';
 import { expectOutcome, runScenario, type PausedMigration } from '../../helpers/crash-matrix';
@@ -9,7 +12,7 @@ import { compileFixture, eventually, migrateTo, pidOf, scratchDirectory } from '
 import { sample } from '../../helpers/sample';
 
 const TIMEOUT_S = 5;
-const DETECTION_S = 10; // pings are not answered for so long, and then it is looked at
+const DETECTION_S = 10; // time for pings to go unanswered before the silence is examined
 const EXIT_TIMEOUT_MS = 60_000;
 
 const scratch = scratchDirectory();
@@ -25,12 +28,13 @@ afterAll(async () => {
   scratch.remove();
 });
 
-// Says "still" when no copy of a victim is given a CPU.
+// A script that prints "still" if no copy of the journal fixture on the node gets any CPU time for 0.3 s.
 const CHECK_FROZEN_SCRIPT = `look() { cat /dev/null $(pgrep -x journal | sed 's|.*|/proc/&/schedstat|'); }
 a=$(look); sleep 0.3; [ "$a" = "$(look)" ] && echo still`;
 
-// Neither side may wait for the other: the home's deputies end, and the bodies run no more, while the cable is
-// still out.
+// Waits until each side has given up independently, while the partition still lasts. On the home node, the
+// deputies (the relays that stand in for migrated processes) must have been killed. On the partitioned node,
+// the migrated processes must have stopped running.
 async function waitForBothSidesToAbort(
   paused: readonly PausedMigration[],
   partitionedNode: string,
@@ -52,7 +56,7 @@ async function waitForBothSidesToAbort(
 }
 
 describe.each(sample(LASTING_PARTITION, 2))(
-  '$migration move, the network between $between does not come back in time',
+  '$migration migration, the partition between $between outlasts the timeout',
   ({ migration, between, row }) => {
     const [from, to] = between.map((role) => nodeOf(migration, role)) as [string, string];
     testEachFailpoint(crashLab, {
@@ -72,7 +76,7 @@ describe.each(sample(LASTING_PARTITION, 2))(
   },
 );
 
-test('a program whose home is silent for too long stands still, also when its own agent begins anew, and goes on; a silent host costs it nothing', async () => {
+test('freezes a guest while its home agent is silent, even across an agent restart, but tolerates a silent remote agent', async () => {
   await crashLab.ensureReady();
   const file = `${scratch.path}/ticks`;
   const running = crashLab.lab.exec(
@@ -102,7 +106,8 @@ test('a program whose home is silent for too long stands still, also when its ow
     () => Promise.resolve(readFileSync(file, 'utf8').length),
     (length) => length > ticks,
   );
-  // nor is it given up when the agent of its host is silent: it runs on without that
+  // The home node must not give up on the program when only the remote node's agent is silent, because the
+  // program keeps running without that agent.
   const remoteAgentPid = await agentOf('n2');
   await crashLab.shell('n2').run(`kill -STOP ${remoteAgentPid}`);
   await new Promise((resolve) => setTimeout(resolve, 1000 * (TIMEOUT_S + DETECTION_S)));

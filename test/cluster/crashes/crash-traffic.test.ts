@@ -1,12 +1,12 @@
-// Agents die again and again, and come back by themselves, while two hundred megabytes or more flow through a
-// program that moved.
+// Crash test that repeatedly kills random agents, which restart automatically, while at least 200 MB flow
+// through the pipes of a migrated program.
 import { writeFileSync } from 'node:fs';
 import { CrashLab } from '../../helpers/crash-lab';
 import { mulberry32 } from '../../helpers/random';
 import { migrateTo, pidOf, scratchDirectory } from '../../helpers/migration';
 
 const MEGABYTES = process.env.KRG_LONG === undefined ? 200 : 1000;
-// on a busy machine an agent needs seconds to come back, and nothing flows meanwhile
+// Generous, because on a busy machine an agent takes seconds to restart, and no data flows in the meantime.
 const TRAFFIC_TIMEOUT_MS = 600_000;
 
 const scratch = scratchDirectory();
@@ -18,7 +18,7 @@ afterAll(async () => {
 });
 
 test(
-  'the agents of every node are killed in the middle of heavy traffic: every byte once, in order',
+  'delivers every byte once and in order while agents on all nodes are killed during heavy traffic',
   async () => {
     await crashLab.ensureReady();
     const running = crashLab.lab.exec(
@@ -26,14 +26,15 @@ test(
       [
         'bash',
         '-c',
-        // the shell does not wait for what tee writes to
+        // The script polls for the file "sent", because bash does not wait for tee's process substitution.
         `(until [ -e ${scratch.path}/go ]; do sleep 0.05; done; exec head -c ${MEGABYTES}M /dev/urandom) | tee >(md5sum >${scratch.path}/sent) | cat | md5sum; echo \${PIPESTATUS[@]}; until [ -s ${scratch.path}/sent ]; do sleep 0.05; done; cat ${scratch.path}/sent`,
       ],
       { timeoutMs: TRAFFIC_TIMEOUT_MS },
     );
     const ended = running.then(() => true);
     const pid = await pidOf(crashLab.lab, 'cat');
-    await migrateTo(crashLab.lab, pid, 'n2'); // nothing flows before, or it might be over by then
+    // The data starts to flow only after the migration; otherwise the transfer might finish first.
+    await migrateTo(crashLab.lab, pid, 'n2');
     writeFileSync(`${scratch.path}/go`, '');
     const random = mulberry32(MEGABYTES);
     let kills = 0;

@@ -1,5 +1,7 @@
-// Emptying a node: guests go home or elsewhere, own processes to others, nobody comes meanwhile, and what
-// stays says why.
+// Tests draining a node with `krgadm nodes expel`, and the reboots and rolling upgrades that depend on
+// draining. Guests (processes that started on another node) go home or to a third node, and the node's own
+// processes go to other nodes. The draining node accepts no new processes, and the command reports a reason
+// for each process that cannot leave.
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { eventually, migrateTo, locateProcess } from '../../helpers/migration';
@@ -20,7 +22,7 @@ function failpoint(node: string, name: string): string {
   return join('/proc', String(lab.initPid(node)), 'root/run/krg/failpoints', name);
 }
 
-/** PIDs on a node of sleepers with this many seconds. */
+/** Starts `count` copies of a command that executes `sleep` on a node, and returns their PIDs. */
 async function startSleepers(node: string, count: number, command: string): Promise<number[]> {
   const started = await lab.exec(node, [
     'bash',
@@ -34,7 +36,7 @@ async function startSleepers(node: string, count: number, command: string): Prom
     );
     return list.ok ? list.value.processes.map(({ comm }) => comm) : [];
   };
-  // as long as it is krgrun it may not move
+  // Wait until every process has executed sleep, because krgrun itself cannot be migrated.
   await eventually(names, (found) => found.filter((name) => name === 'sleep').length === count);
   return pids;
 }
@@ -49,7 +51,7 @@ async function killAll(node: string, pids: readonly number[]): Promise<void> {
   );
 }
 
-test('own processes that may move leave for the other nodes, others stay and are not spoken of', async () => {
+test("migrates the node's own migratable processes to other nodes and silently leaves the rest", async () => {
   const migratable = await startSleepers('n1', 8, 'krgrun sleep 1000');
   const pinned = await startSleepers('n1', 1, 'sleep 1000');
   const done = await lab.exec('n1', ['krgadm', 'nodes', 'expel']);
@@ -58,7 +60,7 @@ test('own processes that may move leave for the other nodes, others stay and are
     stdout: expect.stringContaining('n1 drained: 8 processes migrated\n') as string,
   });
   const nodes = await nodeOf(migratable);
-  expect([...new Set(nodes)].sort()).toEqual(['n2', 'n3']); // sleepers are spread
+  expect([...new Set(nodes)].sort()).toEqual(['n2', 'n3']); // even idle processes are spread
   expect(await nodeOf(pinned)).toEqual(['n1']);
   expect(done.stdout).not.toContain(String(pinned[0]));
   const log = await lab.exec('n1', ['krgadm', 'log']);
@@ -71,7 +73,7 @@ interface Counts {
   readonly remoteCount: number;
 }
 
-test('guests go home, asked for from anywhere', async () => {
+test('sends guests home when the drain is requested from another node', async () => {
   const guests = await startSleepers('n1', 3, 'sleep 1000');
   for (const pid of guests) await migrateTo(lab, pid, 'n2');
   const done = await lab.exec('n3', ['krgadm', 'nodes', 'expel', 'n2']);
@@ -87,7 +89,7 @@ test('guests go home, asked for from anywhere', async () => {
   await killAll('n1', guests);
 }, 60_000);
 
-test('what cannot move stays with its reason, and with --all the rest leaves too', async () => {
+test('reports why a locked process stays, and migrates processes without CAN_MIGRATE with --all', async () => {
   const [locked = 0] = await startSleepers('n1', 1, 'krgrun sleep 1000');
   await lab.exec('n1', ['krgcapset', '--lock', '--pid', String(locked)]);
   const [plain = 0] = await startSleepers('n1', 1, 'sleep 1000');
@@ -99,7 +101,7 @@ test('what cannot move stays with its reason, and with --all the rest leaves too
   await killAll('n1', [locked, plain]);
 }, 60_000);
 
-test('while a node is emptied it takes nobody and is not emptied twice; an interrupt lets go of what has not begun', async () => {
+test('rejects arrivals and a second drain while draining, and cancels pending migrations on SIGINT', async () => {
   const pids = await startSleepers('n1', 12, 'krgrun sleep 1000');
   const [other = 0] = await startSleepers('n2', 1, 'sleep 1000');
   writeFileSync(failpoint('n1', 'home-prepared'), 'pause');
@@ -129,12 +131,12 @@ test('while a node is emptied it takes nobody and is not emptied twice; an inter
     String((await nodeOf(pids)).filter((node) => node !== 'n1').length),
   ]);
   expect(await nodeOf(pids)).toContain('n1');
-  await migrateTo(lab, other, 'n1'); // it takes processes again
+  await migrateTo(lab, other, 'n1'); // n1 accepts processes again
   await killAll('n1', pids);
   await killAll('n2', [other]);
 }, 60_000);
 
-test('a machine is rebooted without its guests, which come back to it; what would end with it keeps it up', async () => {
+test('drains guests before a reboot and returns them afterwards, but refuses a reboot that would kill local processes', async () => {
   const guests = await startSleepers('n1', 2, 'krgrun sleep 1000');
   for (const pid of guests) await migrateTo(lab, pid, 'n2');
   const [localPid = 0] = await startSleepers('n2', 1, 'krgrun sleep 1000');
@@ -155,7 +157,7 @@ test('a machine is rebooted without its guests, which come back to it; what woul
   await killAll('n1', guests);
 }, 60_000);
 
-test('an upgrade goes from machine to machine, this one last, and stops at the first that fails', async () => {
+test('upgrades one node at a time, the local node last, and stops at the first failure', async () => {
   const [guest = 0] = await startSleepers('n1', 1, 'krgrun sleep 1000');
   await migrateTo(lab, guest, 'n2');
   await lab.exec('n3', ['touch', '/run/reboot-required']);
@@ -173,7 +175,7 @@ test('an upgrade goes from machine to machine, this one last, and stops at the f
     'sh',
     '-c',
     'kill $(ps --ppid 1 -o pid=,args= | awk "/agent\\/main.js/ { print \\$1 }") && touch /run/renewed',
-  ]); // as a new krg does
+  ]); // Restart the agent, as installing a new version of krg does.
   const done = await upgrading;
   expect(done).toMatchObject({ code: 0, stderr: '' });
   expect(done.stdout).toMatch(
@@ -195,7 +197,7 @@ test('an upgrade goes from machine to machine, this one last, and stops at the f
   await killAll('n1', [guest]);
 }, 90_000);
 
-test('an upgrade whose connection is lost finishes the machine that it is at', async () => {
+test("finishes the current node's upgrade after the administrator's connection is lost", async () => {
   const command = 'echo begun; until [ -e /run/go ]; do sleep 0.1; done; echo ended';
   const upgrading = lab.spawn('n1', [
     'sh',

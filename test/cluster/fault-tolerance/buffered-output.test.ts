@@ -1,4 +1,6 @@
-// A job with --output=held: what is read of it is never said a second time in another way, though its host dies.
+// Tests `krgrun --output=held`, which buffers the output of a job (a program that krg checkpoints and
+// restarts after a failure) on the home node until the next checkpoint. When the job's remote node fails, the
+// restarted job must not contradict output that the reader has already received.
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/migration';
 
@@ -7,7 +9,7 @@ let lab: Lab;
 
 const runInNode = (script: string): Promise<string> => lab.output('n1', ['sh', '-c', script], { cwd: '/' });
 
-// Each line has what will never come again, and all that came before.
+// Each line contains a value that a second run would not reproduce, and the sum of all such values so far.
 const PROGRAM = `import time
 total = 0
 for i in range(1, ${LINES} + 1):
@@ -21,7 +23,10 @@ interface Line {
   readonly total: number;
 }
 
-/** The whole ones: Python without buffers writes a line word by word. At first there is no file. */
+/**
+ * Returns the complete lines that the reader has received. Unbuffered Python writes a line field by field, so
+ * the last line may be partial. The result is empty until the file exists.
+ */
 async function linesRead(): Promise<Line[]> {
   const { stdout } = await lab.exec('n1', ['cat', '/srv/read'], { cwd: '/' });
   return stdout
@@ -42,7 +47,7 @@ beforeAll(async () => {
 
 afterAll(() => lab.stop());
 
-test('what is read was said by the program as it ends', async () => {
+test('delivers only output that is consistent with the restarted job', async () => {
   await lab.exec('n1', ['sh', '-c', 'cat > /srv/job.py'], { stdin: PROGRAM });
   await runInNode('krgrun --node n2 --output=held python3 /srv/job.py 2> /srv/errors | cat > /srv/read &');
   const before = await eventually(linesRead, ({ length }) => length > 100, 60_000);

@@ -1,5 +1,6 @@
-// Jobs that write over what is in their files, as SQLite does, find those as they were at their save when their home has
-// lost power: but not where that would take away what others write.
+// Tests file rollback for jobs (programs that krg checkpoints and restarts after a failure) that overwrite
+// files in place, as SQLite does. After the home node loses power, each job must find its files as they were
+// at its checkpoint, unless the rollback would discard the writes of other processes.
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/migration';
 
@@ -10,7 +11,8 @@ const runInNode = (script: string): Promise<string> => lab.output('n1', ['sh', '
 const asUser = (user: string, script: string): Promise<string> =>
   lab.output('n1', ['su', user, '-s', '/bin/bash', '-c', `umask 022; cd /srv/jobs; ${script}`], { cwd: '/' });
 
-// Each is saved while it waits for `saved`, and at no later time, and dies while it waits for `lost`.
+// Prelude of every job's program. A job's last checkpoint is taken while the job waits for the file `saved`,
+// and the home node loses power while the job waits for the file `lost`.
 const STEPS = `
 import os, sqlite3, sys, time
 name, path = sys.argv[1:]
@@ -19,7 +21,9 @@ def reach(step, awaited):
     while not os.path.exists(awaited): time.sleep(0.1)
 `;
 
-// By then it has added rows for good, and half of a change is in its file, as the journal beside it says.
+// At the power loss, this program has committed rows since its checkpoint and is in the middle of another
+// transaction. Part of that transaction is already in the database file, and SQLite's rollback journal
+// exists.
 const ROWS = `${STEPS}
 base = sqlite3.connect(path, isolation_level=None)
 base.execute('pragma cache_size = 10')
@@ -52,7 +56,7 @@ os.pwrite(file, b'%d' % (int(os.pread(file, 1, 0)) + 1), 0)
 reach('changed', 'lost')
 print(int(os.pread(file, 1, 0)))`;
 
-// As a compiler between two of its steps.
+// Behaves like a compiler between two passes: at the checkpoint, a temporary file exists but is not open.
 const STEPPING = `${STEPS}
 import shutil, tempfile
 directory = tempfile.mkdtemp()
@@ -91,7 +95,10 @@ const waitForFile = (name: string): Promise<string> =>
     TIMEOUT_MS,
   );
 
-/** The line of the log that says that this job goes on, or these words. */
+/**
+ * Waits for the agent's log line that has `phrase` after the job's PID and name, and returns the line from
+ * the PID onward. The default phrase is the one that reports a successful restart.
+ */
 async function waitForLogLine(name: string, phrase = 'restarted from'): Promise<string> {
   const line = new RegExp(`\\b${await waitForFile(`${name}.ready`)} \\(python3\\) ${phrase}.*`);
   const log = await eventually(
@@ -140,12 +147,15 @@ beforeAll(async () => {
   await runInNode('touch /srv/jobs/saved');
   for (const { name } of JOBS) await waitForFile(`${name}.changed`);
   await runInNode(`install -d -o anna ${taken}`);
-  await runInNode('chage -E 1 anna; chage -E 1 bob'); // none is begun again before he has changed his file
+  // Expire both accounts, so that no job restarts before the test has modified the file `later`.
+  await runInNode('chage -E 1 anna; chage -E 1 bob');
   await lab.kill('n1');
   await lab.boot('n1');
   await waitForLogLine('later', 'was not restarted');
   await runInNode('touch /srv/jobs/lost; echo 5 1<> /srv/jobs/later');
-  await lab.kill('n1'); // the next start is later than that
+  // Reboot again. The change to `later` then precedes the latest boot, but must still count as the change of
+  // another process.
+  await lab.kill('n1');
   await lab.boot('n1');
   await runInNode('chage -E -1 anna; chage -E -1 bob');
 }, 300_000);
@@ -156,12 +166,12 @@ afterAll(async () => {
   else process.env.KRG_FAILPOINTS = previousFailpoints;
 });
 
-describe.each(['home', 'away'])('a job with SQLite, %s', (name) => {
-  test('adds each row once', async () => {
+describe.each(['home', 'away'])('a job that uses SQLite (%s)', (name) => {
+  test('inserts each row exactly once', async () => {
     expect(await waitForFile(`${name}.out`)).toBe(ALL_ROWS);
   }, 120_000);
 
-  test("what was found is kept beside as its user's, with its journal", async () => {
+  test('keeps the replaced database and its journal as a backup that the user owns', async () => {
     const backupPattern = new RegExp(`/${name}\\.db was rolled back; its previous content is in ([^;\\s]+)`);
     const backupPath = backupPattern.exec(await waitForLogLine(name))?.[1] ?? '';
     expect(await runInNode(`cd /srv/jobs; stat -c '%U %a' ${backupPath} ${backupPath}-journal`)).toBe(
@@ -173,25 +183,25 @@ describe.each(['home', 'away'])('a job with SQLite, %s', (name) => {
 });
 
 test.each(['home', 'away'])(
-  'a job finds the temporary files that it has removed since its save, %s',
+  'restores the temporary files that a job removed after its checkpoint (%s)',
   async (name) => {
     expect(await waitForFile(`steps-${name}.out`)).toBe('first step');
   },
   120_000,
 );
 
-test('one waits where another user has taken the name of its temporary directory', async () => {
+test('does not restart a job whose temporary directory now belongs to another user', async () => {
   expect(await waitForLogLine('steps-taken', 'was not restarted: /home')).toContain(
     'now belongs to another user',
   );
   expect(await runInNode('cat /srv/jobs/steps-taken.out; find ~bob/steps-taken -type f')).toBe('');
 }, 120_000);
 
-test('one that had come home finds the open file that it has renamed since', async () => {
+test('restores an open file that a job renamed after migrating back home', async () => {
   expect(await waitForFile('returned.out')).toBe('before after');
 }, 120_000);
 
-test('one whose database has a write-ahead log waits, and no log of its save is put beside that', async () => {
+test('does not restart a job whose database has a write-ahead log, and restores no stale log', async () => {
   const count = `python3 -c "import sqlite3; print(*sqlite3.connect('logged.db').execute('select count(*) from rows').fetchone())"`;
   expect(await waitForLogLine('logged', 'was not restarted: /srv/jobs/logged.db')).toContain(
     'has a write-ahead log',
@@ -204,7 +214,7 @@ test.each([
   ['large', 'not rolled back: the read-write files total 65', '2'],
   ['later', 'not rolled back: /srv/jobs/later was modified by another process', '6'],
 ])(
-  'a file that is not put back is named in the log: %s',
+  'logs a file that is not rolled back: %s',
   async (name, message, count) => {
     expect(await waitForLogLine(name)).toContain(message);
     expect(await waitForFile(`${name}.out`)).toBe(count);

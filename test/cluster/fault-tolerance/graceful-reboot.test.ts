@@ -1,4 +1,5 @@
-// A machine that is rebooted by krgadm: its jobs do not keep it from that, lose nothing, and are there when it is back.
+// Tests `krgadm nodes reboot` on a node that has jobs (programs that krg checkpoints and restarts after a
+// failure). The jobs must not block the reboot, must lose no work, and must restart when the node is back.
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/migration';
 
@@ -14,8 +15,8 @@ beforeAll(async () => {
 
 afterAll(() => lab.stop());
 
-test('krgadm nodes reboot saves the jobs of the machine first', async () => {
-  // it does not end before the machine is back, however long that takes
+test('checkpoints the jobs of a node before krgadm nodes reboot, and restarts them afterwards', async () => {
+  // The job waits for the file `back`, so the job outlasts the reboot even on a slow machine.
   const loop = `i=0; while [ $i -lt ${COUNT} ]; do i=$((i+1)); echo $i; sleep 0.1; done
     until [ -e back ]; do sleep 0.1; done; echo end`;
   const script = `cd /srv/jobs; krgrun --home --survive sh -c '${loop}' > out &`;

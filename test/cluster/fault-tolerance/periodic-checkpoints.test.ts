@@ -1,5 +1,6 @@
-// Saves of a running program: whatever becomes of one, the program and the saves before it stay; and what has computed
-// for long is saved without being asked for.
+// Tests the periodic checkpoints of a job (a program that krg restarts after a failure). A checkpoint that
+// fails must harm neither the program nor the earlier checkpoints. With the setting `survive.after`, a
+// program that has used enough CPU time becomes a job automatically.
 import { readdirSync } from 'node:fs';
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/migration';
@@ -7,11 +8,11 @@ import { refusalText } from '../../helpers/refusal-matchers';
 
 const previousFailpoints = process.env.KRG_FAILPOINTS;
 const FIND_AGENT = "pgrep -of '^[^ ]*/node .*dist/agent/main.js --config'";
-// Whoever asks while there is no agent is told so.
+// `krgadm` fails while no agent is running, so this script retries until the new agent answers.
 const WAIT_FOR_AGENT = 'until krgadm jobs > /dev/null 2>&1; do sleep 0.1; done';
 let lab: Lab;
 
-/** A script that changes a line of the configuration, and has the agent read that. */
+/** Returns a shell script that replaces one line of krg.toml and makes the agent reload the file. */
 const changeSettingScript = (before: string, after: string): string =>
   `sed -i 's/^${before}$/${after}/' /run/krg/krg.toml; kill -HUP $(${FIND_AGENT})`;
 const runInNode = (script: string): Promise<string> => lab.output('n1', ['sh', '-c', script], { cwd: '/' });
@@ -34,7 +35,7 @@ async function waitForJob(
   return eventually(find, predicate, 60_000);
 }
 
-/** Names of the whole saves of a job. */
+/** Returns the directory names of a job's complete checkpoints. */
 function listCheckpoints(pid: number): string[] {
   const jobs = `/run/krglab-${lab.name}/n1/kept/krg/jobs`;
   const jobDirectory = readdirSync(jobs).find((name) => name.endsWith(`.${pid}`)) ?? '';
@@ -44,7 +45,7 @@ function listCheckpoints(pid: number): string[] {
 }
 
 beforeAll(async () => {
-  process.env.KRG_FAILPOINTS = '1'; // the lab passes it on to its agents
+  process.env.KRG_FAILPOINTS = '1'; // the lab's agents inherit the variable
   lab = await startLab({ nodes: 1 });
   await runInNode(changeSettingScript('interval = "auto"', 'interval = "1s"'));
   await runInNode(changeSettingScript('after = "never"', 'after = "3s"'));
@@ -56,7 +57,7 @@ afterAll(async () => {
   else process.env.KRG_FAILPOINTS = previousFailpoints;
 });
 
-test('two whole saves stay; one that fails or is killed harms neither them nor the program', async () => {
+test('keeps two complete checkpoints, and survives a checkpoint that fails or kills the agent', async () => {
   const script = 'for i in $(seq 1000); do echo $i; sleep 0.1; done';
   const user = ['setpriv', '--reuid', '51000', '--regid', '51000', '--clear-groups'];
   const command = [...user, 'krgrun', '--home', '--survive', 'bash', '-c', script];
@@ -73,8 +74,9 @@ test('two whole saves stay; one that fails or is killed harms neither them nor t
   expect(before).toHaveLength(2);
   await runInNode(changeSettingScript('checkpoint_disk_percent = 10', 'checkpoint_disk_percent = 0'));
   await waitForJob('seq 1000', (found) => /limits\.checkpoint_disk_percent/.test(found?.reason ?? ''));
-  expect(listCheckpoints(pid)).toEqual(before.slice(1)); // the last of each job stays
-  // not before, or it might be saved once more until the agent has read that it may not
+  expect(listCheckpoints(pid)).toEqual(before.slice(1)); // a job always keeps its latest checkpoint
+  // Remove the failpoint only now. If it were removed earlier, another checkpoint might succeed before the
+  // agent had loaded the zero disk quota.
   await runInNode(
     `rm /run/krg/failpoints/criu-dump; ${changeSettingScript('checkpoint_disk_percent = 0', 'checkpoint_disk_percent = 10')}`,
   );
@@ -83,7 +85,7 @@ test('two whole saves stay; one that fails or is killed harms neither them nor t
   await eventually(
     () => runInNode(`${FIND_AGENT} || :`),
     (now) => now !== agent,
-    60_000, // what was not saved is tried later and later
+    60_000, // failed checkpoints are retried with backoff
   );
   await runInNode(`rm /run/krg/failpoints/source-frozen; ${WAIT_FOR_AGENT}`);
   await waitForJob('seq 1000', (found) => found?.reason === '' && found.checkpointAgeMs > 0);
@@ -101,7 +103,7 @@ test('two whole saves stay; one that fails or is killed harms neither them nor t
   );
 }, 120_000);
 
-test('with survive.after what has computed for so long is saved by itself', async () => {
+test('checkpoints a program automatically once it has used the CPU time set by survive.after', async () => {
   const script = 'while :; do : busy; done';
   const run = lab.spawn('n1', ['krgrun', '--home', 'bash', '-c', script], { stdin: '' });
   const job = await waitForJob(': busy', (found) => (found?.checkpointAgeMs ?? 0) > 0);

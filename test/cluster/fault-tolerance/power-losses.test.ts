@@ -1,5 +1,8 @@
-// A job whose hosts and home lose power at random moments ends as if nothing had been, and never runs twice.
-// With KRG_LONG=1 many times; KRG_SEED=NUMBER has it choose other moments.
+// Randomized test of fault tolerance. The remote nodes and the home node of a job (a program that krg
+// checkpoints and restarts after a failure) lose power at random times. The job must produce the same results
+// as an undisturbed run, and two copies must never run concurrently.
+//
+// KRG_LONG=1 increases the number of power losses. KRG_SEED=NUMBER selects a different random sequence.
 import { closeSync, mkdirSync, openSync, readdirSync, readFileSync, readSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -23,7 +26,9 @@ const FEED_INTERVAL_MS = 30;
 const MAX_PAUSE_MS = LONG ? 8000 : 2500;
 const AS_USER = ['setpriv', '--reuid', USER, '--regid', USER, '--clear-groups'];
 const HEARTBEAT_ADDRESS = 0x1000000000;
-// It reads 4096 bytes at once, and would have a part of a number when its home dies, whose rest was in a pipe.
+// Maximum number of input lines that the job has not yet answered. The fixture reads 4096 bytes at a time, so
+// with a larger backlog a read could end in the middle of a number. The rest of that number would be lost
+// with the pipe when the home node fails.
 const MAX_UNACKNOWLEDGED = 400;
 const LAST_LINE = /(\d+) \w+\n$/;
 
@@ -46,18 +51,21 @@ afterAll(async () => {
   scratch.remove();
 });
 
-// A node that boots has its settings from the lab again.
+// Must be repeated after each boot, because the lab resets the configuration of a node that boots.
 async function shortenCheckpointInterval(): Promise<void> {
   const set = `sed -i 's/^interval = "auto"/interval = "3s"/' /run/krg/krg.toml
     kill -HUP $(pgrep -of '^[^ ]*/node .*dist/agent/main.js --config')`;
   await lab.output('n1', ['sh', '-c', set]);
 }
 
-/** Looks at the copies of the victim on all nodes, which are processes of this machine as others' are. */
+/**
+ * Detects two copies of the fixture that run concurrently, by polling the heartbeat counter in each copy's
+ * memory. All lab nodes run on the test machine, so the machine's /proc lists the copies on every node.
+ */
 class SplitBrainMonitor {
   private heartbeats = new Map<string, bigint>();
   readonly faults: string[] = [];
-  /** The one that ran last. */
+  /** PID, on the test machine, of the copy that ran most recently. */
   running = '';
   private readonly timer = setInterval(() => this.poll(), 50).unref();
 
@@ -88,18 +96,18 @@ function readHeartbeats(pid: string): bigint {
       closeSync(memory);
     }
   } catch {
-    // it has ended, or is only just being made
+    // The process has exited or is still being created.
   }
   return heartbeats.readBigInt64LE();
 }
 
-/** The job, with somebody who gives it numbers. */
+/** The job under test, together with a timer that feeds consecutive numbers to the job's input. */
 class Job {
   pid = 0;
   next = 1;
   private first = 1;
   private maxSent = 1;
-  /** What it has said, from each start of its home on. */
+  /** The processes that collect the job's output, one for each boot of the home node. */
   readonly runs: TestProcess[] = [];
   private readonly timer = setInterval(() => this.feed(), FEED_INTERVAL_MS).unref();
 
@@ -132,7 +140,11 @@ class Job {
     clearInterval(this.timer);
   }
 
-  /** What it did since its last save it has to do again, or files that it has made since tell of that. */
+  /**
+   * Closes the job's input and returns the exit code. First waits until the input has passed the highest
+   * number sent before any restart. Otherwise, files that the job created after its last checkpoint would be
+   * left over and would differ from the undisturbed run.
+   */
   async end(): Promise<number | null> {
     await eventually(
       () => Promise.resolve(this.next),
@@ -168,7 +180,7 @@ async function failRemoteNode(job: Job, monitor: SplitBrainMonitor): Promise<voi
   await pause(MAX_PAUSE_MS * random());
   const remoteNode = await locateProcess(lab, job.pid);
   const before = monitor.running;
-  const staysDead = LONG && random() < 0.1; // until its lease is over
+  const staysDead = LONG && random() < 0.1; // until the job's lease expires
   recordEvent(`${remoteNode} loses power${staysDead ? ' for long' : ''}`);
   await lab.kill(remoteNode);
   if (!staysDead) await lab.boot(remoteNode);
@@ -204,7 +216,7 @@ const recordEvent = (event: string): void => {
 };
 
 test(
-  'it ends as one that nothing has disturbed',
+  'produces the same results as an undisturbed run despite random power losses',
   async () => {
     const directory = join(scratch.path, 'disturbed');
     const baselineDirectory = join(scratch.path, 'calm');
@@ -255,13 +267,16 @@ test(
   LONG ? 1_800_000 : 150_000,
 );
 
-// What it opens anew for each line has some of them twice after a start of its home (docs/survive.md).
+// Reads one of the job's output files. The fixture reopens the file `anew` for each line, and a restart after
+// a home node reboot does not roll back such a file (see docs/guide/fault-tolerance.md). Duplicate lines in
+// that file are therefore expected and removed.
 function readOutputFile(directory: string, name: string): string {
   const text = readFileSync(join(directory, name), 'utf8');
   return name === 'anew' ? [...new Set(text.split('\n'))].join('\n') : text;
 }
 
-// After a start of its home it says again what it has said since its save.
+// Joins the output from successive boots of the home node. After each reboot, the job repeats the output
+// since its last checkpoint, so the overlap is removed. A gap in the output is marked in the result.
 function joinOutputs(parts: readonly string[], expected: string): string {
   let all = '';
   for (const part of parts) {

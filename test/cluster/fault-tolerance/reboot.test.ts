@@ -1,5 +1,6 @@
-// Jobs of a home that loses power: they come back by themselves and end as if nothing had been, or wait for what only
-// a person can say.
+// Tests the restart of jobs (programs that krg checkpoints periodically) after their home node loses power.
+// Each job must either restart automatically and finish correctly, or wait for a user or an administrator to
+// act.
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/migration';
 import { refusalText } from '../../helpers/refusal-matchers';
@@ -20,7 +21,9 @@ interface Job {
 
 const jobs = async (): Promise<Job[]> => JSON.parse(await runInNode('krgadm jobs --json')) as Job[];
 
-/** The job with this word in its command line, when it is as wanted. */
+/**
+ * Polls the job whose command line contains `keyword` until `predicate` accepts the job, and returns the job.
+ */
 async function waitForJob(
   keyword: string,
   predicate: (job: Job | undefined) => boolean,
@@ -30,7 +33,8 @@ async function waitForJob(
   return eventually(find, predicate, 60_000);
 }
 
-// All are saved before the node dies, for that and its start take longest; none ends before.
+// All tests share one power loss, because checkpointing and booting take most of the time. No job exits by
+// itself before the power loss.
 const ANNA_SCRIPT = `cd /srv/jobs
 sh -c "while sleep 0.2; do echo theirs; done" >> shared &
 exec 9< <(echo pear; echo apple; exec sleep 1000)
@@ -71,13 +75,13 @@ beforeAll(async () => {
   await lab.kill('n1');
   await lab.boot('n1');
   await runInNode('touch /srv/jobs/lost');
-  // their command lines are read from their saves
+  // Wait until the agent has read the checkpoints, which supply the jobs' command lines.
   await eventually(jobs, (all) => all.length > 0 && all.every(({ checkpointAgeMs }) => checkpointAgeMs > 0));
 }, 150_000);
 
 afterAll(() => lab.stop());
 
-test('a program that appends, and writes a result, ends as if nothing had been', async () => {
+test('restarts a job that appends to a log, without lost or duplicate lines', async () => {
   await eventually(
     () => runInNode('cat /srv/jobs/result'),
     (result) => result !== '',
@@ -89,7 +93,7 @@ test('a program that appends, and writes a result, ends as if nothing had been',
   expect((await runInNode('cat /srv/jobs/log')).split('\n')).toEqual(numbers);
 }, 90_000);
 
-test('one at the end of a pipe waits for more, and its user alone can give it that', async () => {
+test('makes a job that read from a pipe wait for new input, which only its user may attach', async () => {
   const job = await waitForJob('sort', (found) => found?.state === 'waiting');
   const attach = `krgadm attach ${job?.pid ?? 0}`;
   expect(job?.reason).toBe(`input pipe is gone; reconnect with ${attach}`);
@@ -103,7 +107,7 @@ test('one at the end of a pipe waits for more, and its user alone can give it th
   expect(await runInNode('cat /srv/jobs/fruit')).toBe('apple\nfig\npear\nsorted');
 }, 90_000);
 
-test('a group that its user has left is not given back', async () => {
+test('does not restore a group from which the user has been removed', async () => {
   await runInNode('rm /srv/jobs/groups');
   const groups = await eventually(
     () => runInNode('cat /srv/jobs/groups 2>&1 || :'),
@@ -112,7 +116,7 @@ test('a group that its user has left is not given back', async () => {
   expect(groups).toBe(await runInNode('id -g anna'));
 }, 90_000);
 
-test('what others write to as well is left, and said so', async () => {
+test('does not roll back a file that other processes also write, and logs the fact', async () => {
   const log = await eventually(
     () => runInNode('krgadm log'),
     (text) => text.includes('shared: left'),
@@ -122,7 +126,7 @@ test('what others write to as well is left, and said so', async () => {
   );
 }, 90_000);
 
-test("nothing begins for an account that is not valid, before it is; root's is for root to begin", async () => {
+test("delays the restart while an account is expired, and lets root restart root's job manually", async () => {
   const bobJob = await waitForJob('bobs', (job) =>
     refusalText('job-account-invalid', 'bob', 'Your account has expired').test(job?.reason ?? ''),
   );
@@ -135,7 +139,7 @@ test("nothing begins for an account that is not valid, before it is; root's is f
   await waitForJob('4321', (job) => job?.state === 'running');
 }, 90_000);
 
-test('what its user has killed is not begun again', async () => {
+test('does not restart a job that was killed', async () => {
   expect((await jobs()).map(({ command }) => command).join()).not.toContain('killed');
   expect(await runInNode('ps -e -o args')).not.toContain(': killed');
 });

@@ -1,4 +1,5 @@
-// Jobs that run on another node are saved there all the same, and outlive that node as well as their home.
+// Tests jobs (programs that krg checkpoints and restarts after a failure) that run on a remote node. Such a
+// job is checkpointed without migrating, and survives the failure of both the remote node and the home node.
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually, migrateTo, locateProcess } from '../../helpers/migration';
 
@@ -13,8 +14,9 @@ interface Job {
   readonly checkpointAgeMs: number;
 }
 
-// Its child is born on that node, and has a PID of it. Of its memory little changes from save to save.
-// It does not end before both nodes have died.
+// The program forks a child on the remote node, so the child's PID is from that node's range. Little memory
+// changes between checkpoints, so checkpoints can be incremental. The program waits for the file `lost`,
+// which the test creates after both nodes have failed.
 const PROGRAM = `python3 -c "import os, random, subprocess, time
 make = lambda: bytearray(random.Random(1).randbytes(20 << 20))
 data = make()
@@ -43,7 +45,7 @@ afterAll(async () => {
   else process.env.KRG_FAILPOINTS = previousFailpoints;
 });
 
-test('what is away already is a job as soon as it is given SURVIVE there', async () => {
+test('turns a migrated process into a job when it is given SURVIVE on the remote node', async () => {
   const pid = Number(await runInNode('sleep 1000 > /dev/null & migrate $! n2 && echo $!'));
   await lab.output('n2', ['krgcapset', '-k', String(pid), '-e', '+SURVIVE']);
   const jobs = async (): Promise<Job[]> => JSON.parse(await runInNode('krgadm jobs --json')) as Job[];
@@ -53,7 +55,7 @@ test('what is away already is a job as soon as it is given SURVIVE there', async
 }, 60_000);
 
 test.each(['n2', 'n1'])(
-  'with survive.after so is what has computed for so long after it has left, on %s',
+  'applies survive.after to a process that was started remotely and now runs on %s',
   async (node) => {
     const after = (span: string): string =>
       `sed -i 's/^after = .*/after = "${span}"/' /run/krg/krg.toml; kill -HUP $(pgrep -of '^[^ ]*/node .*dist/agent/main.js --config')`;
@@ -72,7 +74,7 @@ test.each(['n2', 'n1'])(
   60_000,
 );
 
-test('what a program starts after it has moved runs, and is said not to be saved', async () => {
+test('runs a child of a remote program that requests SURVIVE, and reports that it is not checkpointed', async () => {
   const script = 'krgrun --survive echo runs; krgcapset -d +SURVIVE 2>&1; exit';
   expect(await runInNode(`krgrun --node n2 sh -c '${script}'`)).toMatch(
     /^runs\n.*is checkpointed only as part of that program/,
@@ -80,7 +82,7 @@ test('what a program starts after it has moved runs, and is said not to be saved
   expect(await runInNode('krgadm log')).toContain('is not checkpointed: its parent was migrated');
 }, 60_000);
 
-test('when its host dies while its home still writes the save, its files are as they were when that was made', async () => {
+test('rolls files back correctly if the remote node fails while the home node is storing a checkpoint', async () => {
   const failpoint = '/run/krg/failpoints/checkpoint-arrived';
   const job = 'cd /srv/jobs; i=0; while sleep 0.1; do i=$((i + 1)); echo $i >> anew; done';
   await runInNode(`krgrun --node n2 --survive sh -c '${job}' > /dev/null 2>&1 &`);
@@ -99,10 +101,10 @@ test('when its host dies while its home still writes the save, its files are as 
   await lab.boot('n2');
 }, 180_000);
 
-test('first its host loses power, then its home, and it ends as if nothing had been', async () => {
+test('finishes a job correctly after its remote node and then its home node lose power', async () => {
   const script = `cd /srv/jobs; krgrun --node n2 --survive ${PROGRAM} &`;
   await lab.exec('n1', ['su', 'anna', '-s', '/bin/bash', '-c', script], { cwd: '/' });
-  // by a save that was made there
+  // Waits until the job runs on `node` and has a checkpoint newer than this call. Returns the job's PID.
   const waitForCheckpointOn = async (node: number): Promise<number> => {
     const sinceMs = Date.now();
     const jobs = async (): Promise<Job[]> => JSON.parse(await runInNode('krgadm jobs --json')) as Job[];

@@ -1,5 +1,6 @@
-// A program that is to survive is saved where it runs; when its host loses power it goes on elsewhere, with its PID,
-// and its parent hears of nothing but its end.
+// Tests recovery from the failure of a remote node. A job (a program with the SURVIVE capability) is
+// checkpointed on the node where it runs. When that node loses power, the job restarts elsewhere with the
+// same PID, and the job's parent notices nothing until the job exits.
 import { appendFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
@@ -14,7 +15,8 @@ import {
 import { refusalText } from '../../helpers/refusal-matchers';
 import type { TestProcess } from '../../helpers/running';
 
-// Says each line it reads and notes it in three ways, and says what they add up to in the end.
+// Echoes each input line and appends the line to three files: through an open descriptor, by reopening the
+// file, and through a child process. Prints the sum of the lines at the end.
 const JOB = `
   unless ($child = fork) { exec "sleep", "1077" }
   open my $kept, ">", "child"; print $kept $child; close $kept;
@@ -48,7 +50,7 @@ interface Job {
 async function start(name: string): Promise<Job> {
   const directory = mkdtempSync(join(scratch.path, name));
   const job = `echo $$ > pid; exec perl -MIO::Handle -e '${JOB}'`;
-  // until both hosts have died, however long that takes
+  // Feed numbers until the file `lost` exists, which the test creates after both remote nodes have failed.
   const feeder = 'until [ -e lost ]; do echo $((++i)); sleep 0.1; done; echo $i > fed';
   const script = `{ ${feeder}; } | sh -c "$JOB" | cat; echo "exit \${PIPESTATUS[1]}"`;
   const run = lab.spawn('n1', ['env', `JOB=${job}`, 'bash', '-c', script], { cwd: directory });
@@ -67,27 +69,29 @@ const waitForProgress = async (directory: string): Promise<void> => {
   );
 };
 
-test('a job whose hosts lose power at any moment ends as if nothing had been', async () => {
+test('finishes a job correctly when its remote nodes lose power at arbitrary times', async () => {
   const { run, pid, directory } = await start('power');
   await migrateTo(lab, pid, 'n2');
   expect(await lab.output('n1', ['checkpoint', String(pid)])).toMatch(/^Node: n2$/m);
   expect(await locateProcess(lab, pid)).toBe('n2');
-  await lab.output('n1', ['kill', '-KILL', readFileSync(join(directory, 'child'), 'utf8')]); // it does not come back either
+  // Kill the job's child after the checkpoint. The restart must not bring the child back.
+  await lab.output('n1', ['kill', '-KILL', readFileSync(join(directory, 'child'), 'utf8')]);
   await waitForProgress(directory);
   await lab.kill('n2');
   await eventually(
     () => locateProcess(lab, pid),
     (node) => node !== 'n2' && node !== '',
-    60_000, // not before the lease of n2 is over
+    60_000, // the restart waits for the lease on n2 to expire
   );
   await migrateTo(lab, pid, 'n3');
-  await lab.output('n1', ['checkpoint', String(pid)]); // so is it after each move, but when is not told
+  // A checkpoint also follows each migration automatically, but the test cannot tell when.
+  await lab.output('n1', ['checkpoint', String(pid)]);
   await waitForProgress(directory);
   const checkpointing = lab.exec('n1', ['checkpoint', String(pid)]);
   await new Promise((resolve) => setTimeout(resolve, 2000 * Math.random()));
-  await lab.kill('n3'); // before, while or after it is saved
+  await lab.kill('n3'); // before, during or after the checkpoint
   await checkpointing;
-  await lab.boot('n3'); // it says itself that it has no such program
+  await lab.boot('n3'); // after booting, n3 reports that it no longer has the job
   writeFileSync(join(directory, 'lost'), '');
   const { stdout } = await run.result(90_000);
   const length = Number(readFileSync(join(directory, 'fed'), 'utf8'));
@@ -97,14 +101,15 @@ test('a job whose hosts lose power at any moment ends as if nothing had been', a
     expect([file, readFileSync(join(directory, file), 'utf8')]).toEqual([file, numbers]);
   expect(await lab.output('n1', ['krgps', '-o', 'args'])).not.toContain('sleep 1077');
   await lab.boot('n2');
-  // n1 hears of it a moment before its own calls get through
+  // n1 learns that n2 is back slightly before its own calls to n2 succeed.
   await eventually(
     () => lab.exec('n1', ['krgrun', '--node', 'n2', 'true']),
     ({ code }) => code === 0,
   );
 }, 150_000);
 
-// Each can be done once: what is there, or gone, when it is begun again would end it.
+// Each of these file operations can succeed only once. Without a rollback, the restarted program would die on
+// a name that already exists or is already gone.
 const CHANGES = `
   use Fcntl; $| = 1; $SIG{USR1} = sub { $heard++ };
   while (<STDIN>) {
@@ -119,7 +124,7 @@ const CHANGES = `
   }
   open my $kept, "<", "kept"; print <$kept>, "heard $heard\\n"; exit 3`;
 
-test('begun again it finds the files of its save, and hears the signals since', async () => {
+test('rolls file names back to the checkpoint and replays the signals sent since', async () => {
   const directory = mkdtempSync(join(scratch.path, 'names'));
   for (const name of ['old', 'replaced', 'removed', 'kept'])
     writeFileSync(join(directory, name), `${name}\n`);
@@ -154,13 +159,15 @@ test('begun again it finds the files of its save, and hears the signals since', 
   expect(readFileSync(join(directory, 'new/old'), 'utf8')).toBe('old\n');
 }, 120_000);
 
-// Started again it says at once that it has no such program: nobody waits for the end of a lease.
+// After booting, n3 immediately reports that it no longer has the job, so the restart does not wait for the
+// job's lease to expire.
 async function rebootN3(): Promise<void> {
   await lab.kill('n3');
   await lab.boot('n3');
 }
 
-// It dies while half of a change is in its file, and the names beside it say so.
+// The node fails in the middle of a transaction: part of the change is already in the database file, and
+// SQLite's rollback journal exists.
 const DATABASE = `
 import sqlite3, sys, time
 base = sqlite3.connect('base', isolation_level=None)
@@ -174,7 +181,7 @@ print('filled', flush=True); sys.stdin.readline()
 write('three'); print('half', flush=True); time.sleep(3); base.execute('commit')
 print(*base.execute('pragma integrity_check').fetchone(), *base.execute('select count(*) from rows').fetchone())`;
 
-test('a database that it was writing to is whole', async () => {
+test('leaves a SQLite database intact after a failure in the middle of a transaction', async () => {
   const directory = mkdtempSync(join(scratch.path, 'database'));
   const run = lab.spawn('n1', ['krgrun', '--node', 'n3', '--survive', 'python3', '-c', DATABASE], {
     cwd: directory,
@@ -187,7 +194,8 @@ test('a database that it was writing to is whole', async () => {
   expect((await run.result(90_000)).stdout).toBe('filled\nhalf\nok 200\n');
 }, 120_000);
 
-// What it has written over since it was saved is as it was then: each row is there once.
+// Overwrites a database and two plain files for each input line. The restart must roll back everything
+// overwritten since the checkpoint, so that each row is inserted exactly once.
 const ROWS = `
 import os, sqlite3, sys
 base = sqlite3.connect('rows', isolation_level=None)
@@ -200,10 +208,11 @@ for number, line in enumerate(sys.stdin):
     with open('config', 'w') as config: print(line.strip(), file=config)
 print(*base.execute('pragma integrity_check').fetchone(), *base.execute('select count(*) from rows').fetchone(), count + 1)`;
 
-// Its children are gone before anybody at home hears of them.
+// Another program of the same user on the same node. Its children create files and exit before the home node
+// learns that the children exist.
 const NEIGHBOR = 'while [ -e config ]; do touch $((++i)).o; echo made; sleep 0.05; done';
 
-test('it does not write twice to what it changes in place, whatever else its user has there', async () => {
+test('rolls back in-place writes while another program of the same user runs on the node', async () => {
   const directory = mkdtempSync(join(scratch.path, 'rows'));
   writeFileSync(join(directory, 'config'), '0\n');
   await lab
@@ -225,7 +234,7 @@ test('it does not write twice to what it changes in place, whatever else its use
   expect(readdirSync(directory)).toContain('1.o');
 }, 120_000);
 
-test('what others have done since its save, and have ended, stays', async () => {
+test('keeps the changes that other processes made after the checkpoint, even if they have exited', async () => {
   const directory = mkdtempSync(join(scratch.path, 'others'));
   const file = (name: string): string => readFileOrEmpty(join(directory, name));
   writeFileSync(join(directory, 'old'), 'old\n');
@@ -263,7 +272,7 @@ async function waitForCheckpointOnN3(pid: number): Promise<void> {
   );
 }
 
-test('a job stays together, and the work of a daemon that it has started before its save stays', async () => {
+test('refuses to split a job, and keeps the work of a daemon that the job started before its checkpoint', async () => {
   const directory = mkdtempSync(join(scratch.path, 'daemon'));
   const daemon =
     '( (until [ -e saved ]; do sleep 0.1; done; echo whole > result) < /dev/null > /dev/null 2>&1 & )';
@@ -287,17 +296,17 @@ test('a job stays together, and the work of a daemon that it has started before 
 
 test.each([
   {
-    description: 'has moved with who started it',
+    description: 'migrated with its parent',
     script: 'krgrun --survive --home sh -c "$JOB"; exit',
     migrates: true,
   },
   {
-    description: 'has become one there',
+    description: 'gained SURVIVE remotely',
     script: 'exec krgrun --node n3 bash -c \'exec krgrun --survive sh -c "$JOB"\'',
     migrates: false,
   },
 ])(
-  'a job that $description outlives its host',
+  'restarts a job that $description when its remote node fails',
   async ({ script, migrates }) => {
     const job = 'JOB=echo $$ $PPID; read line; echo $line';
     const run = lab.spawn('n1', ['env', job, 'bash', '-c', script], { cwd: scratch.path });
@@ -312,7 +321,8 @@ test.each([
   120_000,
 );
 
-// What it has written there its host may not have told the home before the save is made.
+// Writes 100 MiB through a shared file mapping. At the checkpoint, the remote node may not yet have written
+// these dirty pages back to the home node.
 const MAPS = `
 import mmap, sys
 size = 100 << 20
@@ -321,7 +331,7 @@ for at in range(0, size, 1 << 20): memory[at:at + (1 << 20)] = b'x' * (1 << 20)
 print('begun', flush=True)
 for line in sys.stdin: print(sum(memory[at] == 120 for at in range(0, size, 4096)), flush=True)`;
 
-test('what it has written through a mapping before its save is there', async () => {
+test('keeps data that was written through a file mapping before the checkpoint', async () => {
   const directory = mkdtempSync(join(scratch.path, 'mapped'));
   const run = lab.spawn('n1', ['krgrun', '--node', 'n3', '--survive', 'python3', '-c', MAPS], {
     cwd: directory,

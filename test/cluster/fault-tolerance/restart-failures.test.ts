@@ -1,5 +1,6 @@
-// Jobs that come back while something is in the way: a file system or a user that keeps one waiting, an agent that dies
-// meanwhile, a disk that returns something else than it was given.
+// Tests the restart of jobs (programs that krg checkpoints periodically) after a power loss, under adverse
+// conditions: a restore that hangs, as a file system or a user can make it do; an agent that dies during the
+// restart; and a checkpoint that is corrupt on disk.
 import { openSync, readdirSync, readFileSync, writeFileSync, writeSync } from 'node:fs';
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/migration';
@@ -27,7 +28,7 @@ async function waitForJob(
   return eventually(find, predicate, 60_000);
 }
 
-/** Flips a byte in the memory of the last save of this job, as a disk may that has lost power. */
+/** Flips one bit in the memory image of the job's latest checkpoint, as a disk may do in a power loss. */
 function corruptLastCheckpoint(pid: number): void {
   const jobs = `/run/krglab-${lab.name}/n1/kept/krg/jobs`;
   const jobDirectory = `${jobs}/${readdirSync(jobs).find((name) => name.endsWith(`.${pid}`)) ?? ''}/${pid}`;
@@ -41,7 +42,7 @@ function corruptLastCheckpoint(pid: number): void {
 const linesOf = async (file: string): Promise<number[]> =>
   (await runInNode(`cat /srv/jobs/${file}`)).split('\n').map(Number);
 
-// CRIU that waits before it restores anything of a user for whom there is such a file.
+// Wrapper for CRIU that delays the restores of a user for as long as /srv/hold.UID exists.
 const SLOW_CRIU = `#!/bin/sh
 case "$*" in *swrk*)
   while [ -e "/srv/hold.$(id -u)" ]; do sleep 0.1; done
@@ -51,7 +52,8 @@ exec COMMAND "$@"
 
 beforeAll(async () => {
   lab = await startLab({ nodes: 1 });
-  const settings = `/run/krglab-${lab.name}/n1/files/krg.toml`; // each start has it anew
+  // The lab copies this file to the node at each boot.
+  const settings = `/run/krglab-${lab.name}/n1/files/krg.toml`;
   const text = readFileSync(settings, 'utf8');
   const command = /command = "(.*)"/.exec(text)?.[1] ?? '';
   writeFileSync(settings, text.replace('interval = "auto"', 'interval = "2s"').replace(command, '/srv/criu'));
@@ -76,17 +78,17 @@ beforeAll(async () => {
 
 afterAll(() => lab.stop());
 
-test('one that is kept waiting holds up nobody else, and is begun once, whatever becomes of the agent', async () => {
+test('restarts other jobs while one restore hangs, and restarts that job once even if the agent is killed', async () => {
   await runInNode(`touch /srv/hold.${ANNA}`);
   await lab.kill('n1');
   await lab.boot('n1');
   await waitForJob(BOB, (job) => job?.state === 'running');
   const before = await linesOf('log');
   const agent = await runInNode(FIND_AGENT);
-  // whoever asks before there is another one is told so
+  // `krgadm` fails while no agent is running, so retry until the new agent answers.
   await runInNode(`kill -9 ${agent}; until krgadm jobs > /dev/null 2>&1; do sleep 0.1; done`);
   await waitForJob(ANNA, (job) => job?.reason === 'restart in progress');
-  expect(await linesOf('log')).toEqual(before); // nothing is taken from who may not come back
+  expect(await linesOf('log')).toEqual(before); // not truncated while the restart may still fail
   await runInNode(`echo 0 >> /srv/jobs/kept; rm /srv/hold.${ANNA}`);
   await waitForJob(ANNA, (job) => job?.state === 'running');
   const lines = await eventually(
@@ -94,15 +96,15 @@ test('one that is kept waiting holds up nobody else, and is begun once, whatever
     (now) => now.length > before.length + 5,
   );
   expect(lines).toEqual(lines.map((_, index) => index + 1));
-  expect(await linesOf('kept')).toContain(0); // which somebody else has written since
+  expect(await linesOf('kept')).toContain(0); // another process wrote the 0 after the checkpoint
 }, 120_000);
 
-test('what was begun again comes back once more, and from the save before where the last one is damaged', async () => {
+test('restarts a job a second time, from the previous checkpoint if the latest is corrupt', async () => {
   const { pid = 0 } = (await waitForJob(ANNA, (job) => job?.state === 'running')) ?? {};
   const startedMs = Date.now();
   await eventually(
     () => waitForJob(ANNA, () => true),
-    (job) => (job?.checkpointAgeMs ?? 0) > 0 && Date.now() - startedMs > 5000, // two of them
+    (job) => (job?.checkpointAgeMs ?? 0) > 0 && Date.now() - startedMs > 5000, // time for two checkpoints
     60_000,
   );
   await lab.kill('n1');

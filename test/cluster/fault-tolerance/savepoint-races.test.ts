@@ -1,4 +1,6 @@
-// What a program does to its files at the very moments at which it is saved, or moved, is done once, whoever dies next.
+// Tests that a job (a program that krg checkpoints and restarts after a failure) changes its files exactly
+// once, even if the changes race with a checkpoint or a migration and a node fails afterwards. A savepoint is
+// the position in the home node's undo log to which the job's files are rolled back.
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CrashLab } from '../../helpers/crash-lab';
@@ -6,7 +8,7 @@ import { eventually, migrateTo, pidOf, readFileOrEmpty, scratchDirectory } from 
 import type { TestProcess } from '../../helpers/running';
 
 const MIN_LINES = 200;
-// It does not end before its host has died, however long that takes.
+// The job runs until the file `lost` exists, which the test creates after the remote node has failed.
 const JOB = `
   $| = 1;
   for ($i = 1; $i <= ${MIN_LINES} || !-e "lost"; $i++) {
@@ -32,7 +34,9 @@ interface Job {
   readonly directory: string;
 }
 
-/** On n2, where it was saved by itself and soon is not again. */
+/**
+ * Starts the job on n2 and waits for its first automatic checkpoint. The next one is not due for a long time.
+ */
 async function start(name: string): Promise<Job> {
   const directory = mkdtempSync(join(scratch.path, name));
   writeFileSync(join(directory, 'count'), '0000');
@@ -43,7 +47,7 @@ async function start(name: string): Promise<Job> {
   await eventually(
     () => crashLab.lab.output('n1', ['krgadm', 'jobs']),
     (jobs) => /perl .* running/.test(jobs) && !/ - +- /.test(jobs),
-    60_000, // it is saved when it has run for ten seconds
+    60_000, // the first checkpoint is taken after ten seconds
   );
   return { run, pid, directory };
 }
@@ -58,7 +62,10 @@ const waitForWrites = (directory: string, timeoutMs?: number): Promise<unknown> 
   );
 };
 
-/** Its host has died. */
+/**
+ * Lets the job finish and checks that each write took effect exactly once. Call after the job's node has
+ * failed.
+ */
 async function expectExactlyOnce({ run, directory }: Job): Promise<void> {
   writeFileSync(join(directory, 'lost'), '');
   const { code, stdout } = await run.result(90_000);
@@ -70,7 +77,7 @@ async function expectExactlyOnce({ run, directory }: Job): Promise<void> {
   expect(readFileSync(join(directory, 'count'), 'utf8')).toBe(String(length).padStart(4, '0'));
 }
 
-test('it goes on when its home knows how long its files are', async () => {
+test('keeps a job frozen until its home node has set the savepoint', async () => {
   const job = await start('saved');
   crashLab.arm('n1', 'home-savepoint');
   const checkpointing = crashLab.lab.output('n1', ['checkpoint', String(job.pid)]);
@@ -78,7 +85,8 @@ test('it goes on when its home knows how long its files are', async () => {
     () => Promise.resolve(crashLab.isReached('n1', 'home-savepoint')),
     (isReached) => isReached,
   );
-  await waitForWrites(job.directory, 500).catch(() => undefined); // it stands still, but for five seconds at most
+  // The job should make no progress here, because it stays frozen for up to five seconds.
+  await waitForWrites(job.directory, 500).catch(() => undefined);
   crashLab.disarm('n1', 'home-savepoint');
   await checkpointing;
   await waitForWrites(job.directory);
@@ -87,7 +95,7 @@ test('it goes on when its home knows how long its files are', async () => {
   await crashLab.boot('n2');
 }, 180_000);
 
-test('it is lost on the next node before it was saved there', async () => {
+test('recovers a job whose node fails after a migration and before the next checkpoint', async () => {
   const job = await start('moved');
   crashLab.arm('n3', 'source-frozen', 'fail');
   await waitForWrites(job.directory);

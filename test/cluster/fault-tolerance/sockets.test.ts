@@ -1,9 +1,11 @@
-// Ports and connections of a program that is begun again: it hears where it heard, and finds its connections reset.
-// Until then everybody who asks is told what it waits for.
+// Tests the sockets of a program that is restarted from a checkpoint. The program must listen on the same
+// ports as before and find its connections reset. While a restart is pending, krgadm and krgps must report
+// what the program is waiting for.
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/migration';
 
-// Answers by TCP and UDP, and notes what it hears from whom it is connected with.
+// Answers requests over TCP and UDP. Also holds an outgoing TCP connection, and writes the result of the
+// first read from that connection to the file argv[3].
 const SERVER = `import select, socket, sys
 tcp, udp = int(sys.argv[1]), int(sys.argv[2])
 peer = socket.create_connection(('127.0.0.1', 8070))
@@ -22,7 +24,7 @@ while True:
     except OSError as error: heard = error.strerror
     open(sys.argv[3], 'w').write(heard); peer = None
 `;
-// With a limit, so that nobody waits for one that does not answer.
+// The client uses timeouts, so that the test does not hang on a server that never answers.
 const CLIENT = `import socket, sys
 tcp = socket.create_connection(('127.0.0.1', int(sys.argv[1])), 10)
 udp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM); udp.settimeout(10)
@@ -54,15 +56,16 @@ beforeAll(async () => {
 
 afterAll(() => lab.stop());
 
-test('when its host has died', async () => {
+test('restores ports and resets connections after the remote node fails', async () => {
   const script =
     'cd /srv/jobs; krgrun --node n2 --survive python3 server.py 8077 9077 away > out 2>&1 & echo $! > pid';
   await lab.exec('n1', ['su', 'anna', '-c', script], { cwd: '/' });
   await waitForContents('away', 'ready');
-  await runInNode('checkpoint $(cat pid)'); // begun again from an earlier save it might connect anew
+  // Restarted from an earlier checkpoint, the server might make a new connection instead of seeing a reset.
+  await runInNode('checkpoint $(cat pid)');
   expect(await runInNode('python3 ask.py 8077 9077')).toBe('here heard you');
   const jobs = (): Promise<string> => runInNode('krgadm jobs');
-  // nobody has asked for it, and its interval is long
+  // Wait for the job's first automatic checkpoint, which is taken long before the periodic interval ends.
   await eventually(jobs, (text) => /n2 +\d+s .* running/.test(text), 60_000);
   await lab.kill('n2');
   const reasonPattern =
@@ -80,7 +83,7 @@ test('when its host has died', async () => {
   expect(await runInNode('python3 ask.py 8077 9077')).toBe('here heard you');
 }, 150_000);
 
-test('when it was saved at home', async () => {
+test('restores ports and resets connections after a checkpoint and restart on the home node', async () => {
   await runInNode('(python3 server.py 8078 9078 here > /dev/null 2>&1 & echo $! > pid)');
   await waitForContents('here', 'ready');
   await runInNode('checkpoint --kill $(cat pid); (restart $(cat pid) > restarted 2>&1 &)');

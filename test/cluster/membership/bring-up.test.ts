@@ -1,4 +1,6 @@
-// From bare machines to a running cluster and back, by the documented commands: docs/getting-started.md.
+// Follows a cluster's life cycle with the commands in docs/quick-start.md: from unconfigured machines through
+// init, join, upgrade and node removal to uninstallation. The tests depend on each other and must run in
+// order.
 import { cpSync, existsSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
@@ -26,7 +28,10 @@ afterAll(async () => {
 const online = async (node: string): Promise<string> => (await lab.exec(node, ['krgadm', 'nodes'])).stdout;
 const onlineList = (...ids: number[]): string => ids.map((id) => `${id}:online\n`).join('');
 
-/** Nodes see these and no others; who stands still for a second is not online meanwhile. */
+/**
+ * Waits until each of `nodes` lists exactly the given node IDs, all online. Polls, because a node that stalls
+ * for a second is briefly not shown as online.
+ */
 async function waitForMembers(nodes: readonly string[], ...ids: number[]): Promise<void> {
   for (const node of nodes)
     await eventually(
@@ -35,7 +40,7 @@ async function waitForMembers(nodes: readonly string[], ...ids: number[]): Promi
     );
 }
 
-test('before a cluster is made nothing answers, and nobody can be joined', async () => {
+test('reports the cluster as down and fails to join before a cluster exists', async () => {
   expect(await lab.exec('n1', ['krgadm', 'cluster'])).toMatchObject({ code: 0, stdout: 'status: down\n' });
   const token = `krg1.AAAAAAAA.${'A'.repeat(22)}.${'A'.repeat(43)}`;
   expect(await lab.exec('n2', ['krgadm', 'join', '10.77.0.1:7701', '--token', token])).toMatchObject({
@@ -54,7 +59,7 @@ test('before a cluster is made nothing answers, and nobody can be joined', async
   expect(await lab.output('n2', ['sh', '-c', 'ls -A /etc/krg 2>/dev/null | wc -l'])).toBe('0');
 });
 
-test('init makes the first node and prints the line for the others', async () => {
+test('creates the first node with init and prints the join command for other machines', async () => {
   const done = await lab.exec('n1', ['krgadm', 'init', '--max-nodes', '127']);
   expect(done).toMatchObject({ code: 0, stderr: '' });
   expect(done.stdout).toContain('Created a new cluster: n1 (10.77.0.1:7700) is node 1.');
@@ -76,7 +81,7 @@ test('init makes the first node and prints the line for the others', async () =>
   });
 });
 
-test('a token of another cluster is told nothing, and one whose secret is wrong is refused', async () => {
+test('sends nothing to a cluster that does not match the token, and rejects a token with a wrong secret', async () => {
   const [, id, secret = '', authority = ''] = joinLine[4]?.split('.') ?? [];
   const other = await lab.exec('n2', [
     'krgadm',
@@ -103,7 +108,7 @@ test('a token of another cluster is told nothing, and one whose secret is wrong 
   expect(await online('n1')).toBe(onlineList(1));
 });
 
-test('machines join, and all see all', async () => {
+test('lets machines join, after which every node sees all nodes', async () => {
   const first = await lab.exec('n2', joinLine);
   expect(first).toMatchObject({
     code: 0,
@@ -118,14 +123,14 @@ test('machines join, and all see all', async () => {
     () => lab.output('n1', ['krgadm', 'cluster', 'status']),
     (output) => output === 'status: up on 3 nodes',
   );
-  // what krgadm init has set holds for who comes later
+  // The settings made by krgadm init also apply to nodes that join later.
   expect(await lab.output('n1', ['krgadm', 'scheduler'])).toMatch(/^n1, n2, n3:\n[^]*\nautomatic +sessions /);
   expect(await lab.output('n1', ['krgadm', 'token'])).toMatch(
     /^ID +EXPIRES +USED +FOR\n\w{8} [-\d]+ [:\d]+ 2 +nodes$/,
   );
 });
 
-test('tokens are made, used once where they are for one machine, and revoked; elsewhere one is told where', async () => {
+test('creates, lists and revokes tokens on the authority node, and points to that node elsewhere', async () => {
   expect(await lab.exec('n2', ['krgadm', 'token', 'create'])).toMatchObject({
     code: 1,
     stderr: expect.stringMatching(refusalStderr('krgadm', 'not-first-node', 'n1')) as string,
@@ -149,11 +154,11 @@ test('tokens are made, used once where they are for one machine, and revoked; el
     'sh',
     '-c',
     'cat /proc/net/tcp | grep -c ":1E15 00000000:0000 0A" || true',
-  ]); // 7701
+  ]); // 0x1E15 is the join port, 7701
   expect(listening).toBe('0');
 });
 
-test('no log has the secret of a token', () => {
+test("keeps the token's secret out of all logs", () => {
   const [, , secret = 'none', authority = 'none'] = joinLine[4]?.split('.') ?? [];
   for (const node of NODES) {
     const log = readFileSync(`/run/krglab-${lab.name}/${node}/krgd.log`, 'utf8');
@@ -162,7 +167,7 @@ test('no log has the secret of a token', () => {
   }
 });
 
-test('a program moves between them, its PID from the ranges of a cluster for 127 nodes', async () => {
+test('migrates a program whose PID comes from the ranges of a 127-node cluster', async () => {
   const program = lab.spawn('n1', [
     'sh',
     '-c',
@@ -180,7 +185,7 @@ test('a program moves between them, its PID from the ranges of a cluster for 127
   expect(await program.result()).toMatchObject({ code: 0, stdout: `${pid}\ngot it\n` });
 });
 
-/** Another build of krg, in a folder of its own. */
+/** Creates a copy of this build with version 9.9.9 in the scratch directory, and returns its path. */
 function nextVersion(): string {
   for (const part of ['bin', 'dist']) cpSync(join(ROOT, part), join(scratch.path, part), { recursive: true });
   for (const part of ['native', 'node_modules']) symlinkSync(join(ROOT, part), join(scratch.path, part));
@@ -189,8 +194,8 @@ function nextVersion(): string {
 }
 
 /**
- * What `systemctl restart krgd` does after an upgrade: a SIGTERM to the agent alone, and when it has ended
- * the program of the new version.
+ * Imitates `systemctl restart krgd` after an upgrade: sends SIGTERM to the agent only, waits for the agent to
+ * exit, calls `whileStopped`, and starts the krgd in the directory `version`.
  */
 async function restart(node: string, version: string, whileStopped: () => void): Promise<void> {
   await lab.output(node, [
@@ -202,7 +207,7 @@ async function restart(node: string, version: string, whileStopped: () => void):
   await lab.output(node, ['sh', '-c', `setsid ${version}/bin/krgd </dev/null >>/run/krg/krgd.log 2>&1 &`]);
 }
 
-test('programs spread by themselves, and go on while the agents under them are replaced by a new version', async () => {
+test('balances programs automatically and keeps them running while the agents are upgraded', async () => {
   const loops = lab.spawn('n1', [
     'bash',
     '-c',
@@ -224,7 +229,8 @@ test('programs spread by themselves, and go on while the agents under them are r
   await migrateTo(lab, pid, 'n3');
   const version = nextVersion();
   for (const node of ['n3', 'n1']) {
-    await restart(node, version, () => echoProgram.stdin.write(`${node}\n`)); // nobody is there to carry it
+    // The input is written while no agent is running to relay it.
+    await restart(node, version, () => echoProgram.stdin.write(`${node}\n`));
     await echoProgram.waitForOutput(new RegExp(`^got ${node}$`, 'm'), 60_000);
   }
   const versions = async (): Promise<string[]> =>
@@ -251,7 +257,7 @@ test('programs spread by themselves, and go on while the agents under them are r
   });
 }, 180_000);
 
-test('a node that loses power is a member again when it boots, and balances when as many are there as it wants', async () => {
+test('rejoins a node after a power failure, and enables its balancing once nbmin nodes are up', async () => {
   await lab.output('n2', ['sed', '-i', 's/^# nbmin = 1$/nbmin = 3/', '/etc/krg/krg.toml']);
   await lab.kill('n2');
   await lab.boot('n2');
@@ -267,7 +273,7 @@ test('a node that loses power is a member again when it boots, and balances when
   );
 });
 
-test('an interrupt takes a removal back', async () => {
+test('cancels the removal of a node on SIGINT', async () => {
   const guest = lab.spawn('n1', [
     'sh',
     '-c',
@@ -303,7 +309,7 @@ test('an interrupt takes a removal back', async () => {
   expect(await guest.result()).toMatchObject({ code: 0, stdout: `${pid}\ngot through\n` });
 });
 
-test('a node that is removed is emptied first, takes its own along, and is refused from then on', async () => {
+test("drains a node before removing it and returns the node's own processes to it", async () => {
   expect(await lab.exec('n2', ['krgadm', 'nodes', 'del', '-n', '3'])).toMatchObject({
     code: 1,
     stderr: expect.stringMatching(refusalStderr('krgadm', 'not-first-node', 'n1')) as string,
@@ -353,12 +359,12 @@ test('a node that is removed is emptied first, takes its own along, and is refus
   await waitForMembers(['n1', 'n2'], 1, 2);
   expect(await locateProcess(lab, guestPid)).toBe('n1');
   guest.stdin.write('one\n');
-  local.stdin.write('other\n'); // its cluster has left it, and it goes on
+  local.stdin.write('other\n'); // The process keeps running although its node has left the cluster.
   expect(await guest.result()).toMatchObject({ code: 0, stdout: `${guestPid}\ngot one\n` });
   expect(await local.result()).toMatchObject({ code: 0, stdout: `${localPid}\ngot other\n` });
 });
 
-test('its agent has ended, and with its old certificate it is let in nowhere', async () => {
+test('stops the agent of the removed node and rejects its old certificate on every node', async () => {
   await eventually(
     () => lab.output('n3', ['sh', '-c', 'krgadm cluster; ls /etc/krg']),
     (output) =>
@@ -372,12 +378,12 @@ test('its agent has ended, and with its old certificate it is let in nowhere', a
     s.on("error", () => {}); s.on("close", () => console.log(heard > 0 ? "let in" : "refused"));`;
   for (const address of ['10.77.0.1', '10.77.0.2'])
     expect(await lab.output('n3', ['node', '-e', script, address])).toBe('refused');
-  // the same of a node that belongs to it
+  // As a control, the same script must succeed with the certificate of a current member.
   const member = await lab.output('n2', ['node', '-e', script, '10.77.0.1']);
   expect(member).toBe('let in');
 });
 
-test('the machine may join again, as another node; what a node missed while it was down it hears', async () => {
+test('lets the removed machine rejoin under a new ID, and updates a node that was down meanwhile', async () => {
   await lab.kill('n2');
   const token = (await lab.output('n1', ['krgadm', 'token', 'create', '--once'])).split(' ');
   expect(await lab.exec('n3', [...token, '--name', 'again'])).toMatchObject({
@@ -392,14 +398,15 @@ test('the machine may join again, as another node; what a node missed while it w
   });
 }, 120_000);
 
-// Were it not the virtual nodes that end, nobody would be left to say so.
+// Waits until the lab reports the virtual nodes as down. If poweroff hit the real machine instead of the
+// virtual nodes, no test would be left to report the failure.
 const waitUntilDown = async (...nodes: string[]): Promise<void> =>
   void (await eventually(
     () => lab.status(),
     (output) => nodes.every((node) => new RegExp(`^${node} .* down`, 'm').test(output)),
   ));
 
-test('reboot ends all nodes and nothing else, with all programs at home; started again they are a cluster', async () => {
+test('brings all programs home, reboots only the nodes, and forms the cluster again', async () => {
   const program = lab.spawn('n1', ['sh', '-c', 'echo $$; exec sleep 1000']);
   const pid = Number((await program.waitForOutput(/^(\d+)\n/))[1]);
   await eventually(
@@ -412,7 +419,7 @@ test('reboot ends all nodes and nothing else, with all programs at home; started
   await waitForMembers(NODES, 1, 2, 4);
 }, 120_000);
 
-test('poweroff ends the nodes of the cluster and not the machine that has left it, from which krg goes without a trace', async () => {
+test('powers off the members but not a removed machine, from which krg then uninstalls completely', async () => {
   expect(await lab.exec('n1', ['krgadm', 'nodes', 'del', '-n', '4'], { timeoutMs: 60_000 })).toMatchObject({
     code: 0,
     stdout: 'Removing nodes [4]... done\n',
@@ -428,7 +435,8 @@ test('poweroff ends the nodes of the cluster and not the machine that has left i
   expect(await lab.output('n3', ['krgadm', 'install', '--no-criu'])).toMatch(
     /^installed \d+ files under \/usr\/local/,
   );
-  expect(existsSync('/usr/local/lib/systemd/system/krgd.service')).toBe(false); // the node's own
+  // The files went into the virtual node's own /usr/local, and not the test machine's.
+  expect(existsSync('/usr/local/lib/systemd/system/krgd.service')).toBe(false);
   expect(await lab.output('n3', ['krgadm', 'uninstall', '--purge'])).toBe(
     'krg uninstalled; only its package remains',
   );

@@ -1,4 +1,5 @@
-// One file makes a machine a node: the Debian package, on machines that reach no archive and have nothing else of krg's.
+// Tests that the Debian package alone turns a machine into a node. The virtual machines cannot reach a
+// package archive and have no other part of krg installed.
 import { execFileSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,7 +11,8 @@ const scratch = scratchDirectory();
 let lab: Lab;
 let file: string;
 
-// Nothing of this tree is in its PATH.
+// Wraps a shell command so that it runs in a minimal environment, whose PATH does not include this source
+// tree.
 const withCleanEnvironment = (command: string): string[] => [
   'env',
   '-i',
@@ -34,7 +36,7 @@ afterAll(async () => {
   scratch.remove();
 });
 
-test('installed by dpkg, two machines become a cluster, and a program moves from one to the other', async () => {
+test('installs with dpkg on two machines, which form a cluster and migrate a program', async () => {
   await Promise.all(['n1', 'n2'].map((node) => run(node, `dpkg --force-unsafe-io -i ${file}`)));
   expect(await run('n1', 'readlink -f $(which krgadm)')).toBe('/usr/lib/krg/native/build/krg-command');
   const line = /^ +(krgadm join \S+ --token \S+)$/m.exec(await run('n1', 'krgadm init'))?.[1] ?? '';
@@ -51,9 +53,9 @@ test('installed by dpkg, two machines become a cluster, and a program moves from
   running.kill();
 }, 120_000);
 
-test('no service keeps it from being installed; removed it leaves what was set, and purged nothing', async () => {
+test('installs even if the service cannot start, keeps the configuration on removal, and deletes it on purge', async () => {
   await run('n2', "kill $(pgrep -f '/bin/[k]rgd$'); while pgrep -f '/bin/[k]rgd$'; do sleep 0.1; done");
-  // As with systemd, which cannot start the service.
+  // Simulate a systemd that fails to start the service, with a fake systemctl that records its calls.
   await run(
     'n2',
     `mkdir -p /run/systemd/system /tmp/systemd; cd /tmp/systemd; cat >systemctl <<'END'

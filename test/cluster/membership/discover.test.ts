@@ -1,4 +1,4 @@
-// Finding clusters from a machine that is in none yet.
+// Tests `krgadm discover`, which finds clusters from a machine that is not yet a member of any cluster.
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/migration';
 import { refusalStderr } from '../../helpers/refusal-matchers';
@@ -9,17 +9,20 @@ beforeAll(async () => {
 }, 60_000);
 afterAll(() => lab.stop());
 
-/** The token that krgadm init prints on a node. */
+/** Runs `krgadm init` on a node and returns the join token that the command prints. */
 const initCluster = async (node: string): Promise<string> =>
   / --token (krg1\.\S+)$/m.exec((await lab.exec(node, ['krgadm', 'init'])).stdout)?.[1] ?? '';
 const linesIn = (output: string): string[] =>
   output.split('\n').filter((line) => line.startsWith('  krgadm join '));
 const joinLines = async (): Promise<string[]> =>
   linesIn((await lab.exec('n3', ['krgadm', 'discover'])).stdout);
-/** The same once there are some: krgadm discover waits two seconds, in which a busy node may not answer. */
+/**
+ * Repeats `krgadm discover` on n3 until it prints at least one join command. One run waits only two seconds,
+ * and a busy node may not reply in that time.
+ */
 const waitForJoinLines = (): Promise<string[]> => eventually(joinLines, (lines) => lines.length > 0);
 
-test('a bare machine finds the clusters that take machines in, and joins one by the line that is printed', async () => {
+test('finds the clusters that accept new machines, and joins one with the printed command', async () => {
   expect(await lab.exec('n3', ['krgadm', 'discover'])).toMatchObject({
     code: 1,
     stdout: '',
@@ -38,7 +41,7 @@ test('a bare machine finds the clusters that take machines in, and joins one by 
     ['n2', second, '10.77.0.2'],
   ] as const)
     expect(stdout).toMatch(new RegExp(`^krg ${node} \\w{8} ${address}:7701 ${token.slice(-43)}$`, 'm'));
-  // nobody may join there now, and nobody is told of it
+  // Without a valid token, the cluster of n1 accepts no machines and stops announcing itself.
   await lab.output('n1', ['krgadm', 'token', 'revoke', first]);
   const lines = await waitForJoinLines();
   expect(lines).toEqual(['  krgadm join 10.77.0.2:7701 --token TOKEN']);
@@ -48,7 +51,7 @@ test('a bare machine finds the clusters that take machines in, and joins one by 
   });
 }, 90_000);
 
-test('a cluster that is not to be found is not, from when its configuration is read anew', async () => {
+test('hides a cluster once its configuration is reloaded with announce = false', async () => {
   expect(await waitForJoinLines()).toHaveLength(1);
   const reload =
     'for p in /proc/[0-9]*; do read -r name <$p/comm; [ "$name" = node ] && kill -HUP ${p##*/}; done 2>/dev/null; true';

@@ -1,4 +1,6 @@
-// Machines that ask to join without a token: honest ones, as they boot from the network and keep nothing, and others.
+// Tests joining without a token, in which a machine requests to join and root approves the request. The tests
+// cover legitimate machines, which boot from the network and keep no state, and an attacker that floods the
+// cluster with requests.
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/eventually';
@@ -8,7 +10,7 @@ import { refusal } from '../../../proto/errors';
 
 const JOIN_FLOOD = join(__dirname, '../../helpers/join-flood.cjs');
 let lab: Lab;
-/** What root types on a machine that asks, as the first node prints it. */
+/** The command that root runs on a machine to request to join, as printed by the first node. */
 let joinCommand: readonly string[];
 
 const netboot = (...args: readonly string[]): Promise<CommandResult> =>
@@ -33,7 +35,7 @@ beforeAll(async () => {
 }, 60_000);
 afterAll(() => lab.stop());
 
-test('a machine joins when root approves its number, whoever else asks', async () => {
+test('admits a machine when root approves its code, despite a flood of other requests', async () => {
   const machine = lab.spawn('n2', joinCommand, { stdin: '' });
   const approvalCode = await readApprovalCode(machine);
   const flood = lab.spawn('n3', ['node', JOIN_FLOOD, '10.77.0.1', '7701', joinCommand.at(-1) ?? '', '200']);
@@ -47,7 +49,7 @@ test('a machine joins when root approves its number, whoever else asks', async (
     [refusal('too-many-join-requests').message]: 196,
   });
   const [first, ...others] = await list();
-  flood.stdin.end(); // from now on it is silent
+  flood.stdin.end(); // the flooding client now goes silent
   expect(first).toMatch(
     new RegExp(`^${approvalCode} +10\\.77\\.0\\.2 +02(:\\w\\w){5} +\\d+s +new +n2, \\d+ CPUs, `),
   );
@@ -67,13 +69,14 @@ test('a machine joins when root approves its number, whoever else asks', async (
     code: 0,
     stdout: expect.stringContaining('n2 is connected: 2 of 2 nodes are online.') as string,
   });
-  expect(await netboot('approve', approvalCode)).toMatchObject({ code: 1 }); // nobody shows it any more
-  // who has fallen silent is not waited for
+  expect(await netboot('approve', approvalCode)).toMatchObject({ code: 1 }); // the code is no longer pending
+  // The requests of a client that has gone silent expire.
   await eventually(list, (machines) => machines.length === 0);
 }, 120_000);
 
-test('one that comes back with nothing, and by another port, is the same node', async () => {
-  await lab.output('n2', ['rm', '-r', '/etc/krg']); // or the boot would start the agent that it was
+test('gives a machine its old node ID when it returns without state and on another port', async () => {
+  // Otherwise the boot would start the agent with its old identity.
+  await lab.output('n2', ['rm', '-r', '/etc/krg']);
   await lab.kill('n2');
   await lab.boot('n2');
   await lab.output('n2', ['rm', '-rf', '/var/lib/krg']);

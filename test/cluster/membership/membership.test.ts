@@ -1,4 +1,5 @@
-// Who is alive: what the agents say of each other when one dies, is stopped, loses its power or its cable.
+// Tests failure detection with real agents: the state in which the agents report a node after its agent
+// crashes or stops, after the node loses power, and during a network partition.
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/migration';
 import { connectTo } from '../../helpers/node-client';
@@ -8,7 +9,7 @@ const NODES = ['n1', 'n2', 'n3'];
 let lab: Lab;
 
 beforeAll(async () => {
-  lab = await startLab({ nodes: 3, balance: false }); // its own journals
+  lab = await startLab({ nodes: 3, balance: false }); // a private lab, so that the event logs start empty
 });
 
 afterAll(async () => {
@@ -26,7 +27,7 @@ async function list(node: string): Promise<NodeList__Output['nodes']> {
   }
 }
 
-/** What a node says of another. */
+/** Returns the state of `subject` as seen by `node`, or '' if the request fails or the subject is unknown. */
 async function stateOf(node: string, subject: string): Promise<string> {
   return (await list(node).catch(() => [])).find(({ name }) => name === subject)?.state ?? '';
 }
@@ -39,15 +40,19 @@ const waitForState = (
 ): Promise<string> => eventually(() => stateOf(node, subject), predicate, timeoutMs);
 const isOnline = (state: string): boolean => state === 'online';
 
-/** Everybody says so of everybody. */
+/** Waits until every node reports every node as online. */
 async function waitUntilAllOnline(): Promise<void> {
   for (const node of NODES) for (const subject of NODES) await waitForState(node, subject, isOnline);
 }
 
-/** Ends the agent of a node, which is started anew when all others have come to say `wanted` of the node. */
+/**
+ * Sends `signal` to a node's agent, and delays the agent's restart until the state that every other node
+ * reports for the node satisfies `predicate`.
+ */
 async function killAgent(node: string, signal: string, predicate: (state: string) => boolean): Promise<void> {
   const init = lab.initPid(node);
-  process.kill(init, 'SIGSTOP'); // or the next agent may be there before anybody has looked
+  // Stop the node's init process, or it might restart the agent before the other nodes notice.
+  process.kill(init, 'SIGSTOP');
   try {
     await lab.output(node, ['bash', '-c', `kill -${signal} $(pgrep -P 1 -f agent/main.js)`]);
     const others = NODES.filter((other) => other !== node);
@@ -57,7 +62,10 @@ async function killAgent(node: string, signal: string, predicate: (state: string
   }
 }
 
-/** What the journals of all nodes say of nodes, each line with the id of the node that says it. */
+/**
+ * Returns the node-state entries in the event logs of all nodes, as "TIME_MS nID: TEXT". The ID is that of
+ * the node that logged the entry.
+ */
 async function journals(): Promise<string[]> {
   const local = connectTo(lab, 'n1');
   try {
@@ -71,26 +79,29 @@ async function journals(): Promise<string[]> {
   }
 }
 
-/** How often the journals of these nodes say it. */
+/** Counts the entries with exactly this message in the event logs of the given nodes. */
 async function countLogEntries(nodes: readonly string[], message: string): Promise<number> {
   return (await journals()).filter((line) => nodes.some((node) => line.endsWith(` ${node}: ${message}`)))
     .length;
 }
 
-/** Two nodes have said it, once each: the journal of one that does not answer in time is left out. */
+/**
+ * Waits until the two given nodes have logged the message once each. Polls, because the combined log omits a
+ * node that does not reply in time.
+ */
 const waitForTwoLogEntries = (nodes: readonly string[], message: string): Promise<number> =>
   eventually(
     () => countLogEntries(nodes, message),
     (times) => times === 2,
   );
 
-/** What the journals say since a time of day of nodes that do not answer. */
+/** Returns the log entries since `sinceMs` (Unix time) that report a node as suspected or declared dead. */
 const suspicions = async (sinceMs: number): Promise<string[]> =>
   (await journals()).filter(
     (line) => Number.parseInt(line) >= sinceMs && /: n\d is (suspected|declared dead)/.test(line),
   );
 
-test('an agent that is killed is missed at once by all, and returns as another run of the same boot', async () => {
+test('detects a killed agent immediately, and treats its return as a restart and not a reboot', async () => {
   const before = (await list('n2')).find(({ name }) => name === 'n3');
   await killAgent('n3', 'KILL', (state) => state === 'suspect' || state === 'dead');
   await waitUntilAllOnline();
@@ -98,7 +109,7 @@ test('an agent that is killed is missed at once by all, and returns as another r
   expect(await countLogEntries(['n1', 'n2'], 'n3 was rebooted')).toBe(0);
 });
 
-test('an agent that is stopped in order takes leave and is not suspected', async () => {
+test('announces a graceful agent stop, so that the node is not suspected', async () => {
   const sinceMs = Date.now();
   await killAgent('n2', 'TERM', (state) => state === 'left');
   await waitUntilAllOnline();
@@ -107,7 +118,7 @@ test('an agent that is stopped in order takes leave and is not suspected', async
   await waitForTwoLogEntries(['n1', 'n3'], 'n2 is back (was offline)');
 });
 
-test('a node that loses its power is dead, and is known to be rebooted when it is there again', async () => {
+test('declares a node dead after a power failure, and detects the reboot when the node returns', async () => {
   await lab.kill('n3');
   await Promise.all(['n1', 'n2'].map((node) => waitForState(node, 'n3', (state) => state === 'dead')));
   await eventually(
@@ -119,17 +130,17 @@ test('a node that loses its power is dead, and is known to be rebooted when it i
   await waitForTwoLogEntries(['n1', 'n2'], 'n3 was rebooted');
 });
 
-test('a node that nobody hears is dead for the others, and back when the cable is', async () => {
+test('declares a node dead when none of its packets arrive, and revives the node when the network heals', async () => {
   for (const node of ['n1', 'n2']) await lab.partition('n3', node, { oneWay: true });
   await Promise.all(['n1', 'n2'].map((node) => waitForState(node, 'n3', (state) => state === 'dead')));
   await lab.heal();
   await waitUntilAllOnline();
 });
 
-test('one whose way to a single other is cut goes on being alive for all', async () => {
+test('keeps a node alive when only its link to one other node is partitioned', async () => {
   await lab.partition('n1', 'n2', { oneWay: true });
-  // Their stream breaks, which is a hint; then the third passes the probes on, and nobody has a reason any
-  // more.
+  // The broken stream between n1 and n2 may cause a brief suspicion. After that, n3 relays the probes, so no
+  // node has a reason to suspect another.
   const states = new Set<string>();
   for (let poll = 0; poll < 80; poll++) {
     states.add(await stateOf('n1', 'n2')).add(await stateOf('n2', 'n1'));

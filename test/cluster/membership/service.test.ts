@@ -1,5 +1,6 @@
-// The agent as a service of systemd, played by test/fixtures/service-manager.py: what it tells, and what stays
-// when it stops.
+// Tests the agent as a systemd service, with test/fixtures/service-manager.py standing in for systemd. The
+// tests cover sd_notify messages, configuration reloads, metrics, the processes that outlive the agent, and
+// the unit files.
 import { execFileSync } from 'node:child_process';
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -15,7 +16,10 @@ let lab: Lab;
 let directory: string;
 let manager: TestProcess;
 
-/** A node's krg.toml, in a folder that the node sees as well. */
+/**
+ * Writes a krg.toml and certificates for n1 into a directory that the virtual node can also see. Returns the
+ * path of krg.toml.
+ */
 async function writeConfig(): Promise<string> {
   const now = new Date();
   const authority = await createAuthority('test', now);
@@ -56,13 +60,13 @@ afterAll(async () => {
   rmSync(directory, { recursive: true });
 });
 
-test('it says when it serves and that it is alive', async () => {
+test('sends readiness and watchdog notifications', async () => {
   await manager.waitForOutput(/^told READY=1 STATUS=n1 is ready by somebody$/m, 30_000);
   expect(await lab.output('n1', ['cat', '/run/krg/ready'])).toBe('n1');
   await manager.waitForOutput(/^told WATCHDOG=1 by somebody$/m);
 }, 60_000);
 
-test('SIGHUP has it read its configuration anew: what can change does, the rest and what is wrong is said', async () => {
+test('reloads the configuration on SIGHUP, and reports errors and settings that need a restart', async () => {
   const config = join(directory, 'krg.toml');
   const text = readFileSync(config, 'utf8');
   const reload = async (toml: string, logPattern: RegExp): Promise<void> => {
@@ -113,8 +117,9 @@ test('SIGHUP has it read its configuration anew: what can change does, the rest 
     line: 14,
     pending: 7703,
   });
-  expect(await effectiveSetting('balance.speed')).toMatchObject({ source: 'set' }); // measured
-  // as it was when the node was last looked at
+  // the speed is now measured
+  expect(await effectiveSetting('balance.speed')).toMatchObject({ source: 'set' });
+  // Poll, because the node list shows the state from the most recent sample.
   await eventually(
     () => lab.output('n1', ['krgadm', 'nodes', '--json']),
     (output) => /"balance": ?false/.test(output),
@@ -128,7 +133,7 @@ test('SIGHUP has it read its configuration anew: what can change does, the rest 
   });
 }, 120_000);
 
-test('metrics are there for this machine alone, in the format of Prometheus', async () => {
+test('serves Prometheus metrics on the loopback address only', async () => {
   await lab.exec('n1', ['sh', '-c', 'sleep 1000 & migrate $! n9; kill $!']);
   const fetchScript =
     'import sys, urllib.request; print(urllib.request.urlopen("http://127.0.0.1:7702" + sys.argv[1]).read().decode())';
@@ -145,7 +150,7 @@ test('metrics are there for this machine alone, in the format of Prometheus', as
   expect((await lab.exec('n1', ['sh', '-c', 'ss -ltn | grep :7702'])).stdout).toMatch(/127\.0\.0\.1:7702 /);
 }, 60_000);
 
-test('it says that it stops; what it started stays, and does not speak for it', async () => {
+test('announces that it is stopping, and leaves its helpers running without access to the notify socket', async () => {
   const guests = await guestInitPid();
   expect(guests).toMatch(/^\d+$/);
   const environment = await lab.output('n1', ['cat', `/proc/${guests}/environ`]);
@@ -156,8 +161,9 @@ test('it says that it stops; what it started stays, and does not speak for it', 
   expect(await guestInitPid()).toBe(guests);
 }, 60_000);
 
-// A copy with what is on any machine: verify wants the program to be there.
-test("the units are in order, and forbid nothing that the users' programs may do", () => {
+// `systemd-analyze verify` requires the ExecStart program to exist, so the test checks a copy of the unit
+// that starts the Node.js executable instead.
+test("has valid systemd units that impose no restrictions on users' programs", () => {
   try {
     execFileSync('systemd-analyze', ['--version'], { stdio: 'ignore' });
   } catch {

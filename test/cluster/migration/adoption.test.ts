@@ -1,9 +1,10 @@
-// The agents die and come back in the middle of everything; programs, streams and the tools go on.
+// Tests that restarted agents adopt running migrated processes. The agents are killed while a migrated
+// program runs, and the program, its streams and the command-line tools must keep working.
 import type { Lab } from '../../helpers/lab';
 import { eventually, migrateTo, pidOf, locateProcess } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
 
-// At the end awk waits for the end of its input, however long the agents have taken.
+// awk finally blocks until its input is closed, so it stays alive however long the agents take to restart.
 const SCRIPT =
   'awk "BEGIN{for(i=0;i<150;i++){for(j=0;j<4e6;j++);print i};getline}" | md5sum; echo ${PIPESTATUS[@]}';
 let lab: Lab;
@@ -32,8 +33,8 @@ async function killAgent(node: string): Promise<void> {
   expect(await agentPid(node)).not.toBe(oldAgentPid);
 }
 
-test('a moved pipeline survives the death of the agents at home and where it runs', async () => {
-  // the same lines, sooner
+test('keeps a migrated pipeline running when the agents on its home and remote nodes are killed', async () => {
+  // seq prints the same lines as awk, but faster.
   const expected = await lab.exec('n1', ['bash', '-c', 'seq 0 149 | md5sum; echo 0 0']);
   const running = lab.spawn('n1', ['bash', '-c', SCRIPT]);
   const pid = await pidOf(lab, 'awk');
@@ -48,7 +49,7 @@ test('a moved pipeline survives the death of the agents at home and where it run
   expect((await running.result(80_000)).stdout).toBe(expected.stdout);
 });
 
-test('nothing of an ended unit is left on any node', async () => {
+test('leaves nothing on any node after a process tree has exited', async () => {
   for (const node of ['n1', 'n2', 'n3']) {
     const leftovers = await eventually(
       async () =>

@@ -1,5 +1,5 @@
-// Nodes that booted at different times: a program that moves between them sees one clock, and its timers go
-// off when they are due.
+// Tests migration between nodes that booted at different times, and whose monotonic clocks therefore differ.
+// A migrated program must see continuous clocks, and its timers must fire on time.
 import { startLab, type Lab } from '../../helpers/lab';
 import {
   compileFixture,
@@ -23,7 +23,7 @@ afterAll(async () => {
   scratch.remove();
 });
 
-test('the uptimes of the nodes differ, in the guest namespaces too', async () => {
+test('gives the nodes different uptimes, including in their guest namespaces', async () => {
   const uptime = async (node: string, enter: string): Promise<number> =>
     Number((await lab.output(node, ['bash', '-c', `${enter} cut -d. -f1 /proc/uptime`])).trim());
   const first = await uptime('n1', '');
@@ -34,8 +34,8 @@ test('the uptimes of the nodes differ, in the guest namespaces too', async () =>
 
 test.each([
   ['', []],
-  [', though it is frozen twice for a move', ['forks']],
-])('no clock jumps, no timer is early or late, no wait is interrupted%s', async (_when, args) => {
+  [', even if a migration freezes the program twice', ['forks']],
+])('keeps clocks continuous, timers punctual and waits uninterrupted%s', async (_when, args) => {
   const fixture = compileFixture('clocks', scratch.path);
   const running = lab.spawn('n1', [fixture, ...args], { stdin: '' });
   await running.waitForOutput(/ready/);
@@ -48,10 +48,10 @@ test.each([
   expect(await running.result()).toMatchObject({ code: 0, stdout: 'ready\n0 wrong\n', stderr: '' });
 });
 
-test('a sleep that moves on and on ends', async () => {
+test('lets a sleep finish while it is migrated continuously', async () => {
   const running = lab.spawn('n1', ['sleep', '12'], { stdin: '' });
   const pid = await pidOf(lab, 'sleep');
-  // Were it to begin anew with each move it would never end while it is moved.
+  // If each migration restarted the sleep, the sleep would never finish while this loop runs.
   const migrationLoop = (async () => {
     for (let round = 0; !running.hasEnded; round++)
       await lab.exec('n1', ['migrate', String(pid), ['n2', 'n3', 'n1'][round % 3] ?? '']);
@@ -65,7 +65,7 @@ test('a sleep that moves on and on ends', async () => {
   expect(await running.result()).toMatchObject({ code: 0, stdout: '', stderr: '' });
 });
 
-test('a program is as old as it is, wherever it runs', async () => {
+test('reports the true age of a process on a node with a different uptime', async () => {
   const running = lab.spawn('n1', ['cat']);
   const pid = await pidOf(lab, 'cat');
   await migrateTo(lab, pid, 'n3');

@@ -1,4 +1,5 @@
-// One program moves again and again, as fast as it goes. The long form is `npm run test:long`.
+// Endurance test that migrates one program back and forth as fast as possible. `npm run test:long` runs the
+// long version, which also checks the agents for memory leaks.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from '../../helpers/lab';
@@ -8,9 +9,11 @@ import { sharedLab } from '../../helpers/shared-lab';
 
 const LONG = process.env['KRG_LONG'] !== undefined;
 const MIGRATION_COUNT = LONG ? 1000 : 20;
-// an agent that has never moved anything has not yet loaded and compiled what that takes
+// Migrations to run before measuring memory. An agent that has never migrated a process has not yet loaded
+// and compiled the migration code.
 const WARM_UP = LONG ? 100 : 10;
-// what an agent holds goes up and down with its collector: its least in a window of moves is what it needs
+// Migrations per memory measurement. An agent's RSS fluctuates with garbage collection, so the minimum over a
+// window of migrations is taken as the agent's real memory use.
 const WINDOW = MIGRATION_COUNT / 10;
 const NODES = ['n1', 'n2'] as const;
 let lab: Lab;
@@ -26,7 +29,7 @@ afterAll(async () => {
 });
 
 test(
-  `${MIGRATION_COUNT} moves in a row leave the program unharmed and the agents as small as they were`,
+  `survives ${MIGRATION_COUNT} consecutive migrations without harming the program or growing the agents`,
   async () => {
     const stop = join(scratch.path, 'stop');
     const script = `python3 ${join(__dirname, '../../fixtures/steady.py')} ${stop} | { n=0; while read -r a b; do case $a in end) echo "end $b";; *) n=$((n + 100)); [ $a = $n ] || echo "$a instead of $n";; esac; done; }; echo status \${PIPESTATUS[0]}`;

@@ -1,4 +1,4 @@
-// What happens when a move fails in the middle, and when a machine is gone.
+// Tests migrations that are refused or fail midway, and the cleanup after a node loses power.
 import { CrashLab } from '../../helpers/crash-lab';
 import { startLab, type Lab } from '../../helpers/lab';
 import {
@@ -30,7 +30,7 @@ async function findLeftovers(node: string): Promise<string> {
   return found.stdout.trim();
 }
 
-test('a file that no other node has: refused with its name, the program goes on, and nothing is left on either side', async () => {
+test('refuses a process with a node-local file, names the file, and leaves nothing on either node', async () => {
   const script =
     'exec 5>/run/only-here; for i in $(seq 40); do awk "BEGIN{for(j=0;j<1e6;j++);}"; echo $i; sleep 0.05; done; until [ -e /run/seen ]; do sleep 0.1; done; exec sleep 1.5';
   const running = lab.exec('n1', ['bash', '-c', `bash -c '${script}' & wait $!; echo status $?`]);
@@ -61,7 +61,7 @@ test('a file that no other node has: refused with its name, the program goes on,
     ).toBe('');
 });
 
-test('where the disk is full nothing is frozen, and an agent begins nevertheless', async () => {
+test('refuses to migrate before freezing when the disk is full, and still starts an agent', async () => {
   const done = await lab.exec(
     'n1',
     [
@@ -86,7 +86,7 @@ rm /run/full; mount -o remount,size=1g /run; until migrate $pid n2 2> /dev/null;
   });
 }, 60_000);
 
-test('who wants a program where it is just being moved waits for that, and has what he wants', async () => {
+test('lets concurrent requests for the same target wait for one migration and succeed', async () => {
   const done = await lab.exec('n1', [
     'bash',
     '-c',
@@ -96,7 +96,7 @@ for i in 1 2 3 4; do (migrate $pid n2; echo $?) & all="$all $!"; done; wait $all
   expect(done).toMatchObject({ stdout: '0\n0\n0\n0\n', stderr: '' });
 });
 
-test('a host that loses power and boots again: the parent sees its child killed', async () => {
+test('reports the child as killed to its parent when the remote node loses power and reboots', async () => {
   const running = lab.exec('n1', ['bash', '-c', 'sleep 4321 & wait $!; echo status $?']);
   await migrateTo(lab, await pidOf(lab, 'sleep'), 'n2');
   await lab.kill('n2');
@@ -109,7 +109,7 @@ test('a host that loses power and boots again: the parent sees its child killed'
   );
 });
 
-test('a home that loses power and boots again: its bodies elsewhere are ended', async () => {
+test('kills the guests of a home node that loses power and reboots', async () => {
   const running = lab.exec('n1', ['sh', '-c', 'sleep 4321; true']);
   await migrateTo(lab, await pidOf(lab, 'sleep'), 'n2');
   await lab.kill('n1');
@@ -124,7 +124,7 @@ test('a home that loses power and boots again: its bodies elsewhere are ended', 
   await running;
 });
 
-test('a move that is given up while its images arrive leaves nothing on the target', async () => {
+test('leaves nothing on the target when a migration is aborted while its images arrive', async () => {
   const crashLab = new CrashLab();
   try {
     await crashLab.ensureReady();
@@ -140,7 +140,7 @@ test('a move that is given up while its images arrive leaves nothing on the targ
     await eventually(
       () => crashLab.lab.exec('n2', ['ls', '/run/krg/images']),
       ({ stdout }) => stdout === '',
-    ); // it has asked its home and taken back what had come
+    ); // The target has queried the home node and deleted the images that had arrived.
     crashLab.releaseAll();
     await migration;
     expect(await crashLab.findLeftovers()).toBe('');
@@ -151,7 +151,7 @@ test('a move that is given up while its images arrive leaves nothing on the targ
   }
 }, 120_000);
 
-test('a CRIU that waits for a process that was killed while it was restored is ended, and the program goes on', async () => {
+test('kills a CRIU that hangs after the restored process is killed, and resumes the program on the source', async () => {
   const crashLab = new CrashLab({ scratch: 'everywhere' });
   const scratch = scratchDirectory();
   try {

@@ -1,5 +1,6 @@
-// krg-inject --holder: the memory of a program outlives its exec, to the byte, and nobody but the agent
-// notices.
+// Tests `krg-inject --holder`. In a post-copy migration, the original process executes a small relay program
+// before its memory has been sent, so a cloned "holder" process keeps the old address space alive. The
+// holder's memory must match byte for byte, and the holder must be invisible to the program's parent.
 import { chmodSync } from 'node:fs';
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
@@ -13,7 +14,7 @@ let fixture: string;
 
 beforeAll(async () => {
   fixture = compileFixture('robust', scratch.path);
-  chmodSync(scratch.path, 0o755); // one case runs it as another user
+  chmodSync(scratch.path, 0o755); // one case runs the fixture as another user
   lab = await startLab({ nodes: 1, agent: false });
 });
 
@@ -28,7 +29,7 @@ async function inject(scenario: string): Promise<unknown> {
   ) as unknown;
 }
 
-test('the holder of a program with threads has its memory, no descriptors, and init for parent; the parent of the program hears nothing', async () => {
+test("gives the holder a threaded program's memory, no descriptors and init as parent, without notifying the program's parent", async () => {
   expect(await inject('plain')).toEqual({
     status: 0,
     said: '',
@@ -48,7 +49,7 @@ test('the holder of a program with threads has its memory, no descriptors, and i
   });
 });
 
-test('where no process can be made the program is as it was', async () => {
+test('leaves the program unchanged when the holder process cannot be created', async () => {
   expect(await inject('limit')).toEqual({
     status: 3,
     said: 'krg-inject: cannot create the memory holder process: Resource temporarily unavailable\n',

@@ -1,5 +1,6 @@
-// Who does not know what became of a move keeps still, says so, and asks; whoever comes after a dead agent
-// carries on.
+// Tests the in-doubt state, in which a node does not know whether the home node (the migration's coordinator)
+// has committed. The node must keep its copy of the process frozen, show that in krgps, and query the home
+// node. Also tests that a restarted agent finishes the work of a crashed agent.
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from '../../helpers/lab';
@@ -34,7 +35,7 @@ async function agentPid(node: string): Promise<string> {
   ).stdout.trim();
 }
 
-test('a second agent on a node refuses to start', async () => {
+test('refuses to start a second agent on a node', async () => {
   const second = await lab.exec('n1', [
     process.execPath,
     join(__dirname, '../../../dist/agent/main.js'),
@@ -44,7 +45,7 @@ test('a second agent on a node refuses to start', async () => {
   expect([second.code, second.stderr]).toEqual([1, 'krgd: another krgd is already using /run/krg\n']);
 });
 
-test('cut off from their home in the middle of a move, both copies wait and say so, and then do what it says', async () => {
+test("keeps both copies waiting while partitioned from the home node, and then follows the home node's decision", async () => {
   const running = lab.exec('n1', ['bash', '-c', 'sleep 4322 & wait $!; echo status $?'], {
     timeoutMs: 90_000,
   });
@@ -61,7 +62,7 @@ test('cut off from their home in the middle of a move, both copies wait and say 
   const waiting =
     /^n2 +F\S* +frozen until home node n1 reports whether the migration to n3 was committed *\nn3 +F\S* +paused until home node n1 reports whether the migration was committed *\n$/;
   await eventually(listProcess, (text) => waiting.test(text), 40_000);
-  // a cut that heals sooner is not noticed by the home
+  // Wait for the migration to fail, because the home node would not notice a partition that healed sooner.
   expect(await migration).toMatchObject({
     code: 1,
     stderr: expect.stringMatching(refusalStderr('migrate', 'peer-unreachable', 'n3')) as string,
@@ -78,7 +79,7 @@ test('cut off from their home in the middle of a move, both copies wait and say 
   expect((await running).stdout).toBe('status 143\n');
 }, 120_000);
 
-test('an agent that dies after the commit, and again while it makes the deputy, leaves that to the next', async () => {
+test('finishes the migration after the agent crashes after the commit and again while creating the deputy', async () => {
   const running = lab.exec(
     'n1',
     [
@@ -96,7 +97,7 @@ test('an agent that dies after the commit, and again while it makes the deputy, 
   await eventually(
     async () => pids.add(await agentPid('n1')).size,
     (agents) => agents >= 4,
-  ); // empty between two of them
+  ); // The four values are the PIDs of three agents, and the empty string seen while no agent is running.
   for (const name of ['home-committed', 'source-injecting']) rmSync(failpoint('n1', name));
   await eventually(
     () => locateProcess(lab, pid),
@@ -114,7 +115,7 @@ test('an agent that dies after the commit, and again while it makes the deputy, 
   );
 }, 120_000);
 
-test('the capability cgroup of a frozen program is still there when it goes on', async () => {
+test('keeps the capability cgroup of a frozen program until the program resumes', async () => {
   await lab.exec('n1', ['mkfifo', '/dev/shm/door']);
   const running = lab.exec('n1', ['krgrun', 'bash', '-c', 'read -r line < /dev/shm/door; echo $line'], {
     timeoutMs: 60_000,
@@ -135,11 +136,12 @@ test('the capability cgroup of a frozen program is still there when it goes on',
       async () => (await lab.exec('n1', ['pgrep', '-f', '^bash -c read -r line'])).stdout.trim(),
       (text) => /^\d+$/.test(text),
     ),
-  ); // as long as it is krgrun it cannot move
+  ); // Wait for the exec of bash, because krgrun itself cannot be migrated.
   writeFileSync(failpoint('n1', 'source-dumped'), 'pause');
   const migration = lab.exec('n1', ['migrate', String(pid), 'n2']);
   await waitForFailpoint('n1', 'source-dumped');
-  // its cgroup is collected, so the collector has looked at the other one too
+  // Create a second capability cgroup. Once that cgroup has been garbage-collected, the collector has also
+  // examined the cgroup of the frozen program.
   await lab.exec('n1', ['krgrun', 'true']);
   await eventually(caps, (text) => text.trim().split('\n').length === 1);
   writeFileSync(failpoint('n1', 'source-sent'), 'fail');
@@ -151,7 +153,7 @@ test('the capability cgroup of a frozen program is still there when it goes on',
   expect((await running).stdout).toBe('through\n');
 }, 90_000);
 
-test('krgrun hears what became of its move, where it has to be moved, when the agent died in the middle', async () => {
+test('tells krgrun the outcome of its own migration when the agent crashes midway', async () => {
   const first = await agentPid('n1');
   writeFileSync(failpoint('n1', 'home-dumped'), 'exit');
   const refused = lab.exec('n1', ['krgrun', '--node', 'n2', '--ipc', 'echo', 'never'], { timeoutMs: 60_000 });
@@ -185,7 +187,7 @@ test.each([
   ['source-frozen', 1, 'n1'],
   ['source-injecting', 0, 'n2'],
 ])(
-  'whoever freezes its cgroup at %s holds up no move, and the program loses nothing',
+  "neither hangs nor harms the program when a third party freezes the program's cgroup at %s",
   async (failpointName, code, node) => {
     const cgroup = '$(findmnt -nt cgroup2 -o TARGET | head -1)/service';
     const running = lab.spawn('n1', [

@@ -1,5 +1,6 @@
-// What a unit has inside itself goes with it: programs that do nothing else, moved from node to node while
-// they are at it, check it.
+// Tests that migration preserves the state inside a process tree: threads, registers, shared memory,
+// descriptors, IPC objects and process relationships. Each fixture program continuously exercises and
+// verifies one kind of state while it is migrated from node to node.
 import { mkdtempSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from '../../helpers/lab';
@@ -27,7 +28,8 @@ async function start(argv: readonly string[]): Promise<{ running: TestProcess; p
   return { running, pid: Number(running.stdout.split('\n')[0]) };
 }
 
-// To n2, n3 and home at one go, and then the signal that makes it tell.
+// Migrates the process to n2, n3 and back to n1, and then sends the signal that makes the fixture print its
+// result.
 async function roundTrip(pid: number, signal = 'TERM'): Promise<void> {
   const script = `for node in n2 n3 n1; do migrate ${pid} $node || exit; done; krgps --no-headers -o node,nmigs -p ${pid}; kill -${signal} ${pid}`;
   expect(await lab.exec('n1', ['bash', '-c', script])).toMatchObject({
@@ -39,26 +41,27 @@ async function roundTrip(pid: number, signal = 'TERM'): Promise<void> {
 const freshDirectory = (): string => mkdtempSync(join(scratch.path, 'd-'));
 
 test.each([
-  ['threads: condition, futex, thread-local memory, robust mutex', 'threads', []],
-  ['vector and x87 registers, how sums are rounded', 'registers', []],
+  ['threads: condition variable, futex, thread-local storage, robust mutex', 'threads', []],
+  ['vector and x87 registers and the rounding mode', 'registers', []],
   ['shared memory: anonymous and memfd', 'memory', []],
   ['POSIX shared memory that was unlinked', 'memory', ['/inside-unlinked', 'unlinked']],
   ['POSIX shared memory with a name', 'memory', ['/inside-named']],
   ['epoll with eventfd, timerfd, signalfd, pipe and another epoll', 'events', []],
-  ['a deleted file, appends of two members, a shared offset, a directory', 'files', [freshDirectory()]],
-  ['unread bytes in pipes and sockets among members', 'messages', []],
-  ['descriptors on their way through a socket', 'messages', ['rights']],
-  ['zombie, session, process groups, pidfd, vfork', 'family', []],
-])('%s', async (_name, fixture, args) => {
+  ['a deleted file, two appenders, a shared offset, an open directory', 'files', [freshDirectory()]],
+  ['unread bytes in pipes and sockets within the tree', 'messages', []],
+  ['descriptors in flight in a Unix socket', 'messages', ['rights']],
+  ['zombies, sessions, process groups, pidfd and vfork', 'family', []],
+])('preserves %s', async (_name, fixture, args) => {
   const { running, pid } = await start([compileFixture(fixture, scratch.path), ...args]);
   await roundTrip(pid);
   expect(await running.result()).toMatchObject({ code: 0, stdout: `${pid}\nready\nok\n`, stderr: '' });
 });
 
-test('inotify: events after the move arrive', async () => {
+test('delivers inotify events after a migration', async () => {
   const directory = freshDirectory();
   const { running, pid } = await start([compileFixture('inotify', scratch.path), directory]);
-  // Between making a file and reading of it a move is refused: "try again when it has".
+  // Retry, because a migration is refused between the fixture's creating a file and reading the resulting
+  // event.
   for (const node of ['n2', 'n3']) {
     const result = await eventually(
       () => lab.exec('n1', ['migrate', String(pid), node]),
@@ -66,11 +69,13 @@ test('inotify: events after the move arrive', async () => {
     );
     expect(result).toMatchObject({ code: 0, stderr: '' });
   }
-  // what is changed at home it does not hear of
+  // Create the files on n3, because a migrated process gets no inotify events for changes made on its home
+  // node.
   const outside = ['outside.1', 'outside.2'].map((name) => join(directory, name));
   await lab.output('n1', ['krgrun', '--node', 'n3', 'touch', ...outside]);
-  // It hears of both before it can end: they come before what it makes itself in the next round, which the
-  // directory's time tells of; the first change may be that it removes what it made in the round before.
+  // Wait until the fixture must have read both events. The events are queued before the event for the file
+  // that the fixture creates in its next round, and that creation changes the directory's mtime. Two changes
+  // are needed, because the first may be only the removal of the previous round's file.
   const changedAt = (): Promise<bigint> => Promise.resolve(statSync(directory, { bigint: true }).mtimeNs);
   for (let changes = 0; changes < 2; changes++) {
     const before = await changedAt();
@@ -80,7 +85,7 @@ test('inotify: events after the move arrive', async () => {
   expect(await running.result()).toMatchObject({ code: 0, stdout: `${pid}\nready\noutside 2\nok\n` });
 });
 
-test('inotify: a move does not lose events that were not read yet', async () => {
+test('refuses to migrate a process with unread inotify events, so that none are lost', async () => {
   const directory = freshDirectory();
   const { running, pid } = await start([compileFixture('inotify', scratch.path), directory, 'later']);
   writeFileSync(join(directory, 'outside.1'), '');
@@ -93,21 +98,22 @@ test('inotify: a move does not lose events that were not read yet', async () => 
   expect(await running.result()).toMatchObject({ code: 0, stdout: `${pid}\nready\noutside 1\nok\n` });
 });
 
-test('System V IPC in a namespace of its own', async () => {
+test('migrates System V IPC objects in a private IPC namespace', async () => {
   const fixture = compileFixture('sysv', scratch.path);
   const { running, pid } = await start(['krgrun', '--ipc', fixture]);
   const segments = async (): Promise<string> =>
     lab.output('n1', ['nsenter', '--target', String(pid), '--ipc', 'ipcs', '-m']);
   expect(await segments()).toContain('0x006b7267');
   await migrateTo(lab, pid, 'n2');
-  expect(await segments()).not.toContain('0x006b7267'); // nothing of it stays behind with the deputy
+  // The deputy, the relay that keeps the PID on the home node, retains no segment.
+  expect(await segments()).not.toContain('0x006b7267');
   await migrateTo(lab, pid, 'n3');
   await migrateTo(lab, pid, 'n1');
   await lab.exec('n1', ['kill', String(pid)]);
   expect(await running.result()).toMatchObject({ code: 0, stdout: `${pid}\nready\nok\n`, stderr: '' });
 });
 
-test('System V IPC of the node keeps a program there, and is named', async () => {
+test("refuses to migrate a process that uses the node's System V IPC, and names the segment", async () => {
   const { running, pid } = await start([compileFixture('sysv', scratch.path)]);
   expect(await lab.exec('n1', ['migrate', String(pid), 'n2'])).toMatchObject({
     code: 1,
@@ -117,7 +123,7 @@ test('System V IPC of the node keeps a program there, and is named', async () =>
   expect(await running.result()).toMatchObject({ code: 0, stdout: `${pid}\nready\nok\n` });
 });
 
-test('what the kernel keeps of a process is kept, except for four things', async () => {
+test('preserves process attributes, except for coredump filter, autogroup, timer slack and I/O priority', async () => {
   const { running, pid } = await start([
     '/usr/bin/python3',
     join(FIXTURES_DIR, 'attributes.py'),
@@ -133,12 +139,12 @@ test('what the kernel keeps of a process is kept, except for four things', async
   expect(code).toBe(0);
 });
 
-test('a shell with job control on a terminal that a member owns', async () => {
+test('preserves job control in a shell whose terminal is owned by a process in the same tree', async () => {
   const running = lab.spawn(
     'n1',
     ['bash', '-c', `echo $$; exec script -qfc 'bash --norc --noprofile -i' /dev/null`],
     { env: { ...process.env, PS1: '$ ', TERM: 'dumb', SHELL: '/bin/bash' } },
-  ); // script starts $SHELL
+  ); // script(1) starts $SHELL
   const send = (text: string): void => void running.stdin.write(text);
   const pid = Number((await running.waitForOutput(/^(\d+)\n/))[1]);
   send('echo be"gun"\n');
@@ -157,7 +163,8 @@ test('a shell with job control on a terminal that a member owns', async () => {
   await migrateTo(lab, pid, 'n1');
   send('fg\n');
   await running.waitForOutput(/fg\r\nsleep 1000\r\n/);
-  // the shell says so before it gives the terminal away
+  // Wait until sleep is in the foreground, because bash prints the job's name before handing over the
+  // terminal.
   await eventually(
     () => lab.exec('n1', ['ps', '-eo', 'stat,args']),
     ({ stdout }) => /^\S+\+ +sleep 1000$/m.test(stdout),

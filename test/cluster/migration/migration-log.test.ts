@@ -1,5 +1,5 @@
-// One move is one id, in krgadm log and in the log of every node that had to do with it; krgadm log of a
-// process or of a move shows what is about it.
+// Tests migration IDs in logs. Each migration has one ID, which appears in `krgadm log` and in the agent log
+// of every node involved. `krgadm log` filters its entries by PID or by migration ID.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from '../../helpers/lab';
@@ -19,11 +19,11 @@ interface LogLine {
   readonly ms?: number;
 }
 
-/** What the agent of a node has logged with this id. */
+/** Returns the lines in a node's agent log that carry this migration ID. */
 function readLogLines(node: string, id: string): LogLine[] {
   const lines = readFileSync(join('/run', `krglab-${lab.name}`, node, 'krgd.log'), 'utf8')
     .split('\n')
-    .slice(0, -1) // the last may be half a line yet
+    .slice(0, -1) // the last line may still be incomplete
     .filter((line) => line.startsWith('{'));
   return lines.map((line) => JSON.parse(line) as LogLine).filter((line) => line.migration === id);
 }
@@ -39,11 +39,11 @@ const entriesOf = async (
         .map((line) => JSON.parse(line) as { kind: string; text: string; id: string; pid: number });
 };
 
-test('from home to target by way of another node', async () => {
+test('logs a migration under one ID on the home node, the source and the target', async () => {
   const sleeper = lab.spawn('n1', ['sh', '-c', 'echo $$; exec sleep 1000']);
   const pid = Number((await sleeper.waitForOutput(/^(\d+)\n/))[1]);
   await migrateTo(lab, pid, 'n2');
-  await migrateTo(lab, pid, 'n3'); // n1 is the home, n2 the source, n3 the target
+  await migrateTo(lab, pid, 'n3'); // n1 is the home node, n2 the source, n3 the target
   const [first, second] = (await entriesOf(String(pid))).filter(({ kind }) => kind === 'migration');
   expect([first?.pid, second?.pid, first?.id === second?.id]).toEqual([pid, pid, false]);
   const id = second?.id ?? '';
@@ -51,7 +51,7 @@ test('from home to target by way of another node', async () => {
   await eventually(
     () => Promise.resolve(readLogLines('n2', id)),
     (lines) => lines.length >= 3,
-  ); // the last is written when the source's copy has ended
+  ); // The third line is written only after the source's copy of the process has exited.
   const messages = (node: string): string[] => readLogLines(node, id).map(({ msg }) => msg);
   expect(messages('n1')).toEqual([
     expect.stringMatching(new RegExp(`^migrating ${pid} to n3 \\(requested by a test\\)$`)) as string,
@@ -77,7 +77,7 @@ test('from home to target by way of another node', async () => {
   await sleeper.result();
 }, 60_000);
 
-test('krgadm log -f of a process shows what is about it as it happens, and nothing else', async () => {
+test('follows only the entries about one process with krgadm log -f PID', async () => {
   const sleeper = lab.spawn('n1', ['sh', '-c', 'echo $$; exec sleep 1000']);
   const pid = Number((await sleeper.waitForOutput(/^(\d+)\n/))[1]);
   const follower = lab.spawn('n2', ['krgadm', 'log', '-f', String(pid)]);
@@ -93,7 +93,7 @@ test('krgadm log -f of a process shows what is about it as it happens, and nothi
   await follower.result();
 }, 60_000);
 
-test('what is neither a PID nor an id is said to be so', async () => {
+test('rejects an argument that is neither a PID nor a migration ID', async () => {
   expect(await lab.exec('n1', ['krgadm', 'log', 'sleep'])).toMatchObject({
     code: 2,
     stderr: 'krgadm: "sleep" is neither a PID nor a migration ID, such as m8kq2x0c1f\n',

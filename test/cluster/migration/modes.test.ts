@@ -1,4 +1,5 @@
-// Which way a unit moves: as asked, as configured, and what is said where it is not possible.
+// Tests the choice of memory transfer mode (copy, precopy or postcopy) for a migration: from the
+// configuration or from `migrate --mode`, and the refusal when a mode is unavailable.
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually, pidOf } from '../../helpers/migration';
@@ -15,7 +16,7 @@ afterAll(async () => {
   await lab.stop();
 });
 
-// As CRIU and krg-precopy say, not as the agent does.
+// Asks CRIU and krg-precopy directly, so that the expected result does not depend on the agent under test.
 const canTrackDirtyPages = async (): Promise<boolean> => {
   const command = /^command = "(.*)"$/m.exec(await lab.output('n1', ['cat', '/run/krg/krg.toml']))?.[1] ?? '';
   const criu = await lab.exec('n1', [command, 'check', '--feature', 'mem_dirty_track']);
@@ -23,7 +24,7 @@ const canTrackDirtyPages = async (): Promise<boolean> => {
 };
 const log = (): Promise<string> => lab.output('n1', ['krgadm', 'log']);
 
-test('the configured mode is taken, a named one goes before it, and the log says both', async () => {
+test('uses the configured mode unless --mode overrides it, and reports the reason for the choice', async () => {
   const running = lab.spawn('n1', ['sleep', '1000']);
   const pid = await pidOf(lab, 'sleep');
   expect(await lab.output('n1', ['migrate', '--trace', String(pid), 'n2'])).toMatch(
@@ -42,7 +43,7 @@ test('the configured mode is taken, a named one goes before it, and the log says
   await running.result();
 });
 
-test('every node says at its start whether memory can be sent ahead, and it is refused where it cannot', async () => {
+test('logs at startup whether pre-copy is available, and refuses the mode where it is not', async () => {
   const canTrack = await canTrackDirtyPages();
   const startupLog = await eventually(log, (text) => text.match(/pre-copy/g)?.length === 2);
   expect(startupLog.includes('pre-copy is unavailable: the kernel has no dirty page tracking')).toBe(

@@ -1,5 +1,10 @@
-// The native half of a move whose memory follows: contents, what the program does to its memory meanwhile,
-// and what may break.
+// Tests krg-pages, the C program that transfers memory in a post-copy migration, without any agents.
+// `krg-pages serve` runs on the source (n1), and `krg-pages fetch` installs the pages in the already running
+// process on the target (n2). The fetch side consists of a worker and a guard process, which kills the
+// restored program if the worker dies.
+//
+// The tests cover memory contents, changes that the program makes to its mappings during the transfer, and
+// failures.
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
 import { compileFixture, eventually, scratchDirectory } from '../../helpers/migration';
@@ -25,7 +30,10 @@ afterAll(async () => {
   scratch.remove();
 });
 
-/** A victim that runs in n2 while its memory is on its way. */
+/**
+ * Starts the fixture test/fixtures/lazy.c on n1 and restores it on n2, where the fixture runs while its
+ * memory is still being transferred. `mode`, `mib` and `contents` are the fixture's arguments.
+ */
 async function startPostCopy(
   mode: string,
   mib: number,
@@ -41,16 +49,19 @@ async function startPostCopy(
   return transfer;
 }
 
-test.each(['check', 'random'])('%s: all memory arrives, in whatever order it is read', async (mode) => {
-  const transfer = await startPostCopy(mode, 96, 'random');
-  expect(transfer.imageBytes).toBeLessThan(2 << 20);
-  await transfer.sendSignal('USR1');
-  await transfer.waitForOutput(/^right 0$/m);
-  expect(await transfer.waitForCompletion()).toMatchObject({ outcome: 0, literalPages: 24_576 });
-  await transfer.finish();
-});
+test.each(['check', 'random'])(
+  'transfers all memory regardless of the order of access (fixture mode %s)',
+  async (mode) => {
+    const transfer = await startPostCopy(mode, 96, 'random');
+    expect(transfer.imageBytes).toBeLessThan(2 << 20);
+    await transfer.sendSignal('USR1');
+    await transfer.waitForOutput(/^right 0$/m);
+    expect(await transfer.waitForCompletion()).toMatchObject({ outcome: 0, literalPages: 24_576 });
+    await transfer.finish();
+  },
+);
 
-test('a kernel without PAGEMAP_SCAN will do', async () => {
+test('works on a kernel without PAGEMAP_SCAN', async () => {
   const transfer = await startPostCopy('check', 32, 'sparse', 'KRG_NO_PAGEMAP_SCAN=1 CRIU_FAULT=135');
   expect(transfer.imageBytes).toBeLessThan(2 << 20);
   await transfer.sendSignal('USR1');
@@ -59,7 +70,7 @@ test('a kernel without PAGEMAP_SCAN will do', async () => {
   await transfer.finish();
 });
 
-test('memory can be there before the program runs', async () => {
+test('can transfer all memory before the program resumes', async () => {
   const transfer = new Transfer(lab, shells, scratch.path);
   const release = `${transfer.directory}/release`;
   await transfer.startFixture(program, 'check', 64, 'random');
@@ -69,7 +80,7 @@ test('memory can be there before the program runs', async () => {
   await transfer.waitUntilPaused();
   transfer.fetch.send(PAGES.beginFill);
   expect(await transfer.waitForCompletion()).toMatchObject({ outcome: 0, literalPages: 16_384 });
-  transfer.fetch.send(PAGES.shutdown); // which must not disturb criu
+  transfer.fetch.send(PAGES.shutdown); // must not disturb the waiting CRIU
   await shells[0].run(`echo >${release}`);
   await restored;
   await transfer.fetch.waitForClose();
@@ -80,7 +91,10 @@ test('memory can be there before the program runs', async () => {
   await transfer.clear();
 });
 
-/** Makes the cable from n1 slow, so that something can happen while memory is on its way. */
+/**
+ * Limits n1's outgoing bandwidth to `mbit` Mbit/s while `body` runs, so that a test can act during the memory
+ * transfer.
+ */
 async function withSlowLink<T>(mbit: number, body: () => Promise<T>): Promise<T> {
   await shells[0].run(`tc qdisc add dev eth0 root tbf rate ${mbit}mbit burst 256k latency 100ms`);
   try {
@@ -90,7 +104,7 @@ async function withSlowLink<T>(mbit: number, body: () => Promise<T>): Promise<T>
   }
 }
 
-test('empty pages cost nothing, and pages that are alike go once', async () => {
+test('skips zero pages and sends identical pages only once', async () => {
   const sparse = await startPostCopy('check', 256, 'sparse');
   await sparse.sendSignal('USR1');
   await sparse.waitForOutput(/^right 0$/m);
@@ -109,21 +123,25 @@ test('empty pages cost nothing, and pages that are alike go once', async () => {
   await duplicates.finish();
 });
 
-test.each([1, 2, 3])('what a program does to its memory while it arrives holds, time %i', async () => {
-  const transfer = await withSlowLink(100, async () => {
-    const modified = await startPostCopy('surgery', 128, 'random');
-    await modified.sendSignal('USR1');
-    await modified.waitForOutput(/^operated$/m);
-    expect(modified.serve.hasReceived(PAGES.complete)).toBe(false); // it really happened meanwhile
-    return modified;
-  });
-  await transfer.waitForOutput(/^(right|wrong) \d+$/m);
-  expect(transfer.output).toMatch(/^right 0$/m);
-  await transfer.waitForCompletion();
-  await transfer.finish();
-});
+test.each([1, 2, 3])(
+  'preserves the changes that a program makes to its mappings during the transfer (run %i)',
+  async () => {
+    const transfer = await withSlowLink(100, async () => {
+      const modified = await startPostCopy('surgery', 128, 'random');
+      await modified.sendSignal('USR1');
+      await modified.waitForOutput(/^operated$/m);
+      // the changes did overlap with the transfer
+      expect(modified.serve.hasReceived(PAGES.complete)).toBe(false);
+      return modified;
+    });
+    await transfer.waitForOutput(/^(right|wrong) \d+$/m);
+    expect(transfer.output).toMatch(/^right 0$/m);
+    await transfer.waitForCompletion();
+    await transfer.finish();
+  },
+);
 
-test('images leave others some of the disk, by whichever way they come', async () => {
+test('stops receiving images before the disk is full, both in pre-copy rounds and through krg-pages', async () => {
   const transfer = new Transfer(lab, shells, scratch.path);
   const [source, target] = ['source', 'target'].map((name) => `${transfer.directory}/${name}`);
   await transfer.target.run(`mount -t tmpfs -o size=32m none ${target}`);
@@ -147,7 +165,7 @@ test('images leave others some of the disk, by whichever way they come', async (
   await transfer.target.run(`umount ${target}`);
 });
 
-test('a program that ends before its memory is here ends the transfer', async () => {
+test('ends the transfer when the program exits before its memory has arrived', async () => {
   await withSlowLink(50, async () => {
     const transfer = await startPostCopy('end', 64, 'random');
     await transfer.sendSignal('USR1');
@@ -158,7 +176,7 @@ test('a program that ends before its memory is here ends the transfer', async ()
   });
 });
 
-test('a cable that is cut and mended in the middle delays and changes nothing', async () => {
+test('completes the transfer intact after a temporary network partition', async () => {
   const transfer = await withSlowLink(50, async () => {
     const started = await startPostCopy('check', 96, 'random');
     await lab.partition('n1', 'n2');
@@ -180,7 +198,7 @@ test('a cable that is cut and mended in the middle delays and changes nothing', 
   await transfer.finish();
 });
 
-test('a worker that is killed takes the program with it, which never sees a page that is not there', async () => {
+test('kills the program when the worker is killed, before the program can read a missing page', async () => {
   await withSlowLink(50, async () => {
     const transfer = await startPostCopy('watch', 64, 'random');
     await transfer.sendSignal('USR1');
@@ -198,7 +216,7 @@ test('a worker that is killed takes the program with it, which never sees a page
   });
 });
 
-test('END while memory is missing ends the program first', async () => {
+test('kills the program first when END arrives while memory is missing', async () => {
   await withSlowLink(50, async () => {
     const transfer = await startPostCopy('watch', 64, 'random');
     await transfer.sendSignal('USR1');
@@ -212,7 +230,7 @@ test('END while memory is missing ends the program first', async () => {
   });
 });
 
-test('a guardian that comes late spares who has come since', async () => {
+test('does not let a delayed guard kill processes in a new cgroup of the same name', async () => {
   await withSlowLink(50, async () => {
     const transfer = await startPostCopy('watch', 64, 'random');
     await transfer.sendSignal('USR1');
@@ -236,7 +254,7 @@ test('a guardian that comes late spares who has come since', async () => {
   });
 });
 
-test('an agent that comes back hears where things stand', async () => {
+test('reports the current state to an agent that reconnects', async () => {
   const transfer = await startPostCopy('check', 16, 'random');
   await transfer.waitForCompletion();
   transfer.serve.disconnect();
@@ -250,7 +268,7 @@ test('an agent that comes back hears where things stand', async () => {
   await transfer.finish();
 });
 
-test('whoever starts it and is gone before it says what to do takes it along', async () => {
+test('exits when its controller disconnects before sending a command', async () => {
   await Promise.all(
     [
       ['serve', 0],
@@ -272,7 +290,7 @@ test('whoever starts it and is gone before it says what to do takes it along', a
   );
 });
 
-test('another node than the one that was named is not let in', async () => {
+test('rejects a connection from a node other than the expected one', async () => {
   const transfer = new Transfer(lab, shells, scratch.path);
   await transfer.connect('krg-node-7');
   await transfer.serve.waitForFrame(PAGES.disconnected);
@@ -280,7 +298,7 @@ test('another node than the one that was named is not let in', async () => {
   await transfer.finish();
 });
 
-test('strangers who say nothing do not keep the right one waiting', async () => {
+test('does not let idle unauthenticated connections delay the real peer', async () => {
   const transfer = new Transfer(lab, shells, scratch.path);
   const connectScript =
     'for i in $(seq 40); do exec {fd}<>/dev/tcp/10.77.0.2/$0; done; echo in; read -r line';

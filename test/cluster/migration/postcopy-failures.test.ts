@@ -1,5 +1,6 @@
-// What can fail while a program runs on one node and part of its memory is on another. The window is held
-// open by stopping the process that sends the memory, before the unit is restored.
+// Tests failures during the post-copy window, in which a program already runs on the target while part of its
+// memory is still on the source. The tests keep the window open by stopping the memory sender (`krg-pages
+// serve`) before the program is restored.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CrashLab } from '../../helpers/crash-lab';
@@ -7,7 +8,7 @@ import { LazyFixture } from '../../helpers/lazy-fixture';
 import { compileFixture, eventually, migrateTo, scratchDirectory } from '../../helpers/migration';
 
 const MIB = 64;
-const TIMEOUT_S = 15; // in which a cut is seen and healed, on a busy machine too
+const TIMEOUT_S = 15; // long enough to detect and heal a partition, even on a busy machine
 const SENDER = 'krg-pages serve';
 const INJECTOR = join(__dirname, '../../../native/build/krg-inject');
 const FETCHER = 'krg-pages fetch';
@@ -32,11 +33,14 @@ interface PostCopyWindow {
   readonly fixture: LazyFixture;
   readonly source: string;
   readonly target: string;
-  /** Lets the memory flow. */
+  /** Continues the stopped sender, so that the memory transfer proceeds. */
   readonly resumeSender: () => Promise<unknown>;
 }
 
-/** A program on `target` that misses memory. First: it came from home; else over n2. */
+/**
+ * Migrates a new fixture with post-copy, and returns while the fixture runs on the target with memory still
+ * missing. The migration goes from the home node n1 to n2 if `fromHome` is true, and otherwise from n2 to n3.
+ */
 async function enterPostCopyWindow(fromHome: boolean, mode = 'check'): Promise<PostCopyWindow> {
   const [source, target] = fromHome ? ['n1', 'n2'] : ['n2', 'n3'];
   const fixture = await LazyFixture.start(crashLab.lab, program, mode, MIB);
@@ -76,7 +80,7 @@ async function expectKilled({ fixture }: PostCopyWindow, line: RegExp): Promise<
   expect(await crashLab.findLeftovers()).toBe('');
 }
 
-test('krgps shows that memory follows, and plain ps at home nothing that runs', async () => {
+test('shows the pending memory transfer in krgps, and hides the memory holder that plain ps lists', async () => {
   const window = await enterPostCopyWindow(true);
   expect(await listProcess(window.fixture)).toMatch(/^n2 +[RSD]m +post-copy from n1 is in progress$/);
   expect(await crashLab.shell('n1').run('krgps --no-headers -o comm | grep -c -e krg-holder -e lazy')).toBe(
@@ -84,7 +88,8 @@ test('krgps shows that memory follows, and plain ps at home nothing that runs', 
   );
   expect(await crashLab.shell('n1').run('ps -eo comm | grep -c krg-holder')).toBe('1');
   await window.resumeSender();
-  // It wakes every millisecond, and on the CPU of the agent that looks it has to wait for its turn.
+  // The state may be R or S: the fixture wakes every millisecond, and has to wait for the CPU while the agent
+  // that samples the state is running.
   await eventually(
     () => listProcess(window.fixture),
     (text) => /^n2 +[RS] +(-|manual only: it lacks CAN_MIGRATE)$/.test(text),
@@ -93,9 +98,9 @@ test('krgps shows that memory follows, and plain ps at home nothing that runs', 
 });
 
 test.each([
-  ['home', true],
-  ['elsewhere', false],
-])('the agent of the source, %s, killed', async (_where, fromHome) => {
+  ['home node', true],
+  ['remote node', false],
+])('keeps the program intact when the source agent is killed (source: %s)', async (_where, fromHome) => {
   const window = await enterPostCopyWindow(fromHome);
   const oldAgentPid = await crashLab.killAgent(window.source);
   await crashLab.waitForAgentRestart(window.source, oldAgentPid);
@@ -104,9 +109,9 @@ test.each([
 });
 
 test.each([
-  ['home', true],
-  ['elsewhere', false],
-])('the agent of the target killed, the source being %s', async (_where, fromHome) => {
+  ['home node', true],
+  ['remote node', false],
+])('keeps the program intact when the target agent is killed (source: %s)', async (_where, fromHome) => {
   const window = await enterPostCopyWindow(fromHome);
   const oldAgentPid = await crashLab.killAgent(window.target);
   await crashLab.waitForAgentRestart(window.target, oldAgentPid);
@@ -119,15 +124,15 @@ test.each([
 });
 
 test.each([
-  ['home', true],
-  ['elsewhere', false],
-])('the sender, at %s, killed: another one goes on', async (_where, fromHome) => {
+  ['home node', true],
+  ['remote node', false],
+])('restarts a killed memory sender (source: %s)', async (_where, fromHome) => {
   const window = await enterPostCopyWindow(fromHome);
   expect(await crashLab.killMatching(window.source, SENDER)).toBeGreaterThan(0);
   await expectIntact(window);
 });
 
-test('the link cut and healed', async () => {
+test('keeps the program intact across a temporary partition', async () => {
   const window = await enterPostCopyWindow(false);
   await crashLab.lab.partition(window.source, window.target);
   await window.resumeSender();
@@ -139,7 +144,7 @@ test('the link cut and healed', async () => {
   await expectIntact(window);
 });
 
-test('the source cut off for longer than the limit: the program is ended and the log says why', async () => {
+test('kills the program and logs the reason when the source is unreachable for longer than the timeout', async () => {
   const window = await enterPostCopyWindow(false);
   await crashLab.lab.partition(window.source, window.target);
   expect(await window.fixture.waitForExit()).toBe('status 137');
@@ -151,11 +156,11 @@ test('the source cut off for longer than the limit: the program is ended and the
   );
 });
 
-test('the source loses power and comes back without the memory', async () => {
+test('kills the program when the source loses power and reboots without the memory', async () => {
   const window = await enterPostCopyWindow(false);
   await crashLab.powerOff(window.source);
   await crashLab.boot(window.source);
-  // a busy machine may need longer to boot than is waited for
+  // Either reason is valid, because on a busy machine the boot may take longer than the timeout.
   await expectKilled(
     window,
     new RegExp(
@@ -164,7 +169,7 @@ test('the source loses power and comes back without the memory', async () => {
   );
 });
 
-test('the target loses power', async () => {
+test('reports the program as killed when the target loses power', async () => {
   const window = await enterPostCopyWindow(true);
   await crashLab.powerOff(window.target);
   await crashLab.boot(window.target);
@@ -173,18 +178,19 @@ test('the target loses power', async () => {
   expect(await crashLab.findLeftovers()).toBe('');
 });
 
-test('the process that fetches killed: the body ends, and never sees a page that is not its own', async () => {
+test('kills the program when the page fetcher is killed, before the program can read a wrong page', async () => {
   const window = await enterPostCopyWindow(true, 'watch');
   await window.fixture.trigger();
   expect(await crashLab.shell(window.target).run(`pgrep -c -f '${FETCHER}'`)).toBe('2');
-  // the worker; the other one is its guardian
+  // The newer of the two processes is the worker. The older is the guard, which kills the program if the
+  // worker dies.
   await crashLab.shell(window.target).run(`kill -9 $(pgrep -n -f '${FETCHER}')`);
   expect(await window.fixture.waitForExit()).toBe('status 137');
   await window.resumeSender();
   await expectKilled(window, /was killed: post-copy from n1 failed/);
 });
 
-test('kill -9 of the process at home', async () => {
+test('cleans up when the process is killed with SIGKILL on its home node', async () => {
   const window = await enterPostCopyWindow(true);
   await crashLab.shell('n1').run(`kill -9 ${window.fixture.pid}`);
   expect(await window.fixture.waitForExit()).toBe('status 137');
@@ -192,7 +198,7 @@ test('kill -9 of the process at home', async () => {
   expect(await crashLab.findLeftovers()).toBe('');
 });
 
-test('where nobody can be made to hold the memory the deputy comes when it is across', async () => {
+test('creates the deputy only after the transfer if the memory holder cannot be created', async () => {
   const injector = join(scratch.path, 'injector');
   writeFileSync(
     injector,

@@ -1,5 +1,6 @@
-// Post-copy: a program runs at once where it was moved to and its memory follows; every word of it arrives,
-// and nothing is left behind.
+// Tests successful post-copy migrations, in which a program resumes on the target immediately and its memory
+// is transferred afterwards. Every word of memory must arrive, and no helper processes or files may be left
+// behind.
 import { startLab, type Lab } from '../../helpers/lab';
 import { LazyFixture } from '../../helpers/lazy-fixture';
 import { compileFixture, eventually, migrateTo, scratchDirectory } from '../../helpers/migration';
@@ -32,17 +33,20 @@ async function findLeftovers(): Promise<string> {
   return eventually(all, (text) => text === '').catch(all);
 }
 
-test.each(['check', 'random'])('out, onward and home, %s after each move', async (mode) => {
-  const fixture = await LazyFixture.start(lab, program, mode, MIB);
-  for (const target of ['n2', 'n3', 'n1']) {
-    await migrateTo(lab, fixture.pid, target);
-    expect(await fixture.check()).toBe('right 0');
-  }
-  expect(await fixture.stop()).toMatch(/ok\nstatus 0$/);
-  expect(await findLeftovers()).toBe('');
-});
+test.each(['check', 'random'])(
+  'preserves memory across migrations out, onward and home (fixture mode %s)',
+  async (mode) => {
+    const fixture = await LazyFixture.start(lab, program, mode, MIB);
+    for (const target of ['n2', 'n3', 'n1']) {
+      await migrateTo(lab, fixture.pid, target);
+      expect(await fixture.check()).toBe('right 0');
+    }
+    expect(await fixture.stop()).toMatch(/ok\nstatus 0$/);
+    expect(await findLeftovers()).toBe('');
+  },
+);
 
-test('moves that follow each other at once wait for the memory of the one before', async () => {
+test('makes each back-to-back migration wait for the previous memory transfer', async () => {
   const fixture = await LazyFixture.start(lab, program, 'check', MIB);
   for (const target of ['n2', 'n3', 'n2', 'n1', 'n2']) await migrateTo(lab, fixture.pid, target);
   expect(await fixture.check()).toBe('right 0');
@@ -50,7 +54,7 @@ test('moves that follow each other at once wait for the memory of the one before
   expect(await findLeftovers()).toBe('');
 });
 
-test('a trace waits for the memory and says how long it took; a program that is operated on meanwhile stays whole', async () => {
+test('includes the memory transfer in --trace, and preserves a program that changes its mappings', async () => {
   const fixture = await LazyFixture.start(lab, program, 'surgery', MIB);
   const traced = lab.output('n1', ['migrate', '--trace', '--mode', 'postcopy', String(fixture.pid), 'n2']);
   expect(await traced).toMatch(/\njoin .*\nmemory +n2 +[\d.]+/);
@@ -61,7 +65,7 @@ test('a trace waits for the memory and says how long it took; a program that is 
   expect(await findLeftovers()).toBe('');
 });
 
-test('a program that ends before its memory is there takes everything along', async () => {
+test('cleans up when the program exits before its memory has arrived', async () => {
   const fixture = await LazyFixture.start(lab, program, 'end', MIB);
   await migrateTo(lab, fixture.pid, 'n2');
   await fixture.trigger();

@@ -1,9 +1,11 @@
-// Pre-copy by krg-precopy, on a kernel that tells which pages are written to by userfaultfd alone.
+// Tests pre-copy migration, in which memory is copied in rounds while the program still runs on the source.
+// These tests use the helper krg-precopy, for kernels that can track dirty pages only through userfaultfd.
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
 import { compileFixture, eventually, readFileOrEmpty, scratchDirectory } from '../../helpers/migration';
 
-// So much, and so slowly, that a busy machine copies it faster than it writes.
+// The fixture's memory size and its pause between writes are chosen so that even a busy machine copies the
+// memory faster than the fixture dirties it.
 const MIB = '96';
 const PAUSE_MS = 100;
 const CHECK_COUNT = 3;
@@ -20,7 +22,7 @@ afterAll(async () => {
   scratch.remove();
 });
 
-test('a program that writes all the time moves there, on and home with all of its memory', async () => {
+test('migrates a continuously writing program to another node and back with all its memory intact', async () => {
   const logFile = join(scratch.path, 'notes');
   const fixture = compileFixture('whole', scratch.path);
   const run = lab.spawn('n1', ['sh', '-c', `echo $$; exec ${fixture} ${logFile} ${MIB} ${PAUSE_MS}`], {

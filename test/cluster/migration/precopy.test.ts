@@ -1,5 +1,6 @@
-// Memory that is sent ahead: rounds, freezing, images and restore are real, but CRIU is a stand-in that
-// claims to track what is written (test/fixtures/criu-standin.py).
+// Tests pre-copy migration through CRIU's pre-dump, in which memory is copied in rounds while the program
+// still runs on the source. The rounds, the freeze, the images and the restore are real, but a CRIU wrapper
+// (test/fixtures/criu-standin.py) fakes the dirty page tracking.
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { defaults } from '../../../agent/platform/config/defaults';
@@ -19,7 +20,9 @@ const CRIU = existsSync('dist/criu-command')
 const FAKE_CRIU = join(__dirname, '../../fixtures/criu-standin.py');
 
 const scratch = scratchDirectory();
-// From where its home serves its files a program moves on without it: CRIU has the rights of its user there.
+// The nodes share their disks, so that migrated programs need no sandbox (the namespaces in which a remote
+// program sees its home node's files). Pre-copy is not used from a sandbox, because CRIU has only the user's
+// privileges there.
 const crashLab = new CrashLab({ disks: 'shared' });
 let program: string;
 
@@ -34,7 +37,8 @@ afterAll(async () => {
   scratch.remove();
 });
 
-// What CRIU can do is asked when an agent starts.
+// Makes a node use the CRIU wrapper. Restarts the agent, because an agent probes CRIU's features only at
+// startup.
 async function installFakeCriu(node: string): Promise<void> {
   for (const step of ['criu-check', 'criu-predump', 'criu-dump'])
     crashLab.arm(node, step, `REAL=${CRIU} KRG_CRIU_COMMAND=${FAKE_CRIU}`);
@@ -44,7 +48,8 @@ async function installFakeCriu(node: string): Promise<void> {
 let checksumFile: string;
 let pid: number;
 
-// A program with so many MiB and no streams, and its checksum.
+// Starts the fixture on n1 with the given amount of memory and its streams on /dev/null. Sets `pid`, and
+// returns the checksum of the fixture's memory.
 async function start(mebibytes: number): Promise<string> {
   checksumFile = join(scratch.path, 'sum');
   rmSync(checksumFile, { force: true });
@@ -75,7 +80,7 @@ const migrate = (...args: string[]): Promise<CommandResult> =>
 const stepsOf = (trace: CommandResult): string[] =>
   trace.stdout.split('\n').flatMap((line) => /^(round \d|abort precopy|freeze|dump)/.exec(line)?.[1] ?? []);
 
-test('a program moves with its memory sent ahead, and on, and home', async () => {
+test('migrates a program out, onward and home with pre-copy', async () => {
   const before = await start(32);
   const first = await migrate('--mode', 'precopy', String(pid), 'n2');
   expect(first.stderr).toBe('');
@@ -101,7 +106,7 @@ test('a program moves with its memory sent ahead, and on, and home', async () =>
 });
 
 test.each([1, 2])(
-  'when round %d fails the program runs on, moves another way, and the images of the rounds go',
+  "falls back to another mode and deletes the rounds' images when round %d fails",
   async (round) => {
     const before = await start(32);
     crashLab.arm('n1', 'criu-predump', `FAIL_ROUND=${round} REAL=${CRIU} KRG_CRIU_COMMAND=${FAKE_CRIU}`);
@@ -118,14 +123,14 @@ test.each([1, 2])(
   },
 );
 
-test('a program whose main thread always waits with a time limit is left alone by the rounds', async () => {
+test('skips pre-copy for a program whose main thread is always in a timed wait', async () => {
   const sleeper = Number(
     await crashLab.shell('n1').run('setsid sleep 1000 </dev/null >/dev/null 2>&1 & echo $!'),
   );
   await eventually(
     () => crashLab.shell('n1').run(`cat /proc/${sleeper}/wchan`),
     (wait) => wait.includes('nanosleep'),
-  ); // before that it is on its way there
+  ); // wait until the program has entered its sleep
   const result = await migrate('--mode', 'precopy', String(sleeper), 'n2');
   expect(result.stdout).toMatch(
     /\ncopy: precopy was aborted: the main thread is always in a timed wait, which a pre-copy round would interrupt;/,
@@ -135,7 +140,7 @@ test('a program whose main thread always waits with a time limit is left alone b
 });
 
 test.each(['n2', 'n3'])(
-  'a program that is killed between two rounds is dead, its agent is not; the move was to %s',
+  'keeps the agent working when the program is killed between two rounds of a migration to %s',
   async (target) => {
     await start(32);
     const source = target === 'n2' ? 'n1' : 'n2';
@@ -160,7 +165,7 @@ test.each(['n2', 'n3'])(
   },
 );
 
-test('an agent that dies between two rounds leaves a program that runs on', async () => {
+test('leaves the program running when the agent crashes between two rounds', async () => {
   const before = await start(32);
   crashLab.arm('n1', 'source-round', 'exit');
   const oldAgentPid = await crashLab

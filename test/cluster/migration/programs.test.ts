@@ -1,4 +1,5 @@
-// Ordinary programs of several kinds, moved while they run; each checks its own result.
+// Migrates several kinds of ordinary program (Python, Node.js, shell scripts and C) while they run, and
+// checks each program's result.
 import { readFileSync, writeFileSync } from 'node:fs';
 import type { Lab } from '../../helpers/lab';
 import {
@@ -32,7 +33,7 @@ async function migrateBackAndForth(pid: number): Promise<void> {
   }
 }
 
-test('python with eight threads', async () => {
+test('migrates Python with eight threads', async () => {
   const stopFile = `${scratch.path}/threads`;
   const program = `
 import os, threading, time
@@ -54,12 +55,12 @@ raise SystemExit(3)`;
   expect(await running).toMatchObject({ code: 3, stdout: `[${Array(8).fill(79800).join(', ')}]\n` });
 });
 
-test('node with a timer loop', async () => {
+test('migrates Node.js with a timer loop, or refuses if Node.js uses io_uring', async () => {
   const stopFile = `${scratch.path}/timers`;
   const program = `let i = 0; const t = setInterval(() => { if (i < 60) console.log(++i); else if (fs.existsSync("${stopFile}")) { clearInterval(t); process.exitCode = 4; } }, 50)`;
   const script = `node -e '${program}' & wait $!; echo status $?`;
   const running = lab.spawn('n1', ['bash', '-c', script], { stdin: '' });
-  await running.waitForOutput(/^1\n/); // before that it may have no io_uring yet
+  await running.waitForOutput(/^1\n/); // before its first output, Node.js may not have created its io_uring
   const pids = await lab.exec('n1', ['krgps', '--no-headers', '-o', 'pid,args']);
   const pid = Number(
     pids.stdout
@@ -69,8 +70,8 @@ test('node with a timer loop', async () => {
       .split(' ')[0],
   );
   expect(pid).toBeGreaterThan(0);
-  // Debian 13 builds Node with a libuv that always polls through io_uring; UV_USE_IO_URING=0 does not change
-  // that.
+  // Debian 13 builds Node.js with a libuv that always polls through io_uring, even with UV_USE_IO_URING=0. A
+  // process with an io_uring cannot be migrated.
   const files = await lab.exec('n1', ['ls', '-l', `/proc/${pid}/fd`]);
   if (files.stdout.includes('[io_uring]')) {
     const refused = await lab.exec('n1', ['migrate', String(pid), 'n2']);
@@ -87,7 +88,7 @@ test('node with a timer loop', async () => {
   );
 });
 
-test('a shell script moves together with its children as one unit', async () => {
+test('migrates a shell script together with its children', async () => {
   const script = `echo $$ > ${scratch.path}/pid; for i in 1 2 3; do awk "BEGIN{for(j=0;j<8e7;j++);print $i}"; done; (sleep 0.5; echo child) & wait; echo end`;
   const running = lab.exec('n1', ['bash', '-c', `bash -c '${script}' | cat; echo \${PIPESTATUS[@]}`], {
     timeoutMs: 80_000,
@@ -103,7 +104,7 @@ test('a shell script moves together with its children as one unit', async () => 
   expect((await running).stdout).toBe('1\n2\n3\nchild\nend\n0 0\n');
 });
 
-test('a child born on another node gets a PID of that node and belongs there', async () => {
+test("gives a child forked on a remote node a PID from that node's range", async () => {
   const go = `${scratch.path}/go`;
   const running = lab.exec('n1', [
     'bash',
@@ -123,7 +124,7 @@ test('a child born on another node gets a PID of that node and belongs there', a
   expect(child & 0xffff).toBeGreaterThanOrEqual(0x8000);
 });
 
-test('a script whose children come and go is moved at any moment of its life', async () => {
+test('migrates a script with short-lived children at any moment', async () => {
   const script = `for n in $(seq 3 3 27); do
     rm -f ${scratch.path}/go2 ${scratch.path}/pid2
     bash -c "bash -c 'echo \\$\\$ > ${scratch.path}/pid2; while [ ! -e ${scratch.path}/go2 ]; do sleep 0.03; done; exit 3'; echo -n \\$?" &
@@ -134,7 +135,7 @@ test('a script whose children come and go is moved at any moment of its life', a
   expect(done).toMatchObject({ stdout: '3'.repeat(9), stderr: '' });
 });
 
-test('the counting victim neither repeats nor skips, and SIGTERM at home reaches it', async () => {
+test('neither repeats nor skips a count across migrations, and forwards SIGTERM from the home node', async () => {
   const fixture = compileFixture('counter', scratch.path);
   const file = `${scratch.path}/count`;
   const running = lab.exec('n1', [
@@ -157,7 +158,7 @@ test('the counting victim neither repeats nor skips, and SIGTERM at home reaches
   expect(stdout).toBe(`${lines.length}\nstatus 5\n`);
 });
 
-test('a program that is mostly between vfork and exec moves when it is not', async () => {
+test('migrates a program that spends most of its time between vfork and exec', async () => {
   const stop = `${scratch.path}/vforked`;
   const running = lab.exec('n1', [compileFixture('vforks', scratch.path), stop]);
   await migrateBackAndForth(await pidOf(lab, 'vforks'));
@@ -165,7 +166,7 @@ test('a program that is mostly between vfork and exec moves when it is not', asy
   expect(await running).toMatchObject({ code: 0, stdout: 'every child ran\n' });
 });
 
-test('a file that is written through a shared mapping all the time', async () => {
+test('migrates a program that continuously writes to a shared file mapping', async () => {
   const [file, stop] = [`${scratch.path}/mapped`, `${scratch.path}/unmapped`];
   const program = `
 import mmap, os, struct, time
@@ -185,12 +186,12 @@ print(count == struct.unpack("q", open("${file}", "rb").read(8))[0])`;
   expect(await running).toMatchObject({ code: 0, stdout: 'True\n' });
 });
 
-test('one that never leaves vfork stays, with the reason, and goes on', async () => {
+test('refuses to migrate a program that stays in vfork, and leaves the program running', async () => {
   const stop = `${scratch.path}/stuck`;
   const running = lab.exec('n1', [compileFixture('vforks', scratch.path), stop, '15000'], {
     timeoutMs: 60_000,
   });
-  // once it has a child
+  // Prints the fixture's PID once the fixture has a child.
   const parent = 'pid=$(pgrep -o -x vforks) && pgrep -P $pid >/dev/null && echo $pid';
   const pid = await eventually(
     async () => Number((await lab.exec('n1', ['bash', '-c', parent])).stdout),

@@ -1,5 +1,5 @@
-// Random bytes through a program that hops from node to node while they flow: every byte once, in order.
-// With KRG_LONG=1 in full: 1 GB and 20 hops.
+// Pipes random bytes through a program while the program is migrated repeatedly. Every byte must arrive
+// exactly once and in order. KRG_LONG=1 runs the full version, with 1 GiB and 20 migrations.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from '../../helpers/lab';
@@ -23,7 +23,8 @@ afterAll(async () => {
   scratch.remove();
 });
 
-// The first only passes on; the second keeps a checksum in its memory, which moves along.
+// A Perl filter that copies its input like cat, and also keeps a running checksum in its memory, which must
+// survive each migration.
 const SUMMING = `use Digest::MD5; my $d = Digest::MD5->new;
 while (my $n = sysread(STDIN, my $b, 65536)) { $d->add($b); my $o = 0; while ($o < $n) { $o += syswrite(STDOUT, $b, $n - $o, $o); } }
 print STDERR $d->hexdigest, "\\n";`;
@@ -32,7 +33,7 @@ test.each([
   ['cat', 'cat'],
   ['perl', `perl -e '${SUMMING}'`],
 ])(
-  `${BYTES >> 20} MiB through %s and ${MIGRATION_COUNT} hops`,
+  `passes ${BYTES >> 20} MiB through %s intact across ${MIGRATION_COUNT} migrations`,
   async (comm, command) => {
     const progress = `${scratch.path}/progress`;
     const sums = `${scratch.path}/sums`;

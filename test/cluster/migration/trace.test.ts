@@ -1,4 +1,5 @@
-// migrate --trace: every step of a real move is there, and together they are the whole of it.
+// Tests `migrate --trace` on real migrations: the output must list every step, and the steps' durations must
+// add up to the total.
 import type { Lab } from '../../helpers/lab';
 import { eventually, migrateTo, pidOf } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
@@ -31,7 +32,8 @@ async function trace(pid: number, target: string): Promise<Trace> {
   const shares = rows.slice(0, -1).reduce((sum, row) => sum + Number(row[3]), 0);
   expect(lines.at(-2)).toMatch(/^copy: .*; expected downtime: copy \d+ ms/);
   expect(lines.at(-1)).toMatch(new RegExp(`^${pid} runs on ${target}, frozen for [\\d.]+ ms of [\\d.]+ ms$`));
-  // only when the home was kept from going on at once
+  // Ignore this step, which occurs only if the home node was delayed before the commit and had to check the
+  // target again.
   const usual = steps.filter((row) => row[0] !== 'recheck');
   return {
     names: usual.map((row) => row[0]).join(', '),
@@ -42,7 +44,7 @@ async function trace(pid: number, target: string): Promise<Trace> {
   };
 }
 
-test('all steps of a move from home, onward and back, and they add up to the whole', async () => {
+test('lists all steps of a first and an onward migration, with durations that add up to the total', async () => {
   const running = lab.spawn('n1', ['sleep', '1000']);
   const pid = await pidOf(lab, 'sleep');
   const first = await trace(pid, 'n2');
@@ -57,9 +59,10 @@ test('all steps of a move from home, onward and back, and they add up to the who
   expect(onward.nodes.join(' ')).toBe('n2 n3 n2 n2 n2 n2 n2 n2 n2 n3 n3 n3 n1 n3 n2 n1');
   for (const { totalMs, sumMs } of [first, onward]) {
     expect(totalMs).toBeGreaterThan(0);
-    expect(Math.abs(sumMs - totalMs)).toBeLessThan(0.02 * totalMs); // rounding of the shares
+    expect(Math.abs(sumMs - totalMs)).toBeLessThan(0.02 * totalMs); // the percentages are rounded
   }
-  // What waits for a node that does not get its turn has no name: then other moves tell.
+  // Time spent waiting for a node that gets no CPU is not attributed to any step. If such time dominates
+  // these two traces, repeat the migrations until a pair is mostly attributed.
   const areMostlyAttributed = (migrations: readonly Trace[]): boolean =>
     migrations.every(({ unattributedMs, totalMs }) => unattributedMs < totalMs / 2);
   const migrateAgain = async (): Promise<Trace[]> => {

@@ -1,5 +1,5 @@
-// Machines that boot from the network: the first node serves them beside a DHCP server that knows nothing of it. The
-// client speaks as the firmware of such machines does.
+// Tests network booting. The first node serves boot files next to an ordinary DHCP server that knows nothing
+// about krg. The client, test/helpers/pxe-client.cjs, imitates the PXE firmware of a booting machine.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { IMAGE_FILES } from '../../../agent/cluster/netboot/boot-files';
@@ -18,10 +18,10 @@ const LISTEN_SCRIPT = `require('node:dgram').createSocket('udp4').on('message', 
   .bind(9, () => console.log('listening'))`;
 
 interface Booted {
-  /** What the DHCP server gave it. */
+  /** The IP address that the DHCP server assigned to the client. */
   readonly address?: string;
   readonly boots?: string;
-  /** Checksums. */
+  /** The checksum of each downloaded file, by file name. */
   readonly fetched?: Readonly<Record<string, string>>;
   readonly words?: readonly string[];
 }
@@ -37,11 +37,15 @@ afterAll(() => lab.stop());
 const start = async (): Promise<string> => (await lab.exec('n1', ['krgadm', 'netboot', 'start'])).stderr;
 const boot = async (...args: string[]): Promise<Booted> =>
   JSON.parse(await lab.output('n3', ['node', CLIENT, ...args])) as Booted;
-/** The programs that serve, by their user. */
+/** Returns the names of the boot server processes on n1, which all run as the user dnsmasq. */
 const servers = async (): Promise<string> =>
   (await lab.exec('n1', ['ps', '-o', 'comm=', '-u', 'dnsmasq'])).stdout.trim().replace(/\s+/g, ' ');
 
-/** A DHCP server as people have it, with more words; what is returned ends it. */
+/**
+ * Starts an ordinary DHCP server (dnsmasq) on a node, with optional extra arguments.
+ *
+ * @returns a function that stops the server
+ */
 async function serveDhcp(node: string, ...extraArgs: string[]): Promise<() => Promise<void>> {
   const ordinary =
     '-C /dev/null -k -u root -p 0 -x /tmp/dhcp.pid -l /tmp/leases --no-ping -F 10.77.0.100,10.77.0.200 --log-facility=-';
@@ -54,7 +58,7 @@ async function serveDhcp(node: string, ...extraArgs: string[]): Promise<() => Pr
 }
 
 withServers(
-  'what is in the way is said before anything is started',
+  'reports a missing image or a DHCP conflict before starting any server',
   async () => {
     expect(await start()).toMatch(refusalStderr('krgadm', 'boot-image-missing'));
     await lab.output('n1', [
@@ -62,7 +66,7 @@ withServers(
       '-c',
       `mkdir -p /var/lib/krg/netboot/boot && cd /var/lib/krg/netboot && for f in ${IMAGE_FILES.join(' ')}; do seq -f "$f %.0f" 200000 >$f; done`,
     ]);
-    // takes some seconds, in which another machine joins
+    // Detecting the missing DHCP server takes a few seconds, so n2 joins the cluster in the meantime.
     const [withoutDhcp] = await Promise.all([start(), lab.output('n2', ['sh', '-c', joinLine])]);
     expect(withoutDhcp).toMatch(refusalStderr('krgadm', 'no-dhcp-server', 'eth0'));
     const stopLocalDhcp = await serveDhcp('n1');
@@ -77,7 +81,7 @@ withServers(
 );
 
 withServers(
-  'machines of each kind get an address there, and the system here',
+  'boots BIOS and UEFI clients with an address from the DHCP server and files from the first node',
   async () => {
     await serveDhcp('n2');
     expect(await start()).toBe('');
@@ -92,7 +96,8 @@ withServers(
       fetched: expect.objectContaining({ vmlinuz, 'initrd.img': initrd }) as Booted['fetched'],
       words: ['krg.at=10.77.0.1:7701', expect.stringMatching(/^krg\.authority=[\w-]{43}$/) as string],
     };
-    expect(await boot(BIOS)).toMatchObject({ boots: 'undionly.kpxe' }); // which then asks as the next one does
+    // undionly.kpxe is iPXE, which then sends the request that the next line imitates.
+    expect(await boot(BIOS)).toMatchObject({ boots: 'undionly.kpxe' });
     expect(await boot(BIOS, '--ipxe')).toMatchObject({ boots: 'boot.ipxe', ...fullBoot });
     expect(await boot(UEFI)).toMatchObject({ boots: 'shimx64.efi', ...fullBoot });
   },
@@ -100,7 +105,7 @@ withServers(
 );
 
 withServers(
-  'nothing outlives the agent, the next one goes on, and the end is one',
+  'ends the servers with the agent, restarts them with the next agent, and stops them on request',
   async () => {
     const [agent = ''] = (await lab.output('n1', ['sh', '-c', 'fuser /run/krg/krgd.lock 2>/dev/null']))
       .trim()
@@ -118,7 +123,7 @@ withServers(
 );
 
 withServers(
-  'only the first node serves them, and a machine that is off is switched on by its network card',
+  'serves boot files only from the first node, and powers on a machine with Wake-on-LAN',
   async () => {
     expect(await lab.exec('n2', ['krgadm', 'netboot', 'start'])).toMatchObject({
       code: 1,

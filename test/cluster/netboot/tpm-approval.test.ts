@@ -1,4 +1,6 @@
-// A machine without a disk that root has approved once for all: its TPM, an emulated one, lets it in as long as it starts the same.
+// Tests permanent approval of a diskless machine. After root has approved the machine once with --remember,
+// its TPM (emulated by swtpm) lets the machine rejoin without approval, as long as the boot measurements are
+// unchanged.
 import { existsSync } from 'node:fs';
 import { eventually } from '../../helpers/eventually';
 import { startLab, type Lab } from '../../helpers/lab';
@@ -10,7 +12,8 @@ const missing = [
 ].filter((path) => !existsSync(path));
 if (missing.length > 0) console.warn(`krg-skip-ok: there is no ${missing.join(', ')}`);
 
-// As firmware and loader do: TPM2_PCR_Extend of register 8 by 32 equal bytes.
+// Starts the emulated TPM and records a boot measurement, as firmware and boot loader would. The script sends
+// TPM2_PCR_Extend for PCR 8, with 32 copies of the hex byte $1 as the digest.
 const START_TPM_SCRIPT = `mkdir -p /var/lib/tpm && swtpm socket --daemon --tpm2 --tpmstate dir=/var/lib/tpm --flags startup-clear \
   --server type=unixio,path=/run/tpm --ctrl type=unixio,path=/run/tpm.ctrl
 exec node -e 'const head = "80020000004100000182000000080000000940000009000000000000000001000b";
@@ -23,9 +26,13 @@ const krgadm = (...args: readonly string[]): Promise<string> => lab.output('n1',
 const start = (measurement: string): Promise<string> =>
   lab.output('n2', ['sh', '-c', START_TPM_SCRIPT, 'sh', measurement]);
 
-/** The machine loses all but its TPM, and starts something. */
+/**
+ * Reboots n2 without any of krg's state, so that only the TPM persists, and records `measurement` as the
+ * software that was booted.
+ */
 async function rebootDiskless(measurement: string): Promise<void> {
-  await lab.output('n2', ['rm', '-r', '/etc/krg']); // or the boot would start the agent that it was
+  // Otherwise the boot would start the agent with its old identity.
+  await lab.output('n2', ['rm', '-r', '/etc/krg']);
   await lab.kill('n2');
   await lab.boot('n2');
   await lab.output('n2', ['rm', '-rf', '/var/lib/krg']);
@@ -37,7 +44,7 @@ async function rebootDiskless(measurement: string): Promise<void> {
 }
 
 (missing.length === 0 ? test : test['skip'])(
-  'a machine that is remembered comes back without being asked for, if it starts what it did',
+  'readmits a remembered machine without approval only if its boot measurement is unchanged',
   async () => {
     lab = await startLab({ nodes: 2, bare: true });
     await krgadm('init');

@@ -1,5 +1,5 @@
-// What krgrun does so that a program can move, or so that it does not: the filter against io_uring, and the
-// lock.
+// Tests the two krgrun features that affect whether a program can migrate. A seccomp filter denies io_uring,
+// which would prevent migration, and --lock keeps a program on its node.
 import { chmodSync, rmSync } from 'node:fs';
 import type { Lab } from '../../helpers/lab';
 import { compileFixture, migrateTo, scratchDirectory, locateProcess } from '../../helpers/migration';
@@ -21,9 +21,9 @@ afterAll(async () => {
   scratch.remove();
 });
 
-test('a program under krgrun gets no io_uring, before and after it moved, and moves', async () => {
+test('denies io_uring to a program under krgrun before and after migration', async () => {
   const { pid, child } = await startFixture(lab, ['krgrun', fixture]);
-  rmSync(fixture); // a program may lose its file while it runs, and moves on all the same
+  rmSync(fixture); // A program must stay migratable after its executable is deleted.
   for (const node of ['n2', 'n1', 'n2']) await migrateTo(lab, pid, node);
   await lab.output('n1', ['kill', String(pid)]);
   expect(await child.result()).toMatchObject({
@@ -36,9 +36,9 @@ test('a program under krgrun gets no io_uring, before and after it moved, and mo
 const AS_USER = ['setpriv', '--reuid', '51000', '--regid', '51000', '--clear-groups'];
 
 test.each([
-  ['root has given it', ['krgrun', ...AS_USER]],
-  ['he wants it', [...AS_USER, 'krgrun', '--no-io-uring']],
-])('nor does the program of a user when %s', async (_when, prefix) => {
+  ['root ran krgrun', ['krgrun', ...AS_USER]],
+  ['the user passes --no-io-uring', [...AS_USER, 'krgrun', '--no-io-uring']],
+])("denies io_uring to an ordinary user's program when %s", async (_when, prefix) => {
   chmodSync(scratch.path, 0o755);
   const { pid, child } = await startFixture(lab, [...prefix, fixture]);
   for (const node of ['n2', 'n3', 'n1']) await migrateTo(lab, pid, node);
@@ -49,7 +49,7 @@ test.each([
   });
 });
 
-test('whoever says that another filter is that one is not believed', async () => {
+test("rejects a user's false claim that another seccomp filter is krgrun's", async () => {
   const script = `
 import ctypes, os, socket, struct
 allow = ctypes.create_string_buffer(struct.pack('HBBI', 6, 0, 0, 0x7fff0000))
@@ -67,7 +67,7 @@ os.execvp('sleep', ['sleep', '600'])`;
   await killFixture(lab, impostor);
 });
 
-test('with --io-uring it has one, and cannot move', async () => {
+test('allows io_uring with --io-uring, and then refuses to migrate the program', async () => {
   const started = await startFixture(lab, ['krgrun', '--io-uring', fixture]);
   expect(await refusalOf(lab, started.pid)).toMatch(
     refusalText('uses-io-uring', /descriptor \d+/, 'krgrun --no-io-uring'),
@@ -76,7 +76,7 @@ test('with --io-uring it has one, and cannot move', async () => {
   expect((await started.child.result()).stdout).toContain('rings 1 none few other 0\n');
 });
 
-test('a Node program under krgrun moves, whatever its libuv does; so does what a shell under krgrun starts', async () => {
+test('migrates a Node.js program started from a shell under krgrun, even if its libuv would use io_uring', async () => {
   const script =
     "console.log('ready ' + process.pid); let i = 0; setInterval(() => { if (++i % 50 === 0) require('fs').promises.readFile('/etc/hostname'); }, 2)";
   const started = await startFixture(lab, ['krgrun', 'bash', '-c', 'krgrun node -e "$0"; true', script]);
@@ -85,7 +85,7 @@ test('a Node program under krgrun moves, whatever its libuv does; so does what a
   await killFixture(lab, started);
 });
 
-test('a locked process stays until it is unlocked, and so does what it belongs to', async () => {
+test('refuses to migrate a locked process, or the tree that contains it, until the process is unlocked', async () => {
   const started = await startFixture(lab, [
     'bash',
     '-c',
@@ -108,7 +108,7 @@ test('a locked process stays until it is unlocked, and so does what it belongs t
   await killFixture(lab, started);
 });
 
-test('krgrun --node --lock begins there and stays there', async () => {
+test('launches a program on a node and keeps it there with krgrun --node --lock', async () => {
   const { pid, child } = await startFixture(lab, [
     'krgrun',
     '--node',

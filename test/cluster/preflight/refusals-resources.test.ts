@@ -1,4 +1,5 @@
-// What a process holds that nobody can carry: the sentence names it, and nothing is frozen to find out.
+// Tests the refusal to migrate a process that holds a resource which cannot be migrated. The message must
+// name the resource, and the preflight check must find the resource without freezing the process.
 import { writeFileSync } from 'node:fs';
 import type { Lab } from '../../helpers/lab';
 import { eventually, migrateTo, scratchDirectory } from '../../helpers/migration';
@@ -10,8 +11,8 @@ const scratch = scratchDirectory();
 let lab: Lab;
 let reasonsByName: ReadonlyMap<string, string>;
 
-// All at once, for starting one and asking about it costs seconds: every script becomes a process, and one
-// command asks about all of them.
+// Starting a process and querying it takes seconds, so all cases run together: every script in RESOURCES
+// becomes a process, and one command then collects all the refusals.
 beforeAll(async () => {
   lab = await sharedLab();
   RESOURCES.forEach(([, script], index) => writeFileSync(`${scratch.path}/held-${index}`, PREAMBLE + script));
@@ -30,8 +31,9 @@ beforeAll(async () => {
   reasonsByName = await collectRefusals();
 }, 180_000);
 
-// Of each: start time and cgroup (they stay when nothing was tried: what is dumped gets into another cgroup),
-// what migrate and krgps say.
+// Tries to migrate each process, and returns the refusal messages by case name. Checks that migrate and krgps
+// give the same reason, and that the process's start time and cgroup are unchanged. A process that is frozen
+// for a dump would be moved to another cgroup.
 async function collectRefusals(): Promise<Map<string, string>> {
   const script = `cd ${scratch.path}; for i in {0..${RESOURCES.length - 1}}; do
     read -r _ pid < ready-$i; state() { cut -d' ' -f22 /proc/$pid/stat; tail -1 /proc/$pid/cgroup; }
@@ -134,12 +136,12 @@ const RESOURCES: readonly (readonly [string, string, RegExp])[] = [
     refusalText('shared-unlinked-file', '/memfd:common (deleted)', /descriptor \d+/, /\d+ \(python3\)/),
   ],
   [
-    'a deleted file that its parent writes too',
+    'a deleted file shared with its parent',
     "f = open(D + '/deleted', 'w'); os.unlink(f.name); child()",
     refusalText('shared-unlinked-file', '/deleted (deleted)'),
   ],
   [
-    'an epoll descriptor that its parent has left it',
+    'an epoll descriptor inherited from its parent',
     `import select
 e = select.epoll(); r, w = os.pipe(); e.register(r); os.set_inheritable(e.fileno(), True)
 pid = os.fork()
@@ -149,7 +151,7 @@ ready(pid)`,
     refusalText('inherited-epoll', /descriptor \d+/),
   ],
   [
-    'a file that lost one of two names',
+    'an unlinked file that has another hard link',
     "f = open(D + '/one', 'w'); os.link(f.name, D + '/two'); os.unlink(f.name); ready()",
     refusalText('deleted-file-has-other-link', '/one', /descriptor \d+/),
   ],
@@ -158,7 +160,7 @@ ready(pid)`,
     "f = os.open('/dev/loop0', os.O_RDONLY); libc.mmap.restype = ctypes.c_void_p; assert libc.mmap(None, 4096, 1, 1, f, 0) != ctypes.c_void_p(-1).value; os.close(f); ready()",
     refusalText('device-mapped', '/dev/loop0'),
   ],
-  ['a changed root', 'os.chroot(D); ready()', refusalText('uses-chroot')],
+  ['a changed root directory', 'os.chroot(D); ready()', refusalText('uses-chroot')],
   [
     'a network namespace of its own',
     'libc.unshare(0x40000000); ready()',
@@ -182,17 +184,17 @@ ready(pid)`,
   ['a seccomp filter', FILTER, refusalText('seccomp-filter')],
 ];
 
-test.each(RESOURCES)('%s', (name, _script, message) => {
+test.each(RESOURCES)('refuses to migrate a process with %s', (name, _script, message) => {
   expect(reasonsByName.get(name)).toMatch(message);
 });
 
-test('the filter of krgrun is no obstacle, a second one is', async () => {
+test("refuses a process that adds a second seccomp filter to krgrun's filter", async () => {
   const fixture = await startFixture(lab, ['krgrun', 'python3', '-c', PREAMBLE + FILTER]);
   expect(await refusalOf(lab, fixture.pid)).toMatch(refusalText('seccomp-filter', fixture.pid));
   await killFixture(lab, fixture);
 });
 
-test('a program in an overlay upon another one stays, unless the kernel tells its name', async () => {
+test('refuses a program on a nested overlay file system, unless the kernel reports its real path', async () => {
   const runAsRoot = (script: string): Promise<string> =>
     lab.output('n1', ['sh', '-ec', script], { cwd: '/' });
   await runAsRoot(
@@ -201,14 +203,16 @@ test('a program in an overlay upon another one stays, unless the kernel tells it
   );
   const fixture = await startFixture(lab, ['sh', '-c', 'echo ready $$; exec /mnt/over/dozing 600']);
   const mapped = await runAsRoot(`until grep -m1 -o '/[^ ]*dozing$' /proc/${fixture.pid}/maps; do :; done`);
-  // Linux 6.18 gives its name in the lower overlay, 7.3 the one by which it was opened.
+  // Linux 6.18 reports the file's path in the lower overlay. Linux 7.3 reports the path by which the file was
+  // opened.
   if (mapped === '/mnt/over/dozing') await migrateTo(lab, fixture.pid, 'n2');
   else expect(await refusalOf(lab, fixture.pid)).toMatch(refusalText('nested-overlay-file', ' /dozing '));
   await killFixture(lab, fixture);
-  await runAsRoot('umount -l /mnt/over'); // the server of its files may have it open still
+  // A lazy unmount, because krg's file server on the home node may still have the file open.
+  await runAsRoot('umount -l /mnt/over');
 });
 
-test('one that traces another: the other is named', async () => {
+test('refuses both a tracer and its tracee, and names the other process', async () => {
   const traced = await startFixture(lab, ['bash', '-c', 'echo ready $$; exec sleep 600']);
   const tracer = await startFixture(lab, [
     'bash',
@@ -228,7 +232,7 @@ test('one that traces another: the other is named', async () => {
   await killFixture(lab, traced);
 });
 
-test('one whose child was sent away, also when that is home again: the child and where it is', async () => {
+test('refuses a process whose child has migrated, even back home, and names the child and its node', async () => {
   const parent = await startFixture(lab, [
     'bash',
     '-c',

@@ -1,5 +1,7 @@
-// What the target lacks: it says so before anything is frozen, and when the obstacle is gone the same process
-// moves. Files are compared where nodes share their disks; one of a node's own is mounted there.
+// Tests refusals caused by something that the target node lacks. The target must refuse before the process is
+// frozen, and the same process must migrate once the obstacle is removed. The nodes share their disks here,
+// the setup in which krg compares files between nodes. The tests make a file differ by mounting over it on
+// one node.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { readBuildId } from '../../../agent/migration/preflight/elf';
 import { startLab, type Lab } from '../../helpers/lab';
@@ -28,8 +30,9 @@ afterAll(async () => {
   scratch.remove();
 });
 
-// `for` says who sees it: the node's programs and its agent, or its guests, which have a mount namespace of
-// their own.
+// Runs mount(8) on a node and registers the unmount as a cleanup. `audience` selects the mount namespace:
+// 'node' for the node's own programs and its agent, or 'guests' for processes that migrate to the node, which
+// have a separate mount namespace.
 async function mount(node: string, audience: 'node' | 'guests', ...args: readonly string[]): Promise<void> {
   const enter =
     audience === 'guests'
@@ -44,7 +47,7 @@ async function runCleanups(): Promise<void> {
   cleanups = [];
 }
 
-// An agent reads once what the CPU can do.
+// Restarts the agent on n2, because an agent reads the CPU features only once.
 async function restartAgent(): Promise<void> {
   const pid = async (): Promise<string> =>
     (await lab.exec('n2', ['pgrep', '-o', '-f', '^[^ ]*/node .*dist/agent/main.js --config'])).stdout.trim();
@@ -54,12 +57,12 @@ async function restartAgent(): Promise<void> {
   await eventually(
     () => lab.exec('n1', ['krgps']),
     ({ code, stderr }) => code === 0 && stderr === '',
-  ); // which asks all nodes
+  ); // krgps queries all nodes, so a clean run shows that n1 can reach the new agent.
 }
 
 async function expectRefusalUntilFixed(argv: readonly string[]): Promise<string> {
   fixture = await startFixture(lab, argv);
-  // the shell that says that it is ready has yet to become the program
+  // The shell prints "ready" before it executes the program, so wait for the exec.
   await lab.output('n1', ['sh', '-c', `while grep -qx bash /proc/${fixture.pid}/comm; do :; done`]);
   const message = await targetRefusalOf(lab, fixture.pid);
   await runCleanups();
@@ -75,7 +78,7 @@ function directory(name: string): string {
 
 const SLEEP_SCRIPT = 'echo ready $$; exec sleep 600';
 
-test('an executable of another build, of the same size', async () => {
+test("refuses when the target's executable has the same size but another build ID", async () => {
   const home = directory('build');
   const program = readFileSync('/bin/sleep');
   const id = readBuildId(program.subarray(0, 65_536)) ?? '';
@@ -90,7 +93,7 @@ test('an executable of another build, of the same size', async () => {
   );
 });
 
-test('a copy of an executable with other permissions', async () => {
+test("refuses when the target's copy of the executable has other permissions", async () => {
   const home = directory('mode');
   for (const [name, mode] of [
     ['prog', 0o755],
@@ -104,7 +107,7 @@ test('a copy of an executable with other permissions', async () => {
   );
 });
 
-test('an open file and a working directory that are not there', async () => {
+test('refuses when an open file or the working directory is missing on the target', async () => {
   const home = directory('open');
   writeFileSync(`${home}/data`, 'text');
   await mount('n2', 'guests', '-t', 'tmpfs', 'none', home);
@@ -119,7 +122,7 @@ test('an open file and a working directory that are not there', async () => {
   );
 });
 
-test('a file to be written of which the target has only a copy; one to be read may be a copy', async () => {
+test('refuses when the target has only a copy of a writable file, but accepts a copy of a read-only file', async () => {
   const home = directory('copy');
   for (const name of ['data', 'other']) writeFileSync(`${home}/${name}`, 'text');
   await mount('n2', 'guests', '--bind', `${home}/other`, `${home}/data`);
@@ -138,7 +141,7 @@ async function overrideFile(file: string, path: string, change: (text: string) =
   await mount('n2', 'node', '--bind', copy, path);
 }
 
-test('a CPU without an instruction set', async () => {
+test("refuses when the target's CPU lacks an instruction set extension", async () => {
   await overrideFile('cpuinfo', '/proc/cpuinfo', (text) => text.replaceAll(/ (sse4_2|ibrs)\b/g, ''));
   await restartAgent();
   fixture = await startFixture(lab, ['bash', '-c', SLEEP_SCRIPT]);
@@ -150,7 +153,8 @@ test('a CPU without an instruction set', async () => {
   const older = lab.spawn('n2', ['python3', '-c', script]);
   const pid = (await older.waitForOutput(/^ready (\d+)$/m))[1] ?? '';
   for (const node of ['n1', 'n2', 'n1']) await lab.output('n2', ['migrate', pid, node]);
-  await lab.output('n2', ['kill', '-USR1', pid]); // has it map new code there
+  // Makes the program load new code on n1, whose CPU has sse4_2.
+  await lab.output('n2', ['kill', '-USR1', pid]);
   await eventually(
     () => lab.output('n1', ['bash', '-c', `cat /proc/[0-9]*/maps | grep -c '_sqlite3.*so$' || true`]),
     (count) => count !== '0',
@@ -161,7 +165,8 @@ test('a CPU without an instruction set', async () => {
   await lab.output('n2', ['kill', pid]);
   await older.result();
   await lab.output('n2', ['krgadm', 'node', 'setspeed', '0.01', 'n2']);
-  expect(await lab.output('n2', ['krgrun', '--best', 'hostname'])).toBe('n2'); // it could not come home from n1
+  // n1 is faster, but a program launched there could not return to its home node n2.
+  expect(await lab.output('n2', ['krgrun', '--best', 'hostname'])).toBe('n2');
   await lab.output('n2', ['krgadm', 'node', 'setspeed', 'default', 'n2']);
   const launched = lab.spawn('n2', ['krgrun', '--node', 'n1', 'bash', '-c', SLEEP_SCRIPT]);
   const remotePid = (await launched.waitForOutput(/^ready (\d+)$/m))[1] ?? '';
@@ -175,7 +180,7 @@ test('a CPU without an instruction set', async () => {
   await migrateTo(lab, fixture.pid, 'n2');
 });
 
-test('not enough memory', async () => {
+test('refuses when the target has too little memory', async () => {
   await overrideFile('meminfo', '/proc/meminfo', (text) =>
     text.replace(/^MemAvailable:.*$/m, 'MemAvailable:       1024 kB'),
   );
@@ -188,7 +193,7 @@ test('not enough memory', async () => {
   ).toMatch(refusalText('target-out-of-memory', / \d{2} MiB/, '1 MiB'));
 });
 
-test('no CRIU there, one that does not start, an older one', async () => {
+test("refuses when the target's CRIU does not start or is too old", async () => {
   const command = /command = "(.*)"/.exec(await lab.output('n2', ['cat', '/run/krg/krg.toml']))?.[1] ?? '';
   await mount('n2', 'node', '--bind', '/bin/false', command);
   expect(await expectRefusalUntilFixed(['bash', '-c', SLEEP_SCRIPT])).toMatch(
@@ -202,7 +207,7 @@ test('no CRIU there, one that does not start, an older one', async () => {
   );
 });
 
-test('the source without CRIU says so too', async () => {
+test("refuses when the source's CRIU does not start", async () => {
   const command = /command = "(.*)"/.exec(await lab.output('n1', ['cat', '/run/krg/krg.toml']))?.[1] ?? '';
   await mount('n1', 'node', '--bind', '/bin/false', command);
   fixture = await startFixture(lab, ['bash', '-c', SLEEP_SCRIPT]);
@@ -215,7 +220,7 @@ test('the source without CRIU says so too', async () => {
   });
 });
 
-test('a standard input whose file has another name now is no obstacle, as jobs of at(1) have it', async () => {
+test('migrates a process whose standard input was unlinked but has another hard link, as in at(1) jobs', async () => {
   const program = 'read line; echo $line; echo $$ >pid; while [ ! -e go ]; do sleep 0.1; done; cat';
   const script = `cd ${scratch.path}; seq 3 >in; ln in other; exec <in; rm in; exec sh -c '${program}'`;
   const run = lab.spawn('n1', ['bash', '-c', script]);

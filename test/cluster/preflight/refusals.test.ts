@@ -1,4 +1,5 @@
-// What cannot move says why, before anything was frozen, and goes on untouched.
+// Tests that `migrate` refuses a process that cannot be migrated, gives the reason before anything is frozen,
+// and leaves the process running untouched.
 import type { Lab } from '../../helpers/lab';
 import { compileFixture, eventually, scratchDirectory, locateProcess } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
@@ -22,7 +23,9 @@ interface Case {
   readonly message: RegExp;
 }
 
-// The other halves belong to a process outside the unit: an orphan, which keeps nothing else.
+// Builds a script whose descriptors lead to a process outside the migrating process tree. The Python code
+// `make` creates pairs of descriptors. An orphaned grandchild runs `keep` to close all but the far ends, and
+// the main process runs `drop` to close its copies of the far ends.
 const withOrphan = (make: string, keep: string, drop: string): string => `exec python3 -c "
 import os, pty, socket, time
 ${make}
@@ -72,34 +75,37 @@ const cases: readonly Case[] = [
   },
 ];
 
-test.each(cases)('$name: exit 1 and the reason, and krgps shows the same', async ({ script, message }) => {
-  const fixture = compileFixture('io-uring', scratch.path);
-  const child = lab.spawn('n1', [
-    'bash',
-    '-c',
-    `echo $$; exec bash -c '${script.replace('$VICTIM', fixture).replaceAll("'", `'\\''`)}'`,
-  ]);
-  const pid = Number(
-    (
-      await eventually(
-        () => Promise.resolve(child.stdout),
-        (text) => text.includes('ready'),
-      )
-    ).split('\n')[0],
-  );
-  const before = await readStartTimeAndCgroup(pid);
-  const refused = await lab.exec('n1', ['migrate', String(pid), 'n2']);
-  expect(refused.code).toBe(1);
-  expect(refused.stderr).toMatch(message);
-  const output = await lab.exec('n1', ['krgps', '--no-headers', '-o', 'cantmove', '-p', String(pid)]);
-  expect(refused.stderr).toContain(output.stdout.trim());
-  expect(await locateProcess(lab, pid)).toBe('n1');
-  expect(await readStartTimeAndCgroup(pid)).toBe(before);
-  child.kill('SIGTERM');
-  await child.result();
-});
+test.each(cases)(
+  'refuses a process with $name, exits with status 1, and shows the same reason in krgps',
+  async ({ script, message }) => {
+    const fixture = compileFixture('io-uring', scratch.path);
+    const child = lab.spawn('n1', [
+      'bash',
+      '-c',
+      `echo $$; exec bash -c '${script.replace('$VICTIM', fixture).replaceAll("'", `'\\''`)}'`,
+    ]);
+    const pid = Number(
+      (
+        await eventually(
+          () => Promise.resolve(child.stdout),
+          (text) => text.includes('ready'),
+        )
+      ).split('\n')[0],
+    );
+    const before = await readStartTimeAndCgroup(pid);
+    const refused = await lab.exec('n1', ['migrate', String(pid), 'n2']);
+    expect(refused.code).toBe(1);
+    expect(refused.stderr).toMatch(message);
+    const output = await lab.exec('n1', ['krgps', '--no-headers', '-o', 'cantmove', '-p', String(pid)]);
+    expect(refused.stderr).toContain(output.stdout.trim());
+    expect(await locateProcess(lab, pid)).toBe('n1');
+    expect(await readStartTimeAndCgroup(pid)).toBe(before);
+    child.kill('SIGTERM');
+    await child.result();
+  },
+);
 
-test('a traced process: the tracer is named', async () => {
+test('refuses a traced process and names the tracer', async () => {
   const child = lab.spawn('n1', ['strace', '-qq', '-o', '/dev/null', 'sleep', '61']);
   const pid = Number(
     await eventually(
@@ -120,14 +126,15 @@ test.each([
   [['migrate', '98300', 'n9'], 1, refusalText('unknown-node-name', '"n9"', '1 (n1), 2 (n2)')],
   [['migrate', 'x', 'n2'], 2, /migrate: /],
   [['migrate', '98300'], 2, /migrate: /],
-])('%j', async (argv, code, message) => {
+])('rejects %j with a one-line error', async (argv, code, message) => {
   const refused = await lab.exec('n1', argv);
   expect(refused.code).toBe(code);
   expect(refused.stderr).toMatch(message);
   expect(refused.stderr.trim().split('\n')).toHaveLength(1);
 });
 
-// Start time and cgroup of a process: both stay when nothing was tried.
+// Returns the start time and the cgroup of a process on n1. Both stay unchanged if no migration was
+// attempted.
 async function readStartTimeAndCgroup(pid: number): Promise<string> {
   const output = await lab.exec('n1', [
     'bash',

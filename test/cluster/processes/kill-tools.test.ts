@@ -1,5 +1,5 @@
-// krgkill, krgpkill, krgrenice and krgwait from every node, for processes that stayed, moved, came home or
-// were born elsewhere.
+// Tests krgkill, krgpkill, krgrenice and krgwait from every node, on processes that are local, have migrated,
+// have returned to their home node, or were forked on a remote node.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
@@ -34,7 +34,7 @@ const shell = async (
   script: string,
 ): Promise<{ code: number | null; stdout: string; stderr: string }> => lab.exec(node, ['bash', '-c', script]);
 
-// Says who sent which signal, as its handler is told.
+// Prints the number, sender PID and sender UID of each signal that it receives.
 const SIGNAL_REPORTER = `
 import signal, sys, os
 wanted = {signal.SIGUSR1, signal.SIGTERM, signal.SIGRTMIN + 1}
@@ -52,7 +52,7 @@ async function startSignalReporter(node: string): Promise<{ run: ReturnType<Lab[
   return { run, pid };
 }
 
-test('krgkill reaches a process from every node wherever it runs, and it is told who sent the signal', async () => {
+test('krgkill signals a process from any node, wherever the process runs, and preserves the sender', async () => {
   const { run, pid } = await startSignalReporter('n1');
   let count = 0;
   for (const location of ['n1', 'n2', 'n3', 'home']) {
@@ -66,12 +66,12 @@ test('krgkill reaches a process from every node wherever it runs, and it is told
     }
   }
   expect((await shell('n3', `krgkill -RTMIN+1 ${pid}`)).code).toBe(0);
-  await run.waitForOutput(/^35 /m); // of two that wait the kernel tells the lower one first
+  await run.waitForOutput(/^35 /m); // if both were pending, SIGTERM would be delivered first
   expect((await shell('n3', `krgkill ${pid}`)).code).toBe(0);
   expect((await run.result()).stdout).toMatch(/^35 \d+ 0\n15 \d+ 0\n$/m);
 });
 
-test('krgkill stops, continues and kills a body from a third node, and its shell sees the signal', async () => {
+test('krgkill stops, continues and kills a guest from a third node, and its shell sees the signal', async () => {
   const run = lab.spawn('n1', ['bash', '-c', 'sleep 1000 & echo $!; wait $!; echo "ended $?"'], {
     stdin: '',
   });
@@ -87,7 +87,7 @@ test('krgkill stops, continues and kills a body from a third node, and its shell
   expect((await run.result()).stdout).toContain('ended 137\n');
 });
 
-test('children born on another node, groups and processes from before krg are reached too', async () => {
+test('krgkill signals children forked on a remote node, process groups, and processes that predate krg', async () => {
   const run = lab.spawn(
     'n1',
     [
@@ -108,9 +108,10 @@ test('children born on another node, groups and processes from before krg are re
   );
   const leader = Number((await group.waitForOutput(/^(\d+)$/m))[1]);
   await shell('n1', `krgkill -KILL -- -${leader}`);
-  expect((await group.result()).stdout).toContain('ended 137\n'); // its streams are closed by all of them
-  // A PID from before krg's ranges, as every daemon has that was there first. The agent may set the cursor
-  // back before it is used.
+  // The result arrives only after every process of the group has exited and closed the output pipes.
+  expect((await group.result()).stdout).toContain('ended 137\n');
+  // Create a process with a PID below krg's ranges, like a daemon that started before krg. The script
+  // retries, because the agent may reset ns_last_pid before the fork.
   const old = lab.spawn(
     'n2',
     [
@@ -136,7 +137,7 @@ test.each([
   ['krgkill 130000', 1, 'krgkill: (130000): No such process\n'],
   ['krgkill -- -130000', 1, 'krgkill: (-130000): No such process\n'],
   ['krgkill 4000000', 1, 'krgkill: (4000000): No such process\n'],
-  // the group of the first process of n2, which means everybody to kill(2)
+  // 8388609 is the cluster-wide alias of PID 1 on n2, and kill(2) takes -1 to mean all processes.
   ['krgkill -0 -- -8388609', 1, 'krgkill: (-8388609): Operation not permitted\n'],
   [
     'krgkill -s NOSUCH 130000',
@@ -149,17 +150,17 @@ test.each([
   ['krgpkill', 2, expect.stringMatching(refusalStderr('krgpkill', 'missing-match-criteria')) as string],
   ['krgrenice 5 130000', 1, 'krgrenice: failed to set priority for 130000 (process ID): No such process\n'],
   ['krgwait 130000', 127, expect.stringMatching(refusalStderr('krgwait', 'pid-not-found', 130000)) as string],
-])('%s ends with %d and says why', async (command, code, stderr) => {
+])('%s exits with %d and reports the reason', async (command, code, stderr) => {
   expect(await shell('n1', command)).toMatchObject({ code, stdout: '', stderr });
 });
 
-test('a user who is to be signalled is nobody, not the process of that number', async () => {
+test('finds no process for a signal whose target is a user, instead of treating the UID as a PID', async () => {
   const targets = [{ kind: 'user', id: 1 }];
   const reply = await callAgent(lab, 'n1', (agent) => agent.control({ action: 'kill', value: 0, targets }));
   expect(reply).toMatchObject({ ok: true, value: { results: [{ errno: constants.errno.ESRCH }] } });
 });
 
-test('the kernel judges what a user may, wherever the process is', async () => {
+test("applies the kernel's permission checks wherever the process runs", async () => {
   const { run, pid } = await startSignalReporter('n1');
   await migrateTo(lab, pid, 'n2');
   const asNobody = (command: string): string =>
@@ -176,7 +177,7 @@ test('the kernel judges what a user may, wherever the process is', async () => {
   expect((await run.result()).code).toBe(9);
 });
 
-test('krgpkill signals what fits, from another node: by name, command line, user, newest and oldest', async () => {
+test('krgpkill selects processes from another node by name, command line, user, newest and oldest', async () => {
   mkdirSync(join(scratch.path, 'bin'), { recursive: true });
   const program = join(scratch.path, 'bin', 'krg-picked');
   writeFileSync(
@@ -214,7 +215,7 @@ test('krgpkill signals what fits, from another node: by name, command line, user
   await run.result();
 });
 
-test('krgrenice from a third node and plain renice at home change the body, where it runs and after it moved on', async () => {
+test('krgrenice on a third node and renice at home change the nice value of a guest, which survives migration', async () => {
   const run = lab.spawn('n1', ['sleep', '1000'], { stdin: '' });
   const pid = Number(
     (
@@ -251,7 +252,7 @@ test('krgrenice from a third node and plain renice at home change the body, wher
   await run.result();
 });
 
-test('krgwait waits from any node for what stayed and what moved, through moves, and ends as the process did', async () => {
+test('krgwait waits from any node for local and migrating processes, and exits with their status', async () => {
   const run = lab.spawn(
     'n1',
     ['bash', '-c', '(read -r _; exit 5) & echo $!; wait; read -r _'].map((word) => word),
@@ -261,7 +262,7 @@ test('krgwait waits from any node for what stayed and what moved, through moves,
   const waiting = NODES.map((node) =>
     lab.spawn(node, ['bash', '-c', `krgwait ${pid}; echo "waited $?"`], { stdin: '' }),
   );
-  // asleep they have found the process, and wait for its end
+  // A krg-procctl helper that is asleep has found the process and is waiting for it to exit.
   const countWaiters = async (): Promise<string> =>
     (await shell('n1', 'pgrep -c -r S -x krg-procctl')).stdout.trim();
   await eventually(countWaiters, (count) => count === '3');
@@ -292,9 +293,10 @@ test('krgwait waits from any node for what stayed and what moved, through moves,
 });
 
 const SETS = /^Permitted Capabilities: 011067\n/;
-// The second one in the range of n12, as a machine has them that ran for months before krg came.
+// The second PID lies in the range of node 12. A machine that ran for months before krg was installed has
+// such PIDs.
 test.each([3000, 812_300])(
-  'every tool takes and shows the alias of a process from before krg that has the PID %i, from another node, and says that it cannot move',
+  'every tool accepts and shows the alias of PID %i, which predates krg and cannot migrate',
   async (before) => {
     const limit = (await shell('n2', 'cat /proc/sys/kernel/pid_max')).stdout.trim();
     const old = lab.spawn(
@@ -364,7 +366,7 @@ test.each([3000, 812_300])(
   120_000,
 );
 
-test('a signal to a thread is one to its process, wherever that has gone; nothing else takes a thread for a process', async () => {
+test('krgkill accepts a thread ID and signals its process on any node, but migrate rejects a thread ID', async () => {
   const run = lab.spawn(
     'n1',
     [

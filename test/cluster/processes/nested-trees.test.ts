@@ -1,5 +1,5 @@
-// A child that was born on another node belongs there: it moves on by itself, and its parent, a moved
-// program, waits for it.
+// Tests children that a migrated program forks on a remote node. That node is the child's home node. The
+// child can migrate separately from its parent, and the parent can still signal the child and wait for it.
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Lab } from '../../helpers/lab';
@@ -36,7 +36,8 @@ interface Family {
   readonly child: number;
 }
 
-// A parent born on n1 that runs on n2 and has a child that was born there. The child does what `work` says.
+// Starts a parent on n1, migrates the parent to n2, and lets it fork a child there. The child runs the script
+// `work`, and the parent runs the script `after`.
 async function familyOnN2(work: string, after = 'wait $!; echo child $?'): Promise<Family> {
   const directory = `${scratch.path}/${++runs}`;
   mkdirSync(directory);
@@ -54,7 +55,7 @@ async function familyOnN2(work: string, after = 'wait $!; echo child $?'): Promi
   return { directory, running, parent, child };
 }
 
-// Resolves when the next one serves.
+// Kills the agent of a node. Resolves when the new agent is running and sees all three nodes online.
 async function killAgent(node: string): Promise<void> {
   const agent = (
     await lab.exec(node, ['pgrep', '-o', '-f', '^[^ ]*/node .*dist/agent/main.js --config'])
@@ -67,10 +68,10 @@ async function killAgent(node: string): Promise<void> {
 }
 
 const NODES = ['n1', 'n2', 'n3'];
-const ORPHAN_CHECK_MS = 3000; // so long nobody asks about a body
+const ORPHAN_CHECK_MS = 3000; // exceeds QUERY_HOME_AFTER_MS in orphaned-guests.ts
 const UNTIL_GO = 'until [ -e go ]; do sleep 0.05; done';
 
-test('it moves on twice, writes to the pipe of its parent, gets signals, and its parent hears of its end', async () => {
+test('migrates a child twice, and keeps its pipe, signals and exit status connected to its parent', async () => {
   const { directory, running, parent, child } = await familyOnN2(
     `trap "echo got > signal" USR1; echo > trapped; ${UNTIL_GO}; echo out; exit 7`,
     'until [ -e poke ]; do sleep 0.05; done; kill -USR1 $!; touch poked; wait $!; echo child $?',
@@ -98,13 +99,13 @@ test('it moves on twice, writes to the pipe of its parent, gets signals, and its
   expect((await running).stdout).toBe('out\nchild 7\nend\n0\n');
 });
 
-test('gone on with its parent it is found by everybody who names it, and by nobody who may not', async () => {
+test('finds a child by PID after it migrates with its parent, and still checks permissions', async () => {
   const { running, parent, child } = await familyOnN2('exec sleep 1000');
   await migrateTo(lab, parent, 'n3');
   expect(await locateProcess(lab, child)).toBe('n3');
   expect(await lab.exec('n1', ['krgadm', 'why', String(child)])).toMatchObject({ code: 0 });
   const waiting = lab.exec('n1', ['krgwait', String(child)]);
-  // asleep it has found the process, and waits for its end
+  // A krg-procctl helper that is asleep has found the process and is waiting for it to exit.
   await eventually(
     () => Promise.all(NODES.map((node) => lab.exec(node, ['pgrep', '-r', 'S', '-x', 'krg-procctl']))),
     (found) => found.some(({ code }) => code === 0),
@@ -119,7 +120,7 @@ test('gone on with its parent it is found by everybody who names it, and by nobo
   expect((await running).stdout).toContain('child 143\n');
 });
 
-test('gone on with its parent, a group whose leader has ended is found by who ends it', async () => {
+test('kills a process group whose leader has exited, after the group migrates with its parent', async () => {
   const { directory, running, parent } = await familyOnN2(
     'set -m; { echo $BASHPID > group; sleep 0.1; } | sleep 1000',
   );
@@ -129,7 +130,7 @@ test('gone on with its parent, a group whose leader has ended is found by who en
   expect((await running).stdout).toContain('child 143\n');
 });
 
-test('signals that its parent sent before and after it moved reach it once, with the number of the parent', async () => {
+test("delivers the parent's signals once and with the parent's PID, before and after the child migrates", async () => {
   const fixture = compileFixture('signals', scratch.path);
   const { directory, running, parent, child } = await familyOnN2(
     `exec ${fixture} . blocked > shown`,
@@ -149,7 +150,8 @@ test('signals that its parent sent before and after it moved reach it once, with
       () => Promise.resolve(readFileOrEmpty(`${directory}/shown`)),
       (text) => text.includes(part),
     );
-  // sent last, and the only one that is not blocked: the others are there then
+  // Signal 64 is sent last and is the only signal that is not blocked. When it arrives, all the others are
+  // pending.
   writeFileSync(`${directory}/last`, '');
   await waitForOutput('64 ');
   writeFileSync(`${directory}/open`, '');
@@ -160,7 +162,7 @@ test('signals that its parent sent before and after it moved reach it once, with
   expect((await running).stdout).toBe('child 0\nend\n0\n');
 });
 
-test('stopped and killed where it was born, it stops and ends where it runs', async () => {
+test('stops and kills a migrated child when it is signaled on the node where it was forked', async () => {
   const { directory, running, child } = await familyOnN2(
     `${UNTIL_GO}; echo not here`,
     'p=$!; for s in STOP CONT KILL; do until [ -e $s ]; do sleep 0.05; done; kill -$s $p; done; wait $p 2>/dev/null; echo child $?',
@@ -182,7 +184,7 @@ test('stopped and killed where it was born, it stops and ends where it runs', as
   );
 });
 
-test('when its parent is killed it goes on, and the agent of its birthplace may die meanwhile', async () => {
+test('keeps a migrated child running when its parent and the agent of its home node are killed', async () => {
   const { directory, running, parent, child } = await familyOnN2(
     `${UNTIL_GO}; echo still here; echo done > done`,
   );
@@ -199,9 +201,10 @@ test('when its parent is killed it goes on, and the agent of its birthplace may 
   await waitForFileLine(`${directory}/done`);
 });
 
-test('what it has left in the background goes on where it is, whoever moves on, ends or is started anew', async () => {
+test('keeps orphaned background processes running when their ancestors migrate or exit and agents restart', async () => {
   const { directory, running, parent } = await familyOnN2(
-    // told when who started it has ended: until then it would go along
+    // Publish the PID only after the subshell that started `sleep` has exited. Until then, `sleep` is part of
+    // the process tree and would migrate with the tree.
     `(sleep 1000 & echo $! > left); echo $(<left) > first; ${UNTIL_GO}; (sleep 1000 & echo $! > second)`,
   );
   const first = Number(await waitForFileLine(`${directory}/first`));
@@ -220,11 +223,13 @@ test('what it has left in the background goes on where it is, whoever moves on, 
   expect((await running).stdout).toBe('child 0\nend\n0\n');
 });
 
-/** Moves a process so that its memory follows. */
+/**
+ * Migrates a process in post-copy mode: the process resumes first, and its memory is transferred afterwards.
+ */
 const migrateByPostCopy = (pid: number, node: string): Promise<string> =>
   lab.output('n1', ['migrate', '--mode', 'postcopy', String(pid), node]);
 
-test('a child whose memory follows goes on by itself, and comes to no harm either', async () => {
+test('keeps the memory of a child intact when parent and child migrate separately by post-copy', async () => {
   const program = compileFixture('lazy', scratch.path);
   const running = lab.spawn('n1', [
     'bash',
@@ -241,7 +246,7 @@ test('a child whose memory follows goes on by itself, and comes to no harm eithe
   expect((await running.result(60_000)).stdout).toBe('ready\nright 0\nok\nstatus 0\n');
 });
 
-test('a child of a program whose memory still follows waits for it too', async () => {
+test("gives a child the right memory when it is forked during its parent's post-copy transfer", async () => {
   const script =
     'x=$(head -c 24000000 /dev/urandom | base64 -w0); echo "$x" | md5sum; echo ready; read line; (read more; echo "$x" | md5sum; echo inner); echo outer';
   const running = lab.spawn('n1', ['bash', '-c', script]);

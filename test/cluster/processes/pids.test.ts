@@ -1,4 +1,5 @@
-// Cluster PIDs under storms of forks on every node at once, and across a reboot.
+// Tests that PIDs stay unique in the cluster during concurrent fork storms on all nodes, and across a reboot.
+// Each node allocates PIDs from a local range, and from a guest range for children of migrated processes.
 import { homeNode, localRange, guestRange } from '../../../proto';
 import { startLab, type Lab } from '../../helpers/lab';
 import {
@@ -35,7 +36,7 @@ async function listProcesses(): Promise<readonly { pid: number; node: string }[]
 }
 
 test(
-  '50,000 PIDs used on every node at once, and in a guest namespace: all in their ranges, the ranges turn round, none is there twice',
+  'keeps PIDs unique and in range while every node and a guest namespace each fork 50,000 times',
   async () => {
     const forks = compileFixture('forks', scratch.path);
     const localRuns = [1, 2, 3].map((id) => ({
@@ -61,9 +62,9 @@ test(
   STORM_TIMEOUT_MS + 60_000,
 );
 
-test("what runs past the end before anybody looks has a number of nobody else's, and the next process is in range again", async () => {
+test('wraps to a low PID when a fork overruns the range, and then returns to the range', async () => {
   const { low, high } = localRange(1);
-  // now and then the agent looks in between
+  // Retry, because the agent sometimes resets ns_last_pid between the write and the fork.
   await eventually(
     async () =>
       Number(await shell('n1', `echo ${high} >/proc/sys/kernel/ns_last_pid; sh -c 'echo $$'; true`)),
@@ -75,7 +76,7 @@ test("what runs past the end before anybody looks has a number of nobody else's,
   );
 });
 
-test("threads of a program keep their numbers where it moves, and those it makes there are the node's", async () => {
+test('preserves thread IDs across a migration', async () => {
   const program =
     'import os, threading, sys\nprint(os.getpid(), sorted(map(int, os.listdir("/proc/self/task"))), flush=True)\nfor line in sys.stdin:\n    print("ids", sorted(map(int, os.listdir("/proc/self/task"))), flush=True)\n';
   const run = lab.spawn('n1', [
@@ -92,8 +93,8 @@ test("threads of a program keep their numbers where it moves, and those it makes
   await run.result();
 });
 
-test('a node that was rebooted does not give out a PID that a program of its past still has elsewhere', async () => {
-  // A number that is soon due again when the cursor begins anew.
+test('does not reuse, after a reboot, a PID that a migrated process still has on another node', async () => {
+  // Choose a PID near the start of the range, which the rebooted node would soon allocate again.
   const run = lab.spawn(
     'n1',
     [
@@ -111,7 +112,7 @@ test('a node that was rebooted does not give out a PID that a program of its pas
   await lab.boot('n1');
   await eventually(
     () => shell('n1', 'krgadm log'),
-    // or it was ended there before anybody asked
+    // Either n1 has reserved the PID, or the guest was killed before n1 queried the other nodes.
     (log) =>
       /other nodes still run \d+ processes from before n1 started/.test(log) ||
       log.includes(`${pid} (sleep) was killed:`),

@@ -1,4 +1,4 @@
-// Parents and children on different nodes, and families that move as one.
+// Tests parents and children that run on different nodes, and process trees that migrate as a whole.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import type { Process__Output } from '../../../proto';
 import type { Lab } from '../../helpers/lab';
@@ -26,7 +26,10 @@ afterAll(async () => {
   scratch.remove();
 });
 
-/** Of children on other nodes every node tells who has started them, and of their parent that it has started them. */
+/**
+ * Checks that a query on n2 shows the right parent for remote children, and lists all the children under that
+ * parent.
+ */
 async function expectRelationsVisible(children: readonly string[]): Promise<void> {
   const familyOf = async (pid: number): Promise<readonly Process__Output[]> => {
     const answer = await callAgent(lab, 'n2', (agent) =>
@@ -42,11 +45,11 @@ async function expectRelationsVisible(children: readonly string[]): Promise<void
   expect(listedChildren.map(({ pid }) => pid)).toEqual(expect.arrayContaining(pids));
 }
 
-test('the children of a script move away one by one while it waits for them; every status is right', async () => {
+test('migrates the children of a waiting script one by one, and preserves every exit status', async () => {
   const directory = `${scratch.path}/many`;
   mkdirSync(directory);
   const numbers = Array.from({ length: 5 }, (_unused, index) => index + 1);
-  // The statuses are printed at the end: the children write to the same pipe.
+  // The script prints the exit statuses last, because the children write to the same pipe.
   const script = `work() { echo $BASHPID > ${directory}/pid.$1; until [ -e ${directory}/go ]; do sleep 0.05; done; echo out $1; exit $1; }
 for i in ${numbers.join(' ')}; do work $i & p[$i]=$!; done; wait \${p[3]}; echo third $?; for i in ${numbers.join(' ')}; do wait \${p[$i]}; s="$s$? "; done; echo "$s"`;
   const running = lab.exec('n1', ['bash', '-c', script], { timeoutMs: 100_000 });
@@ -54,7 +57,7 @@ for i in ${numbers.join(' ')}; do work $i & p[$i]=$!; done; wait \${p[3]}; echo 
     const pid = Number(await waitForFileLine(`${directory}/pid.${number}`));
     await migrateTo(lab, pid, number % 2 === 0 ? 'n2' : 'n3');
     expect(await locateProcess(lab, pid)).toBe(number % 2 === 0 ? 'n2' : 'n3');
-    await lab.output('n1', ['test', '-d', `/proc/${pid}`]); // its deputy
+    await lab.output('n1', ['test', '-d', `/proc/${pid}`]); // the deputy keeps the PID at home
   }
   await expectRelationsVisible(
     await Promise.all(numbers.map((number) => waitForFileLine(`${directory}/pid.${number}`))),
@@ -65,12 +68,12 @@ for i in ${numbers.join(' ')}; do work $i & p[$i]=$!; done; wait \${p[3]}; echo 
   expect(lines[6]).toBe('1 2 3 4 5 ');
 });
 
-test('parents, groups and sessions inside a unit stay as they are from node to node', async () => {
+test('preserves parents, process groups and sessions within a tree across migrations', async () => {
   const directory = `${scratch.path}/family`;
   const fixture = compileFixture('tree', scratch.path);
   mkdirSync(directory);
   const running = lab.exec('n1', ['bash', '-c', `${fixture} ${directory}; echo $?`], { timeoutMs: 100_000 });
-  const outside: unknown[][] = []; // parent and session of the root
+  const outside: unknown[][] = []; // the root's parent and session in each round
   const queryIds = async (round: number): Promise<{ root: number; others: Record<string, unknown[]> }> => {
     writeFileSync(`${directory}/ask.${round}`, '');
     const names = ['root', 'leader', 'mate', 'session', 'job', 'plain'];
@@ -97,7 +100,7 @@ test('parents, groups and sessions inside a unit stay as they are from node to n
     expect(await queryIds(index + 1)).toEqual(before);
   }
   const [parent, session] = outside[1] ?? [];
-  expect(parent).toBe(outside[0]?.[0]); // programs take their parent for dead when this changes
+  expect(parent).toBe(outside[0]?.[0]); // programs treat a new parent PID as the parent's death
   expect(outside.slice(2)).toEqual([
     [parent, session],
     [parent, session],
@@ -118,7 +121,7 @@ while not os.path.exists(out + "/end"):
     time.sleep(0.01)
 os.kill(child, 9)`;
 
-test('a child that its parent has continued elsewhere is not stopped again', async () => {
+test('does not stop a child again after its parent has continued it on a remote node', async () => {
   const directory = `${scratch.path}/stopped`;
   mkdirSync(directory);
   const running = lab.exec('n1', ['/usr/bin/python3', '-c', STOPPED_CHILD, directory], {
@@ -126,7 +129,8 @@ test('a child that its parent has continued elsewhere is not stopped again', asy
   });
   const [root = 0, child = 0] = (await waitForFileLine(`${directory}/pids`)).split(' ').map(Number);
   const count = (): number => readFileOrEmpty(`${directory}/count`).length;
-  // longer than the home takes to look at its deputies
+  // Checks that the child keeps running for longer than the interval at which the home node polls its
+  // deputies (the stand-ins of migrated processes) for stops.
   const expectKeepsRunning = async (): Promise<void> => {
     const before = count();
     await new Promise((resolve) => setTimeout(resolve, 500));
@@ -147,7 +151,8 @@ test('a child that its parent has continued elsewhere is not stopped again', asy
       () => stateAtHome(pid),
       (state) => !state.startsWith('T'),
     );
-  // first its deputy, then, when the agent has seen that, the program
+  // Sends SIGSTOP on the home node. The deputy stops first. The agent notices that and stops the migrated
+  // process.
   const stop = async (pid: number): Promise<void> => {
     await lab.output('n1', ['kill', '-STOP', String(pid)]);
     await eventually(
@@ -163,8 +168,9 @@ test('a child that its parent has continued elsewhere is not stopped again', asy
   await migrateTo(lab, root, 'n2');
   writeFileSync(`${directory}/go`, '');
   await expectKeepsRunning();
-  await waitUntilResumedAtHome(child); // or it could not be stopped here
-  // by a stop at home, too, which is said to each node where it runs, and by each agent
+  await waitUntilResumedAtHome(child); // a stopped deputy could not be stopped again below
+  // Repeat with a stop that is sent on the home node. Such a stop is sent again to each node to which the
+  // process migrates, and by each new agent, but must not take effect twice.
   await stop(child);
   await new Promise((resolve) => setTimeout(resolve, 1000));
   const stopped = count();
@@ -172,7 +178,7 @@ test('a child that its parent has continued elsewhere is not stopped again', asy
   expect(count()).toBe(stopped);
   writeFileSync(`${directory}/go`, '');
   await expectKeepsRunning();
-  await waitUntilResumedAtHome(child); // its deputy too, or its streams would stand still
+  await waitUntilResumedAtHome(child); // a stopped deputy would stall the child's streams
   await stop(root);
   await new Promise((resolve) => setTimeout(resolve, 1000));
   expect(await stateAtHome(root)).toMatch(/^T/);

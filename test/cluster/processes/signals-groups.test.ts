@@ -1,4 +1,5 @@
-// Signals for many at once: each process gets its own, once, wherever it runs.
+// Tests signals that address many processes: through a process group, a terminal or a cgroup. Each process
+// must receive its signal exactly once, wherever the process runs.
 import type { Lab } from '../../helpers/lab';
 import { compileFixture, scratchDirectory } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
@@ -15,7 +16,8 @@ afterAll(async () => {
   scratch.remove();
 });
 
-// argv: victim, directory. Each victim has a directory of its own for its marks and its output.
+// Prelude of the Python drivers. argv: fixture executable, directory. Each instance of the fixture gets a
+// subdirectory for its marker files and its output.
 const COMMON = `
 import os, pty, subprocess, sys, time
 victim, top = sys.argv[1:3]
@@ -47,7 +49,7 @@ async function runDriver(name: string, driver: string): Promise<string> {
   return done.stdout;
 }
 
-test('kill -- -GROUP reaches each member of the group once, moved or not', async () => {
+test('delivers kill -- -GROUP once to each member of the group, migrated or not', async () => {
   const output = await runDriver(
     'group',
     `
@@ -63,11 +65,11 @@ stop(*"abcd")`,
   expect(output).toBe("['10', '12', '40'] [True, True, True]\n".repeat(4));
 });
 
-test('what a moved program has started gets what its group at home gets, and nothing that is for the program alone', async () => {
+test('delivers group signals, but not signals for the parent alone, to children forked on a remote node', async () => {
   const output = await runDriver(
     'born-away',
     `
-# 1: born at home, 2: elsewhere, 3: there with a session of its own
+# First digit of the argument of sleep: 1 = forked at home, 2 = forked remotely, 3 = remotely in a new session
 SCRIPT = "trap 'sleep 2$$ & setsid sleep 3$$ &' USR1; sleep 1$$ & while :; do sleep 0.05; done"
 def there(pid, state=""):
     rows = subprocess.run(["krgps", "--no-headers", "-o", "stat,args"], capture_output=True, text=True).stdout.splitlines()
@@ -95,7 +97,7 @@ send(start("n2", "n1"), 9, "33")
 shell = start("n2")
 shell.terminate()
 print(shell.wait(), there(shell.pid))
-# nobody can tell whom the signal is for
+# Kill the sentinel and prevent its restart, so that krg cannot tell whether a signal is for the whole group.
 whose = {"user": 1234, "group": 1234, "extra_groups": []}
 shell = start("n2", **whose)
 subprocess.run(["prlimit", "--pid", str(shell.pid), "--nproc=0"], check=True, **whose)
@@ -103,13 +105,13 @@ subprocess.run(["pkill", "-KILL", "-x", "krg-sentinel", "-g", str(shell.pid)], c
 send(shell, 15, "3")
 timed = subprocess.Popen(["timeout", "60", "krgrun", "--node", "n2", "sh", "-c", "sleep 2%d; :" % os.getpid()])
 begun = wait(os.getpid(), "2")
-timed.send_signal(14) # as its own timer does when the time is up
+timed.send_signal(14) # SIGALRM, as if the timeout had expired
 print(begun, timed.wait(), wait(os.getpid(), ""))`,
   );
   expect(output).toBe('19 122\n18 \n15 33\n9 33\n-15 123\n15 3\n2 124 \n');
 });
 
-test('krgrun leaves a program below its cgroup, which is never empty and whose end is that of all; only root gives names that count', async () => {
+test("keeps the caller's cgroup populated, kills all guests with it, and trusts only root's cgroup names", async () => {
   const output = await runDriver(
     'cgroup',
     `
@@ -134,7 +136,7 @@ threading.Thread(target=look, daemon=True).start()
 move(shell.pid, "n2")
 os.kill(shell.pid, 10)
 wait(shell.pid, 4)
-move(shell.pid, "n3") # the last one stays
+move(shell.pid, "n3") # the orphaned sleep stays on n2
 print(wait(shell.pid, 4), os.path.dirname(place(shell.pid)), looks)
 open(job + "/cgroup.kill", "w").write("1")
 print(shell.wait(), wait(shell.pid, 0))
@@ -167,7 +169,7 @@ own.kill()`,
   expect(output).toBe('1 /job/step\n4 /job/step {False}\n-9 0\n-15 2\n0\n0 True\n1234 False\n');
 });
 
-test('a cgroup that its user freezes holds up no move, and what is in one stays', async () => {
+test('refuses to migrate from a cgroup that its user has frozen, and does not hang on a concurrent freeze', async () => {
   const output = await runDriver(
     'frozen',
     `
@@ -186,7 +188,7 @@ freeze("0")
 moving = subprocess.Popen(["migrate", str(shell.pid), "n2"], stderr=subprocess.DEVNULL)
 while place().startswith("/own/") and moving.poll() is None: time.sleep(0.001)
 freeze("1")
-is_refused = moving.wait(60) == 1 # else it was frozen when it had gone
+is_refused = moving.wait(60) == 1 # otherwise the freeze came after the migration
 print(is_refused != os.readlink("/proc/%d/exe" % shell.pid).endswith("krg-deputy"), os.path.dirname(place()))
 shell.kill()
 print(shell.wait())`,
@@ -194,7 +196,7 @@ print(shell.wait())`,
   expect(output).toBe('[cgroup-frozen]\nTrue /own\n-9\n');
 });
 
-test('each process of a moved unit gets what was sent to its own number', async () => {
+test('delivers a signal to the right process of a migrated tree', async () => {
   const output = await runDriver(
     'unit',
     `
@@ -212,7 +214,7 @@ print(shell.wait(), os.path.exists("/proc/%d" % pids[0]))`,
   expect(output).toBe("['10'] ['12']\n['10', '10'] ['12', '12']\n0 False\n");
 });
 
-test('Ctrl-C on the terminal reaches each member of a pipeline once, moved or not', async () => {
+test('delivers Ctrl-C once to each member of a pipeline, migrated or not', async () => {
   const output = await runDriver(
     'terminal',
     `
@@ -235,7 +237,7 @@ print(text.split(b"status")[1].strip().decode())`,
   expect(output).toBe("[['2', '2'], ['2', '2'], ['2', '2']]\n0 0 0\n");
 });
 
-test('groups, session, terminal and foreground of what has left are those of its shell, and krgkill reaches the group', async () => {
+test('preserves group, session, terminal and foreground state, and lets krgkill signal the group', async () => {
   const output = await runDriver(
     'kinship',
     `
@@ -254,7 +256,7 @@ OWN = "pid,ppid,pgid,sid,tty,tpgid,stat"
 before = ps("ps", "n1", OWN)
 print([row[2:4] == [str(group), str(pid)] for row, group in zip(before, (back, one, one))], [row[6] for row in before])
 move(one, "n2"); move(two, "n3"); move(back, "n2"); move(back, "n3")
-end = time.time() + 20 # whose the terminal is, the last node hears a moment after the program
+end = time.time() + 20 # the last target learns the foreground group just after the program arrives
 while (after := ps("krgps", "n1", OWN)) != before and time.time() < end: time.sleep(0.05)
 print(after == before or [before, after])
 print(ps("krgps", "n2", OWN.replace("tty,", "")) == [row[:4] + row[5:] for row in before])

@@ -1,5 +1,6 @@
-// Every signal sent at home reaches a moved program as it reaches one that stayed: line by line the same,
-// with the sender's number and user and the value that came along.
+// Tests that a migrated program receives every signal sent on its home node exactly as a local program does,
+// including the sender's PID and UID and the sigqueue value. Most tests compare the output of two runs, with
+// and without migrations.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import type { Lab } from '../../helpers/lab';
 import { compileFixture, pidOf, scratchDirectory } from '../../helpers/migration';
@@ -19,7 +20,8 @@ afterAll(async () => {
   scratch.remove();
 });
 
-// argv: victim, directory, "moves" or "stays", mode. Prints the victim's lines with the driver's PID as S.
+// argv: fixture executable, directory, whether to migrate, mode (see `linesOf`). Prints the fixture's output
+// with the driver's PID replaced by S.
 const DRIVER = `
 import ctypes, os, select, subprocess, sys, time
 victim, directory, moves, mode = sys.argv[1:5]
@@ -96,7 +98,7 @@ async function linesOf(variant: 'moves' | 'stays', mode: 'open' | 'blocked' | 's
   return done.stdout.trim().split('\n');
 }
 
-test('each signal from 1 to 64, by kill, sigqueue and tgkill, and from another user', async () => {
+test('delivers signals 1 to 64 from kill, sigqueue and tgkill, also from another user', async () => {
   const local = await linesOf('stays', 'open');
   expect(local).toHaveLength(2 * (62 + 62 + 4 + 2) + 1);
   expect(local).toContain('34 -1 S 0 1034');
@@ -104,7 +106,7 @@ test('each signal from 1 to 64, by kill, sigqueue and tgkill, and from another u
   expect(await linesOf('moves', 'open')).toEqual(local);
 });
 
-test('signals that wait blocked survive three moves, in order, each instance once', async () => {
+test('keeps blocked pending signals across three migrations, in order and without duplicates', async () => {
   const local = await linesOf('stays', 'blocked');
   expect(local.filter((line) => line.startsWith('60 '))).toEqual(
     [100, 101, 102, 200, 201, 202, 300, 301, 302].map((value) => `60 -1 S 0 ${value}`),
@@ -112,14 +114,15 @@ test('signals that wait blocked survive three moves, in order, each instance onc
   expect(await linesOf('moves', 'blocked')).toEqual(local);
 });
 
-test('stopped and continued at any moment it goes on, its parent hears of each stop, and its handler of each SIGCONT once', async () => {
+test('reports each stop to the parent and delivers each SIGCONT once, whatever the timing', async () => {
   const local = await linesOf('stays', 'stops');
   expect(local).toHaveLength(4 + 3 + 13 + 2 * 27 + 1);
   expect(await linesOf('moves', 'stops')).toEqual(local);
 });
 
-// argv: victim, then moments in ms from the freeze on. Says which calls a SIGTERM did not end then, and when
-// the program did not end as it should.
+// argv: fixture executable, then delays in milliseconds after the freeze. For each delay, migrates the
+// fixture and sends SIGTERM to its processes, which are blocked in different system calls. Prints the calls
+// that were not interrupted, and any unexpected exit status.
 const INTERRUPTER = `
 import os, subprocess, sys, time
 def state(pid): return open("/proc/%d/stat" % pid).read().rsplit(")", 1)[1].split()[0]
@@ -129,7 +132,7 @@ for moment in map(int, sys.argv[2:]):
     for line in program.stdout:
         if line == b"ready\\n": break
         pid, kind = line.split(); kinds[int(pid)] = kind.decode()
-    while any(state(pid) != "S" for pid in kinds): time.sleep(0.01) # until each is in its call
+    while any(state(pid) != "S" for pid in kinds): time.sleep(0.01) # until all are blocked
     moving = subprocess.Popen(["migrate", str(program.pid), "n2"])
     while "/freeze/" not in open("/proc/%d/cgroup" % program.pid).read() and moving.poll() is None: time.sleep(0.0005)
     time.sleep(moment / 1000)
@@ -142,7 +145,8 @@ for moment in map(int, sys.argv[2:]):
         for pid in [program.pid, *kinds]: subprocess.run(["kill", "-KILL", str(pid)])
         program.wait()`;
 
-// argv: moments in ms from the freeze on. Says after which a stopped program was not continued.
+// argv: delays in milliseconds after the freeze. For each delay, migrates a stopped program and sends
+// SIGCONT. Prints the delays for which the program stayed stopped.
 const CONTINUER = `
 import os, subprocess, sys, time
 for moment in map(int, sys.argv[1:]):
@@ -152,12 +156,12 @@ for moment in map(int, sys.argv[1:]):
     while "/freeze/" not in open("/proc/%d/cgroup" % program.pid).read() and moving.poll() is None: time.sleep(0.0005)
     time.sleep(moment / 1000)
     os.kill(program.pid, 18)
-    moving.wait() # CRIU refuses at some moments, and it goes on at home
-    program.terminate() # it waits for as long as the program is stopped
+    moving.wait() # for some delays CRIU fails, and the program resumes at home
+    program.terminate() # SIGTERM stays pending while the program is stopped
     try: program.wait(60)
     except subprocess.TimeoutExpired: print(moment, flush=True); program.kill()`;
 
-test('a program that is continued at any moment of its move is continued where it goes', async () => {
+test('continues a stopped program that receives SIGCONT at any point of its migration', async () => {
   const delaysMs = Array.from({ length: 25 }, (_unused, index) => String(5 * index));
   const done = await lab.exec('n1', ['/usr/bin/python3', '-c', CONTINUER, ...sample(delaysMs, 5)], {
     timeoutMs: 600_000,
@@ -165,7 +169,7 @@ test('a program that is continued at any moment of its move is continued where i
   expect(done.stderr + done.stdout).toBe('');
 }, 600_000);
 
-test('a signal at any moment of a move ends the call it finds the program in', async () => {
+test('interrupts a blocking system call when a signal arrives at any point of a migration', async () => {
   const delaysMs = Array.from({ length: 200 }, (_unused, index) => String(3 * index));
   const fixture = compileFixture('interrupted', scratch.path);
   const done = await lab.exec(
@@ -178,7 +182,7 @@ test('a signal at any moment of a move ends the call it finds the program in', a
   expect(done.stdout).toBe('');
 }, 1_500_000);
 
-test('a timer that goes off while its program is dumped is heard, once', async () => {
+test('delivers exactly one signal for a timer that expires during the dump', async () => {
   const stop = `${scratch.path}/timers-end`;
   const running = lab.exec('n1', [compileFixture('timers', scratch.path), stop], { timeoutMs: 100_000 });
   const pid = await pidOf(lab, 'timers');

@@ -1,4 +1,4 @@
-// What users other than root may do, and see, from every node.
+// Tests what users other than root may do and see, from every node.
 import { refusalStderr } from '../../helpers/refusal-matchers';
 import { formatRefusal, refusal } from '../../../proto/errors';
 import {
@@ -51,8 +51,8 @@ async function start(node: string, uid: number, script: string): Promise<{ run: 
 }
 
 /**
- * Who belongs to the cluster; of one like this, whose nodes are in the configuration of each, root cannot
- * change it either.
+ * Expected replies to the membership calls for a user other than root. These calls also fail for root here,
+ * because this cluster's nodes are listed statically in each node's configuration.
  */
 const MEMBERSHIP = {
   CreateToken: denied('only root may add nodes'),
@@ -64,9 +64,10 @@ const MEMBERSHIP = {
 const LOOP = `krgrun --home bash -c 'echo $$; while :; do :; done'`;
 const REMOTE_LOOP = `SECRET=told exec krgrun --node n2 bash -c 'echo $$; while :; do :; done'`;
 
-test('every question of the tools, as root, as the owner and as somebody else: who claims to be root is not', async () => {
+test('authorizes each agent call for root, the owner and another user, and ignores a claim to be root', async () => {
   const { run, pid } = await start('n1', OWNER, LOOP);
-  // who may wait for its end hears nothing, who may not is told so
+  // AwaitExit blocks for an authorized caller, so a short timeout is enough. An unauthorized caller gets a
+  // long timeout, so that the refusal arrives in time.
   const callAllAs = async (uid: number): Promise<Record<string, string>> => {
     const awaitMs = uid === OTHER ? 20_000 : 1500;
     const { stdout } = await shell('n2', uid, `node ${CALLS} ${pid} ${awaitMs}`);
@@ -133,7 +134,7 @@ describe('a program that a user starts on another node', () => {
     remote = await start('n1', OWNER, REMOTE_LOOP);
   });
 
-  test('is seen from everywhere, by everybody, as his', async () => {
+  test('is visible to all users on all nodes, with the right owner', async () => {
     expect(await locateProcess(lab, remote.pid, 'n3')).toBe('n2');
     for (const uid of [OWNER, OTHER])
       expect(
@@ -148,7 +149,7 @@ describe('a program that a user starts on another node', () => {
     expect((await shell('n1', OTHER, 'krgpstree -p')).stdout).toContain(`bash(${remote.pid})`);
   });
 
-  test('is looked at by somebody else, and nothing more', async () => {
+  test('cannot be controlled by another user', async () => {
     const notPermitted = formatRefusal(refusal('process-not-permitted', { pid: remote.pid }));
     const rootOnly = (error: string): string => formatRefusal(refusal('agent-call-denied', { error }));
     const refusals: Readonly<Record<string, string>> = {
@@ -171,7 +172,7 @@ describe('a program that a user starts on another node', () => {
     );
   });
 
-  test('its environment and open files are told to him and root alone, on other nodes too', async () => {
+  test('shows its environment and open files only to its owner and root, also on other nodes', async () => {
     const reported = async (uid: number): Promise<string> => {
       const { stdout } = await shell(
         'n3',
@@ -191,15 +192,15 @@ print(struct.unpack("<II", s.recv(8))[1])'`;
     expect((await shell('n3', OWNER, probeScript)).stdout).toBe('0\n');
   });
 
-  test('ends when he says so, wherever he is, with the status its parent waits for', async () => {
+  test('can be killed by its owner from any node, and its parent gets the exit status', async () => {
     const waiting = shell('n2', OWNER, `krgwait ${remote.pid}`);
     expect((await shell('n3', OWNER, `krgrenice 5 ${remote.pid} && krgkill ${remote.pid}`)).code).toBe(0);
     expect((await remote.run.result()).code).toBe(143);
-    expect([143, 127]).toContain((await waiting).code); // it may have come too late
+    expect([143, 127]).toContain((await waiting).code); // 127 if krgwait started too late
   });
 });
 
-test('a program has on another node exactly the rights that it would have had here', async () => {
+test('gives a remote program exactly the credentials and limits that it would have locally', async () => {
   const program = join(scratch.path, 'rights.sh');
   writeFileSync(
     program,
@@ -215,7 +216,7 @@ test('a program has on another node exactly the rights that it would have had he
   expect(remoteResult).toEqual(localResult);
 });
 
-test('who talks to the agent in the place of krgrun gets capabilities for itself and nobody else', async () => {
+test('grants capabilities only to the caller when a client impersonates krgrun', async () => {
   const { run, pid } = await start('n1', OWNER, `bash -c 'echo $$; while :; do :; done'`);
   const forged = `python3 -c '
 import os, socket, subprocess
@@ -230,12 +231,12 @@ print(s.recv(999).decode(), end="", flush=True); subprocess.run(["krgcapset", "-
   await run.result();
 });
 
-test('while there is no agent krgrun begins a command here, as it is typed, and the next agent may move it', async () => {
+test('runs a krgrun command locally while no agent is reachable, and lets the next agent migrate it', async () => {
   const remote = 'mv /run/krg/run.sock /run/krg/away.sock';
   const back = 'mv /run/krg/away.sock /run/krg/run.sock';
   const canMigrate = async (pid: number): Promise<boolean> =>
     /^Effective Capabilities: 07$/m.test((await shell('n1', 0, `krgcapset -s -k ${pid}`)).stdout);
-  const setuidRoot = join(scratch.path, 'rooted'); // has root's rights, as sudo
+  const setuidRoot = join(scratch.path, 'rooted'); // setuid root, like sudo
   await shell('n1', 0, `cp $(which setpriv) ${setuidRoot} && chmod 4755 ${setuidRoot} && ${remote}`);
   try {
     const refused = await shell('n1', OWNER, 'krgrun --node n2 hostname');
@@ -253,7 +254,7 @@ test('while there is no agent krgrun begins a command here, as it is typed, and 
       OWNER,
       `krgrun bash -c 'sleep 1000 & ${setuidRoot} --reuid 0 --regid 0 --clear-groups sleep 1001 & echo $$; wait; while :; do :; done'`,
     );
-    // in his name for a process of somebody else
+    // OTHER tries to register a process that belongs to OWNER.
     const forged = `python3 -c '
 import socket
 s = socket.socket(socket.AF_UNIX); s.connect("/run/krg/away.sock"); s.sendall(b"late pid=${loop.pid} lock=1 filter=0\\n")
@@ -262,7 +263,8 @@ print(s.recv(999).decode(), end="")'`;
     expect(await canMigrate(loop.pid)).toBe(false);
     const hog = await exhaustConnections(OWNER);
     await shell('n1', 0, back);
-    await pause(2000); // it has asked by then, and was told that this user has too many connections
+    // By now krgrun has retried, and the agent has rejected it for exceeding the user's connection limit.
+    await pause(2000);
     expect(await canMigrate(loop.pid)).toBe(false);
     hog.stdin.end();
     await eventually(
@@ -290,7 +292,8 @@ print(s.recv(999).decode(), end="")'`;
   }
 });
 
-// More than a user may have: when the last one is closed, the agent has counted them all.
+// Opens more connections to the agent than one user may have. When the agent closes the last connection, the
+// agent has counted all the others.
 async function exhaustConnections(uid: number): Promise<TestProcess> {
   const script = `cd /; python3 -c '
 import socket, sys
@@ -303,7 +306,7 @@ s.recv(1); print("hoarded", flush=True); sys.stdin.read()'`;
   return hog;
 }
 
-test('a user with too many connections is told so; nobody else minds', async () => {
+test('rejects a user with too many connections, without affecting other users', async () => {
   const hog = await exhaustConnections(OTHER);
   expect(await shell('n1', OTHER, 'krgadm nodes status')).toMatchObject({
     code: 1,
@@ -322,7 +325,7 @@ test('a user with too many connections is told so; nobody else minds', async () 
   );
 });
 
-test('a door or an agent that ends is followed by another', async () => {
+test('restarts krg-listener and the agent when they are killed', async () => {
   for (const program of ['krg-listener', 'node']) {
     await lab.exec('n3', [
       'bash',
@@ -336,9 +339,10 @@ test('a door or an agent that ends is followed by another', async () => {
   }
 });
 
-test('a user moves a program of his own, with all that he is, and nobody else does', async () => {
+test('lets only the owner migrate a program, and preserves its credentials and limits', async () => {
   const printCredentials = 'grep -E "^(Uid|Gid|Groups|Cap|NoNewPrivs)" /proc/self/status; nice; ulimit -n';
-  // the capabilities of the CRIU that restores it, whose threads the user may catch before they have lost them
+  // Wrap CRIU on n2 to record its Linux capabilities. They must be minimal, because the user could take
+  // control of a restored thread before the thread has dropped them.
   const onN2 = join('/proc', String(lab.initPid('n2')), 'root');
   const [reported, criu] = ['/tmp/told', '/tmp/criu'];
   const command = /command = "(.*)"/.exec(await lab.output('n2', ['cat', '/run/krg/krg.toml']))?.[1] ?? '';
@@ -378,7 +382,8 @@ test('a user moves a program of his own, with all that he is, and nobody else do
   });
   expect(await shell('n3', OWNER, `migrate ${pid} n2`)).toMatchObject({ code: 0, stderr: '' });
   rmSync(failpoint);
-  // CHECKPOINT_RESTORE and WAKE_ALARM; SYS_ADMIN and SYS_CHROOT until it has entered the room
+  // CAP_CHECKPOINT_RESTORE and CAP_WAKE_ALARM, plus CAP_SYS_ADMIN and CAP_SYS_CHROOT until CRIU has entered
+  // the sandbox (the namespaces in which the program sees its home node's files).
   expect(readFileSync(join(onN2, reported), 'latin1')).toBe('CapPrm:\t0000010800240000\n');
   expect(await locateProcess(lab, pid, 'n3')).toBe('n2');
   expect((await shell('n3', OWNER, `krgps --no-headers -p ${pid} -o uid`)).stdout.trim()).toBe(String(OWNER));
@@ -390,7 +395,7 @@ test('a user moves a program of his own, with all that he is, and nobody else do
   expect((await run.result()).code).toBe(143);
 });
 
-test("a user leads a session at a terminal of root's, and still does on another node", async () => {
+test("keeps a user's session leader attached to a root-owned terminal across migrations", async () => {
   const program = `echo $$; read line; ps -o tty= -p $$ | tr -d " "; echo $line >/dev/tty`;
   const run = lab.spawn('n1', [
     'script',
@@ -406,8 +411,9 @@ test("a user leads a session at a terminal of root's, and still does on another 
   await run.result();
 });
 
-test('a program goes on writing the log that root has opened for it, from where its user may not go', () =>
-  // where its home serves its files it cannot go: its user may not even come to its working directory
+test('keeps a program writing to a log that root opened in a directory that its user cannot enter', () =>
+  // This test needs shared disks. The program could not migrate if its home node served its files, because
+  // the user has no permission to reach the working directory.
   withLab({ nodes: 3, disks: 'shared' }, async (sharing) => {
     const restricted = join(scratch.path, 'closed');
     const log = join(restricted, 'log');
@@ -438,7 +444,7 @@ test('a program goes on writing the log that root has opened for it, from where 
     expect(readdirSync(userDirectory)).toEqual([]);
   }));
 
-test('whoever exchanges the name of an open file while its program moves has not another file opened', async () => {
+test('does not open another file when an open file is replaced by a symlink during a migration', async () => {
   const directory = join(scratch.path, 'swap');
   await lab.exec('n1', [
     'bash',

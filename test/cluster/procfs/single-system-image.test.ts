@@ -1,5 +1,6 @@
-// The distribution's ps, top and pstree over a cluster of three nodes whose clocks differ, compared with what
-// each node's own kernel says.
+// Tests the cluster-wide /proc, which krgps, krgtop and krgpstree present to the distribution's own ps, top
+// and pstree. The cluster has three nodes with different uptimes, and the output is compared with what each
+// node's kernel reports.
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually, migrateTo } from '../../helpers/migration';
 import { NodeShell } from '../../helpers/node-shell';
@@ -11,8 +12,9 @@ const OFFSET_S = 5000;
 const USER = 1234;
 
 /**
- * Per process: cluster PID, parent's, user id. By the kernel of each node alone: krg's own programs left out,
- * bodies by their PID in the guest namespace.
+ * A Python script that lists one node's test processes from the node's own /proc, as lines of cluster PID and
+ * user ID. The script omits krg's own programs, and lists a process that migrated to the node under its PID
+ * in the guest PID namespace.
  */
 const UNION = `import os
 for pid in filter(str.isdigit, os.listdir('/proc')):
@@ -39,14 +41,17 @@ const numbers = (texts: Iterable<string>): number[] =>
 
 let lab: Lab;
 const shells = new Map<string, NodeShell>();
-/** The shell whose children the processes of a node are. */
+/** For each node, the PID of the shell that started the node's test processes. */
 const parents = new Map<string, number>();
 const migratedPids: number[] = [];
 let all: number[] = [];
 
 const shellOf = (node: string): NodeShell => shells.get(node) ?? new NodeShell(lab, node);
 
-/** What a tool says when all nodes have answered it: one that is busy for a second is shown as it was. */
+/**
+ * Repeats a command until all nodes have replied to it, and returns the output. A node that is busy for a
+ * second would otherwise be shown with stale data.
+ */
 async function runUntilAllReply(node: string, command: string): Promise<string> {
   return eventually(
     () => shellOf(node).run(`${command} 2>&1`),
@@ -95,7 +100,7 @@ afterAll(async () => {
   await lab.stop();
 });
 
-test('from every node the same processes, each once, as the kernels of the nodes have them', async () => {
+test("lists the same processes on every node, each once, matching the nodes' kernels", async () => {
   const union = await Promise.all(
     NODES.map(async (node) =>
       (await shellOf(node).run(`python3 -c "${UNION.replaceAll('"', '\\"')}"`)).split('\n'),
@@ -124,13 +129,14 @@ test('from every node the same processes, each once, as the kernels of the nodes
         user: users.get(row.pid) === USER ? String(USER) : 'root',
       });
       expect(row.state).toMatch(row.args.startsWith('sleep') ? /^S/ : /^R/);
-      expect(row.ageS).toBeLessThan(OFFSET_S / 2); // born since the lab was started, whatever its clock says
+      // The process is younger than the lab, whatever the clock offset of its node.
+      expect(row.ageS).toBeLessThan(OFFSET_S / 2);
     }
     expect(rows.filter(({ user }) => user === String(USER)).length).toBe(3);
   }
 }, 120_000);
 
-test('ps -ef, top and pstree show them too, and ps -ef in the words of a single machine', async () => {
+test('shows all processes in ps -ef, top and pstree, in the format of a single machine', async () => {
   for (const node of NODES) {
     const top = await runUntilAllReply(node, 'krgtop -b -n1 -w 200');
     expect(numbers([...top.matchAll(/^ *(\d+) .* (?:sleep|m?awk) *$/gm)].map(([, pid = '']) => pid))).toEqual(
@@ -151,7 +157,7 @@ test('ps -ef, top and pstree show them too, and ps -ef in the words of a single 
   }
 }, 120_000);
 
-test('the CPU time of what moved goes on growing, and the sums are those of three machines', async () => {
+test('keeps CPU times growing, and sums the CPUs and memory of all three nodes', async () => {
   const times = async (): Promise<number[]> =>
     (await listProcesses('n1')).filter(({ args }) => args.startsWith('awk')).map((row) => row.times);
   const before = await times();
@@ -168,7 +174,7 @@ test('the CPU time of what moved goes on growing, and the sums are those of thre
   );
 }, 120_000);
 
-test('columns of krg and of ps stand side by side; SEE_LOCAL_PROC_STAT shows the figures of the node', async () => {
+test("mixes krg's columns with those of ps, and shows only local totals with SEE_LOCAL_PROC_STAT", async () => {
   const [pid = 0] = migratedPids;
   expect(
     (await runUntilAllReply('n3', `krgps --no-headers -o pid,node,home,ni,wchan -p ${pid}`))
@@ -187,7 +193,7 @@ test('columns of krg and of ps stand side by side; SEE_LOCAL_PROC_STAT shows the
   expect(cluster / local).toBeCloseTo(3, 1);
 }, 120_000);
 
-test('what a user may read of a process is what they could read on its node', async () => {
+test("applies the same read permissions as the /proc of the process's own node", async () => {
   const [root = 0] = migratedPids;
   const read = (pid: number, file: string): Promise<string> =>
     shellOf('n1').run(
@@ -208,7 +214,7 @@ test('what a user may read of a process is what they could read on its node', as
   ).toBe('no');
 });
 
-test('a node that does not answer is named, what it said last is marked, and nothing hangs', async () => {
+test('names an unresponsive node and marks its stale data instead of hanging', async () => {
   const runUntilN2Replies = (command: readonly string[]): Promise<CommandResult> =>
     eventually(
       () => lab.exec('n1', command),

@@ -1,5 +1,6 @@
-// DISTANT_FORK: ordinary commands of a shell are born where a CPU is free, and nobody notices; what is short
-// stays; whoever dies, every command runs.
+// Tests the DISTANT_FORK capability, with which krg intercepts execve and launches a shell's ordinary
+// commands on a node that has a free CPU. The commands must behave as they do locally, and short commands
+// must stay local. Every command must run even if krg-exec-watch (the interceptor) or the agent dies.
 import { chmodSync, copyFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ATTACKER, setprivFor } from '../../helpers/attacker';
@@ -24,7 +25,7 @@ beforeAll(async () => {
     async () => (await shell(`krgrun ${PRINT_NODE}`)).stdout,
     (name) => name === 'n2\n',
     60_000,
-  ); // n1 is known to be busy
+  ); // the scheduler now knows that n1 is busy
 }, 120_000);
 
 afterAll(async () => {
@@ -36,14 +37,17 @@ async function shell(script: string, timeoutMs = 60_000): Promise<CommandResult>
   return lab.exec('n1', ['bash', '-c', `cd ${scratch.path}; ${script}`], { stdin: '', timeoutMs });
 }
 
-/** How many programs of that name n1 has had born elsewhere. */
+/** Returns how many programs named `comm` n1 has launched on other nodes. */
 async function countLaunches(comm: string): Promise<number> {
   const log = await callAgent(lab, 'n1', (agent) => agent.log({ last: 0 }));
   if (!log.ok) throw new Error(log.error.message);
   return log.value.entries.filter(({ kind, text }) => kind === 'launch' && text.includes(`(${comm})`)).length;
 }
 
-/** Lets n1 learn that a program of that name computes for long: runs it until one is born elsewhere. */
+/**
+ * Runs `command` repeatedly until n1 has learned that programs named `comm` use enough CPU time, and launches
+ * one remotely.
+ */
 async function trainPlacement(command: string, comm: string): Promise<void> {
   const before = await countLaunches(comm);
   await eventually(
@@ -54,8 +58,9 @@ async function trainPlacement(command: string, comm: string): Promise<void> {
 }
 
 /**
- * Runs a script until all `count` programs of that name in it are born elsewhere: who is not answered within
- * a second begins at home. Each time it has to end as `home` did.
+ * Repeats a script until, in one run, all `count` programs named `comm` are launched remotely. Retries are
+ * needed because a program starts locally if the placement decision is late. Every run must produce the same
+ * result as the local run `home`.
  */
 async function expectAllLaunchedRemotely(
   script: string,
@@ -73,7 +78,7 @@ async function expectAllLaunchedRemotely(
   );
 }
 
-/** Six at once, each with a pipe before it, a file behind it and a status of its own. */
+/** Six concurrent commands. Each reads from a pipe, writes to a file and has its own exit status. */
 const SIX_JOBS =
   'for i in 1 2 3 4 5 6; do (seq $i | ./busy 250 $i > out.$i; echo $i ${PIPESTATUS[1]} $(md5sum < out.$i) >> ended) & done; wait; sort ended; rm ended out.*';
 
@@ -83,7 +88,7 @@ async function expectedOutput(): Promise<string> {
   ).stdout;
 }
 
-test('commands of a shell with it are born on the node that is free; pipes, files and statuses are theirs', async () => {
+test("launches a shell's commands on the idle node, with their pipes, files and exit statuses", async () => {
   await trainPlacement('./busy 400 0 < /dev/null', 'busy');
   const before = await countLaunches('busy');
   expect(await shell(`${GRANT_CAPABILITIES}; ${SIX_JOBS}`)).toMatchObject({
@@ -94,11 +99,11 @@ test('commands of a shell with it are born on the node that is free; pipes, file
   expect(await countLaunches('busy')).toBeGreaterThan(before);
 }, 120_000);
 
-test('what make 4.4 starts is, though all of it may take part in its job server', async () => {
+test('launches a child of make 4.4 remotely, although MAKEFLAGS offers it the jobserver', async () => {
   await trainPlacement('MAKEFLAGS="-j6 --jobserver-auth=fifo:/tmp/GMfifo1" ./busy 400 0 < /dev/null', 'busy');
 }, 120_000);
 
-test('what lives for milliseconds stays', async () => {
+test('keeps programs that run for only milliseconds local', async () => {
   const before = await countLaunches('date');
   expect(
     (
@@ -110,7 +115,7 @@ test('what lives for milliseconds stays', async () => {
   expect(await countLaunches('date')).toBe(before);
 });
 
-test('everything a program inherits is as at home', async () => {
+test('gives a remote program the same inherited state as a local one', async () => {
   mkdirSync(join(scratch.path, 'same'), { recursive: true });
   writeFileSync(join(scratch.path, 'same/inherited.py'), 'sum(range(100_000_000))\n');
   await trainPlacement('/usr/bin/python3 same/inherited.py', 'python3');
@@ -118,7 +123,7 @@ test('everything a program inherits is as at home', async () => {
   await expectAllLaunchedRemotely(probe, 'python3', 1, await shell(probe));
 }, 120_000);
 
-test('a script and a program by another name see the names they were called by', async () => {
+test('preserves the names by which a script and a program with a different argv[0] were called', async () => {
   writeFileSync(
     join(scratch.path, 'tool'),
     '#!/bin/bash -u\nread -r comm < /proc/$$/comm\necho "$0 $comm ($*)"\n[ $# -gt 1 ] || for ((i = 0; i < 300000; i++)); do :; done\n',
@@ -131,7 +136,8 @@ test('a script and a program by another name see the names they were called by',
   const call = "./tool one 'two  three'; PATH=$PATH:.; tool four five; echo $?";
   await expectAllLaunchedRemotely(call, 'tool', 2, await shell(call));
   const renamed = `(exec -a funny ./named -e 'for (1..$ENV{LOOPS}) {} open(F, "/proc/self/cmdline"); print "$^X ", join(" ", @ARGV, <F>), "\\n"; exit 9' a b); echo $?`;
-  await trainPlacement(`export LOOPS=40000000; ${renamed}`, 'named'); // a birth is dear on a busy node, and must pay
+  // A remote launch is expensive on a busy node, so the program must run long enough to justify it.
+  await trainPlacement(`export LOOPS=40000000; ${renamed}`, 'named');
   expect(await shell(`${GRANT_CAPABILITIES}; ${renamed}`)).toMatchObject({
     code: 0,
     stderr: '',
@@ -139,18 +145,18 @@ test('a script and a program by another name see the names they were called by',
   });
 }, 180_000);
 
-test('krgrun make -j of an ordinary user spreads with no other word', async () => {
+test('distributes krgrun make -j for an ordinary user without further options', async () => {
   mkdirSync(join(scratch.path, 'made'), { recursive: true });
   chmodSync(join(scratch.path, 'made'), 0o777);
   writeFileSync(
     join(scratch.path, 'made/Makefile'),
     'all: $(foreach i,1 2 3 4 5 6,made.$i)\nmade.%:\n\t../busy $(MS) 0 < Makefile > $@\n',
   );
-  // make starts the program, or the shell that it is a line of
+  // The launched process is either the program or the shell that runs the recipe line.
   const countMakeLaunches = async (): Promise<number> =>
     (await countLaunches('busy')) + (await countLaunches('sh'));
   const before = await countMakeLaunches();
-  let workMs = 125; // on a busy machine a birth costs more than these compute at first
+  let workMs = 125; // doubled until the work outweighs the launch cost on a busy machine
   await eventually(
     async () => {
       workMs *= 2;
@@ -167,8 +173,9 @@ test('krgrun make -j of an ordinary user spreads with no other word', async () =
   expect(await countLaunches('make')).toBe(0);
 }, 120_000);
 
-// While some of it ran elsewhere it could not be saved.
-test('what a job starts is neither born elsewhere nor moved by itself', async () => {
+// A job (a process tree that krg checkpoints periodically) could not be checkpointed while some of its
+// processes ran on another node.
+test('neither launches remotely nor automatically migrates the children of a job', async () => {
   await trainPlacement('./busy 400 0 < /dev/null', 'busy');
   const before = await countLaunches('busy');
   const { stdout } = await shell(`
@@ -179,7 +186,7 @@ test('what a job starts is neither born elsewhere nor moved by itself', async ()
   expect(await countLaunches('busy')).toBe(before);
 }, 120_000);
 
-test('memory that never answers who reads it holds up nobody else', async () => {
+test('does not block other commands when the arguments of an execve are in memory that hangs on access', async () => {
   const hungFile = join(scratch.path, 'far');
   writeFileSync(hungFile, '');
   writeFileSync(
@@ -188,7 +195,7 @@ test('memory that never answers who reads it holds up nobody else', async () => 
 libc = ctypes.CDLL(None)
 libc.mmap.restype = ctypes.c_void_p
 file = os.open('${hungFile}', os.O_RDONLY)
-os.fstat(file) # the kernel asks for its size
+os.fstat(file) # makes the kernel fetch the file's size
 page = ctypes.c_void_p(libc.mmap(None, 4096, 1, 2, file, 0))
 print('hangs', flush=True)
 input()
@@ -231,8 +238,9 @@ async function execMonitorPid(): Promise<string> {
   );
 }
 
-test('krg-exec-watch is killed while commands are on their way: all run, and it is back', async () => {
-  const capabilityHolder = lab.spawn('n1', ['bash', '-c', `${GRANT_CAPABILITIES}; sleep 300; true`]); // somebody has the capability
+test('runs all commands and restarts krg-exec-watch when it is killed during launches', async () => {
+  // krg-exec-watch runs only while some process has the capability.
+  const capabilityHolder = lab.spawn('n1', ['bash', '-c', `${GRANT_CAPABILITIES}; sleep 300; true`]);
   const killedPid = await execMonitorPid();
   const running = shell(`${GRANT_CAPABILITIES}; echo begun >> begun; ${SIX_JOBS}`);
   await eventually(
@@ -241,19 +249,20 @@ test('krg-exec-watch is killed while commands are on their way: all run, and it 
   );
   await lab.exec('n1', ['kill', '-9', killedPid]);
   expect(await running).toMatchObject({ code: 0, stderr: '', stdout: await expectedOutput() });
-  await eventually(execMonitorPid, (pid) => pid !== killedPid); // it is listed until the agent has heard of its end
+  // The killed process is listed until the agent has reaped it.
+  await eventually(execMonitorPid, (pid) => pid !== killedPid);
   capabilityHolder.kill('SIGTERM');
 }, 120_000);
 
-test('krg-exec-watch that does not answer holds nobody for long', async () => {
+test('does not block commands for long when krg-exec-watch hangs', async () => {
   const running = shell(
     `${GRANT_CAPABILITIES}; for i in 1 2 3 4; do sleep 0.5; done; krgkill -0 $$ & kill -STOP $(pgrep -x krg-exec-watch); ${SIX_JOBS}`,
     100_000,
-  ); // krgkill has the agent execute something meanwhile
+  ); // krgkill makes the agent itself execute a program meanwhile
   expect(await running).toMatchObject({ code: 0, stderr: '', stdout: await expectedOutput() });
 }, 150_000);
 
-test('the agent is killed while commands are on their way: all run', async () => {
+test('runs all commands when the agent is killed during launches', async () => {
   const agent = (
     await lab.exec('n1', ['pgrep', '-o', '-f', '^[^ ]*/node .*dist/agent/main.js --config'])
   ).stdout.trim();
@@ -266,7 +275,7 @@ test('the agent is killed while commands are on their way: all run', async () =>
   expect(await running).toMatchObject({ code: 0, stderr: '', stdout: await expectedOutput() });
 }, 120_000);
 
-test('krgrun --home is no command that could go', async () => {
+test('never launches a krgrun --home command remotely', async () => {
   const before = await countLaunches('busy');
   const done = await shell(
     `${GRANT_CAPABILITIES}; for i in 1 2 3; do krgrun --home ./busy 250 0 < /dev/null > /dev/null; done`,

@@ -1,5 +1,6 @@
-// Whoever dies in the middle of a birth: the program has begun once or never, its parent hears what became of
-// it, and nothing is left.
+// Crash tests for remote exec (`krgrun --node`). Each test pauses a launch at a failpoint (a named step in
+// the agent) and then kills or delays one participant. The program must start at most once, its parent must
+// learn the outcome, and no process or state may be left behind.
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { CrashLab } from '../../helpers/crash-lab';
@@ -28,8 +29,8 @@ const FAILPOINTS = [
   ['target-running', 'n2'],
   ['launch-done', 'n1'],
 ] as const;
-const COMMIT_INDEX = 7; // the moments from here on come after it
-const SAMPLED = 4; // moments for each agent that is killed
+const COMMIT_INDEX = 7; // first index in FAILPOINTS after the commit
+const SAMPLED = 4; // failpoints tested for each killed agent
 
 const scratch = scratchDirectory();
 const crashLab = new CrashLab();
@@ -44,7 +45,7 @@ interface Fixture {
   readonly directory: string;
 }
 
-/** A program that writes where it began, and goes on when it reads a line. */
+/** Starts a program that records its node in the file `ran`, reads one line and exits with status 7. */
 function start(placement: string): Fixture {
   const directory = mkdtempSync(join(scratch.path, 'birth-'));
   const program = `${PRINT_NODE} >> ${directory}/ran; read -r line; echo "got $line"; exit 7`;
@@ -77,7 +78,10 @@ async function killAgent(node: string): Promise<void> {
   );
 }
 
-/** What became of it: everything its parent saw, and where it began. */
+/**
+ * Lets the program finish. Returns the output of its parent shell and the node where the program started, if
+ * any.
+ */
 async function collectOutcome({
   child,
   directory,
@@ -96,8 +100,9 @@ async function collectOutcome({
 }
 
 /**
- * Starts programs until one is held on its way to another node: one that does not go, because that is not
- * known to have room yet, is ended.
+ * Starts programs with `--best` until a launch pauses at the failpoint on another node, and returns that
+ * program and node. A program starts locally if the scheduler does not yet know that another node has
+ * capacity. Such a program is run to completion and discarded.
  */
 async function startBest(): Promise<{ fixture: Fixture; reached: string }> {
   return eventually(
@@ -127,17 +132,19 @@ const REFUSED = {
 describe.each([
   ['home', 'n1'],
   ['target', 'n2'],
-])('the agent of its %s is killed', (_role, node) => {
+])('when the %s agent is killed', (_role, node) => {
   const failpoints = FAILPOINTS.map(
     (failpoint, index) => [failpoint[0], failpoint, index >= COMMIT_INDEX] as const,
   );
   test.each(sample(failpoints, SAMPLED))(
-    'at %s',
+    'starts the program once or not at all: %s',
     async (_point, failpoint, isCommitted) => {
       const fixture = await pauseAt('--node n2', failpoint);
       await killAgent(node);
       const observed = await collectOutcome(fixture);
-      const mayBeEarly = node === 'n2' && failpoint[0] === 'launch-described'; // it is back before it is asked
+      // The target agent may have restarted before the home agent first calls it, and then the launch
+      // succeeds.
+      const mayBeEarly = node === 'n2' && failpoint[0] === 'launch-described';
       expect([isCommitted || (mayBeEarly && observed.ran !== '') ? LAUNCHED : REFUSED]).toEqual([observed]);
       expect(await crashLab.findLeftovers()).toBe('');
     },
@@ -146,7 +153,7 @@ describe.each([
 });
 
 test.each(FAILPOINTS.map((failpoint) => [failpoint[0], failpoint] as const))(
-  'krgrun is killed at home at %s',
+  'leaves nothing behind when krgrun is killed at %s',
   async (_point, failpoint) => {
     const fixture = await pauseAt('--node n2', failpoint);
     await crashLab.shell('n1').run(`kill -9 ${await waitForFileLine(`${fixture.directory}/pid`)}`);
@@ -158,7 +165,7 @@ test.each(FAILPOINTS.map((failpoint) => [failpoint[0], failpoint] as const))(
   120_000,
 );
 
-test('a signal ends krgrun at once while it waits, and nothing begins anywhere', async () => {
+test('terminates a waiting krgrun immediately on a signal, and starts the program nowhere', async () => {
   const fixture = await pauseAt('--node n2', ['launch-paused', 'n1']);
   await crashLab.shell('n1').run(`kill -TERM ${await waitForFileLine(`${fixture.directory}/pid`)}`);
   expect((await fixture.child.result()).stdout).toBe('status 143\n');
@@ -167,29 +174,30 @@ test('a signal ends krgrun at once while it waits, and nothing begins anywhere',
   expect(readFileOrEmpty(`${fixture.directory}/ran`)).toBe('');
 }, 120_000);
 
-test('a process that comes to be the deputy late, here because it was stopped, is waited for', async () => {
+test('waits for a krgrun that is stopped before it becomes the deputy', async () => {
   const fixture = await pauseAt('--node n2', ['launch-committed', 'n1']);
   const pid = await waitForFileLine(`${fixture.directory}/pid`);
   await crashLab.shell('n1').run(`kill -STOP ${pid}`);
   crashLab.releaseAll();
   await waitForFileLine(`${fixture.directory}/ran`);
-  // a deputy that does not answer is given up after two seconds
+  // Wait longer than the two seconds after which the agent normally gives up on an unresponsive deputy (the
+  // process that represents the remote program on the home node).
   await new Promise((resolve) => setTimeout(resolve, 3000));
   await crashLab.shell('n1').run(`kill -CONT ${pid}`);
   expect(await collectOutcome(fixture)).toEqual(LAUNCHED);
   expect(await crashLab.findLeftovers()).toBe('');
 }, 120_000);
 
-test('a node that is slow to make a place is waited for', async () => {
+test('waits for a target that is slow to prepare the launch', async () => {
   const fixture = await pauseAt('--node n2', ['target-prepared', 'n2']);
-  // one that is there answers most questions within five seconds
+  // Wait longer than the five seconds that a live node has to answer most calls.
   await new Promise((resolve) => setTimeout(resolve, 6000));
   crashLab.releaseAll();
   expect(await collectOutcome(fixture)).toEqual(LAUNCHED);
   expect(await crashLab.findLeftovers()).toBe('');
 }, 120_000);
 
-test('whoever moves it before its birth is over waits for that', async () => {
+test('delays a migration until the launch has finished', async () => {
   const fixture = await pauseAt('--node n2', ['launch-done', 'n1']);
   const pid = Number(await waitForFileLine(`${fixture.directory}/pid`));
   const migration = migrateTo(crashLab.lab, pid, 'n3');
@@ -204,7 +212,7 @@ test.each([
   ['launch-paused', REFUSED],
   ['launch-committed', { stdout: 'status 137\n', ran: '' }],
 ] as const)(
-  'its shim is killed at %s',
+  'reports the outcome when the shim is killed at %s',
   async (point, expected) => {
     const fixture = await pauseAt('--node n2', [point, 'n1']);
     await crashLab.killMatching('n2', '[k]rg-shim');
@@ -219,7 +227,7 @@ test.each([
   ['home', 'n1'],
   ['target', 'n2'],
 ])(
-  'with --best it begins at home when the agent of its %s is killed before the commit',
+  'starts a --best program locally when the %s agent is killed before the commit',
   async (_role, node) => {
     await crashLab.ensureReady();
     await crashLab.shell('n1').run("for i in 1 2 3 4; do nice -n 19 awk 'BEGIN{for(;;);}' >&- & done");

@@ -1,4 +1,5 @@
-// An interactive bash in a real terminal (tmux), whose jobs are born on another node.
+// Tests job control in an interactive bash on a real terminal (tmux), for commands that `krgrun --node`
+// launches on another node.
 import type { Lab } from '../../helpers/lab';
 import { eventually, pidOf, PRINT_NODE, locateProcess } from '../../helpers/migration';
 import { Terminal } from '../../helpers/tmux';
@@ -20,7 +21,7 @@ afterAll(async () => {
 const stateOf = async (pid: number): Promise<string> =>
   (await lab.exec('n1', ['krgps', '--no-headers', '-o', 'stat', '-p', String(pid)])).stdout;
 
-test('lines, Ctrl-Z, fg, bg and Ctrl-D', async () => {
+test('supports line editing, Ctrl-Z, fg, bg and Ctrl-D', async () => {
   await terminal.run('krgrun --node n2 cat');
   await pidOf(lab, 'cat');
   terminal.type('hellx', 'BSpace', 'o', 'Enter');
@@ -28,7 +29,8 @@ test('lines, Ctrl-Z, fg, bg and Ctrl-D', async () => {
   terminal.type('C-z');
   await terminal.waitForScreen(/Stopped +krgrun --node n2 cat/);
   await terminal.waitForPrompt();
-  await terminal.run('bg; until jobs | grep Stopped; do sleep 0.1; done'); // for it reads
+  // reading in the background stops cat
+  await terminal.run('bg; until jobs | grep Stopped; do sleep 0.1; done');
   await terminal.waitForScreen(/Stopped +krgrun --node n2 cat/);
   await terminal.waitForPrompt();
   terminal.type('fg', 'Enter');
@@ -41,7 +43,7 @@ test('lines, Ctrl-Z, fg, bg and Ctrl-D', async () => {
   await terminal.waitForScreen(/status 0\n/);
 });
 
-test('continued in the background it stops when it reads, time after time', async () => {
+test('stops a program every time it is continued in the background and reads the terminal', async () => {
   await terminal.run('krgrun --node n2 cat');
   await pidOf(lab, 'cat');
   for (let round = 0; round < 8; round++) {
@@ -56,7 +58,7 @@ test('continued in the background it stops when it reads, time after time', asyn
   await terminal.waitForPrompt();
 });
 
-test('brought to the foreground before home has heard that it read in the background, it reads', async () => {
+test('lets a program read when fg arrives before the home node learns of its background read', async () => {
   const triggerFile = '/tmp/krg-born-cue';
   await terminal.run(
     `krgrun --node n2 perl -e 'sleep 1 until -e "${triggerFile}"; $| = 1; print while <STDIN>' &`,
@@ -69,11 +71,11 @@ test('brought to the foreground before home has heard that it read in the backgr
       (state) => expected.test(state),
     );
   await waitForState('n1', ['-p', String(pid)], /^S/);
-  await lab.output('n2', ['kill', '-STOP', shim]); // it tells of stops
+  await lab.output('n2', ['kill', '-STOP', shim]); // the shim, perl's parent on n2, reports stops to n1
   await waitForState('n2', ['-p', shim], /^T/);
   await lab.output('n1', ['touch', triggerFile]);
   await waitForState('n2', ['--ppid', shim], /^T/m);
-  terminal.type('fg', 'Enter'); // for the shell it runs, so no SIGCONT comes
+  terminal.type('fg', 'Enter'); // the shell still sees perl as running, and sends no SIGCONT
   await waitForState('n1', ['-p', String(pid)], /\+/);
   await lab.output('n2', ['kill', '-CONT', shim]);
   terminal.type('word', 'Enter');
@@ -83,7 +85,7 @@ test('brought to the foreground before home has heard that it read in the backgr
   await lab.output('n1', ['rm', triggerFile]);
 });
 
-test('a full-screen program in the size of the window, and Ctrl-C', async () => {
+test('passes the window size and Ctrl-C to a remote program', async () => {
   await terminal.run(
     'for i in $(seq 1000); do echo "row $i end"; done > /tmp/krg-born-rows; krgrun --node n2 less /tmp/krg-born-rows',
   );
@@ -103,7 +105,7 @@ test('a full-screen program in the size of the window, and Ctrl-C', async () => 
   await terminal.waitForScreen(/status 130\n/);
 });
 
-test('a shell of its own there: jobs in it are stopped and continued, what is typed is its', async () => {
+test('supports job control and input in a remote interactive shell', async () => {
   await terminal.run('krgrun --node n2 env PS1="there> " bash --norc');
   await terminal.waitForScreen(/^there> ?\n*$/);
   terminal.type(`${PRINT_NODE}; sleep 12348`, 'Enter');
@@ -113,7 +115,7 @@ test('a shell of its own there: jobs in it are stopped and continued, what is ty
   await terminal.waitForScreen(/Stopped +sleep 12348/);
   terminal.type('fg', 'Enter');
   await terminal.waitForScreen(/fg\nsleep 12348\n/);
-  // the shell says so before it gives the terminal away
+  // The shell prints the command before it hands the terminal to the job and continues the job.
   await eventually(
     () => stateOf(pid),
     (state) => /^[^T]/.test(state),
@@ -126,7 +128,7 @@ test('a shell of its own there: jobs in it are stopped and continued, what is ty
   await terminal.waitForScreen(/status 4\n/);
 });
 
-test('keys reach all of a script there, children too', async () => {
+test('delivers keyboard signals to a remote script and its children', async () => {
   for (const [key, status] of [
     ['C-c', 130],
     ['C-\\', 131],
@@ -149,11 +151,11 @@ test('keys reach all of a script there, children too', async () => {
   await terminal.waitForScreen(/got word/);
 });
 
-test('one in the background waits for the foreground before it reads', async () => {
+test('stops a background program that reads the terminal', async () => {
   await terminal.run('krgrun --node n2 cat &');
   const pid = String(await pidOf(lab, 'cat'));
   await terminal.waitForPrompt();
-  // the shell tells of it before its next prompt
+  // Wait for the stop first, because the shell reports a stopped job only before its next prompt.
   await eventually(
     () => lab.exec('n1', ['ps', '-o', 'stat=', '-p', pid]),
     ({ stdout }) => stdout.startsWith('T'),

@@ -1,5 +1,5 @@
-// krgrun --node: a program that begins on another node must not be able to tell, and neither must who started
-// it.
+// Tests remote exec with `krgrun --node`. Neither the program that starts on another node nor its parent may
+// see a difference from a local start.
 import { chmodSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from '../../helpers/lab';
@@ -37,7 +37,10 @@ async function shell(script: string, stdin = ''): Promise<ShellResult> {
   return lab.exec('n1', ['bash', '-c', `cd ${scratch.path}; ${script}`], { stdin, timeoutMs: 60_000 });
 }
 
-/** Runs a script at home and away: `RUN` in it is krgrun. Both must show the same. */
+/**
+ * Runs a script twice, with `RUN` replaced by a local and then by a remote krgrun command. Checks that the
+ * results are equal and returns the result.
+ */
 async function expectSameAsAtHome(script: string): Promise<ShellResult> {
   const runWith = (placement: string): Promise<ShellResult> =>
     shell(script.replaceAll('RUN', `krgrun ${placement}`));
@@ -46,7 +49,7 @@ async function expectSameAsAtHome(script: string): Promise<ShellResult> {
   return home;
 }
 
-/** Who was born where, by the journal of n1. */
+/** Returns the entries of n1's event log that record remote launches. */
 async function listLaunches(): Promise<string> {
   return (await shell('krgadm log')).stdout
     .split('\n')
@@ -54,7 +57,7 @@ async function listLaunches(): Promise<string> {
     .join('\n');
 }
 
-test('everything a program inherits is as at home', async () => {
+test('gives a remote program the same inherited state as a local one', async () => {
   chmodSync(scratch.path, 0o755);
   writeFileSync(join(scratch.path, 'input'), '0123456789');
   writeFileSync(join(scratch.path, 'added'), '');
@@ -70,7 +73,7 @@ test('everything a program inherits is as at home', async () => {
   expect(await listLaunches()).toMatch(/\(python3\) was launched on n2: krgrun --node/);
 });
 
-test('as leader of a session with a terminal, of one without, and of a process group', async () => {
+test('launches a session leader with or without a terminal, and a process group leader', async () => {
   const probe = `/usr/bin/python3 ${INHERITED} | grep -v '^[0-9]*: /dev/pts'`;
   await expectSameAsAtHome(
     `script -qec "RUN /usr/bin/python3 ${INHERITED}" /dev/null < /dev/null | tr -d '\\r'`,
@@ -85,11 +88,11 @@ test.each([
   ['kill -TERM $$', '', 143],
   ['kill -SEGV $$', '', 139],
   ['echo out; echo err >&2; exit 255', 'out\n', 255],
-])('%s reaches the parent as at home', async (script, stdout, code) => {
+])('reports the outcome of %s to the parent', async (script, stdout, code) => {
   expect(await shell(`krgrun --node n2 sh -c '${script}' & wait $!`)).toMatchObject({ code, stdout });
 });
 
-test('a command that cannot be executed: what the shell says, and its status', async () => {
+test("reports a command that cannot be executed with the shell's message and status", async () => {
   writeFileSync(join(scratch.path, 'plain'), 'echo plain "$1"\n', { mode: 0o755 });
   writeFileSync(join(scratch.path, 'bad'), '#!/nonexistent\n', { mode: 0o755 });
   for (const command of ['nosuchcommand', './nosuchfile', '/etc/passwd', '.', './plain one', './bad'])
@@ -105,13 +108,13 @@ test('a command that cannot be executed: what the shell says, and its status', a
   });
 });
 
-test('with any of its standard streams closed', async () => {
+test('keeps closed standard streams closed', async () => {
   const list = "sh -c 'cd /proc/self/fd; for i in 0 1 2; do [ -e $i ] && echo $i >> '$PWD'/open; done; true'";
   for (const closed of ['0<&-', '1>&-', '2>&-', '0<&- 1>&- 2>&-'])
     await expectSameAsAtHome(`: > open; RUN ${list} ${closed}; cat open`);
 });
 
-test('64 MiB through its standard input and output, byte for byte', async () => {
+test('passes 64 MiB through standard input and output unchanged', async () => {
   const done = await shell(
     'head -c 67108864 /dev/urandom > big; krgrun --node n2 cat < <(cat big) | cmp - big && krgrun --node n2 md5sum < big; md5sum < big; rm big',
   );
@@ -127,7 +130,7 @@ test('64 MiB through its standard input and output, byte for byte', async () => 
   ).toBe('y\ny\n141 0\ny\n141 0\n');
 });
 
-test('files, offsets and locks that it has in common with others', async () => {
+test('shares files, offsets and locks with local processes', async () => {
   await expectSameAsAtHome(
     'rm -f log; (echo 1; RUN sh -c "echo 2; echo 3 >&2; echo 4"; echo 5) > log 2>&1; (echo 6; RUN echo 7; echo 8) >> log; cat log',
   );
@@ -137,7 +140,7 @@ test('files, offsets and locks that it has in common with others', async () => {
   await expectSameAsAtHome('flock lock RUN sh -c "flock -n lock true; echo \\$?"; flock -n lock echo free');
 });
 
-test('it moves on and comes home like any other, and its parent hears of its end', async () => {
+test('migrates a launched program onward and home, and reports its exit to the parent', async () => {
   const running = lab.exec('n1', [
     'bash',
     '-c',
@@ -157,7 +160,7 @@ test('it moves on and comes home like any other, and its parent hears of its end
   expect(new Set(lines.map((line) => line.split(' ')[1]))).toEqual(new Set(['n1', 'n2', 'n3']));
 }, 120_000);
 
-test('what only a restore can carry begins there all the same; --lock and the filter go with it', async () => {
+test('launches a program whose inherited state needs CRIU, and honors --lock', async () => {
   expect(
     await shell(`krgrun --node n2 --ipc ${PRINT_NODE}; (sleep 1 & exec krgrun --node n2 ${PRINT_NODE})`),
   ).toMatchObject({ code: 0, stdout: 'n2\nn2\n', stderr: '' });
@@ -178,19 +181,19 @@ test('what only a restore can carry begins there all the same; --lock and the fi
   await locked;
 });
 
-test('krgrun under krgrun: the filter that is inherited at home is in force there, too', async () => {
+test('applies the inherited seccomp filter remotely when krgrun runs under krgrun', async () => {
   const probe = 'grep ^Seccomp /proc/self/status';
   const home = await shell(`krgrun --home ${probe}`);
   expect(home.stdout).toMatch(/^Seccomp:\t2\nSeccomp_filters:\t1\n$/);
   expect(await shell(`krgrun --home sh -c 'exec krgrun --node n2 ${probe}'`)).toEqual(home);
 });
 
-test('an alarm that was set before goes off there', async () => {
+test('preserves an alarm that was set before the launch', async () => {
   const done = await shell("perl -e 'alarm 1; exec @ARGV' krgrun --node n2 sleep 50 & wait $!");
   expect(done.code).toBe(142);
 });
 
-test('signals that come while it is being born reach it', async () => {
+test('delivers signals that arrive during the launch', async () => {
   const done = await shell(
     'for i in $(seq 10); do krgrun --node n2 sleep 50 & sleep 0.0$i; kill -TERM $!; wait $!; echo -n "$? "; done',
   );
@@ -215,7 +218,7 @@ test.each([
     '--best',
     'missing command; usage: krgrun [--node NODE | --best | --home] [--files home|node] [--network home|node] [--allow NODES] [--deny NODES] [--lock] [--survive [--output=held]] [--io-uring | --no-io-uring] [--ipc] [--] CMD ARGS...',
   ],
-])('krgrun %s is refused', async (options, message) => {
+])('rejects krgrun %s', async (options, message) => {
   expect(await shell(`krgrun ${options}`)).toMatchObject({
     code: 2,
     stdout: '',
@@ -223,7 +226,7 @@ test.each([
   });
 });
 
-test('a directory that no other node has is refused, and --best begins at home', async () => {
+test('refuses a working directory that is local to the node, and falls back to home with --best', async () => {
   const done = await shell(
     'mkdir /run/only-here; cd /run/only-here; krgrun --node n2 pwd; echo $?; krgrun --best pwd; cd /; rmdir /run/only-here',
   );
@@ -231,7 +234,7 @@ test('a directory that no other node has is refused, and --best begins at home',
   expect(done.stderr).toMatch(refusalStderr('krgrun', 'file-node-local', 'working directory /run/only-here'));
 });
 
-test('--best leaves a busy node and stays on an idle one; without an option the same where programs are moved automatically', async () => {
+test('leaves only a busy node with --best, and does the same by default when balancing is on', async () => {
   rmSync(`${scratch.path}/busy`, { force: true });
   const loops = lab.exec(
     'n1',
@@ -244,7 +247,7 @@ test('--best leaves a busy node and stays on an idle one; without an option the 
   );
   const best = async (): Promise<string> => (await shell(`krgrun --best ${PRINT_NODE}`)).stdout.trim();
   await eventually(best, (node) => node !== 'n1' && node !== '');
-  // nothing is moved automatically here
+  // Automatic balancing is still off, so krgrun without options starts the program locally.
   expect((await shell(`krgrun ${PRINT_NODE}; krgrun --home ${PRINT_NODE}`)).stdout).toBe('n1\nn1\n');
   await shell('krgadm cluster start');
   await eventually(

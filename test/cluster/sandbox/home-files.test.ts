@@ -1,5 +1,6 @@
-// A program has its home's files wherever it runs: three machines with a disk each, and on two of them nothing but
-// what krg needs: no python3, no gcc, no /home. Of root's programs and of a user's, whose home nobody else may enter.
+// Tests that a program sees its home node's files wherever it runs. Each of the three nodes has its own disk,
+// and n2 and n3 have only what krg needs: no python3, no gcc and no /home. The tests cover programs of root
+// and of the user alice, whose home directory has mode 700.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -31,7 +32,11 @@ afterAll(async () => {
   rmSync(smallRoot, { recursive: true });
 });
 
-/** An overlay upon one that is not to be seen. Before anybody is away: a node has what was mounted when the first came. */
+/**
+ * Mounts at /upon an overlay whose lower layer is another overlay that is no longer mounted anywhere. Must
+ * run before any program leaves n1, because a remote node sees only the mounts that existed when its first
+ * program from n1 arrived.
+ */
 async function mountNestedOverlay(): Promise<void> {
   const runAsRoot = (script: string): Promise<string> =>
     lab.output('n1', ['sh', '-ec', script], { cwd: '/' });
@@ -43,7 +48,7 @@ async function mountNestedOverlay(): Promise<void> {
   await runAsRoot('umount -l /run/lower/all; mount --bind /run/upper/all/upon /upon');
 }
 
-/** Starts what alice types in a directory of her own below her home on n1. */
+/** Starts a bash script as alice on n1, in the given subdirectory of her home directory. */
 function runAsAlice(directory: string, script: string): TestProcess {
   const path = `${HOME}/${directory}`;
   const alice = ['setpriv', '--reuid', ALICE, '--regid', ALICE, '--clear-groups'];
@@ -58,7 +63,9 @@ function runAsAlice(directory: string, script: string): TestProcess {
   return lab.spawn('n1', [...alice, ...shell], { cwd: '/', stdin: '' });
 }
 
-/** What is in her files, by root of n1; empty when there are none. */
+/**
+ * Reads files below alice's home directory as root on n1. Returns an empty string if the files do not exist.
+ */
 async function read(...names: readonly string[]): Promise<string> {
   const { stdout } = await lab.exec('n1', ['sh', '-c', `cd ${HOME}; cat ${names.join(' ')}`], { cwd: '/' });
   return stdout.trim();
@@ -70,7 +77,7 @@ async function readPidFile(file: string): Promise<number> {
 
 const success = (stdout: string): CommandResult => ({ code: 0, signal: null, stdout, stderr: '' });
 
-test('a script that only the home has runs on another node, and so does its interpreter', async () => {
+test('runs a script and an interpreter that exist only on the home node', async () => {
   const script = `import os, ssl, sys\\nprint(open("data").read(), os.getcwd(), sys.argv[1:])`;
   const run = runAsAlice(
     'loop',
@@ -79,7 +86,7 @@ test('a script that only the home has runs on another node, and so does its inte
   expect(await run.result()).toEqual(success(`here ${HOME}/loop ['n2']\nhere ${HOME}/loop ['n3']\n`));
 });
 
-test('six programs on three nodes leave their six results at home', async () => {
+test('stores the results of six programs on three nodes on the home node', async () => {
   const program = 'echo $$ >pid$0; while [ ! -e go ]; do sleep 0.1; done; echo $0 >result$0';
   const run = runAsAlice(
     'six',
@@ -98,7 +105,7 @@ test('six programs on three nodes leave their six results at home', async () => 
     expect((await lab.exec(node, ['ls', '/home'], { cwd: '/' })).stderr).toContain('No such file');
 });
 
-test('what a program writes into its output goes on where the shell opened it, on every node', async () => {
+test('keeps writing to a redirected output file across migrations', async () => {
   const steps =
     'for (i = 1; i < 5; i++) { print i; fflush(); while ((getline x < ("go" i)) < 0) system("sleep 0.1") }';
   const run = runAsAlice('awk', `krgrun awk 'BEGIN { ${steps} }' >out & echo $! >pid; wait $!`);
@@ -117,7 +124,7 @@ test('what a program writes into its output goes on where the shell opened it, o
   expect(await read('awk/out')).toBe('1\n2\n3\n4');
 });
 
-test('a shell script starts a dozen tools that its host lacks', async () => {
+test('runs a shell script that uses a dozen tools that the remote node lacks', async () => {
   const script = [
     'set -e; d=$(mktemp -d); seq 1 500 | sed "s/^/line /" | tac | sort -k 2 -n >$d/all',
     'head -n 400 $d/all | tail -n 100 | cut -d " " -f 2 | tr 0-9 a-j | uniq >$d/some',
@@ -142,7 +149,7 @@ test('make -j8 compiles on a node without a compiler', async () => {
   expect(await run.result(60_000)).toEqual(success('12345678'));
 });
 
-test('a database and an output file are whole after n2, n3 and home', async () => {
+test('keeps a database and an output file intact across migrations to n2, n3 and home', async () => {
   const script = [
     'import os, sqlite3, time',
     'base = sqlite3.connect("rows.db"); base.execute("create table rows (n integer primary key)")',
@@ -177,7 +184,7 @@ test('a database and an output file are whole after n2, n3 and home', async () =
   expect(lines).toEqual(lines.map((_, index) => `${index + 1}`));
 });
 
-test('a remote shell sees the files of its node, unless it is told to see those of home', async () => {
+test('gives a remote shell the files of its own node, unless --files home is specified', async () => {
   const script = [
     'echo here >data; printf "1\\n2\\n3\\n" >list',
     'krgsh n2 "pwd; hostname; ls /home" >node 2>&1; echo $?',
@@ -200,7 +207,7 @@ test('a remote shell sees the files of its node, unless it is told to see those 
   expect(await read('shell/home')).toBe(`${HOME}\nn1\nhere`);
 });
 
-test('what a remote shell has begun moves only where it finds the same files', async () => {
+test('migrates a program started by a remote shell only to a node that has the same files', async () => {
   const until = 'while [ ! -e /tmp/go ]; do sleep 0.1; done; hostname';
   const run = runAsAlice('own', `krgsh n2 '>/tmp/mine; exec 5</tmp/mine; echo $$; ${until}'`);
   const [, pid = ''] = await run.waitForOutput(/^(\d+)\n/m);
@@ -211,8 +218,8 @@ test('what a remote shell has begun moves only where it finds the same files', a
   expect((await run.result()).stdout).toBe(`${pid}\nn3\n`);
 });
 
-test('keys of a user are served to no node', async () => {
-  // one directory was there before her first program went to n2, the other was not
+test("does not serve a user's key directories to other nodes", async () => {
+  // ~/.ssh existed before alice's first program ran on n2, and ~/.gnupg did not.
   const secret =
     '(umask 77; mkdir ~/.gnupg; echo secret | tee ~/.ssh/id >~/.gnupg/id); ln -sf ~/.ssh/id link';
   const probe = 'cat link; krgrun --node n2 cat link ~/.ssh/id ~/.gnupg/id';
@@ -225,7 +232,7 @@ test('keys of a user are served to no node', async () => {
   expect(openKey.stderr).toMatch(refusalText('file-hidden', `open file ${HOME}/.ssh/id `));
 });
 
-test('what has begun elsewhere moves on with its pipes', async () => {
+test('migrates a remotely launched program with its pipes', async () => {
   const run = runAsAlice(
     'on',
     `krgrun --node n2 sh -c 'echo $$; while [ ! -e go ]; do sleep 0.1; done; echo there' | cat`,
@@ -236,7 +243,7 @@ test('what has begun elsewhere moves on with its pipes', async () => {
   expect((await run.result()).stdout).toBe(`${pid}\nthere\n`);
 });
 
-test("root's programs have the home's files as well, unless that is forbidden", async () => {
+test("serves the home node's files to root's programs, unless sandbox.allow_root is false", async () => {
   const run = await lab.exec(
     'n1',
     ['krgrun', '--node', 'n2', 'python3', '-c', 'print(open("/etc/shadow").read()[:5])'],
@@ -258,7 +265,7 @@ test("root's programs have the home's files as well, unless that is forbidden", 
   await configure('s/^allow_root = false/allow_root = true/');
 });
 
-test("root's program moves on from where it was born, and home", async () => {
+test('migrates a remotely launched program of root onward and home', async () => {
   const run = lab.spawn(
     'n1',
     ['bash', '-c', 'krgrun --node n2 sh -c "read -r line; cat $PWD/root-reads" <&0 & echo $!; wait $!'],
@@ -278,7 +285,7 @@ test("root's program moves on from where it was born, and home", async () => {
   expect(await run.result()).toEqual(success(`${pid}\nlate\n`));
 });
 
-test('a child that was born elsewhere moves without its parent, and keeps its files', async () => {
+test('migrates a child forked on a remote node without its parent, and keeps its files', async () => {
   const child = [
     'echo $$ >child; until [ -e go ]; do sleep 0.1; done; readlink /run/krg/node',
     'exec 9>lock; flock 9; : >locked; until [ -e free ]; do sleep 0.1; done; exec 9>&-; : >freed',
@@ -303,7 +310,7 @@ test('a child that was born elsewhere moves without its parent, and keeps its fi
     () => runAsAlice('born', '[ -e freed ]').result(),
     ({ code }) => code === 0,
   );
-  // close(2) does not wait until its home has heard of it
+  // Retry, because close(2) returns before the home node has released the lock.
   const answer = await eventually(
     () => refusal('n1'),
     (message) => !/\[(lock-cannot-migrate|holds-file-lock)\]/.test(message),
@@ -315,7 +322,7 @@ test('a child that was born elsewhere moves without its parent, and keeps its fi
   expect(await read('born/out')).toBe('n3\nn1\nended');
 });
 
-test('a disk that is put in is there for the next program, and free as soon as it is taken out', async () => {
+test('shows a new mount to the next program, and releases the mount as soon as it is unmounted', async () => {
   const disk = `${HOME}/disk`;
   const runAsRoot = (script: string): Promise<string> => lab.output('n1', ['sh', '-c', script], { cwd: '/' });
   const probe = 'krgrun --node n2 ls ~/disk';
@@ -328,7 +335,7 @@ test('a disk that is put in is there for the next program, and free as soon as i
   expect(await eventually(holders, (count) => count === '0')).toBe('0');
 });
 
-test('a program moves whose own file lies in an overlay upon one that is not to be seen', async () => {
+test('migrates a program whose executable is on an overlay with an unmounted lower overlay', async () => {
   const run = runAsAlice('upon', 'krgrun --home /upon/sleep 600 & echo $! >pid; wait $!');
   const pid = await readPidFile('upon/pid');
   for (const node of ['n2', 'n3', 'n1', 'n2']) await migrateTo(lab, pid, node);
@@ -337,7 +344,7 @@ test('a program moves whose own file lies in an overlay upon one that is not to 
   await lab.output('n1', ['umount', '-l', '/upon', '/run/upper/all'], { cwd: '/' });
 });
 
-test('a program goes on with an input that has another name now, as jobs of at(1) have it', async () => {
+test('migrates a program whose input file is now linked under another name, as with at(1) jobs', async () => {
   const program = 'read line; echo $line; echo $$ >pid; while [ ! -e go ]; do sleep 0.1; done; cat';
   const script = `seq 3 >in; ln in other; exec <in; rm in; exec krgrun --home sh -c '${program}'`;
   const roots = `mkdir ${HOME}/at-root; cd ${HOME}/at-root; ${script}`;
@@ -352,7 +359,10 @@ test('a program goes on with an input that has another name now, as jobs of at(1
   }
 });
 
-/** Without it what n2 and n3 have read is kept for the next program. */
+/**
+ * Sets `sandbox.cache_ttl_s` to 0. By default, n2 and n3 keep an idle sandbox and its file cache for the next
+ * program.
+ */
 async function disableCache(): Promise<void> {
   const reload = 'kill -HUP $(pgrep -P 1 -f agent/main.js)';
   await lab.output(
@@ -364,12 +374,13 @@ async function disableCache(): Promise<void> {
   );
 }
 
-test('what a program has left in the background keeps its files when that has ended', async () => {
+test('keeps serving files to a background child after its parent has exited', async () => {
   await disableCache();
   const child = 'until [ -e go ]; do sleep 0.1; done; echo late >result';
   const parent = `krgrun --node n2 sh -c '(${child}) >/dev/null 2>&1 &'`;
   expect(await runAsAlice('left', parent).result()).toEqual(success(''));
-  // Root's files are served until later than hers would be without the child.
+  // Run a program as root and wait until root's file server has exited. By then alice's file server would
+  // have exited too, if the background child did not keep it alive.
   await lab.output('n1', ['krgrun', '--node', 'n2', 'true'], { cwd: '/' });
   const served = (): Promise<string> =>
     lab.output('n1', ['sh', '-c', 'ps -e -o args= | grep -o "[k]rg-homefs home .*" | sort -u'], { cwd: '/' });
@@ -378,7 +389,7 @@ test('what a program has left in the background keeps its files when that has en
   expect(await eventually(() => read('left/result'), Boolean)).toBe('late');
 });
 
-test('when the last program has ended nothing of its way home is left on any node', async () => {
+test('leaves no homefs process and no image on any node after the last program exits', async () => {
   const findLeftovers = async (): Promise<string[]> => {
     const found = await Promise.all(
       ['n1', 'n2', 'n3'].map((node) =>

@@ -1,5 +1,5 @@
-// A program has its home's network wherever it runs ([sandbox] network = true): its addresses, its services on localhost,
-// its ports.
+// Tests the network proxy (`sandbox.network = true`), which gives a program the network of its home node
+// wherever the program runs: the addresses, the services on localhost and the ports.
 import type { Lab } from '../../helpers/lab';
 import { eventually, migrateTo, tryMigrate } from '../../helpers/migration';
 import { withTun } from '../../helpers/tun';
@@ -17,7 +17,7 @@ beforeAll(async () => {
 });
 afterAll(() => lab.stop());
 
-/** Answers with the address of who asks, on a node of the lab. */
+/** TCP server on port 7000 that replies with the client's address. argv: the address to listen on. */
 const SERVICE = `
 import socket, sys
 is_six = ':' in sys.argv[1]
@@ -28,7 +28,7 @@ const CLIENT =
   'import socket, sys; print(socket.create_connection((sys.argv[1], 7000), 10).recv(99).decode())';
 const python = (script: string, ...args: string[]): string[] => ['/usr/bin/python3', '-c', script, ...args];
 
-withTun('what begins elsewhere reaches what its home reaches, and looks like it', async () => {
+withTun("connects a remote program from its home node's addresses", async () => {
   for (const address of ['127.0.0.1', '::1']) lab.spawn('n1', python(SERVICE, address));
   lab.spawn('n3', python(SERVICE, '::'));
   for (const [address, expectedSource] of [
@@ -45,7 +45,7 @@ withTun('what begins elsewhere reaches what its home reaches, and looks like it'
   }
 });
 
-withTun('a server elsewhere answers at its home', async () => {
+withTun("makes a remote server reachable at its home node's address", async () => {
   const server = lab.spawn('n1', [
     'krgrun',
     '--node',
@@ -61,7 +61,7 @@ withTun('a server elsewhere answers at its home', async () => {
   server.kill();
 });
 
-withTun('a port that is taken at home is taken elsewhere, and its server can move there', async () => {
+withTun('reserves a busy home port on the remote node, and lets its server migrate there', async () => {
   const echoes = `import os, socket, threading
 def echo(made):
     while True: text, who = made.recvfrom(99); made.sendto(text, who)
@@ -73,7 +73,7 @@ print(os.getpid(), flush=True)`;
   const listen = `
 import socket, time
 for kind in socket.SOCK_STREAM, socket.SOCK_DGRAM:
-    while True: # the first one in a room may come before the home's list
+    while True: # a new sandbox may not yet know which ports are in use at home
         try:
             with socket.socket(type=kind) as made: made.bind(('127.0.0.1', 7004))
         except OSError as error: print(error.errno, flush=True); break
@@ -86,12 +86,13 @@ time.sleep(60)`;
 import socket
 made = socket.socket(type=socket.SOCK_DGRAM); made.connect(('10.77.0.1', 7004)); made.settimeout(10)
 for _ in range(9): made.send(b'hello'); print(made.recv(99).decode())`;
-  expect(await lab.output('n3', python(send))).toBe(Array(9).fill('hello').join('\n')); // none for who holds the port there
+  // No datagram may go to the socket that only reserves the port on the remote node.
+  expect(await lab.output('n3', python(send))).toBe(Array(9).fill('hello').join('\n'));
   other.kill();
   server.kill();
 });
 
-withTun('a port that is free again at home is free elsewhere at once', async () => {
+withTun('promptly frees a port remotely when it is closed at home', async () => {
   const probe = `
 import socket, time
 def is_free():
@@ -111,10 +112,15 @@ for _ in range(5):
     with socket.create_server(('127.0.0.1', 7006)): there.stdout.readline()
     since = time.monotonic(); there.stdout.readline(); waited.append(time.monotonic() - since)
 there.kill(); print(sorted(waited)[2])`;
-  expect(Number(await lab.output('n1', python(driver, probe)))).toBeLessThan(1); // 2 by a list every 2 s
+  // The median delay in seconds. The delay would be 2 if n2 relied on the list of ports that is sent every 2
+  // s.
+  expect(Number(await lab.output('n1', python(driver, probe)))).toBeLessThan(1);
 });
 
-/** Asks by one socket, and by one that has its destination from the start; says whether their numbers are as at first. */
+/**
+ * Pings n3 through one unconnected and one connected ICMP socket. Prints the current node, and whether both
+ * sockets still have their original ICMP identifiers.
+ */
 const PINGER = `
 import os, socket, time
 free, bound = (socket.socket(socket.AF_INET, socket.SOCK_DGRAM, socket.IPPROTO_ICMP) for _ in range(2))
@@ -129,7 +135,7 @@ while True:
     now = [made.getsockname()[1] for made in (free, bound)]; numbers = numbers or now
     print(there, 'same' if now == numbers else now, flush=True); time.sleep(0.1)`;
 
-withTun('ping is answered as at home', async () => {
+withTun('answers ping as on the home node', async () => {
   const allow = (groups: string): Promise<string> =>
     lab.output('n1', ['sh', '-c', `echo ${groups} >/proc/sys/net/ipv4/ping_group_range`]);
   await allow('0 2147483647');
@@ -154,13 +160,13 @@ for place in sys.argv[1:]:
     await pinger.waitForOutput(new RegExp(`${node} same\n$`));
   }
   pinger.kill();
-  await allow('1 0'); // as the kernel has it
+  await allow('1 0'); // the kernel's default
   const refused = python(ping.replace('made.sendto', 'made.setsockopt(0, 11, 1); made.sendto'), '10.77.0.3');
   const { stderr } = await lab.exec('n1', ['krgrun', '--node', 'n2', ...refused]);
   expect(stderr).toContain('No route to host');
 });
 
-withTun('who exchanges many short messages is not moved by itself', async () => {
+withTun('does not automatically migrate a program that exchanges many short messages', async () => {
   const talk = `import os, socket
 one, other = socket.create_server(('127.0.0.1', 0)), socket.socket()
 other.connect(one.getsockname()); end = one.accept()[0]; print(os.getpid(), flush=True)
@@ -176,7 +182,7 @@ while end.send(b'ping'): other.recv(9)`;
   run.kill();
 });
 
-withTun('a program that moves goes on asking its home, from every node', async () => {
+withTun("lets a migrating program reach its home node's localhost from every node", async () => {
   const loop = `${CLIENT.split('; ')[0]}, time, os
 print(os.getpid(), flush=True)
 while True:
@@ -193,7 +199,10 @@ while True:
   run.kill();
 });
 
-/** Sends and hears numbers over a connection to each address, and says how far it is. */
+/**
+ * Exchanges consecutive numbers with the echo server at each given address, and periodically prints the
+ * current node and number.
+ */
 const PUMP = `
 import socket, sys, os, time
 all = [socket.create_connection((place, 7002), 20) for place in sys.argv[1:]]
@@ -218,7 +227,7 @@ def answer(other):
 made = socket.create_server(('::', 7002), family=socket.AF_INET6, dualstack_ipv6=True)
 while True: threading.Thread(target=answer, args=(made.accept()[0],), daemon=True).start()`;
 
-withTun('connections go along, from node to node', async () => {
+withTun('keeps TCP connections open across migrations', async () => {
   lab.spawn('n3', python(ECHO));
   await eventually(
     () => lab.exec('n3', ['ss', '-ltnH', 'sport = :7002']),
@@ -234,12 +243,15 @@ withTun('connections go along, from node to node', async () => {
   run.kill();
 });
 
-/** Speaks first. */
+/** A server that sends data as soon as it accepts a connection. */
 const GREET = `
 import socket, time
 made = socket.create_server(('0.0.0.0', 7009))
 while True: other, _ = made.accept(); other.sendall(b'hello'); other.close()`;
-/** Calls it without a pause, and says how often it was greeted, or what else it heard. */
+/**
+ * Connects to the GREET server in a tight loop. Prints the connection count after a greeting, and `silence`
+ * otherwise.
+ */
 const CALL = `
 import socket
 count = 0
@@ -247,7 +259,7 @@ while True:
     heard = socket.create_connection(('10.77.0.1', 7009), 20).recv(99); count += 1
     print(count if heard == b'hello' else 'silence', flush=True)`;
 
-withTun('a server greets who calls it, also while it moves', async () => {
+withTun('loses no incoming connection while a server migrates', async () => {
   const server = lab.spawn('n1', ['sh', '-c', 'echo $$; exec /usr/bin/python3 -c "$0"', GREET]);
   await server.waitForOutput(/\d+\n/);
   await eventually(
@@ -266,7 +278,7 @@ withTun('a server greets who calls it, also while it moves', async () => {
   server.kill();
 });
 
-withTun('who loses krg-netproxy at home is reset at once, and connects anew', async () => {
+withTun('resets connections when krg-netproxy dies at home, and allows new ones', async () => {
   const keep = `
 import socket
 made, kept = socket.create_server(('0.0.0.0', 7010)), []
@@ -291,7 +303,7 @@ connect(); print('anew', flush=True)`;
   server.kill();
 });
 
-withTun('processes of one program go on talking over localhost', async () => {
+withTun('keeps a localhost connection within a process tree across migrations', async () => {
   const talk = `
 import os, socket, time
 server = socket.create_server(('127.0.0.1', 0))
@@ -315,7 +327,7 @@ while True:
   run.kill();
 });
 
-withTun('sockets that are nothing yet go along, and those that ask the kernel', async () => {
+withTun('migrates unconnected, connecting and netlink sockets', async () => {
   const open = `
 import os, socket, time
 IP_RECVERR = 11
@@ -334,7 +346,7 @@ print('begun', begun.connect_ex(('10.77.0.3', 7000)), begun.connect_ex(('10.77.0
   await run.waitForOutput(/begun 0 106\n$/); // connected; then EISCONN
 });
 
-withTun('a connection with a service in /run goes along, wherever it was made', async () => {
+withTun('migrates a connection to a service in /run, wherever it was opened', async () => {
   const echo = `
 import os, socket, threading
 os.umask(0); os.makedirs('/run/echo', 0o755); made = socket.socket(socket.AF_UNIX); made.bind('/run/echo/socket'); made.listen()
@@ -345,7 +357,8 @@ def answer(other):
 while True: threading.Thread(target=answer, args=(made.accept()[0],), daemon=True).start()`;
   const service = lab.spawn('n1', python(echo));
   await service.waitForOutput(/ready/);
-  // Elsewhere first, then at home; what it has sent last is never read before it moves.
+  // The program opens one connection on n2 and a second one at home. The program always reads one reply
+  // behind, so every migration finds unread data.
   const talk = `
 import os, socket, time
 all, number, connected = [], 0, {'n2': 0, 'n1': 1}
@@ -379,7 +392,10 @@ for made in all: made.settimeout(None); made.shutdown(socket.SHUT_WR); print(mad
   service.kill();
 });
 
-/** The system's log, and then services in /run, of which one is for a group alone: says what the log hears. */
+/**
+ * Binds the syslog socket and then two services in /run, of which one is restricted to its group. Prints the
+ * messages that arrive at the syslog socket.
+ */
 const SERVICES = `
 import os, socket, threading
 os.umask(0); os.makedirs('/run/db', 0o755); os.makedirs('/run/systemd/journal', 0o755)
@@ -394,7 +410,7 @@ for name, mode in ('/run/db/open', 0o777), ('/run/db/closed', 0o770):
     threading.Thread(target=answer, args=(name, mode), daemon=True).start()
 while True: print(log.recv(999).decode(), flush=True)`;
 
-withTun("services in the home's /run are there, and so is its log, over every move", async () => {
+withTun("provides the home node's /run services and syslog across migrations", async () => {
   const services = lab.spawn('n1', python(SERVICES));
   await eventually(
     () => lab.exec('n1', ['ls', '/run/systemd/journal/dev-log']),
@@ -409,10 +425,11 @@ for name in '/run/db/closed', '/var/run/db/open':
 made = socket.socket(socket.AF_UNIX)
 try: made.connect(name); socket.send_fds(made, [b'descriptor'], [1]); print(made.recv(99))
 except OSError: print(b'')`;
-  // Services that have just begun are there after a moment.
+  // Retry, because a new service takes a moment to appear on the remote node.
   await eventually(
     () => lab.exec('n1', ['krgrun', '--node', 'n2', ...python(client)]),
-    ({ stdout }) => stdout === "No such file or directory\nb'hello you'\nb''\n", // descriptors are refused
+    // passing descriptors is refused
+    ({ stdout }) => stdout === "No such file or directory\nb'hello you'\nb''\n",
   );
   const open = `
 import os, socket, time
@@ -433,7 +450,7 @@ while True: syslog.syslog('from ' + os.readlink('/run/krg/node')); time.sleep(0.
   const run = lab.spawn('n1', ['krgrun', '--node', 'n2', ...python(write)]);
   await run.waitForOutput(/^\d+\n/);
   await services.waitForOutput(/from n2\n$/);
-  // The nodes of a lab have no /dev/log of their own.
+  // Lab nodes have no /dev/log of their own, so no message is expected while the program runs on n1.
   for (const node of ['n3', 'n1', 'n2']) {
     await migrateTo(lab, Number(run.stdout), node);
     if (node !== 'n1') await services.waitForOutput(new RegExp(`from ${node}\n$`));
@@ -448,12 +465,12 @@ print('ended', flush=True)`;
   await orphaned.waitForOutput(/begun\n$/);
   await lab.output('n1', ['pkill', '-KILL', '-f', '[k]rg-netproxy home'], { cwd: '/' });
   const next = await lab.exec('n1', ['krgrun', '--node', 'n2', ...python(client)]);
-  expect(next.stdout).toContain("b'hello you'"); // by another one
+  expect(next.stdout).toContain("b'hello you'"); // served by a new krg-netproxy
   await orphaned.waitForOutput(/ended\n$/);
   services.kill();
 });
 
-withTun('with --network node it is heard where it runs, and sees the files of its home', async () => {
+withTun("uses the current node's network and the home node's files with --network node", async () => {
   const answerOnce = `
 import os, socket, time
 print(os.getpid(), flush=True)
@@ -479,7 +496,7 @@ while True:
     'The process uses the files of n1 and the network of n2',
   );
   expect(await lab.output('n1', client('10.77.0.2'))).toBe('10.77.0.2 file of n1');
-  await run.waitForOutput(/closed\n/); // with its connection open it would stay there
+  await run.waitForOutput(/closed\n/); // an open connection would prevent the migration
   await migrateTo(lab, pid, 'n3');
   await eventually(
     () => lab.exec('n1', client('10.77.0.3')),

@@ -1,5 +1,6 @@
-// Locks on files belong to the home, wherever who holds them runs: nobody there gets one that a program away has,
-// not for an instant, on any of its moves.
+// Tests file locks on files that the home node serves to a migrated program. The home node's kernel
+// arbitrates these locks wherever the holder runs. No process at home may acquire a lock that the migrated
+// program holds, even briefly during a migration.
 import { compareWithMigration } from '../../helpers/compare';
 import type { Lab } from '../../helpers/lab';
 import { sharedLab } from '../../helpers/shared-lab';
@@ -11,7 +12,7 @@ beforeAll(async () => {
 });
 afterAll(() => lab.stop());
 
-// Three files, each locked in another way.
+// Prelude that opens three files: one for flock, one for an OFD lock and one for a POSIX lock.
 const COMMON = `
 import fcntl, os, struct, time
 names = ("flock", "ofd", "posix")
@@ -34,7 +35,7 @@ for name in names: lock(name, fcntl.F_UNLCK)
 open("freed", "w").write("yes"); until("end")
 `;
 
-// Says what it gets, and when it has tried all again.
+// For each input line, tries the named locks. Prints the locks that it acquired, followed by an empty line.
 const INTRUDER = `${COMMON}
 import sys
 for line in sys.stdin:
@@ -44,7 +45,7 @@ for line in sys.stdin:
     print(flush=True)
 `;
 
-test('nobody at home gets a lock that a program has taken there or away, until it lets go', async () => {
+test('denies local processes a lock that a migrating program took at home or remotely, until its release', async () => {
   const { baseline, migrated } = await compareWithMigration(
     lab,
     `mkdir -p ~/locks; cd ~/locks; rm -f *
@@ -64,7 +65,8 @@ echo >free; until_file freed; echo flock ofd posix | python3 intruder.py; echo >
   expect(migrated).toBe(baseline);
 });
 
-// As SQLite does when it writes: it has the file locked for reading and wants it for itself.
+// Repeatedly upgrades a read lock to a write lock, as SQLite does before writing. Prints the number of failed
+// upgrades.
 const UPGRADER = `
 import fcntl, os, time
 file = os.open("data", os.O_RDWR | os.O_CREAT); refused = 0; open("pid", "w").write(str(os.getpid()))
@@ -76,7 +78,7 @@ while not os.path.exists("stop"):
 print(refused)
 `;
 
-test('no program is refused a file because of a lock of its own where it was before', async () => {
+test('never blocks a program on its own lock from before a migration', async () => {
   const script = `rm -rf ~/upgrade; mkdir ~/upgrade; cd ~/upgrade; cat >program.py <<'END'
 ${UPGRADER}END
 krgrun --home python3 program.py & while [ ! -s pid ]; do sleep 0.02; done
@@ -85,7 +87,7 @@ for node in n2 n3 n1 n2 n1 n3 n1 n2 n1; do migrate $(cat pid) $node || exit; sle
   expect(stdout).toBe('0\n');
 });
 
-// It has the database for itself from its first line on.
+// Holds an exclusive lock on the database from its first statement onward.
 const EXCLUSIVE = `
 import os, sqlite3, time
 db = sqlite3.connect("alone", isolation_level=None); db.execute("pragma locking_mode=exclusive")
@@ -94,7 +96,7 @@ while not os.path.exists("stop"): db.execute("insert into t values (?)", (count,
 print(count - db.execute("select count(*) from t").fetchone()[0], flush=True); os.kill(os.getpid(), 9)
 `;
 
-test('a program moves with a database that it keeps locked', async () => {
+test('migrates a program that keeps a database locked', async () => {
   const other = `sqlite3 alone "insert into t values ('other')"`;
   const script = `rm -rf ~/alone; mkdir ~/alone; cd ~/alone; cat >program.py <<'END'
 ${EXCLUSIVE}END
@@ -107,7 +109,8 @@ while pgrep -x krg-locks >/dev/null; do sleep 0.1; done`;
   expect(stdout).toBe('0\n1\n');
 });
 
-// Writes to a database all the time, and says what it was refused.
+// Inserts rows into a database and prints the errors that occurred. argv: name, row count (0 means until the
+// file `stop` exists).
 const WRITER = `
 import os, sqlite3, sys, time
 name, count = sys.argv[1], int(sys.argv[2])
@@ -124,7 +127,7 @@ while done < count or (count == 0 and not os.path.exists("stop")):
 open(name + ".done", "w").write(str(done)); print(name, *errors)
 `;
 
-test("a database with SQLite's write-ahead log is one node's, and goes along with its program", async () => {
+test('restricts a SQLite database in WAL mode to one node, and migrates it with its program', async () => {
   const script = `rm -rf ~/wal; mkdir ~/wal; cd ~/wal; cat >writer.py <<'END'
 ${WRITER}END
 python3 -c 'import sqlite3; db = sqlite3.connect("data"); db.execute("pragma journal_mode=wal"); db.execute("create table t (a, b)")'

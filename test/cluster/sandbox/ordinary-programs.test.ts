@@ -1,5 +1,6 @@
-// What ordinary programs keep in temporary directories and in shared memory is there on every node they come to, and so
-// is a home on a file server that lets nobody in but its user: two nodes have mounted it, all have disks of their own.
+// Tests that ordinary programs keep their temporary files and shared memory across migrations. The user's
+// home directory is on a simulated file server that admits only that user. Only n1 and n2 mount that
+// directory, and each node has its own disk.
 import { execFileSync } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -37,7 +38,8 @@ const SHELL = `
   echo $$ >pid; while [ ! -e go ]; do sleep 0.1; done
   seq 1000 >$d/b; cmp $d/a $d/b && wc -l <$d/b; rm -r $d`;
 
-// Every JVM has such a file as long as it runs. The other is one that root may not look at.
+// Maps a performance counter file, as every running JVM does. Also keeps a file open in the user's home
+// directory, which root cannot read.
 const JAVA = `
 import mmap, os, pathlib, time
 place = pathlib.Path('/tmp/hsperfdata_alice'); place.mkdir(exist_ok=True); file = place / str(os.getpid())
@@ -47,7 +49,8 @@ counters[:6] = b'before'; pathlib.Path('pid').write_text(str(os.getpid()))
 while not os.path.exists('go'): counters[100] = (counters[100] + 1) % 256; time.sleep(0.01)
 kept.seek(2); print(counters[:6].decode(), file.read_bytes()[:6].decode(), kept.read()); file.unlink()`;
 
-// Semaphores with names, shared memory, a process that knows of both, and a file that none has open meanwhile.
+// Uses named semaphores, shared memory, Python's resource tracker process for both, and a file in /dev/shm
+// that no process has open during the migration.
 const SPAWN = `
 import multiprocessing, os, time
 from multiprocessing import shared_memory
@@ -72,7 +75,8 @@ if __name__ == '__main__':
     print(memory.buf[0], said, queue.get(), [one.exitcode for one in adding])
     os.unlink('/dev/shm/' + memory.name + '.kept'); memory.close(); memory.unlink()`;
 
-// Each new process is asked for through one socket, and finds what they share through another.
+// Requests each new process from the fork server through one Unix socket. The new process reaches the shared
+// dictionary through another Unix socket.
 const FORKSERVER = `
 import multiprocessing, os
 def add(known): known['count'] += 1
@@ -89,7 +93,7 @@ if __name__ == '__main__':
         one()
         print(set(codes), known['count'] == len(codes))`;
 
-// As LMDB shares memory with others: by a locked file, in which is a mutex of the kind whose holder's death is told.
+// Shares memory as LMDB does: through a mapped and locked file that contains a robust mutex.
 const LMDB = `
 import ctypes, fcntl, mmap, os, time
 libc = ctypes.CDLL(None); file = open('lock.mdb', 'w+b'); file.truncate(4096); memory = mmap.mmap(file.fileno(), 4096)
@@ -131,7 +135,10 @@ const PROGRAMS = {
 const runAsAlice = (...args: readonly string[]): Promise<CommandResult> =>
   lab.exec('n1', [...AS_ALICE, ...args], { cwd: '/' });
 
-/** Runs a program of alice's in a directory of its own. Resolves with its PID when it has said that. */
+/**
+ * Starts a program as alice in a new directory. Resolves when the program has written its PID to the file
+ * `pid`.
+ */
 async function startProgram(
   command: readonly string[],
   program: string,
@@ -154,7 +161,7 @@ interface StartedProgram {
   readonly directory: string;
 }
 
-/** Has a move fail when the program is there already, but for its home's word. */
+/** Runs a migration that fails after the restore on the target and before the home node commits. */
 async function abortMigration(pid: number, node: string): Promise<void> {
   const failpoint = '/run/krg/failpoints/home-restored';
   await lab.output('n1', ['sh', '-c', `echo fail >${failpoint}`], { cwd: '/' });
@@ -162,7 +169,8 @@ async function abortMigration(pid: number, node: string): Promise<void> {
   await lab.output('n1', ['rm', failpoint], { cwd: '/' });
 }
 
-// As LMDB locks a database that it opens (mdb_env_setup_locks), until its input ends.
+// Takes the locks that LMDB takes when it opens a database (mdb_env_setup_locks), and holds them until its
+// input ends.
 const LMDB_LOCKER = `
 import fcntl, sys
 lock = open('/var/tmp/lock.mdb', 'a+b')
@@ -170,7 +178,7 @@ try: fcntl.lockf(lock, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, 0)
 except OSError: pass
 fcntl.lockf(lock, fcntl.LOCK_SH, 1, 0); print('open', flush=True); sys.stdin.read()`;
 
-test('a database whose programs share memory is open on one node at a time', async () => {
+test('allows an LMDB database to be open on only one node at a time', async () => {
   const python = ['python3', '-c', LMDB_LOCKER];
   const remoteCommand = [join(__dirname, '../../../bin/krgrun'), '--node', 'n2', ...python];
   const atHome = lab.spawn('n1', [...AS_ALICE, ...python], { cwd: '/' });
@@ -190,8 +198,8 @@ test('a database whose programs share memory is open on one node at a time', asy
   expect(await lab.output('n1', [...AS_ALICE, ...remoteCommand], { cwd: '/' })).toBe('open');
 });
 
-test('a program of a user goes on with the files that root has opened for it', async () => {
-  const directory = `${HOME}/closed`; // root does not come there
+test("keeps the files that root opened for a user's program across migrations", async () => {
+  const directory = `${HOME}/closed`; // root cannot enter this directory
   await runAsAlice('mkdir', directory);
   const program =
     'read line; echo $line; echo $$ >pid; while [ ! -e go ]; do sleep 0.1; done; cat; echo err >&2';
@@ -211,7 +219,7 @@ test('a program of a user goes on with the files that root has opened for it', a
 
 const WAITS_FOR_REQUEST = /^45 /; // recvfrom(2), in /proc/PID/syscall
 
-test("the CRIU that is started for a user's program in advance waits for its images", async () => {
+test("starts CRIU early for a user's program, and makes it wait for the images", async () => {
   const run = lab.spawn('n1', [...AS_ALICE, 'sh', '-c', 'echo $$; while :; do sleep 0.1; done'], {
     cwd: '/',
   });
@@ -230,7 +238,7 @@ test("the CRIU that is started for a user's program in advance waits for its ima
   await run.result();
 });
 
-test('programs go on with what they had, from node to node and home', async () => {
+test('preserves the temporary files and shared memory of programs across migrations and back home', async () => {
   const all = Object.entries(PROGRAMS);
   const started = await Promise.all(
     all.map(([, { command, ...options }], index) =>

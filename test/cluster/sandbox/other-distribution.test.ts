@@ -1,5 +1,5 @@
-// Machines with different distributions: each one's programs run on the other with the files of their home. With
-// KRG_LONG=1 only, for it fetches one.
+// Tests two nodes with different Debian releases. Each node's programs must run on the other node with the
+// files of their home node. Runs only with KRG_LONG=1, because the test downloads a distribution.
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually, migrateTo, locateProcess } from '../../helpers/migration';
 
-const SUITES = ['trixie', 'bookworm']; // one of them is not this machine's
+const SUITES = ['trixie', 'bookworm']; // at least one differs from the test machine's
 const FETCH_TIMEOUT_MS = 1_800_000;
 const localSuite = /^VERSION_CODENAME=(.*)$/m.exec(readFileSync('/etc/os-release', 'utf8'))?.[1] ?? '';
 const otherSuite = SUITES.find((suite) => suite !== localSuite) ?? '';
@@ -39,7 +39,7 @@ describeIfAvailable(
     test.each([
       ['n1', 'n2', localSuite],
       ['n2', 'n1', otherSuite],
-    ])('a program of %s begins on %s, goes home and there again', async (home, remoteNode, suite) => {
+    ])('launches a program of %s on %s, and migrates it home and back', async (home, remoteNode, suite) => {
       const script =
         'grep ^VERSION_CODENAME= /etc/os-release; while [ ! -e /tmp/go ]; do sleep 0.1; done; ldd --version | head -n 1; bash --version | head -n 1';
       const plain = 'ldd --version | head -n 1; bash --version | head -n 1';

@@ -1,5 +1,5 @@
-// A home directory from a server that takes root for nobody, as clusters have them: n1 and n2 have mounted it, n3 has
-// not.
+// Tests a home directory on a simulated file server with root squashing, as is common in clusters. n1 and n2
+// mount the directory, and n3 does not.
 import { chownSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
@@ -35,7 +35,7 @@ afterAll(async () => {
 const launchCommand = (node: string): string =>
   `krgrun --node ${node} sh -c 'pwd >>seen; grep -c nas:/homes /proc/self/mountinfo'`;
 
-test('its user finds it on every node, directly where it is mounted', async () => {
+test("gives the owner the directory on every node, through the node's own mount where one exists", async () => {
   const script = `cd ${HOME}; ${launchCommand('n2')}; ${launchCommand('n3')}; cat seen`;
   expect(await lab.exec('n1', [...bob, script], { cwd: '/' })).toMatchObject({
     stdout: `1\n0\n${HOME}\n${HOME}\n`,
@@ -43,7 +43,7 @@ test('its user finds it on every node, directly where it is mounted', async () =
   });
 });
 
-test('others may not enter it, and their programs find the rest', async () => {
+test('denies other users the directory, but gives their programs all other files', async () => {
   expect(
     await lab.exec('n1', ['krgrun', '--node', 'n2', 'ls', '-d', '/usr', HOME], { cwd: '/' }),
   ).toMatchObject({
@@ -52,7 +52,7 @@ test('others may not enter it, and their programs find the rest', async () => {
   });
 });
 
-test('his program writes into it wherever it moves', async () => {
+test("lets the owner's program write to the directory across migrations", async () => {
   const script = `cd ${HOME}; krgrun sh -c 'until [ -e go ]; do sleep 0.1; done; pwd' >out & echo $!; wait $!`;
   const run = lab.spawn('n1', [...bob, script], { cwd: '/' });
   const pid = Number(await run.waitForOutput(/\d+/));

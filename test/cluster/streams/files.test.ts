@@ -1,5 +1,6 @@
-// Regular files that a moved program shares with others at home: what each writes is there once, what is read
-// is read once.
+// Tests regular files that a migrated program shares with processes on its home node. Every write must appear
+// exactly once, and no data may be read twice. While writers on different nodes share an open file, krg sets
+// O_APPEND on the file, and must clear the flag afterwards.
 import type { Lab } from '../../helpers/lab';
 import { compareWithMigration } from '../../helpers/compare';
 import { scratchDirectory } from '../../helpers/migration';
@@ -24,14 +25,15 @@ afterAll(async () => {
 const SETUP = `rm -f ${GO} ${GO}.moved ${PID} ${LOG}; seq 1000 > ${ROWS}
 append() { python3 -c 'import fcntl, sys; print("append", bool(fcntl.fcntl(int(sys.argv[1]), fcntl.F_GETFL) & 1024))' $1; }
 `;
-// Prints 150 lines with its own letter, the last ones after it was moved.
+// Defines `writer LETTER`, which prints 150 lines with that letter. The last lines wait until the migrations
+// are done.
 const WRITER = `writer() { exec python3 -c 'import os, sys, time
 for i in range(150):
     os.write(1, b"%s %d\\n" % (sys.argv[1].encode(), i)); time.sleep(0.01)
     while i == 140 and not os.path.exists("${GO}.moved"): time.sleep(0.01)' $1; }
 `;
 
-test('two writers of one open file, one moved: no line is overwritten, and the flag is put back', async () => {
+test('overwrites no line when one of two writers of an open file migrates, and clears O_APPEND afterwards', async () => {
   const { baseline, migrated } = await compareWithMigration(
     lab,
     `${SETUP}${WRITER}
@@ -46,7 +48,7 @@ head -1 ${LOG}; tail -1 ${LOG}; sort ${LOG} | md5sum`,
   expect(migrated).toBe(baseline);
 });
 
-test('both writers moved, any descriptor number: the first that ends does not take the other its end of the file', async () => {
+test('keeps appending for the second of two migrated writers after the first exits, on any descriptor', async () => {
   const { baseline, migrated } = await compareWithMigration(
     lab,
     `${SETUP}${WRITER}
@@ -61,7 +63,7 @@ sort ${LOG} | md5sum; tail -1 ${LOG}`,
   expect(migrated).toBe(baseline);
 });
 
-test('a reader moved and its shell: the place in the file goes there and comes back', async () => {
+test('shares the file offset between a migrated reader and its shell', async () => {
   const { baseline, migrated } = await compareWithMigration(
     lab,
     `${SETUP}
@@ -73,7 +75,7 @@ until_file ${PID}; hop $pid n2 n3; echo > ${GO}; wait $pid; read -r line <&7; ec
   expect(migrated).toBe(baseline);
 });
 
-test('a file that is deleted, as a shell keeps a long here-document', async () => {
+test('shares the offset of a deleted input file, such as a long here-document', async () => {
   const { baseline, migrated } = await compareWithMigration(
     lab,
     `${SETUP}
@@ -85,7 +87,7 @@ until_file ${PID}; hop $pid n2; echo > ${GO}; wait $pid; read -r line <&7; echo 
   expect(migrated).toBe(baseline);
 });
 
-test('output into a file without a name, as GNU parallel and make -O keep that of their jobs', async () => {
+test('writes to a deleted output file, as GNU parallel and make -O use for their jobs', async () => {
   const { baseline, migrated } = await compareWithMigration(
     lab,
     `${SETUP}${WRITER}
@@ -96,7 +98,8 @@ wait $a; echo $?; echo last >&7; head -2 /proc/$$/fd/7; tail -1 /proc/$$/fd/7; m
   );
   expect(baseline).toMatch(/^0\nfirst\na 0\nlast\n[0-9a-f]{32} {2}-\nexit 0\n$/);
   expect(migrated).toBe(baseline);
-  // what is born elsewhere has its input so, too; reading its own output it is told that it cannot
+  // A remotely launched program can also use deleted files as input and output. Reading from its own output
+  // fails with EBADF.
   const launched = await lab.exec('n1', [
     'bash',
     '-c',
@@ -107,7 +110,7 @@ echo $?; read -r line <&6; echo $line; cat /proc/$$/fd/7`,
   expect(launched.stdout).toBe('4\ntwo\ngot one\nOSError: [Errno 9] Bad file descriptor\n');
 });
 
-test('programs that are born elsewhere at once, all with one output: no line is overwritten', async () => {
+test('overwrites no line when concurrent remote launches share one output file', async () => {
   const done = await lab.exec('n1', [
     'bash',
     '-c',
@@ -116,7 +119,7 @@ test('programs that are born elsewhere at once, all with one output: no line is 
   expect(done.stdout).toBe('1\n2\n3\n4\n');
 });
 
-test('a move that fails leaves the flag as it was', async () => {
+test('clears O_APPEND again after a failed migration', async () => {
   const result = await lab.exec('n1', [
     'bash',
     '-c',
@@ -127,7 +130,7 @@ migrate $a n2; echo $?; until [ "$(append 8)" = "append False" ]; do sleep 0.05;
   expect(result.stdout).toBe('1\nas before\n');
 });
 
-test('a program keeps its files, its directory and its cgroup with names that are no UTF-8', async () => {
+test('migrates a program whose file, directory and cgroup names are not valid UTF-8', async () => {
   const script = `
 as='setpriv --reuid 51000 --regid 51000 --clear-groups'
 cd /; dir=$(printf '/tmp/gr\\366\\337e'); mkdir -m 777 "$dir"; cd "$dir"; echo hello > "$(printf '\\374')"

@@ -1,4 +1,5 @@
-// Full-screen programs and job control in a real terminal (tmux), moved while they are used.
+// Tests full-screen programs and job control on a real terminal (tmux). The programs migrate while they are
+// in use.
 import { rmSync } from 'node:fs';
 import type { Lab } from '../../helpers/lab';
 import { eventually, migrateTo, pidOf } from '../../helpers/migration';
@@ -20,7 +21,7 @@ afterAll(async () => {
   await lab.stop();
 });
 
-test('vim goes on editing on three nodes, follows the window, and writes its file', async () => {
+test('keeps vim editing on three nodes, following the window size and writing its file', async () => {
   await terminal.run(`vim.tiny -n -u NONE ${FILE}`);
   await terminal.waitForScreen(/\n~\s/);
   const pid = await pidOf(lab, 'vim.tiny');
@@ -46,11 +47,11 @@ test('vim goes on editing on three nodes, follows the window, and writes its fil
   await terminal.waitForScreen(/icanon\n echo/);
 });
 
-test('htop goes on drawing, answers keys, and puts the terminal back', async () => {
+test('keeps htop drawing and responding to keys, and restores the terminal settings', async () => {
   await terminal.run('HTOPRC=/dev/null htop -d 5');
   await terminal.waitForScreen(/F10/);
   await migrateTo(lab, await pidOf(lab, 'htop'), 'n2');
-  terminal.type('F5'); // tree view: the bar below then offers the list
+  terminal.type('F5'); // in tree view, the bottom bar offers "List"
   await terminal.waitForScreen(/F5List/);
   terminal.resize(100, 30);
   await terminal.waitForScreen((text) => /F10/.test(text.split('\n')[29] ?? ''));
@@ -61,10 +62,10 @@ test('htop goes on drawing, answers keys, and puts the terminal back', async () 
   expect(await terminal.waitForScreen(/icanon\n echo/)).not.toMatch(/Stopped/);
 });
 
-test('jobs, bg, fg and kill %n of moved programs are what they are without krg', async () => {
+test('supports jobs, bg, fg and kill %n for migrated programs', async () => {
   await terminal.run('sleep 5001 & sleep 5002 & sleep 5003 & clear');
   await terminal.waitForPrompt();
-  // the shell may have its prompt before they are sleep
+  // The prompt may appear before the children have executed sleep.
   const pids = await eventually(
     async () =>
       (await lab.exec('n1', ['pgrep', '-f', '^sleep 500'])).stdout.split('\n').filter(Boolean).map(Number),
@@ -76,7 +77,7 @@ test('jobs, bg, fg and kill %n of moved programs are what they are without krg',
   expect(await terminal.waitForScreen(/\[3\]\+ +Running +sleep 5003/)).toMatch(
     /\[1\] +Running +sleep 5001 &\n\[2\]- +Running +sleep 5002 &/,
   );
-  // bash names the job before it gives it the terminal
+  // bash prints the job's command before it hands the terminal to the job.
   const waitForForeground = (pid: number): Promise<string> =>
     eventually(
       async () => (await lab.exec('n1', ['ps', '-o', 'stat=', '-p', String(pid)])).stdout,

@@ -1,5 +1,5 @@
-// Terminals whose masters are members of the unit: all its processes keep them, with their sessions, groups
-// and sizes, wherever it goes.
+// Tests pseudoterminals whose master side is held by a process of the migrating tree. All processes of the
+// tree must keep these terminals, with their sessions, process groups and window sizes, on every node.
 import type { Lab } from '../../helpers/lab';
 import { compileFixture, eventually, migrateTo, scratchDirectory } from '../../helpers/migration';
 import type { TestProcess } from '../../helpers/running';
@@ -14,7 +14,7 @@ beforeAll(async () => {
   lab = await sharedLab();
 });
 
-// So that the next one's terminal has the lowest number again, whatever became of this one.
+// Clean up even after a failure, so that the next test's terminal is /dev/pts/0 again.
 afterEach(async () => {
   await lab.exec('n1', ['kill', '-9', String(lastPid)]);
   for (const node of ['n1', 'n2', 'n3']) await waitForNoTerminals(node);
@@ -29,7 +29,7 @@ async function start(
   argv: readonly string[],
   readyPattern: RegExp,
 ): Promise<{ running: TestProcess; pid: number }> {
-  // script(1) starts sh then, and sh the shell: so that is no leader
+  // Without SHELL, script(1) starts sh, and sh starts bash. bash is therefore not the session leader.
   const { SHELL: _shell, ...env } = process.env;
   const running = lab.spawn('n1', ['bash', '-c', 'echo $$; exec "$@"', 'bash', ...argv], {
     env: { ...env, TERM: 'dumb' },
@@ -42,7 +42,7 @@ async function start(
 const NESTED = ['script', '-qfc', 'bash --norc --noprofile -i; true', '/dev/null'];
 const FORMAT = 'pid=,ppid=,pgid=,sid=,tpgid=,tty=,args=';
 
-// A node where nothing was left open.
+// Waits until no pseudoterminal is open on the node.
 async function waitForNoTerminals(node: string): Promise<void> {
   await eventually(
     () => lab.output(node, ['ls', '/dev/pts']),
@@ -50,8 +50,8 @@ async function waitForNoTerminals(node: string): Promise<void> {
   );
 }
 
-// The processes below `root`, with the PIDs they have in the cluster: at home those of the node, elsewhere
-// those of its guests.
+// Returns the ps rows of the descendants of `root`, with cluster-wide PIDs. On a node other than the home
+// node n1, ps therefore runs in the PID namespace of the guests (the migrated processes).
 async function listDescendants(node: string, root: number): Promise<string[]> {
   const guests =
     node === 'n1'
@@ -65,7 +65,7 @@ async function listDescendants(node: string, root: number): Promise<string[]> {
   return rows.filter(([pid]) => pid !== String(root) && found.has(pid ?? '')).map((row) => row.join(' '));
 }
 
-test('sessions, groups, sizes, a process that has let go, a side that nobody opened: as they were, in every mode', async () => {
+test('preserves sessions, groups, sizes, a detached process and an unopened slave in every mode', async () => {
   const { running, pid } = await start([compileFixture('terminals', scratch.path)], /ready\n/);
   for (const [node, mode] of [
     ['n2', 'copy'],
@@ -82,14 +82,14 @@ test('sessions, groups, sizes, a process that has let go, a side that nobody ope
   expect(await running.result()).toMatchObject({ code: 0, stdout: `${pid}\nready\nok\n`, stderr: '' });
 });
 
-test('a move that fails in the middle leaves everything as it was, and nothing at the target', async () => {
+test('leaves the tree unchanged and no terminal on the target after a failed migration', async () => {
   const { running, pid } = await start([compileFixture('terminals', scratch.path)], /ready\n/);
   const migrate = async (): Promise<string> => (await lab.exec('n1', ['migrate', String(pid), 'n2'])).stderr;
   await lab.output('n2', ['sh', '-c', 'echo fail > /run/krg/failpoints/target-paused']);
   expect(await migrate()).toContain('failpoint target-paused');
   await waitForNoTerminals('n2');
   await lab.output('n2', ['rm', '/run/krg/failpoints/target-paused']);
-  // the first process is killed when it is made
+  // With this fault, CRIU's root process is killed as soon as it is created.
   await lab.output('n2', ['sh', '-c', 'echo CRIU_FAULT=2 > /run/krg/failpoints/criu-restore']);
   expect(await migrate()).toMatch(refusalText('criu-restore-failed'));
   await waitForNoTerminals('n2');
@@ -99,7 +99,7 @@ test('a move that fails in the middle leaves everything as it was, and nothing a
   expect(await running.result()).toMatchObject({ code: 0, stdout: `${pid}\nready\nok\n`, stderr: '' });
 });
 
-test('a shell that is not the first one in its terminal keeps job control', async () => {
+test('keeps job control for a shell that is not the session leader', async () => {
   const { running, pid } = await start(NESTED, /[#$] $/);
   const send = (text: string): void => void running.stdin.write(text);
   send('sleep 1000\n');
@@ -127,7 +127,7 @@ test('a shell that is not the first one in its terminal keeps job control', asyn
   expect((await running.result()).code).toBe(0);
 });
 
-test('a terminal in whose foreground nobody is any more', async () => {
+test('migrates a terminal whose foreground process group no longer exists', async () => {
   const { running, pid } = await start(
     ['script', '-qfc', 'bash --norc --noprofile -i; sleep 1000', '/dev/null'],
     /[#$] $/,
@@ -142,12 +142,12 @@ test('a terminal in whose foreground nobody is any more', async () => {
   expect(before.map((row) => row.split(' ')[4])).toEqual([shell, shell]);
   await migrateTo(lab, pid, 'n2');
   expect(await listDescendants('n2', pid)).toEqual(before);
-  // which script(1) waits for; the end of its input would be its own
+  // Kill sleep, for which script(1) is waiting. Closing the input of script would not end sleep.
   await lab.output('n1', ['kill', before.at(-1)?.split(' ')[0] ?? '']);
   expect((await running.result()).code).toBe(0);
 });
 
-test('a number that is taken on the target is said before anything is frozen', async () => {
+test("refuses a migration before freezing if the terminal's number is in use on the target", async () => {
   const { running, pid } = await start(NESTED, /[#$] $/);
   const other = lab.spawn('n3', ['script', '-qfc', 'sleep 1000', '/dev/null']);
   await eventually(

@@ -1,5 +1,6 @@
-// Locks of open files that a moved program has in common with a process at home: nobody else gets them before
-// both have let go. One of its own keeps it.
+// Tests locks on a file system that all nodes mount. If a migrated program shares a locked open file with a
+// process on its home node, no third process may get the lock until both have released it. A lock that only
+// the program holds prevents the migration.
 import { startLab, type Lab } from '../../helpers/lab';
 import { compareWithMigration } from '../../helpers/compare';
 import { migrateTo, scratchDirectory } from '../../helpers/migration';
@@ -17,7 +18,9 @@ const PYTHON = '/usr/bin/python3';
 let lab: Lab;
 
 beforeAll(async () => {
-  lab = await startLab({ nodes: 3, scratch: 'everywhere' }); // as a file server's; rooms/locks.test.ts has the home's
+  // The scratch directory acts as a network file system. test/cluster/sandbox/locks.test.ts covers files that
+  // the home node serves.
+  lab = await startLab({ nodes: 3, scratch: 'everywhere' });
 });
 
 afterAll(async () => {
@@ -25,8 +28,8 @@ afterAll(async () => {
   scratch.remove();
 });
 
-// An intruder tries all the time. `tried` returns when one attempt has begun and ended since, `stop` prints
-// how many came through.
+// Shell functions for the tests. `intruder` tries to take the lock in a loop. `tried` returns after one more
+// complete attempt. `stop` ends the loop and prints the number of successful attempts.
 const SETUP = `rm -rf ${LOCK} ${GO} ${LEFT} ${STOP} ${PID}; : > ${TRIES}
 trap '[ -e ${STOP} ] || kill $loop' EXIT
 child() { exec ${PYTHON} -c 'import os, time
@@ -39,7 +42,7 @@ begin() { until_file ${PID}; pid=$(cat ${PID}); intruder 9>&- & loop=$!; tried; 
 stop() { tried; echo > ${STOP}; wait $loop; grep -c got ${TRIES}; }
 `;
 
-test('flock FILE COMMAND with the command moved around: nobody gets the lock before it has ended', async () => {
+test('holds the lock of flock FILE COMMAND until the migrating command exits', async () => {
   const { baseline, migrated } = await compareWithMigration(
     lab,
     `${SETUP}
@@ -52,7 +55,7 @@ echo > ${GO}; wait $holder; echo $?; try; echo $?`,
 });
 
 test.each(['9>', '9>>', '9<'])(
-  'a shell that has locked with exec %sFILE closes it while its child is away: it is locked until that ends',
+  'holds a lock from exec %sFILE until the remote child exits, although the shell has closed the file',
   async (open) => {
     const { baseline, migrated } = await compareWithMigration(
       lab,
@@ -66,7 +69,7 @@ echo > ${GO}; wait $pid; echo $?; try; echo $?`,
   },
 );
 
-test('the command leaves a child behind, which has the lock as well: it is locked until that has ended, too', async () => {
+test('holds the lock until a background child of the migrated command has also exited', async () => {
   const { baseline, migrated } = await compareWithMigration(
     lab,
     `${SETUP}export -f child
@@ -83,7 +86,7 @@ fd = os.open("${LOCK}", os.O_RDWR | os.O_CREAT)
 def ofd(): fcntl.fcntl(fd, fcntl.F_OFD_SETLK, struct.pack("hhqqi4x", fcntl.F_WRLCK, 0, 5, 10, 0))
 `;
 
-test('an OFD lock on a descriptor that exec closes, and its taker ends first: it is locked until the child ends', async () => {
+test('holds a close-on-exec OFD lock until the migrated child exits, although the parent exits first', async () => {
   const { baseline, migrated } = await compareWithMigration(
     lab,
     `${SETUP}
@@ -105,11 +108,7 @@ const refusalPattern = (kind: string, pid: number): RegExp =>
   refusalText('holds-file-lock', pid, kind, LOCK, /descriptor \d+/);
 
 test.each([
-  [
-    'a flock that nobody else has',
-    'FLOCK',
-    ['flock', '--no-fork', LOCK, 'bash', '-c', 'echo ready $$; exec sleep 600'],
-  ],
+  ['an unshared flock', 'FLOCK', ['flock', '--no-fork', LOCK, 'bash', '-c', 'echo ready $$; exec sleep 600']],
   [
     'a POSIX lock',
     'POSIX',
@@ -120,7 +119,7 @@ test.each([
     ],
   ],
   [
-    'a POSIX lock on a file that its parent has locked and open as well',
+    'a POSIX lock on a file that its parent has also opened and locked',
     'POSIX',
     [
       'bash',
@@ -129,16 +128,17 @@ test.each([
 fcntl.lockf(9, fcntl.LOCK_EX); print("ready", os.getpid(), flush=True); time.sleep(600)'; true`,
     ],
   ],
-])('%s is a reason to stay', async (_name, kind, argv) => {
+])('refuses to migrate a process that holds %s', async (_name, kind, argv) => {
   const fixture = await startFixture(lab, argv);
-  // krgps cannot say it: another node may have its home's files from there
+  // Only `migrate` can report this refusal, not krgps. The refusal depends on the target, because some other
+  // node might access the file through the home node.
   expect((await lab.exec('n1', ['migrate', String(fixture.pid), 'n2'])).stderr).toMatch(
     refusalPattern(kind, fixture.pid),
   );
   await killFixture(lab, fixture);
 });
 
-test('a lock that was taken elsewhere, on a file shared with home, is a reason to stay there', async () => {
+test('refuses to migrate home a process that took a lock remotely on a file shared with home', async () => {
   const fixture = await startFixture(lab, [
     'bash',
     '-c',

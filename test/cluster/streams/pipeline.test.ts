@@ -1,14 +1,14 @@
-// The left end of a pipeline moves to every node and home again while the rest stays: same bytes, same
-// statuses.
+// Tests a pipeline in which one command migrates to every node and back home while the other commands stay.
+// The output and the exit statuses must be the same as without migration.
 import { writeFileSync } from 'node:fs';
 import type { Lab } from '../../helpers/lab';
 import { migrateTo, pidOf, scratchDirectory, locateProcess } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
 
 const scratch = scratchDirectory();
-// It computes until it has been everywhere.
+// awk computes until the file `been` exists, which the test creates after the last migration.
 const SCRIPT = `awk 'BEGIN{for(i=0;i<60;i++){for(j=0;j<1e6;j++);print i;while(i==40&&(getline x<"${scratch.path}/been")<0)for(j=0;j<1e6;j++);}}' | tee /dev/null | md5sum; echo \${PIPESTATUS[@]}`;
-const TIMEOUT_MS = 80_000; // it computes while it moves three times, on a busy machine
+const TIMEOUT_MS = 80_000; // three migrations of a CPU-bound process on a busy machine
 let lab: Lab;
 
 beforeAll(async () => {
@@ -20,8 +20,8 @@ afterAll(async () => {
   scratch.remove();
 });
 
-test('awk alone moves n1 to n2 to n3 to n1 in the middle of its pipeline', async () => {
-  // the same lines, sooner
+test('migrates only the first command of a running pipeline from n1 to n2, n3 and back', async () => {
+  // seq produces the same lines as the awk script, but faster.
   const expected = await lab.exec('n1', ['bash', '-c', 'seq 0 59 | md5sum; echo 0 0 0']);
   const running = lab.exec('n1', ['bash', '-c', SCRIPT], { timeoutMs: TIMEOUT_MS });
   const pid = await pidOf(lab, 'awk');
@@ -35,7 +35,7 @@ test('awk alone moves n1 to n2 to n3 to n1 in the middle of its pipeline', async
   expect((await running).stdout).toBe(expected.stdout);
 });
 
-test('the reader in the middle of a pipeline moves as well', async () => {
+test('migrates a command in the middle of a pipeline', async () => {
   const script = `seq 1 300000 | awk '{s += $1; if ($1 % 1000 == 0) print s}' | md5sum; echo \${PIPESTATUS[@]}`;
   const baseline = await lab.exec('n1', ['bash', '-c', script]);
   const slow = script.replace(

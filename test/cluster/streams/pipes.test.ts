@@ -1,4 +1,5 @@
-// Named pipes, and pipes held at both ends: what is in them stays at home, and the program cannot tell.
+// Tests named pipes, and pipes of which a migrated program holds both ends. The data in such a pipe stays on
+// the home node, and the program must see no difference.
 import type { Lab } from '../../helpers/lab';
 import { compareWithMigration } from '../../helpers/compare';
 import { scratchDirectory } from '../../helpers/migration';
@@ -20,7 +21,7 @@ afterAll(async () => {
 
 const SETUP = `rm -f ${FIFO} ${OUT}; mkfifo ${FIFO}\n`;
 
-test('a named pipe read by the program', async () => {
+test('migrates the reader of a named pipe', async () => {
   const { baseline, migrated } = await compareWithMigration(
     lab,
     `${SETUP}
@@ -34,7 +35,7 @@ exec 3>&-; wait $pid; echo $?; md5sum < ${OUT}`,
   expect(migrated).toBe(baseline);
 });
 
-test('a named pipe written by the program: what nobody has read yet is there once', async () => {
+test('migrates the writer of a named pipe, and delivers unread data exactly once', async () => {
   const { baseline, migrated } = await compareWithMigration(
     lab,
     `${SETUP}
@@ -50,7 +51,7 @@ echo > ${OUT}; cat <&3; wait $pid; echo $?`,
   expect(migrated).toBe(baseline);
 });
 
-test('a writer whose reader goes away gets SIGPIPE', async () => {
+test('sends SIGPIPE to a migrated writer whose reader closes the pipe', async () => {
   const { baseline, migrated } = await compareWithMigration(
     lab,
     `${SETUP}
@@ -62,7 +63,7 @@ wait $pid; echo $?`,
   expect(migrated).toBe(baseline);
 });
 
-test('a writer without a reader and a reader without a writer yet: they find each other later', async () => {
+test('connects a migrated program to a reader and a writer that open their named pipes later', async () => {
   const { baseline, migrated } = await compareWithMigration(
     lab,
     `${SETUP}
@@ -81,12 +82,12 @@ until_file ${OUT}1; exec 4<&-; hop $pid n2
 cat < ${FIFO} & : > ${FIFO}; echo > ${OUT}3; until_file ${OUT}; hop $pid n3
 echo from the late writer > ${FIFO}2; wait $pid; status=$?; wait; echo $status; rm ${FIFO}2 ${OUT}1 ${OUT}3`,
   );
-  // standard error comes last
+  // compareWithMigration appends standard error after standard output.
   expect(baseline).toBe('to the late reader\n0\nfrom the late writer\nend 0\nexit 0\n');
   expect(migrated).toBe(baseline);
 });
 
-test('both ends of a pipe whose other holder is the parent', async () => {
+test('migrates a program that shares both ends of a pipe with its parent', async () => {
   const { baseline, migrated } = await compareWithMigration(
     lab,
     `${SETUP}
@@ -104,7 +105,7 @@ wait $pid; echo $?; rm ${OUT}2; head -c 4 <&6`,
   expect(migrated).toBe(baseline);
 });
 
-test('a named pipe open for both, by which a program takes orders, also from itself', async () => {
+test('migrates a program that opens a named pipe read-write and also sends commands to itself', async () => {
   const { baseline, migrated } = await compareWithMigration(
     lab,
     `${SETUP}
@@ -127,7 +128,7 @@ hop $pid n1; echo end > ${FIFO}; wait $pid; echo $?`,
   expect(migrated).toBe(baseline);
 });
 
-test('orders in a pipe that others read too, of which each is one read', async () => {
+test('returns each command from a shared pipe in a single read', async () => {
   const { baseline, migrated } = await compareWithMigration(
     lab,
     `${SETUP}
@@ -146,7 +147,7 @@ hop $pid n3; order 'end\n' 6; wait $pid; echo $?; rm ${OUT}.in`,
   expect(migrated).toBe(baseline);
 });
 
-test('tokens in a pipe without a name any more, of which each job takes one and gives it back', async () => {
+test('lets a migrated program take and return tokens in an unlinked named pipe', async () => {
   const { baseline, migrated } = await compareWithMigration(
     lab,
     `${SETUP}
@@ -158,7 +159,7 @@ hop $pid n2; echo > ${OUT}; wait $pid; echo $?; head -c 2 <&5`,
   expect(migrated).toBe(baseline);
 });
 
-test('pipes that never had a name, open for both by way of /proc', async () => {
+test('migrates anonymous pipes that were reopened read-write through /proc', async () => {
   const { baseline, migrated } = await compareWithMigration(
     lab,
     `${SETUP}
@@ -175,7 +176,7 @@ hop $pid n2 n3 n1; echo > ${OUT}; wait $pid; echo $?`,
   expect(migrated).toBe(baseline);
 });
 
-test('a make below a make: the tokens of its job server are neither lost nor more', async () => {
+test('neither loses nor duplicates jobserver tokens when a recursive make migrates', async () => {
   const { baseline, migrated } = await compareWithMigration(
     lab,
     `${SETUP}
@@ -199,7 +200,7 @@ awk '/start/ { if (++now > most) most = now } /end/ { now-- ; ended++ } END { pr
   expect(migrated).toBe(baseline);
 });
 
-test('one pipe held by several members, and a pipe among them', async () => {
+test('migrates a tree whose processes share an external pipe and have an internal pipe', async () => {
   const { baseline, migrated } = await compareWithMigration(
     lab,
     `${SETUP}

@@ -1,5 +1,5 @@
-// A moved program in the middle of a pipeline: its writer blocks when its reader sleeps, nobody hoards, and
-// both ends hear of the other's end.
+// Tests flow control for a migrated program in a pipeline. The writer must block when the reader stops
+// reading, buffering must stay bounded, and each end must notice when the other end closes.
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import type { Lab } from '../../helpers/lab';
@@ -29,14 +29,20 @@ async function readPidFile(file: string): Promise<number> {
   );
 }
 
-/** Resident bytes of the process whose command line matches, or that has this PID. */
+/**
+ * Returns the resident size in bytes of a process, given its PID or a pattern for the start of its command
+ * line.
+ */
 async function residentBytes(node: string, process: string | number): Promise<number> {
   const pid = typeof process === 'number' ? String(process) : `$(pgrep -of '^${process}')`;
   const output = await lab.exec(node, ['bash', '-c', `grep VmRSS /proc/${pid}/status`]);
   return 1024 * Number(/(\d+) kB/.exec(output.stdout)?.[1]);
 }
 
-/** Bytes written so far, once they have stayed the same for a while. */
+/**
+ * Waits until a process on n1 has stopped writing, and returns the total number of bytes that the process
+ * wrote.
+ */
 async function settledBytes(pid: number): Promise<number> {
   let last = -1;
   return eventually(
@@ -53,7 +59,7 @@ async function settledBytes(pid: number): Promise<number> {
   );
 }
 
-test('a reader that sleeps blocks the writer two nodes away, and what is under way is bounded', async () => {
+test('blocks the writer and bounds buffering when the reader behind a migrated process stops reading', async () => {
   const filePrefix = `${scratch.path}/sleeper`;
   const running = lab.exec(
     'n1',
@@ -87,25 +93,30 @@ if pid == 0: os.execvp("yes", ["yes"])
 open(sys.argv[1], "w").write("%d\\n" % pid)
 os.waitpid(pid, 0)`;
 
-test('a terminal that nobody reads costs no CPU where its program writes', async () => {
+test('uses no CPU on the remote node for a terminal that nobody reads', async () => {
   const filePrefix = `${scratch.path}/terminal`;
   const running = lab.exec('n1', ['/usr/bin/python3', '-c', UNREAD_TERMINAL, filePrefix]);
   const pid = await readPidFile(filePrefix);
   await migrateTo(lab, pid, 'n2');
-  // what yes has written by now and a second later, and the ticks of its shim in between
+  // Takes two samples, one second apart, of the I/O counters of yes and the CPU ticks of its shim (the parent
+  // process that relays the terminal on n2).
   const sampleScript = `look() { cat /proc/$(pgrep -x yes)/io | md5sum; awk '{print $14 + $15}' /proc/$(pgrep -of 'krg-shim ${pid} ')/stat; }; look; sleep 1; look`;
   const [, from, , to] = await eventually(
     async () => (await lab.output('n2', ['bash', '-c', sampleScript])).split('\n'),
-    ([before, , after]) => before === after, // everything is full
+    ([before, , after]) => before === after, // yes is blocked, so all buffers are full
   );
-  expect(Number(to) - Number(from)).toBeLessThan(15); // of 100
+  expect(Number(to) - Number(from)).toBeLessThan(15); // of 100 ticks per second
   await lab.output('n1', ['kill', '-KILL', String(pid)]);
   await running;
 });
 
 test.each([
-  ['a moved writer whose reader goes away gets SIGPIPE', 'yes', '141'],
-  ['one that ignores SIGPIPE gets EPIPE', 'trap "" PIPE; yes', '1 yes: standard output: Broken pipe'],
+  ['sends SIGPIPE to a migrated writer whose reader exits', 'yes', '141'],
+  [
+    'returns EPIPE to a writer that ignores SIGPIPE',
+    'trap "" PIPE; yes',
+    '1 yes: standard output: Broken pipe',
+  ],
 ])('%s', async (_name, command, status) => {
   const filePrefix = `${scratch.path}/${++runs}`;
   const running = lab.exec('n1', [
@@ -118,7 +129,7 @@ test.each([
   expect((await running).stdout).toBe(`y\ny\ny\ny\ny\n${status}\n`);
 });
 
-test('a moved reader whose writer goes away reads all and the end', async () => {
+test('gives a migrated reader all data and then end-of-file when the writer exits', async () => {
   const filePrefix = `${scratch.path}/end`;
   const running = lab.exec('n1', [
     'bash',

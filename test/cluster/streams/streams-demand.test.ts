@@ -1,5 +1,5 @@
-// A moved program takes no more of an input that others read too than it would at home: the rest is there for
-// whoever reads next.
+// Tests demand-driven reading of an input that a migrated program shares with processes on its home node. The
+// program must consume no more data than it would locally, so that the next reader gets the rest.
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import type { Lab } from '../../helpers/lab';
 import { eventually, migrateTo, scratchDirectory } from '../../helpers/migration';
@@ -28,12 +28,15 @@ async function readPidFile(file: string): Promise<number> {
 }
 
 /**
- * A reader, its status, and what it left for `cat`; the input comes when the reader has been where it was
- * sent.
+ * Runs `reader` and then `cat` on the same pipe. The input is written after the reader has migrated to each
+ * of `nodes` in turn.
+ *
+ * @returns the reader's output, the reader's exit status in brackets, and the input that was left for `cat`
  */
 async function readThenRest(reader: string, input: string, nodes: readonly string[]): Promise<string> {
   const filePrefix = `${scratch.path}/${++runs}`;
-  // By one write: bash itself would write line by line, and what the reader finds there would be chance.
+  // Use the external printf, which makes a single write. The bash builtin writes line by line, so the amount
+  // of data that the reader finds would depend on timing.
   const feed = `until [ -e ${filePrefix}.go ]; do sleep 0.05; done; env printf '${input}'; touch ${filePrefix}.fed`;
   const running = lab.exec('n1', [
     'bash',
@@ -51,7 +54,7 @@ const POLLER =
 
 test.each([
   ['a read of ten bytes', 'head -c 10', '0123456789abcdef'],
-  ['lines out of a pipe, which are read by blocks', 'head -n 1', 'one\\ntwo\\n'],
+  ['a line reader that reads in blocks', 'head -n 1', 'one\\ntwo\\n'],
   ['a shell that reads byte by byte', 'bash -c "read x; read y; echo got \\$y"', 'one\\ntwo\\nthree\\n'],
   ['a reader that waits with select and reads what it needs', POLLER, '0123456789'],
   [
@@ -65,19 +68,19 @@ test.each([
     '0123456789',
   ],
   [
-    'a program that is told of input and ends without reading it',
+    'a program that polls for input and exits without reading',
     '/usr/bin/python3 -c "import select\nselect.select([0], [], [])"',
     '0123456789',
   ],
   ['splice', '/usr/bin/python3 -c "import os\nr, w = os.pipe()\nos.splice(0, w, 7)"', '0123456789'],
   ['a program that reads nothing', 'sh -c "until [ -e FED ]; do sleep 0.05; done"', '0123456789'],
-  ['the end of the input', 'cat', 'all of it'],
-])('%s', async (_name, reader, input) => {
+  ['a read to end-of-file', 'cat', 'all of it'],
+])('consumes the same input as a local run: %s', async (_name, reader, input) => {
   const local = await readThenRest(reader, input, []);
   expect(await readThenRest(reader, input, ['n2'])).toBe(local);
 });
 
-test('ten bytes in three reads with a move before each: the second reader gets the eleventh', async () => {
+test('leaves the eleventh byte for the next reader after three reads with a migration before each', async () => {
   const filePrefix = `${scratch.path}/hops`;
   const steps = `for n in 3 3 4; do until [ -e ${filePrefix}.$n.$i ]; do sleep 0.05; done; i=x$i; head -c $n; done`;
   const running = lab.exec('n1', [
@@ -97,7 +100,7 @@ test('ten bytes in three reads with a move before each: the second reader gets t
   expect((await running).stdout).toBe('0123456789\nabcdef');
 });
 
-test('a program that polls a shared pipe is soon asked for more than a byte at a time', async () => {
+test('soon transfers more than one byte at a time for a program that polls a shared pipe', async () => {
   const filePrefix = `${scratch.path}/loop`;
   const loop =
     'import os, select, sys\nwhile True:\n  select.select([0], [], [])\n  data = os.read(0, 65536)\n  if not data: break\n  os.write(1, data)';
@@ -117,7 +120,7 @@ test('a program that polls a shared pipe is soon asked for more than a byte at a
   expect((await running).stdout).toBe((await lab.exec('n1', ['bash', '-c', 'seq 500000 | md5sum'])).stdout);
 });
 
-test('every byte once through a shared pipe while the reader moves, the network breaks and an agent starts again', async () => {
+test('delivers each byte of a shared pipe once despite migrations, a partition and an agent restart', async () => {
   const filePrefix = `${scratch.path}/bulk`;
   const feed = `for ((i = 1;; i++)); do seq $i 20000; [ -e ${filePrefix}.go ] && break; sleep 0.05; done; echo $i > ${filePrefix}.rounds`;
   const running = lab.exec(
@@ -145,7 +148,7 @@ test('every byte once through a shared pipe while the reader moves, the network 
   expect(received).toBe(expected.stdout);
 });
 
-test('a Unix socket that a shell and its child read in turn', async () => {
+test('lets a shell and its migrated child read a Unix socket in turn', async () => {
   const filePrefix = `${scratch.path}/socket`;
   const parent = `
 const { spawn } = require('node:child_process');
@@ -159,7 +162,7 @@ const timer = setInterval(() => { if (existsSync('${filePrefix}.go')) { clearInt
   expect((await running).stdout).toBe('0123456789\nabcdef');
 });
 
-test('lines of several writers do not mix', async () => {
+test('does not interleave the lines of several writers', async () => {
   const filePrefix = `${scratch.path}/lines`;
   const writer = (letter: string): string =>
     `until [ -e ${filePrefix}.go ]; do sleep 0.05; done; exec awk "BEGIN { for (i = 0; i < 20000; i++) { print \\"${letter.repeat(61)}\\"; fflush() } }"`;

@@ -1,4 +1,5 @@
-// Each kind of standard stream a program can have, with the program moved away and on while it is in use.
+// Tests each kind of standard stream while the program that uses the stream migrates, as well as the delivery
+// of exit statuses and signals.
 import { readFileSync, writeFileSync } from 'node:fs';
 import type { Lab } from '../../helpers/lab';
 import {
@@ -23,7 +24,7 @@ afterAll(async () => {
   scratch.remove();
 });
 
-// Counts, computing, and stays at 20 until there is the file.
+// Returns a CPU-bound awk command that prints 0 to 39, and spins at 20 until the file `gate` exists.
 const count = (gate: string): string =>
   `awk 'BEGIN{for(i=0;i<40;i++){for(j=0;j<1e6;j++);print i;while(i==20&&(getline x<"${gate}")<0)for(j=0;j<1e6;j++);}}'`;
 const NUMBERS = Array.from({ length: 40 }, (_unused, index) => `${index}\n`).join('');
@@ -33,7 +34,7 @@ async function migrateTwice(comm = 'awk'): Promise<void> {
   for (const node of ['n2', 'n3']) await migrateTo(lab, pid, node);
 }
 
-test('a regular file: offset kept, and shared with what the shell writes after it', async () => {
+test("preserves the offset of a regular file, and shares it with the shell's later writes", async () => {
   const gate = `${scratch.path}/file-moved`;
   const running = lab.exec('n1', [
     'bash',
@@ -46,7 +47,7 @@ test('a regular file: offset kept, and shared with what the shell writes after i
   expect(readFileSync(`${scratch.path}/out`, 'utf8')).toBe(`before\n${NUMBERS}after\n`);
 });
 
-test('/dev/null as input and output', async () => {
+test('migrates a program with /dev/null as input and output', async () => {
   const gate = `${scratch.path}/null-moved`;
   const running = lab.exec('n1', ['bash', '-c', `${count(gate)} < /dev/null > /dev/null; echo $?`]);
   await migrateTwice();
@@ -54,7 +55,7 @@ test('/dev/null as input and output', async () => {
   expect((await running).stdout).toBe('0\n');
 });
 
-test('Unix sockets, which Node gives its children', async () => {
+test('relays the Unix sockets that Node.js gives its children as standard streams', async () => {
   const parent = `
 const { spawn } = require('node:child_process');
 const child = spawn('awk', ['{ print "got", $1; fflush(); n++ } END { print "lines", n; exit 9 }']);
@@ -69,7 +70,7 @@ child.on('close', (code) => { console.log(out.split('\\n').length, out.trim().sp
   expect((await running).stdout).toBe('152 lines 150 9\n');
 });
 
-test('what the program had set a socket to: flags, time limits, buffers, credentials', async () => {
+test('preserves the flags, timeouts, buffer sizes and credential options of a socket', async () => {
   const child = `
 import fcntl, os, socket, struct, sys, time
 s = socket.socket(fileno=0)
@@ -104,7 +105,7 @@ ours.recv(9); ours.sendall(b"as many as it waits for"); child.wait()`;
   });
 });
 
-test('a reader that ends early ends the writer with SIGPIPE', async () => {
+test('terminates a migrated writer with SIGPIPE when the reader exits early', async () => {
   const gate = `${scratch.path}/writer-moved`;
   const running = lab.exec('n1', [
     'bash',
@@ -113,7 +114,7 @@ test('a reader that ends early ends the writer with SIGPIPE', async () => {
   ]);
   await migrateTwice();
   writeFileSync(gate, '');
-  // mawk reports a write error with 2
+  // mawk exits with status 2 after a write error.
   expect((await running).stdout).toMatch(/^[0-9a-f]{32} {2}-\n(141|2)\n$/);
 });
 
@@ -123,7 +124,7 @@ test.each([
   ['exit 255', 'exit 255', '255'],
   ['SIGTERM to itself', 'kill -TERM $$', '143'],
   ['SIGKILL to itself', 'kill -KILL $$', '137'],
-])('%s reaches wait', async (_name, end, status) => {
+])('reports %s to the waiting parent', async (_name, end, status) => {
   const go = `${scratch.path}/go-${status}`;
   const running = lab.exec('n1', [
     'bash',
@@ -146,7 +147,7 @@ test.each([
   ['KILL', '137'],
   ['INT', '130'],
   ['USR1', '138'],
-])('SIG%s sent at home reaches the body and ends it as at home', async (signal, status) => {
+])('terminates the guest with SIG%s sent on the home node', async (signal, status) => {
   const file = `${scratch.path}/sleep-${signal}`;
   const running = lab.exec('n1', [
     'bash',
@@ -167,7 +168,7 @@ os.execvp("sleep", ["sleep", "54321"])' ${file} & wait $!; echo $?`,
   expect((await running).stdout).toBe(`${status}\n`);
 });
 
-test('a program in raw mode on a terminal: keys, answers, mode, window size, and the mode put back', async () => {
+test('relays keys, output, raw mode and window size of a terminal, and restores the mode at exit', async () => {
   const fixture = compileFixture('terminal', scratch.path);
   const driver = `
 import os, pty, sys, time, fcntl, termios, struct, subprocess, re

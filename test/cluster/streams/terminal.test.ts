@@ -1,4 +1,4 @@
-// An interactive bash in a real terminal (tmux), whose foreground program moves while it is used.
+// Tests an interactive bash on a real terminal (tmux), whose programs migrate while they are in use.
 import type { Lab } from '../../helpers/lab';
 import { eventually, migrateTo, pidOf } from '../../helpers/migration';
 import { Terminal } from '../../helpers/tmux';
@@ -24,14 +24,15 @@ afterAll(async () => {
   await lab.stop();
 });
 
-test('less goes on drawing, follows the window, and puts the terminal back', async () => {
+test('keeps less drawing and following the window size, and restores the terminal settings', async () => {
   await terminal.run('for i in $(seq 1000); do echo "row $i end"; done > /tmp/krg-rows; less /tmp/krg-rows');
   await terminal.waitForScreen(/row 1 end/);
   await migrateTo(lab, await pidOf(lab, 'less'), 'n2');
   terminal.type('Space');
   await terminal.waitForScreen(/row 30 end/);
   terminal.resize(60, 12);
-  // it drops keys typed while it draws anew; until then tmux leaves the last rows, not the first ones
+  // less discards keys that are typed while it redraws, so wait for the redraw. Before the redraw, the
+  // shrunken tmux window shows the last rows of the page instead of the first rows.
   await terminal.waitForScreen(/^row 2\d end\n(row \d+ end\n){10}:/);
   terminal.type('1', '0', '0', 'g');
   await terminal.waitForScreen(/^row 100 end\n(row \d+ end\n){10}:/);
@@ -43,7 +44,7 @@ test('less goes on drawing, follows the window, and puts the terminal back', asy
   expect(await terminal.waitForScreen(/icanon\n echo/)).not.toMatch(/Stopped/);
 });
 
-test('cat: lines are edited at home, Ctrl-Z and fg work, Ctrl-D ends it', async () => {
+test('supports line editing, Ctrl-Z, fg and Ctrl-D for a migrated cat', async () => {
   await startAndMigrate('cat', 'cat');
   terminal.type('hellx', 'BSpace', 'o', 'Enter');
   expect(await terminal.waitForScreen(/hello\nhello\n/)).not.toMatch(/Stopped/);
@@ -60,7 +61,7 @@ test('cat: lines are edited at home, Ctrl-Z and fg work, Ctrl-D ends it', async 
   await terminal.waitForScreen(/status 0\n/);
 });
 
-test('moved in the background, with the settings of the shell’s prompt, it has lines and Ctrl-D after fg', async () => {
+test('supports line input and Ctrl-D after fg for a program that migrated while the shell was at its prompt', async () => {
   await terminal.run(`perl -e '$| = 1; sleep 1 until -e "/tmp/krg-cue"; print while <STDIN>' &`);
   await terminal.waitForPrompt();
   await migrateTo(lab, await pidOf(lab, 'perl'), 'n2');
@@ -80,7 +81,7 @@ test('moved in the background, with the settings of the shell’s prompt, it has
   await lab.output('n1', ['rm', '/tmp/krg-cue']);
 });
 
-test('what is typed while a program runs elsewhere that does not read it is for the shell', async () => {
+test('leaves type-ahead for the shell when the migrated program does not read it', async () => {
   const pid = await startAndMigrate('sleep 12346', 'sleep');
   terminal.type('echo typed $((20+3))', 'Enter');
   await terminal.waitForScreen(/echo typed/);
@@ -88,12 +89,12 @@ test('what is typed while a program runs elsewhere that does not read it is for 
   await terminal.waitForScreen(/typed 23\n/);
 });
 
-test('a program that asks for keys without waiting gets them', async () => {
+test('delivers keys to a program that polls the terminal with a zero timeout', async () => {
   const game =
     'import os,select,sys,time,tty\ntty.setcbreak(0)\nprint("ready",flush=True)\nwhile True:\n  time.sleep(.01)\n  if select.select([0],[],[],0)[0]:\n    k=os.read(0,1)\n    print("key",k,flush=True)\n    if k==b"q": break';
   await lab.exec('n1', ['tee', '/tmp/krg-keys.py'], { stdin: game });
   await startAndMigrate('/usr/bin/python3 /tmp/krg-keys.py', 'python3');
-  await terminal.waitForScreen(/^ready$/m); // setcbreak throws away what was typed before
+  await terminal.waitForScreen(/^ready$/m); // setcbreak discards earlier input
   terminal.type('x');
   await terminal.waitForScreen(/key b'x'\n/);
   terminal.type('q');
@@ -103,7 +104,7 @@ test('a program that asks for keys without waiting gets them', async () => {
   await terminal.waitForPrompt();
 });
 
-test('Ctrl-C ends the body and the shell sees it', async () => {
+test('terminates the guest on Ctrl-C, and reports the signal to the shell', async () => {
   await startAndMigrate('sleep 12345', 'sleep');
   terminal.type('C-c');
   await terminal.waitForPrompt();
@@ -111,11 +112,12 @@ test('Ctrl-C ends the body and the shell sees it', async () => {
   await terminal.waitForScreen(/status 130\n/);
 });
 
-test('a stopped deputy stops its body, and SIGCONT continues both', async () => {
+test('stops the guest when its deputy is stopped, and continues both on SIGCONT', async () => {
   const pid = await startAndMigrate("awk 'BEGIN{for(;;);}' & clear", 'awk');
   const state = async (): Promise<string> =>
     (await lab.exec('n1', ['krgps', '--no-headers', '-o', 'node,stat', '-p', String(pid)])).stdout.trim();
-  await eventually(state, (text) => /^n2 R/.test(text)); // it may still wait for a page of its program
+  // awk may still be waiting for a page of its executable.
+  await eventually(state, (text) => /^n2 R/.test(text));
   await lab.exec('n1', ['kill', '-STOP', String(pid)]);
   await eventually(state, (text) => /^n2 T/.test(text));
   await lab.exec('n1', ['kill', '-CONT', String(pid)]);

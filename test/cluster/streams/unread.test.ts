@@ -1,5 +1,5 @@
-// Bytes on their way when the program moves, three hops in a row: written and not yet read, in each
-// direction, of each kind.
+// Tests data that has been written but not yet read when a program migrates three times in a row. The tests
+// cover both directions and each kind of stream.
 import type { Lab } from '../../helpers/lab';
 import { compareWithMigration } from '../../helpers/compare';
 import { scratchDirectory } from '../../helpers/migration';
@@ -21,7 +21,8 @@ afterAll(async () => {
 });
 
 const SETUP = `rm -f ${GO} ${READY} ${FIFO}; mkfifo ${FIFO}\n`;
-// Tells its PID, reads nothing before it is told to, then everything.
+// Python prelude that writes its PID to READY and then waits for the file GO, so that the program reads
+// nothing until the migrations are done.
 const DELAYED_READER = `import hashlib, os, sys, time
 open("${READY}", "w").write("%d\\n" % os.getpid())
 while not os.path.exists("${GO}"): time.sleep(0.02)
@@ -33,7 +34,7 @@ const MIGRATE_SCRIPT = `until_file ${READY}; pid=$(cat ${READY}); hop $pid n2 n3
 test.each([
   ['a pipe', `seq 200000 | python3 -c '${DELAYED_READER}${SUM}' & ${MIGRATE_SCRIPT}; wait $!`],
   [
-    'a pipe with little in it, closed',
+    'a closed pipe with little data',
     `(echo a; echo b) | python3 -c '${DELAYED_READER}${SUM}' & ${MIGRATE_SCRIPT}; wait $!`,
   ],
   [
@@ -41,23 +42,26 @@ test.each([
     `python3 -c '${DELAYED_READER}${SUM}' < ${FIFO} & exec 3> ${FIFO}; seq 9000 >&3; ${MIGRATE_SCRIPT}; echo end >&3; exec 3>&-; wait $!`,
   ],
   [
-    'a named pipe whose writer has gone',
+    'a named pipe whose writer has exited',
     `python3 -c '${DELAYED_READER}${SUM}' < ${FIFO} & seq 9000 > ${FIFO}; ${MIGRATE_SCRIPT}; wait $!`,
   ],
   [
-    'a named pipe with only its end unread',
+    'a named pipe with only end-of-file left',
     `python3 -c 'import os
 os.read(0, 100)
 ${DELAYED_READER}${SUM}' < ${FIFO} & echo > ${FIFO}; ${MIGRATE_SCRIPT}; wait $!`,
   ],
-  ['a file of its own', `python3 -c '${DELAYED_READER}${SUM}' < /usr/bin/bash & ${MIGRATE_SCRIPT}; wait $!`],
-])('%s', async (_name, script) => {
+  [
+    'an unshared regular file',
+    `python3 -c '${DELAYED_READER}${SUM}' < /usr/bin/bash & ${MIGRATE_SCRIPT}; wait $!`,
+  ],
+])('preserves unread input in %s', async (_name, script) => {
   const { baseline, migrated } = await compareWithMigration(lab, SETUP + script);
   expect(baseline).toMatch(/^\d+ [0-9a-f]{32}\nexit 0\n$/);
   expect(migrated).toBe(baseline);
 });
 
-test('output that nobody has read yet, more than a pipe holds', async () => {
+test('preserves unread output that exceeds the capacity of a pipe', async () => {
   const { baseline, migrated } = await compareWithMigration(
     lab,
     `${SETUP}
@@ -71,14 +75,14 @@ wait $all; rm ${GO}2`,
   expect(migrated).toBe(baseline);
 });
 
-test('a socket that is both input and output, unread in both directions', async () => {
+test('preserves unread data in both directions of a socket that is both input and output', async () => {
   const parent = `
 import hashlib, os, socket, subprocess, sys
 ours, theirs = socket.socketpair()
 child = subprocess.Popen(["python3", "-c", sys.argv[1]], stdin=theirs, stdout=theirs)
 theirs.close()
 ours.sendall(b"question " * 5000)
-print(open(sys.argv[2]).read(1))   # the shell has moved the child
+print(open(sys.argv[2]).read(1))   # blocks until the shell has migrated the child
 ours.sendall(b"more"); ours.shutdown(socket.SHUT_WR)
 data = b"".join(iter(lambda: ours.recv(65536), b""))
 print(len(data), hashlib.md5(data).hexdigest(), data[-40:], child.wait())`;
@@ -96,10 +100,11 @@ wait $all`,
   expect(migrated).toBe(baseline);
 });
 
-test('a terminal: complete lines, an end of input and half a line that is finished later', async () => {
+test("preserves complete lines, an end-of-file and a partial line in a terminal's input", async () => {
   const child = `${DELAYED_READER}
 for _ in range(5): print(os.read(0, 100))`;
-  // what it got is found wherever the echo was when it wrote
+  // The driver extracts the child's output with a regular expression, because the terminal's echo may be
+  // interleaved with that output.
   const driver = `
 import os, pty, re, sys, time
 pid, master = pty.fork()

@@ -1,5 +1,7 @@
-// Two machines whose agents are root's, and the laptop of somebody who is nobody there: one cluster for
-// tasks. What he may have done by his agent, which he can have say anything, is what he may do himself.
+// Tests tasks (JavaScript programs that declare their state and migrate without CRIU) in a mixed cluster. n1
+// and n2 run root agents. n3 is a laptop with a rootless agent, whose owner is the user "nobody" on the other
+// nodes. The owner controls that agent and can make it send anything, so the cluster must allow the agent
+// only what the owner could do directly.
 import { chmodSync, chownSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
@@ -11,7 +13,8 @@ import { refusalStderr, refusalText } from '../../helpers/refusal-matchers';
 
 const LINES = join(__dirname, '../../fixtures/lines.mjs');
 const BUSY = join(__dirname, '../../fixtures/busy-task.mjs');
-// on the machines; on her laptop, which has users of its own; and somebody else
+// Alice's user ID on n1 and n2, her user ID on the laptop (which has its own accounts), and another user's
+// ID.
 const [ALICE, AT_LAPTOP, BOB] = [65534, 51000, 51001];
 const scratch = scratchDirectory();
 const home = join(scratch.path, 'alice');
@@ -71,7 +74,8 @@ beforeAll(async () => {
     ({ stdout }) => stdout === '1:online\n2:online\n3:online\n',
     60_000,
   );
-  await lab.output('n1', ['krgadm', 'cluster', 'stop', '--stay']); // a task is where the test has put it
+  // Turn off balancing, so that tasks stay where the tests put them.
+  await lab.output('n1', ['krgadm', 'cluster', 'stop', '--stay']);
   expect(await runOnLaptop('krgadm', 'cluster', 'stop', '--stay')).toMatchObject({ code: 0 });
 }, 180_000);
 afterAll(async () => {
@@ -86,7 +90,10 @@ interface Task {
   end(): Promise<CommandResult>;
 }
 
-/** Starts a task that prints lines until it is told to end; `pid` is the one that `node` shows. */
+/**
+ * Starts a task on `node` that prints numbered lines until `end` is called. The returned `pid` is the cluster
+ * PID that krgps shows.
+ */
 async function start(node: 'n1' | 'n3', name: string, uid = ALICE): Promise<Task> {
   const command = ['sh', '-c', 'exec krgrun --task "$@"', 'sh', LINES, join(scratch.path, name)];
   const run =
@@ -114,7 +121,7 @@ const locationsOf = async (pid: number): Promise<string[]> =>
     lab.output('n2', ['krgps', '-p', String(pid), '-o', 'node=']),
     lab.output(...atLaptop('krgps', '-p', String(pid), '-o', 'node=')),
   ]).then((output) => output.map((text) => text.trim()));
-/** The same for who watches the cluster at n1. */
+/** Waits until a client of the Watch RPC on n1 sees the process on the node with the given ID. */
 const waitUntilWatchedOn = async (pid: number, node: number): Promise<unknown> =>
   eventually(
     () => watchOnce(lab, 'n1'),
@@ -125,7 +132,7 @@ const onAll = (node: string): string[] => [node, node, node];
 const waitForProgress = async (run: TestProcess): Promise<unknown> =>
   run.waitForOutput(new RegExp(`line ${run.stdout.split('\n').length + 2}\n`));
 
-test('a task of a machine goes to the laptop and back, and all see where it is', async () => {
+test('migrates a task from a root agent to the laptop and back, and shows its location on all nodes', async () => {
   const { run, pid, end } = await start('n1', 'there-and-back');
   expect(await lab.exec('n2', [...as(ALICE), 'migrate', String(pid), 'laptop'], { cwd: '/' })).toMatchObject({
     code: 0,
@@ -143,7 +150,7 @@ test('a task of a machine goes to the laptop and back, and all see where it is',
   expect(done.stdout).toContain(`user ${ALICE}`);
 });
 
-test('a task of the laptop runs on a machine as its user there, is moved from any, and comes home', async () => {
+test("runs a laptop task under its owner's cluster user ID, and lets any node migrate it or send it home", async () => {
   const { run, pid, end } = await start('n3', 'from-the-laptop');
   expect(await locationsOf(pid)).toEqual(onAll('laptop'));
   await waitUntilWatchedOn(pid, 3);
@@ -160,10 +167,10 @@ test('a task of the laptop runs on a machine as its user there, is moved from an
     (): Promise<CommandResult> => lab.exec('n1', ['krgadm', 'why', String(pid)]),
     (): Promise<CommandResult> => runOnLaptop('krgadm', 'why', String(pid)),
   ])
-    // n2 has to have looked at it
+    // Poll until n2 has sampled the task.
     await eventually(explain, ({ stdout }) => /\(lines\.mjs\) migrated to n2 .* ago/.test(stdout));
   const uids = 'stat -c %u $(pgrep -f "[r]unner-main.js" | sed "s,^,/proc/,")';
-  // that of an earlier task may still be ending
+  // Poll, because the runner process of an earlier task may still be exiting.
   await eventually(
     () => lab.exec('n2', ['sh', '-c', uids]),
     ({ stdout }) => stdout === `${ALICE}\n`,
@@ -175,7 +182,7 @@ test('a task of the laptop runs on a machine as its user there, is moved from an
   expect(done.stdout).toContain(`user ${AT_LAPTOP}`);
 });
 
-test('tasks end by a signal from either side, and of his own user alone', async () => {
+test("lets users signal their own tasks from either kind of node, but not other users' tasks", async () => {
   const [aliceTask, bobTask] = [await start('n3', 'hers'), await start('n1', 'his', BOB)];
   expect(await lab.exec('n1', [...as(BOB), 'krgkill', String(aliceTask.pid)], { cwd: '/' })).toMatchObject({
     code: 1,
@@ -226,7 +233,7 @@ test('tasks end by a signal from either side, and of his own user alone', async 
   expect(await bobTask.end()).toMatchObject({ code: 0 });
 });
 
-test('what is too much for the laptop goes to the machines by itself, and they send it on', async () => {
+test('balances tasks from an overloaded laptop to the other nodes, which can drain them again', async () => {
   const file = join(scratch.path, 'busy');
   const started = [...Array.from({ length: 5 }, () => '--home'), '--best'].map((placement) =>
     lab.spawn(...atLaptop('krgrun', placement, '--task', BUSY, file)),
@@ -240,13 +247,13 @@ test('what is too much for the laptop goes to the machines by itself, and they s
   expect(await runOnLaptop('krgadm', 'cluster', 'start')).toMatchObject({ code: 0 });
   await eventually(locations, (nodes) => nodes.filter((node) => node !== 'laptop').length >= 2, 60_000);
   expect(await runOnLaptop('krgadm', 'cluster', 'stop', '--stay')).toMatchObject({ code: 0 });
-  await lab.output('n1', ['krgadm', 'nodes', 'expel', 'n1']); // has their home move them
+  await lab.output('n1', ['krgadm', 'nodes', 'expel', 'n1']); // n1 asks the tasks' home node to migrate them
   expect(await locations()).not.toContain('n1');
   writeFileSync(file, '');
   for (const run of started) expect(await run.result()).toMatchObject({ code: 0 });
 }, 120_000);
 
-test('no process goes there, and what is done to machines leaves it alone', async () => {
+test('refuses to send processes to the laptop, and skips the laptop in cluster-wide operations', async () => {
   const sleep = lab.spawn('n1', ['krgrun', 'sh', '-c', 'echo $$; exec sleep 1000'], { stdin: '' });
   const [, pid = ''] = await sleep.waitForOutput(/(\d+)\n/);
   expect(await lab.exec('n1', ['migrate', pid, 'laptop'])).toMatchObject({

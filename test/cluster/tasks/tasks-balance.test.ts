@@ -1,5 +1,5 @@
-// Tasks that nobody tells where to run: the scheduler places them, moves them, says why, and empties a node
-// of them.
+// Tests automatic scheduling of tasks (JavaScript programs that declare their state and migrate without
+// CRIU). The scheduler must place tasks, migrate them, explain its decisions, and drain tasks from a node.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
@@ -30,7 +30,7 @@ async function start(end: string, ...options: string[]): Promise<{ run: TestProc
   return { run, pid: Number.parseInt(run.stderr, 10) };
 }
 
-test('tasks that all begin on one node do not stay there', async () => {
+test('spreads tasks that all start on one node', async () => {
   const tasks = await Promise.all(Array.from({ length: 6 }, () => start('end-1', '--home')));
   const nodes = (): Promise<string[]> => Promise.all(tasks.map(({ pid }) => locateProcess(lab, pid)));
   await eventually(nodes, (locations) => locations.filter((node) => node === 'n2').length >= 2, TIMEOUT_MS);
@@ -43,11 +43,12 @@ test('tasks that all begin on one node do not stay there', async () => {
         explanation.startsWith(`${tasks[index]!.pid} (busy-task.mjs) migrated to n2 `),
       ),
     TIMEOUT_MS,
-  ); // some may have gone back
+  ); // Only some explanations need to match, because some tasks may have returned to n1.
   expect(await lab.output('n1', ['krgadm', 'log'])).toMatch(
     /migrating \d+ \(busy-task\.mjs\), which would save/,
   );
-  await lab.output('n1', ['krgadm', 'cluster', 'stop', '--stay']); // or they would go back
+  // Turn off balancing, or the tasks would return to n2 after the drain.
+  await lab.output('n1', ['krgadm', 'cluster', 'stop', '--stay']);
   await lab.output('n1', ['krgadm', 'nodes', 'expel', 'n2']);
   expect(await nodes()).toEqual(tasks.map(() => 'n1'));
   writeFileSync(join(scratch.path, 'end-1'), '');
@@ -58,7 +59,7 @@ test('tasks that all begin on one node do not stay there', async () => {
     });
 }, 180_000);
 
-test('a task begins where a processor is free', async () => {
+test('launches a task on the node with a free CPU', async () => {
   const before = await Promise.all(Array.from({ length: 4 }, () => start('end-2', '--home')));
   const { run, pid } = await start('end-2', '--best');
   expect(await locateProcess(lab, pid)).toBe('n2');

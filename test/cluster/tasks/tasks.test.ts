@@ -1,4 +1,6 @@
-// krgrun --task on machines whose agents are root's: beside processes, and with the rights of who starts it.
+// Tests `krgrun --task` on nodes with root agents. A task is a JavaScript program that declares its state and
+// migrates without CRIU. A task must appear alongside ordinary processes, and must run with the credentials
+// of the user who started it.
 import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
@@ -43,7 +45,7 @@ async function start(end: string, ...options: string[]): Promise<{ run: TestProc
   return { run, pid: Number.parseInt(run.stderr, 10) };
 }
 
-test('a task moves with its user, is listed once, and nobody else moves it', async () => {
+test("migrates a task under its owner's user ID, lists it once, and refuses migration by other users", async () => {
   const { run, pid } = await start('end-1');
   const foreign = await lab.exec(
     'n2',
@@ -74,25 +76,25 @@ test('a task moves with its user, is listed once, and nobody else moves it', asy
   expectAllLines(run.stdout);
 });
 
-test('to ps and pgrep it is a process that computes, called by its file', async () => {
+test('shows a task in ps and pgrep as a running process named after its file', async () => {
   const run = lab.spawn('n1', ['krgrun', '--node', 'n2', '--task', BUSY, join(scratch.path, 'end-3')], {
     stdin: '',
   });
   await run.waitForOutput(/begun\n/);
   const listProcess = (): Promise<string> =>
     lab.output('n2', ['krgps', '-C', 'busy-task.mjs', '-o', 'cputimes=,stat=,args=']);
-  // its krgrun uses less than a second
+  // krgrun itself uses less than a second of CPU time, so three seconds or more must come from the task.
   await eventually(
     listProcess,
     (line) => /^ *([3-9]|\d\d+) R\S* +krgrun --task \S+busy-task\.mjs /.test(line),
-    60_000, // in which it gets three seconds of a busy CPU
+    60_000, // enough for the task to get three seconds of a busy CPU
   );
   expect(await lab.output('n2', ['krgpgrep', '-c', 'busy-task'])).toBe('1');
   writeFileSync(join(scratch.path, 'end-3'), '');
   expect(await run.result()).toMatchObject({ code: 0 });
 });
 
-test('kill at home ends it where it is; a node that loses power does not', async () => {
+test('ends a remote task on a kill at home, and recovers a task whose node loses power', async () => {
   const killed = await start('never', '--node', 'n2');
   await lab.output('n1', ['kill', String(killed.pid)]);
   expect(await killed.run.result()).toMatchObject({ code: 143 });

@@ -1,4 +1,5 @@
-// What whoever watches the cluster is told, on another node than the one where it happens.
+// Tests the agent's Watch RPC, the stream of cluster changes that monitoring tools use. The client connects
+// to n2, and the observed events happen on other nodes.
 import { join } from 'node:path';
 import type { LocalAgent } from '../../../cli/in-agent/agent-client';
 import type { ClusterChange__Output, Process__Output, Viewer } from '../../../proto';
@@ -16,9 +17,9 @@ const ANNA = 51_000;
 let lab: Lab, agent: LocalAgent;
 const stop = new AbortController();
 
-/** All that was told, as one who watches keeps it. */
+/** The cluster state, accumulated from all received changes as a real client would keep it. */
 const clusterState = { processes: new Map<number, Process__Output>(), states: new Map<string, string>() };
-/** Every place of a process, in order. */
+/** One entry per received change, in order, listing "PID NODE" for every known process. */
 let locations: string[] = [];
 const migrations: string[] = [];
 
@@ -55,7 +56,8 @@ const waitForLoops = async (
     predicate,
   );
 
-// An agent that had no CPU for seconds is taken for one that is gone.
+// Watches the cluster until the tests end. Reconnects whenever the stream ends, because the client treats an
+// agent that got no CPU time for a few seconds as gone.
 async function watch(): Promise<void> {
   while (!stop.signal.aborted) await agent.watch(applyChange, stop.signal);
 }
@@ -78,7 +80,7 @@ afterEach(async () => {
   await waitForLoops((all) => all.length === 0);
 });
 
-test('a loop appears with the CPU it wants, is somewhere at every moment of its move, and is gone when it ends', async () => {
+test("reports a loop's CPU demand, lists the loop throughout its migration, and removes it on exit", async () => {
   const running = startLoop();
   const pid = await pidOf(lab, 'awk');
   const [observed] = await waitForLoops(([item]) => (item?.demand ?? 0) > 0.85);
@@ -92,7 +94,7 @@ test('a loop appears with the CPU it wants, is somewhere at every moment of its 
   await waitForLoops((all) => all.length === 0);
 });
 
-test('four loops on a node of one CPU want one each, whatever they get; the past tells of them, and so do they to a user', async () => {
+test('reports a full CPU of demand for each of four loops that share a CPU, keeps history, and serves ordinary users', async () => {
   for (let count = 0; count < 4; count++) startLoop();
   const four = await waitForLoops((all) => all.length === 4 && all.every(({ demand }) => demand > 0.85));
   expect(four.reduce((sum, { load }) => sum + load, 0)).toBeLessThan(1.3);
@@ -112,7 +114,7 @@ test('four loops on a node of one CPU want one each, whatever they get; the past
   expect(report.viewer.refused).toContainEqual({ call: 'Drain', message: 'only root may drain a node' });
 });
 
-test('where a process can go is what migrate says when it is told to', async () => {
+test("lists a process's possible destinations with the same refusal that migrate gives", async () => {
   startLoop();
   const pid = await pidOf(lab, 'awk');
   await lab.output('n1', ['krgadm', 'deny', String(pid), 'n3']);
@@ -132,7 +134,7 @@ test('where a process can go is what migrate says when it is told to', async () 
   expect(message).toMatch(refusalText('node-not-allowed', 'n3'));
 });
 
-test("another node's agent begins anew, and what runs there is told again", async () => {
+test("reports another node's processes again after its agent restarts", async () => {
   startLoop();
   await waitForLoops(([item]) => (item?.demand ?? 0) > 0.5);
   const agentPid = await lab.output('n1', ['pgrep', '-o', '-f', '^[^ ]*/node .*dist/agent/main.js --config']);

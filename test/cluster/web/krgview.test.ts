@@ -1,4 +1,4 @@
-// The page in a real browser, with a real cluster under it.
+// Tests krgview, the web interface, in a real browser against a cluster of virtual nodes.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
@@ -10,7 +10,7 @@ import { sharedLab } from '../../helpers/shared-lab';
 import { redirectPage } from '../../../web/browser';
 import { skipReason, openBrowser } from '../../view/browser';
 
-// What programs are called are words of others.
+// Process names are untrusted input, so the test program's name is HTML that the page must escape.
 const NAME = '<img src=x>';
 const PROGRAM = `echo -n '${NAME}' > /proc/$$/comm; while :; do :; done`;
 const AXE = readFileSync(require.resolve('axe-core/axe.min.js'), 'utf8');
@@ -35,7 +35,7 @@ withBrowser('krgview', () => {
     browser = await openBrowser();
     page = await browser.newPage({ viewport: { width: 1280, height: 800 }, reducedMotion: 'reduce' });
     pid = await pidOf(lab, NAME);
-    // As the browser that krgview opens gets there.
+    // Open the page through a redirect file, as krgview does when it launches a browser.
     const file = join(scratch.path, 'krg.html');
     writeFileSync(file, redirectPage(await eventually(addressOf, (address) => address !== '')));
     await page.goto(`file://${file}`);
@@ -62,7 +62,10 @@ withBrowser('krgview', () => {
     await page.mouse.move(to.x + to.width / 2, to.y + to.height / 2, { steps: 4 });
   }
 
-  /** Nothing that axe-core finds serious stays: while the agent is slow to answer, the page is dim. */
+  /**
+   * Waits until axe-core finds no serious accessibility violations in the CSS selector `scope`. Polls,
+   * because the page is dimmed while the agent is slow to reply, which lowers the contrast.
+   */
   async function expectAccessible(scope: string): Promise<void> {
     await eventually(
       () => findViolations(scope),
@@ -80,14 +83,14 @@ withBrowser('krgview', () => {
       .map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`);
   }
 
-  test('a drag moves a real program, and one can take it back', async () => {
+  test('migrates a real program by drag and drop, and undoes the migration', async () => {
     await drag('n2');
     await page.locator('.ghost', { hasText: 'to n2' }).waitFor();
     await page.mouse.up();
     await page.locator('.notes', { hasText: `${NAME} migrated to n2` }).waitFor();
     await eventually(
       () => lab.exec('n1', ['krgps', '--no-headers', '-o', 'node', '-p', String(pid)]),
-      ({ stdout }) => stdout.trim() === 'n2', // a busy n2 may not answer at once
+      ({ stdout }) => stdout.trim() === 'n2', // a busy n2 may not reply immediately
     );
     await page.getByRole('button', { name: 'Undo' }).click();
     await eventually(
@@ -96,7 +99,7 @@ withBrowser('krgview', () => {
     );
   });
 
-  test('a node that cannot have it says why before the drop', async () => {
+  test('shows why a node would refuse the program before the drop', async () => {
     await lab.output('n1', ['krgadm', 'node', 'block', 'n3']);
     try {
       await drag('n3');
@@ -109,7 +112,7 @@ withBrowser('krgview', () => {
     }
   });
 
-  test('keys do the same, and nothing is hard to read or without a name', async () => {
+  test('migrates a program from the keyboard and has no serious accessibility violations', async () => {
     await brick().focus();
     await page.keyboard.press('Enter');
     await page.getByRole('heading', { name: 'Standard output' }).waitFor();
@@ -117,11 +120,11 @@ withBrowser('krgview', () => {
     await expectAccessible('body');
     await page.keyboard.press('ArrowDown');
     await page.keyboard.press('Enter');
-    await page.getByRole('button', { name: 'Drain', exact: true }).waitFor(); // the machine below it
+    await page.getByRole('button', { name: 'Drain', exact: true }).waitFor(); // the panel of the node below the program
     await page.keyboard.press('ArrowUp');
     await page.keyboard.press('m');
     await page.getByRole('option', { name: 'n2' }).waitFor();
-    await expectAccessible('.menu'); // what lies behind it is dark
+    await expectAccessible('.menu'); // only the menu, because the page behind it is darkened
     await page.keyboard.type('n2');
     await page.keyboard.press('Enter');
     await eventually(
@@ -130,17 +133,17 @@ withBrowser('krgview', () => {
     );
   });
 
-  test('the page says that the agent is silent, and goes on when it has begun anew', async () => {
+  test('shows a banner while the agent is unresponsive, and recovers after the agent restarts', async () => {
     const agent = await lab.output('n1', ['pgrep', '-o', '-f', '^[^ ]*/node .*dist/agent/main.js --config']);
     const banner = page.getByText('The agent is not responding.');
     await lab.output('n1', ['kill', '-STOP', agent]);
     await banner.waitFor();
-    await lab.output('n1', ['kill', '-9', agent]); // the next one is another process
+    await lab.output('n1', ['kill', '-9', agent]); // the page must recover with a newly started agent
     await banner.waitFor({ state: 'detached' });
     await brick().waitFor();
   });
 
-  test('a tab without a key says how to get one, and goes on with the next address', async () => {
+  test('tells a tab without an access key how to get one, and works with a new address', async () => {
     await page.evaluate('sessionStorage.clear()');
     await page.reload();
     await page.getByRole('heading', { name: 'Open the URL that krgview prints' }).waitFor();
@@ -153,7 +156,7 @@ withBrowser('krgview', () => {
     await brick().waitFor();
   });
 
-  test('the page takes nothing from whoever has the port of a krgview that has ended', async () => {
+  test('ignores data from another server that takes over the port after krgview exits', async () => {
     const port = Number(new URL(page.url()).port);
     krgview.kill('SIGINT');
     expect((await krgview.result()).code).toBe(0);

@@ -49,14 +49,17 @@ test('the closed forms reproduce previously computed reference values', () => {
 test.each([
   [100, 8],
   [120, 12],
-])('matches the predicted mean, maximum and distribution of ages with %i nodes and a window of %i', (nodes, window) => {
-  const ages = measureAges(nodes, window, nodes + window);
-  expect(Math.abs(ages.mean / meanAgeOfTable(nodes, window) - 1)).toBeLessThan(0.1);
-  expect(Math.abs(ages.oldest / oldestAgeOfTable(nodes, window) - 1)).toBeLessThan(0.1);
-  for (const age of [0.2, 0.5, 1, 1.5, 2, 3].map((factor) => factor * meanAgeOfTable(nodes, window))) {
-    expect(Math.abs(ages.youngerThan(age) / youngerInTable(nodes, window, age) - 1)).toBeLessThan(0.1);
-  }
-});
+])(
+  'matches the predicted mean, maximum and distribution of ages with %i nodes and a window of %i',
+  (nodes, window) => {
+    const ages = measureAges(nodes, window, nodes + window);
+    expect(Math.abs(ages.mean / meanAgeOfTable(nodes, window) - 1)).toBeLessThan(0.1);
+    expect(Math.abs(ages.oldest / oldestAgeOfTable(nodes, window) - 1)).toBeLessThan(0.1);
+    for (const age of [0.2, 0.5, 1, 1.5, 2, 3].map((factor) => factor * meanAgeOfTable(nodes, window))) {
+      expect(Math.abs(ages.youngerThan(age) / youngerInTable(nodes, window, age) - 1)).toBeLessThan(0.1);
+    }
+  },
+);
 
 // Only the mean is checked here. The formula for the oldest entry ignores the age that entries have within
 // the window. With a window this large, the formula is 11% too low.

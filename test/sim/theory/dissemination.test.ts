@@ -21,9 +21,12 @@ test.each([
   [100, 40, 6.7],
   [1000, 20, 9.2],
   [10_000, 3, 11.6],
-])('push-pull gossip reaches %i nodes, averaged over %i runs, in about %f rounds', (nodes, seeds, expected) => {
-  expect(Math.abs(rounds(nodes, seeds, { pushPull: true }).mean - expected)).toBeLessThan(1);
-});
+])(
+  'push-pull gossip reaches %i nodes, averaged over %i runs, in about %f rounds',
+  (nodes, seeds, expected) => {
+    expect(Math.abs(rounds(nodes, seeds, { pushPull: true }).mean - expected)).toBeLessThan(1);
+  },
+);
 
 test.each([
   [100, 7.0],

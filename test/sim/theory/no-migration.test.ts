@@ -30,7 +30,10 @@ test.each([
   ['exponential', 0.7, exponential(1), 900],
   ['1/T up to 30 s', 0.5, pareto(1, 1, 30), 1_800],
   ['1/T up to 30 s', 0.7, pareto(1, 1, 30), 2_400],
-] as const)('gives %s lifetimes at rho %f a mean slowdown within five percent of 1/(1-rho)', (_name, rho, lifetimes, seconds) => {
-  const mean = (meanSlowdown(rho, lifetimes, seconds, 1) + meanSlowdown(rho, lifetimes, seconds, 2)) / 2;
-  expect(Math.abs(mean * (1 - rho) - 1)).toBeLessThan(0.05);
-});
+] as const)(
+  'gives %s lifetimes at rho %f a mean slowdown within five percent of 1/(1-rho)',
+  (_name, rho, lifetimes, seconds) => {
+    const mean = (meanSlowdown(rho, lifetimes, seconds, 1) + meanSlowdown(rho, lifetimes, seconds, 2)) / 2;
+    expect(Math.abs(mean * (1 - rho) - 1)).toBeLessThan(0.05);
+  },
+);

@@ -1,4 +1,4 @@
-// The tables of docs/reference/crash-matrix.md against those that the crash tests play.
+// Checks that docs/reference/crash-matrix.md matches the table of expected outcomes that the crash tests use.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { markdownTable } from '../../helpers/crash-rows';
@@ -16,7 +16,7 @@ test('docs/reference/crash-matrix.md lists every failpoint in order', () => {
   );
 });
 
-test('a row has a letter for each moment, and a dash is no cell', () => {
+test('parses a row with one letter per failpoint, and skips dashes', () => {
   expect(cellsOf('S--- ---- --- --- --K')).toEqual([
     { failpoint: 'home-described', expected: 'source' },
     { failpoint: 'home-done', expected: 'killed' },

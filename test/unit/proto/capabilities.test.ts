@@ -1,4 +1,5 @@
-// Capability sets: inheritance at fork, what changes are legal, and the sentences for those that are not.
+// Tests Kerrighed-style capability sets (per-process permissions such as CAN_MIGRATE, unrelated to Linux
+// capabilities): inheritance at fork, legal changes, and the error messages for illegal changes.
 import fc from 'fast-check';
 import {
   CAPABILITY_BITS,
@@ -17,8 +18,9 @@ import {
 import { refusalLike } from '../../helpers/refusal-matchers';
 
 /**
- * Any sets Kerrighed's kernel would have accepted: effective and inheritable permitted in permitted, and so
- * on.
+ * Generates sets that Kerrighed's kernel would accept. The effective and inheritable permitted sets are
+ * subsets of the permitted set, and the inheritable effective set is a subset of the inheritable permitted
+ * set.
  */
 const legalSets = fc
   .tuple(fc.integer({ min: 0, max: 0o37777 }), fc.nat(0o37777), fc.nat(0o37777), fc.nat(0o37777))
@@ -38,7 +40,7 @@ const describeChange = (sets: CapabilitySets, which: SetName, spec: string): unk
   return changed.ok ? 'accepted' : changed.error;
 };
 
-test('the bits are Kerrighed 3.x, then krg', () => {
+test("uses the bit numbers of Kerrighed 3.x, followed by krg's own", () => {
   expect(Object.entries(CAPABILITY_BITS).map(([name, bit]) => `${bit} ${name}`)).toEqual([
     '0 CHANGE_KERRIGHED_CAP',
     '1 CAN_MIGRATE',
@@ -58,11 +60,11 @@ test('the bits are Kerrighed 3.x, then krg', () => {
   expect(SUPPORTED).toBe(0o11067);
 });
 
-test('a mask is its names', () => {
+test('converts a mask to names and back', () => {
   fc.assert(fc.property(fc.nat(0o37777), (mask) => maskOf(namesIn(mask)) === mask));
 });
 
-test('by default a process may change its sets, and nothing else of it is in effect', () => {
+test('makes only CHANGE_KERRIGHED_CAP effective by default', () => {
   expect(defaultSets()).toEqual({
     effective: 0o1,
     permitted: 0o11067,
@@ -78,7 +80,7 @@ test('-d +CAN_MIGRATE in a shell makes its children migratable, not the shell', 
   expect(hasCapability(inheritAtFork(shell.value).effective, 'CAN_MIGRATE')).toBe(true);
 });
 
-test('inheriting twice is inheriting once, so that grandchildren have what children have', () => {
+test('inherits idempotently, so that grandchildren have the same sets as children', () => {
   fc.assert(
     fc.property(
       fc.record({
@@ -92,7 +94,7 @@ test('inheriting twice is inheriting once, so that grandchildren have what child
   );
 });
 
-test('a child of legal sets has legal sets', () => {
+test("gives a child legal sets if the parent's sets are legal", () => {
   fc.assert(
     fc.property(legalSets, (sets) => {
       const child = inheritAtFork(sets);
@@ -117,7 +119,7 @@ test.each([
   ['effective', '+FORK_DELAY', 0o11],
   ['effective', '+07', 0o7],
   ['effective', '+CAN_MIGRATE and more,DEBUG', 0o2003],
-] as const)('%s %s gives %i', (which, spec, mask) => {
+] as const)('changes the %s set with %s to %i', (which, spec, mask) => {
   const sets = { ...defaultSets(), inheritableEffective: 0o1 };
   expect(applyChange(sets, which, spec)).toEqual({ ok: true, value: { ...sets, [which]: mask } });
 });
@@ -164,7 +166,7 @@ test.each([
       'in the inheritable permitted set',
     ),
   ],
-] as const)('%s %s from the defaults is refused', (which, spec, expected) => {
+] as const)('refuses to change the default %s set with %s', (which, spec, expected) => {
   expect(describeChange(defaultSets(), which, spec)).toEqual(expected);
 });
 
@@ -179,11 +181,11 @@ test.each([
   'XCAN_MIGRATE',
   '+ CAN_MIGRATE',
   '-1',
-])('%j names no capability', (spec) => {
+])('rejects %j as an unknown capability', (spec) => {
   expect(describeChange(defaultSets(), 'effective', spec)).toEqual(refusalLike('unrecognized-capability'));
 });
 
-test('all changes of one command are judged together', () => {
+test('validates all changes of one command together', () => {
   const dropped = applyChanges(defaultSets(), [
     { setName: 'permitted', spec: '-CAN_MIGRATE' },
     { setName: 'inheritablePermitted', spec: '-CAN_MIGRATE' },
@@ -191,7 +193,7 @@ test('all changes of one command are judged together', () => {
   expect(dropped).toMatchObject({ ok: true, value: { permitted: 0o11065, inheritablePermitted: 0o11065 } });
 });
 
-test('what was dropped from the permitted set cannot come back, nor be used', () => {
+test('refuses to restore or use a capability that was dropped from the permitted set', () => {
   const reducedSets = {
     effective: 0o1,
     permitted: 0o11065,
@@ -214,13 +216,13 @@ test('what was dropped from the permitted set cannot come back, nor be used', ()
   );
 });
 
-test('without CHANGE_KERRIGHED_CAP nothing changes any more', () => {
+test('refuses all changes without CHANGE_KERRIGHED_CAP', () => {
   const frozenSets = { ...defaultSets(), effective: 0 };
   expect(mayChangeSets(frozenSets)).toBe(false);
   expect(describeChange(frozenSets, 'effective', '+CAN_MIGRATE')).toEqual(refusalLike('capabilities-locked'));
 });
 
-test('whatever is asked, legal sets stay legal and permitted never grows', () => {
+test('keeps legal sets legal and never enlarges the permitted set, for any change', () => {
   const names = fc.subarray(Object.keys(CAPABILITY_BITS), { minLength: 1 }).map((list) => list.join(','));
   const spec = fc.oneof(
     fc.tuple(fc.constantFrom('+', '-', ''), names).map(([sign, list]) => sign + list),

@@ -1,4 +1,5 @@
-// Sets written as cgroup names and read back, for the owner and for its descendants.
+// Tests how capability sets (permissions such as CAN_MIGRATE) are encoded in a cgroup name and decoded, both
+// for the process that owns the cgroup and for its descendants.
 import fc from 'fast-check';
 import { defaultSets, hasCapability, inheritAtFork, type CapabilitySets } from '../../../proto/capabilities';
 import { decodeSets, effectiveSetsFor, encodeSets, withMigration } from '../../../proto/capability-cgroup';
@@ -17,11 +18,11 @@ const anyNodeSet = fc.option(
 );
 const anyPid = fc.integer({ min: 1, max: 4_194_303 });
 
-test('the name of the defaults', () => {
+test('encodes the default sets', () => {
   expect(encodeSets(65_602, defaultSets(), false, 3)).toBe('e1.p11067.d1.i11067.l0@65602.3');
 });
 
-test('a name leads back to what it was made of, and is a plain file name', () => {
+test('round-trips any sets through a valid file name', () => {
   fc.assert(
     fc.property(
       anyPid,
@@ -41,7 +42,7 @@ test('a name leads back to what it was made of, and is a plain file name', () =>
   );
 });
 
-test('the owner has the sets as written, all others what a child inherits, at any depth', () => {
+test('gives the owner the encoded sets, and descendants at any depth the inherited sets', () => {
   fc.assert(
     fc.property(anyPid, anyPid, anySets, fc.integer({ min: 1, max: 9 }), (owner, other, sets, depth) => {
       const name = encodeSets(owner, sets, false, 0);
@@ -63,12 +64,12 @@ test.each([
   ' e1.p1067.d1.i1067.l0@65602.3',
   'e1.p1067.d1.i1067.l0@65602.3\n',
   'p1067.e1.d1.i1067.l0@65602.3',
-])('%j is no capability cgroup', (name) => {
+])('does not recognize %j as a capability cgroup', (name) => {
   expect(decodeSets(name)).toBeUndefined();
   expect(effectiveSetsFor(name, 65_602)).toBeUndefined();
 });
 
-test('who moves by itself unasked has CAN_MIGRATE from then on, with all it starts, unless it was given up', () => {
+test('grants CAN_MIGRATE to an automatically migrated process and its descendants, unless not permitted', () => {
   const granted = withMigration('', 65_602);
   for (const pid of [65_602, 65_603]) {
     const { effective, permitted } = effectiveSetsFor(granted, pid) ?? defaultSets();

@@ -1,4 +1,5 @@
-// What a cluster says of itself on the local network, and what is believed of what anybody says there.
+// Tests the mDNS records with which a cluster announces itself on the local network, and the validation of
+// received records, which anybody could have sent.
 import { parseClusters, buildRecords, SERVICE, type DiscoveredCluster } from '../../../proto/discovery';
 
 const CLUSTER: DiscoveredCluster = {
@@ -7,7 +8,7 @@ const CLUSTER: DiscoveredCluster = {
   authority: 'wyBDet-7PtLYeB9d4rgOAP3UvATfDEQgJlu64Aw7Z1s',
 };
 
-test('what is told is found again, and says to every browser of services where the port is', () => {
+test('builds standard DNS-SD records that parse back to the same cluster', () => {
   const records = buildRecords(CLUSTER, '10.77.0.1');
   expect(parseClusters(records)).toEqual([CLUSTER]);
   const instance = `krg n1-lab 3f2a9c1e.${SERVICE}`;
@@ -19,7 +20,7 @@ test('what is told is found again, and says to every browser of services where t
   ]);
 });
 
-test('a node that is dialled by a name is found by that', () => {
+test('announces a node by its hostname if the join address uses a hostname', () => {
   const named = { ...CLUSTER, at: 'n1.example.org:7701' };
   const records = buildRecords(named, undefined);
   expect(records.map(({ type }) => type)).toEqual(['PTR', 'SRV', 'TXT']);
@@ -28,12 +29,12 @@ test('a node that is dialled by a name is found by that', () => {
 });
 
 test.each([
-  ['another service', '_http._tcp.local', {}],
-  ['a name that could draw on the terminal', SERVICE, { name: 'krg \u001b[2J' }],
-  ['a place that a shell would read otherwise', SERVICE, { at: '$(reboot):7701' }],
+  ['another service type', '_http._tcp.local', {}],
+  ['a terminal escape sequence in the name', SERVICE, { name: 'krg \u001b[2J' }],
+  ['shell syntax in the address', SERVICE, { at: '$(reboot):7701' }],
   ['an option in place of a host', SERVICE, { at: '--token:7701' }],
   ['no fingerprint', SERVICE, { authority: '' }],
-])('%s is passed over', (_label, service, overrides) => {
+])('ignores a record with %s', (_label, service, overrides) => {
   const { name, at, authority } = { ...CLUSTER, ...overrides };
   const data = [`name=${name}`, `at=${at}`, `authority=${authority}`].map((text) => Buffer.from(text));
   expect(

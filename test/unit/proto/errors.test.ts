@@ -1,4 +1,4 @@
-// The error catalogue: results, codes and exit statuses.
+// Tests result values, refusals (expected failures with a stable code), and their exit statuses.
 import {
   decodeRefusal,
   exitCodeOf,
@@ -23,15 +23,15 @@ test('a result is either a value or a refusal', () => {
   });
 });
 
-test('a refusal without facts has no such key, so that it survives any serialisation unchanged', () => {
+test('omits the facts key from a refusal without facts, so that serialization preserves the refusal', () => {
   expect(Object.keys(refusal('images-truncated'))).toEqual(['kind', 'code', 'message']);
 });
 
-test.each(REFUSAL_KINDS)('%s exits with 2 for bad input and 1 for everything else', (code) => {
+test.each(REFUSAL_KINDS)('maps %s to exit status 2 if the input was bad, and to 1 otherwise', (code) => {
   expect(exitCodeOf({ kind: code, message: 'no' })).toBe(code === 'bad-input' ? 2 : 1);
 });
 
-test('codes of another version are recognised as unknown', () => {
+test('does not recognize unknown refusal kinds, such as those of another version', () => {
   expect(isRefusalKind('busy')).toBe(true);
   expect(isRefusalKind('toString')).toBe(false);
 });

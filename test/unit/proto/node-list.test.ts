@@ -1,4 +1,4 @@
-// The node list grammar, and the sentence for every way of getting it wrong.
+// Tests the syntax of node lists such as "1,3-5,n7", and the error message for each kind of mistake.
 import fc from 'fast-check';
 import { parseNode, parseNodeList } from '../../../proto/node-list';
 import { refusalLike } from '../../helpers/refusal-matchers';
@@ -27,7 +27,7 @@ test.each([
   ['5-6', [4]],
   ['2-4,3-5', [2, 3, 4, 5]],
   ['01', [1]],
-])('%j names %j', (text, expected) => {
+])('parses %j as the nodes %j', (text, expected) => {
   expect(ids(text)).toEqual(expected);
 });
 
@@ -54,18 +54,18 @@ test.each([
     'not-found',
     refusalLike('unknown-node-name', '"-3"', '1 (n1), 2 (n2), 3 (big-3), 4 (5-6), 5 (twin), 6 (twin)'),
   ],
-])('%j is refused as %s', (text, kind, expected) => {
+])('rejects %j as %s', (text, kind, expected) => {
   expect(ids(text)).toMatchObject({ kind });
   expect(ids(text)).toEqual(expected);
 });
 
-test('one node by id or by name, and the object that was passed comes back', () => {
+test('finds a single node by ID or name, and returns the original object', () => {
   expect(parseNode('n2', NODES)).toEqual({ ok: true, value: NODES[1] });
   const found = parseNode(' 3 ', NODES);
   expect(found.ok && found.value).toBe(NODES[2]);
 });
 
-test('a number is an id even when a node has it as its name', () => {
+test('treats a number as an ID even if a node has that number as its name', () => {
   const shadowing = [
     { id: 1, name: '2' },
     { id: 2, name: 'two' },
@@ -73,7 +73,7 @@ test('a number is an id even when a node has it as its name', () => {
   expect(parseNode('2', shadowing)).toEqual({ ok: true, value: shadowing[1] });
 });
 
-test('nothing, an unknown node in an empty cluster, and a huge list are refused with a sentence', () => {
+test('rejects an empty name, an unknown node in an empty cluster, and an oversized list', () => {
   expect(parseNode('', NODES)).toMatchObject({
     error: refusalLike('missing-node-argument'),
   });
@@ -83,13 +83,13 @@ test('nothing, an unknown node in an empty cluster, and a huge list are refused 
   expect(parseNodeList('1,'.repeat(3_000), NODES)).toMatchObject({ error: { kind: 'bad-input' } });
 });
 
-test('a large cluster is not listed whole', () => {
+test('abbreviates the list of nodes in the error message for a large cluster', () => {
   const many = Array.from({ length: 20 }, (_, index) => ({ id: index + 1, name: `n${index + 1}` }));
   const unknown = parseNode('x', many);
   expect(unknown.ok ? '' : unknown.error.message).toMatch(/ 8 \(n8\) and 12 more\.$/);
 });
 
-test('any text gives nodes that exist, each once, or one sentence in one line', () => {
+test('returns either distinct nodes or a one-line error for any input', () => {
   fc.assert(
     fc.property(fc.oneof(fc.string(), fc.stringMatching(/^[0-9,n-]{0,12}$/)), (text) => {
       const list = parseNodeList(text, NODES);
@@ -103,7 +103,7 @@ test('any text gives nodes that exist, each once, or one sentence in one line', 
   );
 });
 
-test('a list written from ids and ranges is read back as the same nodes', () => {
+test('parses any list of IDs and ranges into the expected nodes', () => {
   const many = Array.from({ length: 63 }, (_, index) => ({ id: index + 1, name: `n${index + 1}` }));
   const item = fc
     .tuple(fc.integer({ min: 1, max: 63 }), fc.integer({ min: 0, max: 62 }))

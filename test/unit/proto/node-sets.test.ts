@@ -1,4 +1,5 @@
-// Node sets: which nodes they leave, how several join, how they are written, changed and told.
+// Tests node sets, the lists of nodes on which a process is allowed or forbidden to run: membership,
+// intersection, encoding, changes and formatting.
 import fc from 'fast-check';
 import {
   decodeNodes,
@@ -27,9 +28,9 @@ test.each<[NodeSets, boolean]>([
   [{ deny: [1] }, true],
   [{ allow: [2], deny: [2] }, false],
   [{ allow: [] }, false],
-])('%j: node 2 is %s', (sets, isAllowed) => expect(mayRunOn(sets, 2)).toBe(isAllowed));
+])('given %j, permits node 2: %s', (sets, isAllowed) => expect(mayRunOn(sets, 2)).toBe(isAllowed));
 
-test('what moves as one may run where each of it may', () => {
+test('permits a node for a process tree only if every process permits the node', () => {
   fc.assert(
     fc.property(fc.array(anyNodeSets, { maxLength: 4 }), node, (sets, id) => {
       expect(mayRunOn(intersectNodeSets(sets), id)).toBe(sets.every((nodeSets) => mayRunOn(nodeSets, id)));
@@ -37,7 +38,7 @@ test('what moves as one may run where each of it may', () => {
   );
 });
 
-test('all 255 nodes can be written down and read back, in few characters', () => {
+test('round-trips any subset of the 255 nodes through at most 64 hex digits', () => {
   fc.assert(
     fc.property(fc.uniqueArray(node, { minLength: 1 }), (nodes) => {
       expect(encodeNodes(nodes)).toMatch(/^[0-9a-f]{1,64}$/);
@@ -46,7 +47,7 @@ test('all 255 nodes can be written down and read back, in few characters', () =>
   );
 });
 
-test('one set is replaced, the other stays, and a word takes it back', () => {
+test('replaces one set and keeps the other, and clears a set with "all" or "none"', () => {
   const knownNodes = [1, 2, 3];
   const allowed = withNodes({ deny: [1] }, 'allow', '3,2,3', knownNodes);
   expect(allowed).toEqual({ ok: true, value: { deny: [1], allow: [2, 3] } });
@@ -65,14 +66,14 @@ test.each([
   ['deny', '1,2,3', refusalLike('empty-node-set')],
   ['deny', '7', refusalLike('unknown-node-argument', 7)],
   ['allow', 'none', refusalLike('unknown-node-argument', 'NaN')],
-] as const)('%s %s is refused where 1 is denied', (which, spec, expected) => {
+] as const)('refuses "%s %s" when node 1 is denied', (which, spec, expected) => {
   expect(withNodes({ deny: [1] }, which, spec, [1, 2, 3])).toEqual({
     ok: false,
     error: expected,
   });
 });
 
-test('they are told in words', () => {
+test('describes the sets in words', () => {
   expect(formatNodeSets({}, nameOf)).toBeUndefined();
   expect(formatNodeSets({ allow: [2, 3] }, nameOf)).toBe('allows only n2, n3');
   expect(formatNodeSets({ allow: [2], deny: [1, 3] }, nameOf)).toBe('allows only n2 and denies n1, n3');

@@ -1,4 +1,5 @@
-// PID arithmetic: every PID has one home, ranges do not touch, aliases are never PIDs.
+// Tests the layout of cluster-wide PIDs. Each PID belongs to one home node, and the nodes' ranges do not
+// overlap. A process that started before krg can have an alias, a number that is never a valid PID.
 import fc from 'fast-check';
 import {
   CLUSTER_SIZES,
@@ -23,7 +24,7 @@ const anyPid = fc.integer({ min: 0, max: pidMax() - 1 });
 
 afterEach(() => setClusterSize(63));
 
-test.each(CLUSTER_SIZES)('a cluster for %i nodes fills the PIDs Linux has, exactly', (size) => {
+test.each(CLUSTER_SIZES)('uses exactly the PID space of Linux for a cluster of %i nodes', (size) => {
   setClusterSize(size);
   expect(pidMax()).toBe(4_194_304);
   expect(maxNodes()).toBe(size);
@@ -31,9 +32,10 @@ test.each(CLUSTER_SIZES)('a cluster for %i nodes fills the PIDs Linux has, exact
   expect(() => guestRange(size + 1)).toThrow(`not in 1..${size}`);
 });
 
-test.each(CLUSTER_SIZES)('of %i nodes every range tells its home, and touches no other', (size) => {
+test.each(CLUSTER_SIZES)('gives each of %i nodes disjoint ranges that identify the home node', (size) => {
   setClusterSize(size);
-  let last = 2 ** 22 / (size + 1) - 1; // of the processes from before krg
+  // The end of the lowest range, which is left to processes that started before krg.
+  let last = 2 ** 22 / (size + 1) - 1;
   for (let node = 1; node <= size; node += 1) {
     for (const { low, high } of [localRange(node), guestRange(node)]) {
       expect(low).toBeGreaterThan(last);
@@ -43,19 +45,20 @@ test.each(CLUSTER_SIZES)('of %i nodes every range tells its home, and touches no
   }
 });
 
-test("a process from before krg has an alias where its PID is another node's to give", () => {
+test('uses an alias for a process from before krg whose PID lies in a range reserved for other processes', () => {
   expect(localPid(2, 131_200)).toBe(131_200);
   expect(localPid(2, 300)).toBe(300);
   expect(localPid(2, 812_300)).toBe(alias(2, 812_300));
-  expect(localPid(2, 2 * 65_536 + 40_000)).toBe(alias(2, 2 * 65_536 + 40_000)); // of the guest range
+  // a PID in the node's own guest range
+  expect(localPid(2, 2 * 65_536 + 40_000)).toBe(alias(2, 2 * 65_536 + 40_000));
 });
 
-test('node 1 gives out 65600 to 98303, and its guests 98304 to 131071', () => {
+test('gives node 1 the local PIDs 65600 to 98303 and the guest PIDs 98304 to 131071', () => {
   expect(localRange(1)).toEqual({ low: 65_600, high: 98_303 });
   expect(guestRange(1)).toEqual({ low: 98_304, high: 131_071 });
 });
 
-test('a PID is of the guest namespace of one node, or was born outside of any', () => {
+test('assigns a PID to the guest range of at most one node', () => {
   fc.assert(
     fc.property(anyNode, fc.integer({ min: 0, max: 65_535 }), anyNode, (node, local, other) => {
       expect(isGuestRangePid(node * 65_536 + local, other)).toBe(local >= 32_768 && node === other);
@@ -63,7 +66,7 @@ test('a PID is of the guest namespace of one node, or was born outside of any', 
   );
 });
 
-test('every PID of a range tells its home', () => {
+test('derives the home node from every PID of a range', () => {
   fc.assert(
     fc.property(
       anyNode,
@@ -79,7 +82,7 @@ test('every PID of a range tells its home', () => {
   );
 });
 
-test('a PID is its home and its local part, and no other', () => {
+test('splits a PID into a home node and a local part without loss', () => {
   fc.assert(
     fc.property(anyPid, (pid) => {
       expect((homeNode(pid) ?? 0) * 65_536 + localPart(pid)).toBe(pid);
@@ -87,16 +90,16 @@ test('a PID is its home and its local part, and no other', () => {
   );
 });
 
-test.each([0, 1, 300, 65_535])('%i is from before krg and has no home', (pid) => {
+test.each([0, 1, 300, 65_535])('finds no home node for PID %i, which is below all node ranges', (pid) => {
   expect(homeNode(pid)).toBeUndefined();
 });
 
-test.each([-1, 1.5, Number.NaN, 4_194_304, Infinity])('%d is no PID at all', (pid) => {
+test.each([-1, 1.5, Number.NaN, 4_194_304, Infinity])('rejects %d as a PID', (pid) => {
   expect(isClusterPid(pid)).toBe(false);
   expect(homeNode(pid)).toBeUndefined();
 });
 
-test('an alias is above every PID and leads back', () => {
+test('creates aliases above all PIDs, and parses them back', () => {
   fc.assert(
     fc.property(anyNode, anyPid, (node, pid) => {
       const aliasPid = alias(node, pid);
@@ -108,7 +111,7 @@ test('an alias is above every PID and leads back', () => {
   );
 });
 
-test('a plain PID, a fraction and a number above all aliases are no alias', () => {
+test('does not parse a plain PID, a fraction or an out-of-range number as an alias', () => {
   fc.assert(fc.property(anyPid, (pid) => parseAlias(pid) === undefined));
   expect([4_194_304.5, 256 * 2 ** 22, -1, Number.NaN].map(parseAlias)).toEqual([
     undefined,
@@ -118,7 +121,7 @@ test('a plain PID, a fraction and a number above all aliases are no alias', () =
   ]);
 });
 
-test('an impossible node or PID is a broken invariant and throws', () => {
+test('throws on an invalid node ID or PID', () => {
   for (const node of [0, 256, 1.5, -1, Number.NaN]) {
     expect(isNodeId(node)).toBe(false);
     expect(() => localRange(node)).toThrow(/not in 1\.\.63/);

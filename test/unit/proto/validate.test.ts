@@ -1,4 +1,5 @@
-// What is refused of a message before anybody reads it, and that nothing is that real ones say.
+// Tests the validation of RPC messages, which runs before any handler. Malformed messages must be rejected,
+// and unusual but legitimate messages must pass.
 import { validateMessage, requestTypes } from '../../../proto/validate';
 
 const tree = { pid: 131_172, generation: 1, migrationId: 12 };
@@ -14,12 +15,12 @@ test.each<[string, object, string | undefined]>([
       description: {
         tree,
         processes: [{ pid: 131_172, args: ['a', ''] }],
-        files: [{ path: '/a', inode: 2 ** 64 }],
+        files: [{ path: '/a', inode: 2 ** 64 }], // some file systems use inode numbers this large
       },
       limitRunnable: Infinity,
     },
     undefined,
-  ], // some file systems number so
+  ],
   [
     'PrepareRequest',
     { description: { tree, processes: [{ pid: 131_172, args: ['a\0b'] }] } },
@@ -37,15 +38,16 @@ test.each<[string, object, string | undefined]>([
   ['StealRequest', { cpus: Infinity }, 'cpus is not a finite number'],
   ['StealRequest', { from: 256 }, 'from is not a valid node ID'],
   ['ListRequest', { pids: new Array(65_537).fill(1) }, 'pids has too many entries'],
-  ['ListRequest', { pids: [1, 63 * 2 ** 22 + 1] }, undefined], // the alias of a process from before krg
-  // a user may have any number
+  // The second PID is the alias of a process that started before krg.
+  ['ListRequest', { pids: [1, 63 * 2 ** 22 + 1] }, undefined],
+  // A UID can exceed the range of PIDs.
   ['ControlRequest', { action: 'kill', targets: [{ kind: 'user', id: 2 ** 32 - 2 }] }, undefined],
   ['Empty', {}, undefined],
-])('%s %j: %j', (type, message, expectedError) => {
+])('validates %s %j with the result %j', (type, message, expectedError) => {
   expect(validateMessage(type, message)).toBe(expectedError);
 });
 
-test('the messages of every call are known', () => {
+test('knows the request type of every RPC', () => {
   expect(Object.keys(requestTypes('Peer')).length).toBeGreaterThan(30);
   expect(requestTypes('Local')['Migrate']).toBe('MigrateRequest');
 });

@@ -1,4 +1,5 @@
-// The answer to "why is it there?", sentence by sentence.
+// Tests the explanation that `krgadm why PID` prints: why the scheduler keeps a process on its node or
+// migrates the process.
 import type { ProcessSample } from '../../../scheduler/load/samples';
 import { createScheduler } from '../../../scheduler/state/state';
 import { explainPlacement } from '../../../scheduler/explain';
@@ -19,7 +20,7 @@ function node(processes: readonly ProcessSample[], peerLoad = 2): SchedulerDrive
 const explain = ({ state, now }: SchedulerDriver, pid = 65_601): string[] =>
   explainPlacement(state, pid, now);
 
-test('where it is since when, what its node has, how the best other node compares, and what would have to change', () => {
+test('reports the history of the process, the local load, the best other node and the loads that would trigger a migration', () => {
   expect(explain(node(busyProcesses(3)))).toEqual([
     '65601 (awk) started on n1 63 s ago and has never migrated',
     'n1 has 3.0 runnable on 1 CPU of speed 1.0; the process uses 0.3 CPUs, has used 20 s of CPU, and its migration would cost about 100 ms (1.0 MiB)',
@@ -28,7 +29,7 @@ test('where it is since when, what its node has, how the best other node compare
   ]);
 });
 
-test('a gain that is too little where programs are started through the scheduler is told as such', () => {
+test('explains that the gain is below the higher threshold that applies after a recent placement', () => {
   const driver = node(busyProcesses(2, { migrationCostMs: 10_000 }));
   driver.send({ kind: 'place', id: 1, spec: { mode: 'auto', rssBytes: 0 } });
   driver.receiveLoad(2, 0);
@@ -37,7 +38,7 @@ test('a gain that is too little where programs are started through the scheduler
   );
 });
 
-test('what it says would have to change is what makes it go', () => {
+test('migrates the process at the threshold that the explanation states', () => {
   const driver = node(busyProcesses(3));
   const migratesAt = (peerLoad: number): boolean => {
     driver.receiveLoad(2, peerLoad);
@@ -49,7 +50,7 @@ test('what it says would have to change is what makes it go', () => {
 
 test.each<[string, Partial<ProcessSample>, string]>([
   [
-    'it cannot',
+    'it is not migratable',
     { migratable: false, blockedReason: 'holds a device open' },
     'The process cannot migrate: holds a device open',
   ],
@@ -60,15 +61,15 @@ test.each<[string, Partial<ProcessSample>, string]>([
   ],
   ['it is young', { arrivedAtMs: 2_500 }, 'The process is younger than 1 s'],
   [
-    'it came lately',
+    'it migrated recently',
     { lastMigratedAtMs: 2_000, migrationCount: 3, migrationCostMs: 500 },
     'The process arrived less than 64 s ago: after 3 migrations, it must stay on a node for 64 s (63 s remaining)',
   ],
-])('%s', (_, process, message) => {
+])('explains why a process stays when %s', (_, process, message) => {
   expect(explain(node(busyProcesses(1, process)))[2]).toBe(message);
 });
 
-test('balancing off, other policies, and strangers are named', () => {
+test('explains disabled balancing, the policy none, an unknown PID and a missing first sample', () => {
   const driver = node(busyProcesses(3));
   driver.send({ kind: 'configure', policy: 'none', options: {} });
   expect(explain(driver)[2]).toBe('The policy is none: set another policy, or migrate the process manually');
@@ -82,7 +83,7 @@ test('balancing off, other policies, and strangers are named', () => {
   expect(explainPlacement(createScheduler(CONFIG), 1, 0)).toEqual(['n1 has not sampled its processes yet']);
 });
 
-test('where it may not run is no better node', () => {
+test('does not suggest a node that the node sets of the process exclude', () => {
   expect(explain(node([aProcess(65_601, { allow: [1] }), ...busyProcesses(3).slice(1)], 0))[2]).toMatch(
     /^No available node \(1 checked\) has .* and may run the process/,
   );

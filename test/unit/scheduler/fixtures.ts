@@ -1,5 +1,6 @@
-// Ready-made nodes, processes, news and views for scheduler tests. Every function takes what the test is
-// about.
+// Fixtures for the scheduler tests: builders for nodes, processes, load reports and cluster views, and a
+// driver with a manual clock. Each builder takes only the fields that matter to a test. The scheduler under
+// test runs on node n1.
 import { DEFAULT_GOSSIP, DEFAULT_POLICY, type SchedulerConfig } from '../../../scheduler/config/config';
 import type { LoadEntry, WireEntry } from '../../../scheduler/load-exchange/types';
 import type { SchedulerEvent } from '../../../scheduler/state/events';
@@ -21,6 +22,7 @@ export const CONFIG: SchedulerConfig = {
   gossip: DEFAULT_GOSSIP,
 };
 
+/** Returns a sample of an idle node with one CPU. */
 export const aNode = (node: Partial<NodeSample> = {}): NodeSample => ({
   runnable: 0,
   cpus: 1,
@@ -33,6 +35,7 @@ export const aNode = (node: Partial<NodeSample> = {}): NodeSample => ({
   ...node,
 });
 
+/** Returns a sample of a migratable process that started a minute before time 0. */
 export const aProcess = (pid: number, process: Partial<ProcessSample> = {}): ProcessSample => ({
   pid,
   name: 'awk',
@@ -46,6 +49,7 @@ export const aProcess = (pid: number, process: Partial<ProcessSample> = {}): Pro
   ...process,
 });
 
+/** Returns a load table entry for an idle node with one CPU, sampled at time 0. */
 export const anEntry = (nodeId: number, entry: Partial<LoadEntry> = {}): LoadEntry => ({
   nodeId,
   name: `n${nodeId}`,
@@ -66,12 +70,16 @@ export const anEntry = (nodeId: number, entry: Partial<LoadEntry> = {}): LoadEnt
   ...entry,
 });
 
+/** Returns a load report as sent in a gossip message, with an age instead of a sample time. */
 export const aWireEntry = (nodeId: number, entry: Partial<WireEntry> = {}): WireEntry => {
   const { sampledAtMs: _, ...report } = anEntry(nodeId);
   return { ...report, ageMs: 0, ...entry };
 };
 
-/** n1 as it sees itself with these processes, all busy, and these others, all alive. */
+/**
+ * Returns the cluster as seen by n1. Each of `processes` counts as one runnable thread, and all `peers` are
+ * alive.
+ */
 export function aView(
   processes: readonly ProcessSample[],
   peers: readonly LoadEntry[],
@@ -99,13 +107,17 @@ export function aView(
   };
 }
 
-/** As many processes that want a whole CPU of a node with one. */
+/** Returns `count` CPU-bound processes that share one CPU equally. PIDs start at 65601. */
 export const busyProcesses = (count: number, overrides: Partial<ProcessSample> = {}): ProcessSample[] =>
   Array.from({ length: count }, (_, index) =>
     aProcess(65_601 + index, { load: 1 / count, cpuMs: 20_000, ...overrides }),
   );
 
-/** The decision of this kind among these; throws when there is none. */
+/**
+ * Returns the first decision of the given kind.
+ *
+ * @throws if there is no decision of that kind
+ */
 export function findDecision<K extends Decision['kind']>(
   decisions: readonly Decision[],
   kind: K,
@@ -119,11 +131,12 @@ export function findDecision<K extends Decision['kind']>(
 
 export const kindsOf = (decisions: readonly Decision[]): string[] => decisions.map(({ kind }) => kind);
 
-// What is told names a part of a board: listed, for tests to look at.
+// A gossip decision holds its entries as a view of the load table. Copy the entries into an array so that
+// tests can compare them.
 const withListedEntries = (decision: Decision): Decision =>
   decision.kind === 'gossip' ? { ...decision, entries: [...decision.entries] } : decision;
 
-/** A scheduler with a clock that a test moves by hand. */
+/** Feeds events to the scheduler's state machine, using a clock that the test advances manually. */
 export class SchedulerDriver {
   now = 0;
 
@@ -132,7 +145,7 @@ export class SchedulerDriver {
     private readonly rng: () => number = () => 0.99,
   ) {}
 
-  /** Steps `afterMs` later; returns the decisions. */
+  /** Advances the clock by `afterMs`, delivers the event and returns the resulting decisions. */
   send(event: SchedulerEvent, afterMs = 0): readonly Decision[] {
     this.now += afterMs;
     const next = step(this.state, event, this.now, this.rng);
@@ -140,7 +153,10 @@ export class SchedulerDriver {
     return next.decisions.map(withListedEntries);
   }
 
-  /** A second passes with these processes, all busy on one CPU; the others tell anew what they told last. */
+  /**
+   * Advances the clock by one second and delivers a load sample. By default the node has one CPU, and each
+   * process counts as one runnable thread.
+   */
   sampleSecond(processes: readonly ProcessSample[], node: Partial<NodeSample> = {}): readonly Decision[] {
     return this.send(
       { kind: 'sample', node: aNode({ runnable: processes.length, ...node }), processes },
@@ -148,12 +164,15 @@ export class SchedulerDriver {
     );
   }
 
-  /** This node with one CPU, but for what is given. */
+  /** Returns a sample of an idle node with one CPU, with `node` overriding the defaults. */
   node(node: Partial<NodeSample> = {}): NodeSample {
     return aNode(node);
   }
 
-  /** Node n says now, as its next word, that it has so many runnable. */
+  /**
+   * Delivers a new load report from `nodeId`, with the next sequence number and a load of `upperRunnable`
+   * runnable threads.
+   */
   receiveLoad(nodeId: number, upperRunnable: number, entry: Partial<WireEntry> = {}): readonly Decision[] {
     const seq = (this.state.loadTable.get(nodeId)?.seq ?? 0) + 1;
     return this.send({

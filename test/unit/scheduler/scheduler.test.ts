@@ -1,4 +1,6 @@
-// The state machine with the classic rule: one event at a time, with a clock moved by hand.
+// Tests the scheduler's state machine with the `mosix` policy, in which an overloaded node migrates its
+// second busiest process, one at a time. The tests deliver one event at a time and advance the clock
+// manually.
 import type { Decision, MigrateDecision } from '../../../scheduler/state/decisions';
 import { createScheduler } from '../../../scheduler/state/state';
 import { CONFIG, SchedulerDriver, aProcess, aWireEntry } from './fixtures';
@@ -10,7 +12,10 @@ const kindsOf = (decisions: readonly Decision[]): string[] => decisions.map(({ k
 const migrateOf = (decisions: readonly Decision[]): MigrateDecision | undefined =>
   decisions.find((decision) => decision.kind === 'migrate');
 
-/** A node with one living, idle peer, its mean already at the load of these processes. */
+/**
+ * Returns a scheduler with `count` busy processes and live, idle peers. The smoothed load has already
+ * converged.
+ */
 function settledDriver(count: number, peers: readonly number[] = [2]): SchedulerDriver {
   const driver = new SchedulerDriver(createScheduler({ ...CONFIG, balance: false, policyName: 'mosix' }));
   driver.send({
@@ -29,7 +34,10 @@ const finish = (
   outcome: object,
 ): readonly Decision[] => driver.send({ kind: 'migration-finished', pid, target, ok: false, ...outcome });
 
-/** A second with these processes in which node 2 is heard of as idle; the migration decided, if any. */
+/**
+ * Simulates one second with `count` busy processes, in which all `peers` report that they are idle. Returns
+ * the migration decision, if any.
+ */
 function tick(
   driver: SchedulerDriver,
   count: number,
@@ -39,7 +47,7 @@ function tick(
   return migrateOf(driver.sampleSecond(busyProcesses(count)));
 }
 
-test('a sample on a loaded node with an idle peer moves one process, with everything the agent needs', () => {
+test('migrates one process from a loaded node to an idle peer, with a load limit and a reason', () => {
   const decision = tick(settledDriver(3), 3);
   expect(decision).toMatchObject({ kind: 'migrate', pid: 65_602, target: 2 });
   expect(decision?.limitRunnable).toBeCloseTo(1.7, 2);
@@ -48,13 +56,13 @@ test('a sample on a loaded node with an idle peer moves one process, with everyt
   );
 });
 
-test('while a move is under way nothing else is decided', () => {
+test('starts no migration while another is in progress', () => {
   const driver = settledDriver(9);
   expect(tick(driver, 9)).toBeDefined();
   for (let second = 0; second < 60; second += 1) expect(tick(driver, 9)).toBeUndefined();
 });
 
-test('two moves are at least 2 s apart', () => {
+test('waits at least 2 s between migrations', () => {
   const driver = settledDriver(4);
   const first = tick(driver, 4);
   if (first === undefined) throw new Error('nothing moved');
@@ -65,7 +73,7 @@ test('two moves are at least 2 s apart', () => {
   expect(kindsOf(driver.sampleSecond(busyProcesses(3)))).toEqual(['migrate']);
 });
 
-test('with twice the load the next move follows the last at once', () => {
+test('starts the next migration immediately when the imbalance is large', () => {
   const driver = settledDriver(20);
   const first = tick(driver, 20);
   if (first === undefined) throw new Error('nothing moved');
@@ -73,21 +81,23 @@ test('with twice the load the next move follows the last at once', () => {
   expect(migrateOf(finish(driver, first, { ok: true }))).toMatchObject({ target: 2 });
 });
 
-test('a target counts as fuller until news from after the arrival shows its load', () => {
+test('assumes a higher load on a target until a report sampled after the arrival', () => {
   const driver = settledDriver(3);
   const first = tick(driver, 3);
   if (first === undefined) throw new Error('nothing moved');
   finish(driver, first, { ok: true });
-  // Sampled while the process came: 0 is what was before it, and 1 + 1.3 is more than our 2.
+  // This report was sampled during the arrival, so its load of 0 is outdated and the assumed load of 1
+  // applies. Another process would raise the target to 1 + 1.3, which exceeds the local load of 2.
   driver.receiveLoad(2, 0, { ageMs: 0 });
   expect(kindsOf(driver.sampleSecond(busyProcesses(2)))).toEqual([]);
   expect(kindsOf(driver.sampleSecond(busyProcesses(2)))).toEqual(['note']);
-  // Sampled well after: what we sent has ended there by now.
+  // This report was sampled well after the arrival, so a load of 0 means that the migrated process has
+  // exited.
   driver.receiveLoad(2, 0, { ageMs: 0 });
   expect(kindsOf(driver.sampleSecond(busyProcesses(2)))).toEqual(['migrate']);
 });
 
-test('a refused process rests while others get their turn, longer each time', () => {
+test('backs off exponentially from a refused process and tries other processes meanwhile', () => {
   const driver = settledDriver(3);
   const tried: number[] = [];
   const refusedAt = new Map<number, number[]>();
@@ -106,7 +116,7 @@ test('a refused process rests while others get their turn, longer each time', ()
   }
 });
 
-test('a target that does not answer is left alone, not the process', () => {
+test('backs off from an unreachable target, but not from the process', () => {
   const driver = settledDriver(4, [2, 3]);
   const first = tick(driver, 4, [2, 3]);
   if (first === undefined) throw new Error('nothing moved');
@@ -116,7 +126,7 @@ test('a target that does not answer is left alone, not the process', () => {
   expect(second?.target).not.toBe(first.target);
 });
 
-test('a target that declines for load is believed and held against nobody', () => {
+test('records the load of a target that refuses as too busy, without a backoff', () => {
   const driver = settledDriver(4);
   const first = tick(driver, 4);
   if (first === undefined) throw new Error('nothing moved');
@@ -126,7 +136,7 @@ test('a target that declines for load is believed and held against nobody', () =
   expect(tick(driver, 4)?.pid).toBe(first.pid);
 });
 
-test('a move whose end is never reported is written off after two minutes', () => {
+test('treats a migration without a result as failed after two minutes', () => {
   const driver = settledDriver(4);
   const first = tick(driver, 4);
   for (let second = 0; second < 119; second += 1) expect(tick(driver, 4)).toBeUndefined();
@@ -135,7 +145,7 @@ test('a move whose end is never reported is written off after two minutes', () =
   expect(next?.pid).not.toBe(first?.pid);
 });
 
-test('a move someone else asked for counts as under way', () => {
+test('counts an externally requested migration as in progress', () => {
   const driver = settledDriver(4);
   driver.send({ kind: 'migration-started', pid: 1, target: 2 });
   expect(tick(driver, 4)).toBeUndefined();
@@ -145,14 +155,14 @@ test('a move someone else asked for counts as under way', () => {
   ]);
 });
 
-test('switched off, nothing moves and one note says so', () => {
+test('migrates nothing and logs one note when balancing is off', () => {
   const driver = settledDriver(4);
   driver.send({ kind: 'balance', on: false });
   const notes = Array.from({ length: 20 }, () => driver.sampleSecond(busyProcesses(4))).flat();
   expect(notes).toEqual([{ kind: 'note', reason: 'balancing is off on n1, so no process migrates' }]);
 });
 
-test('a note is given when the cause changes, not when its numbers do', () => {
+test('logs a note when the reason for not migrating changes, but not when only the numbers change', () => {
   const driver = settledDriver(3);
   const notes: string[] = [];
   for (let second = 0; second < 40; second += 1) {
@@ -167,7 +177,7 @@ test('a note is given when the cause changes, not when its numbers do', () => {
   ]);
 });
 
-test('gossip goes to a living peer with our own news first, and is answered in kind', () => {
+test('gossips to a live peer with the local report first, and replies to gossip on request', () => {
   const driver = settledDriver(2);
   driver.now += 400;
   const [decision] = driver.send({ kind: 'gossip-due' });
@@ -187,7 +197,7 @@ test('gossip goes to a living peer with our own news first, and is answered in k
   expect(driver.send({ kind: 'gossip', from: 2, entries: [], wantsReply: false })).toEqual([]);
 });
 
-test('an arrival and a closed door are told before the next sample', () => {
+test('reports an arrival and a change of admission state before the next sample', () => {
   const driver = settledDriver(2);
   driver.send({ kind: 'arriving', pid: 9 });
   driver.send({ kind: 'admission', admission: 'blocked' });
@@ -197,7 +207,7 @@ test('an arrival and a closed door are told before the next sample', () => {
   });
 });
 
-test('a node that left the cluster is neither told, nor told of, nor a target', () => {
+test('drops the report of a node that left the cluster, and neither gossips nor migrates to that node', () => {
   const driver = settledDriver(4, [2, 3]);
   driver.send({ kind: 'members', syncMembers: [{ nodeId: 1, status: 'alive' }] });
   expect(driver.state.loadTable.size).toBe(0);
@@ -207,7 +217,7 @@ test('a node that left the cluster is neither told, nor told of, nor a target', 
   ]);
 });
 
-test('before the first sample nothing is decided and nothing of our own is told', () => {
+test('decides nothing and gossips no local report before the first sample', () => {
   const driver = new SchedulerDriver(createScheduler(CONFIG));
   driver.send({ kind: 'members', syncMembers: [{ nodeId: 2, status: 'alive' }] });
   expect(driver.send({ kind: 'gossip-due' })).toEqual([
@@ -216,7 +226,7 @@ test('before the first sample nothing is decided and nothing of our own is told'
   expect(driver.send({ kind: 'arriving', pid: 3 })).toEqual([]);
 });
 
-test('records of processes that ended are dropped', () => {
+test('drops the records of exited processes', () => {
   const driver = settledDriver(3);
   const first = tick(driver, 3);
   if (first === undefined) throw new Error('nothing moved');

@@ -1,4 +1,4 @@
-// A task's program and its imports made one file.
+// Tests bundling a task (a JavaScript program that migrates without CRIU) and its imports into a single file.
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -14,7 +14,7 @@ const write = (path: string, text: string): string => {
   return file;
 };
 
-test('a program becomes one file, the same wherever it lies', async () => {
+test("produces the same bundle regardless of the program's directory", async () => {
   const hashes = new Set<string>();
   for (const subdirectory of ['one', 'deep/er/two']) {
     write(`${subdirectory}/node_modules/left/index.js`, 'module.exports = (text) => text.padStart(9);');
@@ -35,7 +35,7 @@ test('a program becomes one file, the same wherever it lies', async () => {
   expect(hashes.size).toBe(1);
 });
 
-test('what cannot become a task is refused in a sentence', async () => {
+test('rejects native addons, unresolved imports and missing files with a clear message', async () => {
   write('bad/node_modules/fast/index.js', 'module.exports = require("./fast.node");');
   write('bad/node_modules/fast/fast.node', '');
   write('bad/node_modules/found/index.js', 'module.exports = 1;');

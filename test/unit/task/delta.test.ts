@@ -1,4 +1,5 @@
-// Changes between two checkpoints of a task.
+// Tests the delta encoding between two checkpoints of a task (a JavaScript program that migrates without
+// CRIU).
 import { applyDelta, computeDelta, isDeltaApplicable, isDelta } from '../../../task/delta';
 import { deriveKey, verifyCheckpoint, seal } from '../../../task/signed-checkpoint';
 import { mulberry32 } from '../../helpers/random';
@@ -16,10 +17,10 @@ const withZeroAt = (...indices: number[]): Float64Array =>
 const copy = (bytes: Buffer): Buffer => Buffer.from(bytes);
 
 test.each([
-  ['a cell here and there', { at: 1, cells: withZeroAt(9, 30_000) }, 20_000],
-  ['a longer value in front of all others', { at: 2 ** 40, words: 'more', cells }, 10_000],
-  ['nothing', { at: 1, cells }, 10_000],
-])('%s changes: that is told, and the other end has the very checkpoint', (_label, state, maxBytes) => {
+  ['a few cells change', { at: 1, cells: withZeroAt(9, 30_000) }, 20_000],
+  ['a longer value shifts all other values', { at: 2 ** 40, words: 'more', cells }, 10_000],
+  ['nothing changes', { at: 1, cells }, 10_000],
+])('reproduces the exact checkpoint from a small delta when %s', (_label, state, maxBytes) => {
   const before = signState({ at: 1, cells });
   const after = signState(state);
   const delta = computeDelta(before, after);
@@ -34,13 +35,13 @@ test.each([
   expect(verifyCheckpoint(inPlace, signingOptions).ok).toBe(true);
 });
 
-test('what is new for the most part travels whole', () => {
+test('produces no delta when most of the state has changed', () => {
   expect(
     computeDelta(signState({ cells }), signState({ cells: cells.map((cell) => cell + 1) })),
   ).toBeUndefined();
 });
 
-test('a change fits the checkpoint that was before it and no other, and nonsense fits none', () => {
+test('accepts a delta only for its own base checkpoint, and rejects malformed deltas', () => {
   const before = signState({ cells });
   const delta = computeDelta(before, signState({ cells: withZeroAt(0) })) ?? Buffer.alloc(0);
   expect([
@@ -56,7 +57,7 @@ test('a change fits the checkpoint that was before it and no other, and nonsense
     return Buffer.concat([Buffer.from('krgdiff\n'), length, header]);
   };
   expect(isDeltaApplicable(before, forgeDelta([[0, before.length]]))).toBe(true);
-  const many = new Array(20_000).fill([0, before.length]); // gigabytes of a few bytes
+  const many = new Array(20_000).fill([0, before.length]); // a small delta that would expand to gigabytes
   for (const runs of [
     many,
     [[0, before.length + 1]],

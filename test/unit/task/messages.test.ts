@@ -1,4 +1,5 @@
-// Messages between a runner and whoever started it.
+// Tests the messages between a runner, the process that executes a migratable JavaScript task, and the
+// process that started the runner.
 import {
   encodeMessage,
   isValidRunnerMessage,
@@ -9,7 +10,7 @@ import {
 } from '../../../task/messages';
 import { parseArgument, formatResult } from '../../../task/format-result';
 
-test('messages come out whole however their bytes are cut', () => {
+test('reassembles messages from chunks of any size', () => {
   const sent = [
     { type: 'began' },
     { type: 'checkpoint', sealed: Buffer.from('abcdef'), outputBytes: 3, reason: 'move', isStopped: true },
@@ -26,7 +27,7 @@ test('messages come out whole however their bytes are cut', () => {
   }
 });
 
-test('impossible lengths are errors, not a wait for gigabytes', () => {
+test('throws on an impossible length instead of waiting for gigabytes', () => {
   expect(() => new MessageReader().push(Buffer.alloc(4, 0xff))).toThrow('invalid message length');
   const large = Buffer.concat(encodeMessage({ type: 'checkpoint', ...{ sealed: Buffer.alloc(100) } }));
   expect(() => new MessageReader(() => 99).push(large)).toThrow(
@@ -34,7 +35,7 @@ test('impossible lengths are errors, not a wait for gigabytes', () => {
   );
 });
 
-test('a runner says its texts cut to what the agent reads of them', () => {
+test("truncates a runner's texts to fit the agent's size limit", () => {
   const text = '\u0001'.repeat(2 ** 20);
   const sent = { type: 'failed', message: text, stack: text, began: true };
   const read = (message: typeof sent): unknown[] =>
@@ -43,7 +44,7 @@ test('a runner says its texts cut to what the agent reads of them', () => {
   expect(read(truncateTexts(sent))).toHaveLength(1);
 });
 
-test('what no runner says is not heard', () => {
+test('rejects messages that a runner would never send', () => {
   expect(isValidRunnerMessage({ type: 'late', ms: 1 })).toBe(true);
   for (const message of [
     { type: 'exit' },
@@ -70,7 +71,7 @@ test.each([
   [new Map([[1, 2]]), '[[1,2]]'],
   [new Float64Array([1, 2.5]), '[1,2.5]'],
   [self, '<ref *1> { self: [Circular *1] }'],
-])('%#: a result is printed as its user reads it', (result, text) => {
+])("formats a task's result readably (case %#)", (result, text) => {
   expect(formatResult(result)).toBe(text);
 });
 
@@ -84,6 +85,6 @@ test.each([
   ['007', '007'],
   ['12345678901234567890', '12345678901234567890'],
   ['', ''],
-])('the word %s of the command line', (arg, value) => {
+])('parses the command-line argument %s', (arg, value) => {
   expect(parseArgument(arg)).toEqual(value);
 });

@@ -1,4 +1,5 @@
-// Signed checkpoints of tasks: damaged, forged, and by other versions.
+// Tests the signed checkpoints of tasks (JavaScript programs that migrate without CRIU), including damaged
+// and forged checkpoints and checkpoints from other versions.
 import fc from 'fast-check';
 import {
   HEADER_BYTES,
@@ -16,7 +17,7 @@ const key = deriveKey(Buffer.from('secret of a cluster'), 'uid 1000');
 const bundleHash = 'ab'.repeat(32);
 const signed = seal({ i: 1, name: 'x'.repeat(300) }, { key, bundleHash, generation: 3 });
 
-test('a checkpoint says who wrote it and gives the state again', () => {
+test("returns the state and the writer's versions", () => {
   expect(unseal(signed, { key })).toEqual({
     ok: true,
     value: {
@@ -28,7 +29,7 @@ test('a checkpoint says who wrote it and gives the state again', () => {
   });
 });
 
-test('each kind of no is told apart', () => {
+test('reports a distinct error for each kind of invalid checkpoint', () => {
   const flipBitAt = (offset: number): Buffer => {
     const bytes = Buffer.from(signed);
     bytes[offset] = (bytes[offset] ?? 0) ^ 1;
@@ -52,9 +53,9 @@ test('each kind of no is told apart', () => {
   );
 });
 
-test('what a newer V8 wrote is refused by both versions', () => {
+test('rejects a checkpoint from a newer V8, and names both versions', () => {
   const newer = Buffer.from(signed);
-  newer[HEADER_BYTES + 1] = 99; // the version V8 gives its format
+  newer[HEADER_BYTES + 1] = 99; // the version byte of V8's serialization format
   const opened = verifyCheckpoint(
     signCheckpoint(newer, { key, bundleHash, generation: 3, writer: { node: '40.1.0', v8: '20.1' } }),
     { key, reader: { node: '20.0.0', v8: '11.3' } },
@@ -69,7 +70,7 @@ test('what a newer V8 wrote is refused by both versions', () => {
   });
 });
 
-test('of 100,000 checkpoints that were damaged or forged none is taken', () => {
+test('accepts none of 100,000 damaged or forged checkpoints', () => {
   const random = mulberry32(1);
   const randomBelow = (limit: number): number => Math.floor(random() * limit);
   const forgerKey = Buffer.alloc(32, 9);
@@ -123,8 +124,8 @@ const { state: anyState } = fc.letrec<{ state: unknown }>((tie) => ({
 }));
 
 /**
- * Objects in the order in which they are met, each once: the places at which they are met again make up the
- * identities.
+ * Converts a value to a form in which toEqual also compares object identity. Each object is expanded on its
+ * first visit, and later references become the index of that visit.
  */
 function shapeOf(value: unknown, visited = new Map<object, number>()): unknown {
   if (typeof value !== 'object' || value === null) return value;
@@ -154,7 +155,7 @@ function shapeOf(value: unknown, visited = new Map<object, number>()): unknown {
   return [name, Object.entries(value).map(([key, inner]) => [key, shapeOf(inner, visited)])];
 }
 
-test('any state comes back the same, with its identities and cycles', () => {
+test('round-trips any state, including shared references and cycles', () => {
   fc.assert(
     fc.property(
       fc.array(anyState, { minLength: 1, maxLength: 6 }),

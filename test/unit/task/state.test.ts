@@ -1,4 +1,5 @@
-// What of a task's state survives, and what is refused.
+// Tests the serialization of the state of a task (a JavaScript program that migrates without CRIU): which
+// values survive, and which values are rejected.
 import { codec, type AnyCodec } from '../../../task/define';
 import { StateFormat } from '../../../task/state';
 
@@ -47,7 +48,7 @@ const parserCodec = codec({
   fromState: ({ left, owner }) => new Parser(left, owner),
 });
 
-test('identities, cycles and shared memory are as they were', () => {
+test('preserves object identity, cycles and shared buffers', () => {
   const original: { self?: object; both: Map<object, object>; wide: Float64Array; bytes: Uint8Array } = {
     both: new Map(),
     wide: new Float64Array([1, 2]),
@@ -63,7 +64,7 @@ test('identities, cycles and shared memory are as they were', () => {
   expect([restored.bytes.byteOffset, restored.wide[1]]).toEqual([8, 2]);
 });
 
-test('what v8 makes something else of is put right', () => {
+test("preserves values that V8's serializer alone would alter", () => {
   const found = /b/g;
   found.exec('abab');
   const restored = again({
@@ -84,7 +85,7 @@ test('what v8 makes something else of is put right', () => {
   });
 });
 
-test('instances come back through their codecs, one for one, in place', () => {
+test('restores class instances through their codecs, preserving identity and position', () => {
   const parser = new Parser('abc');
   parser.next();
   const restored = again(
@@ -104,7 +105,7 @@ test('instances come back through their codecs, one for one, in place', () => {
   expect(same).toBe(restored.first);
 });
 
-test('an instance may know the state it is in, and one that contains itself is refused', () => {
+test('allows an instance to refer to the enclosing state, but rejects an instance that contains itself', () => {
   const owner: { parser?: Parser } = {};
   owner.parser = new Parser('abc', owner);
   const restored = again(owner, [parserCodec]);
@@ -136,7 +137,7 @@ const invalidStates: ReadonlyArray<[unknown, string]> = [
     [
       {
         set total(_value: number) {
-          /* nothing */
+          /* intentionally empty */
         },
       },
     ],
@@ -159,11 +160,14 @@ const invalidStates: ReadonlyArray<[unknown, string]> = [
   [() => 1, 'state is a function'],
 ];
 
-test.each(invalidStates)('%#: what would be lost is refused with its path', (state, expectedMessage) => {
-  expect(() => new StateFormat().write(state)).toThrow(expectedMessage);
-});
+test.each(invalidStates)(
+  'rejects a value that would be lost, and names its path (case %#)',
+  (state, expectedMessage) => {
+    expect(() => new StateFormat().write(state)).toThrow(expectedMessage);
+  },
+);
 
-test('what toState() gives is looked at as well; two codecs of one name are refused', () => {
+test('validates the result of toState(), and rejects two codecs with the same name', () => {
   const bad = codec({ type: Parser, toState: () => ({ call: () => 1 }), fromState: () => new Parser('') });
   expect(() => new StateFormat([bad]).write({ a: new Parser('') })).toThrow(
     /^the result of toState\(\).*\.call is a function/,
@@ -171,7 +175,7 @@ test('what toState() gives is looked at as well; two codecs of one name are refu
   expect(() => new StateFormat([bad, parserCodec])).toThrow('duplicate codec name Parser');
 });
 
-test('a chain too long for the stack is a sentence', () => {
+test('reports a clear error for a state that is nested too deeply for the stack', () => {
   let chain: object | undefined;
   for (let i = 0; i < 100_000; i++) chain = { chain };
   expect(() => new StateFormat().write(chain)).toThrow(

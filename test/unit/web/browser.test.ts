@@ -1,4 +1,5 @@
-// How the browser is told of the address, which nobody else may read.
+// Tests how krgview opens a browser. The URL contains a secret token, which other users must not be able to
+// read.
 import {
   chmodSync,
   existsSync,
@@ -16,7 +17,7 @@ import { eventually } from '../../helpers/eventually';
 
 const ADDRESS = 'http://127.0.0.1:80/#secret';
 
-test('the browser gets a private file, and no argument has the address', async () => {
+test('passes the URL to the browser in a private file instead of an argument', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-browser-'));
   const outputFile = join(directory, 'told');
   writeFileSync(
@@ -36,7 +37,7 @@ test('the browser gets a private file, and no argument has the address', async (
   rmSync(directory, { recursive: true });
 });
 
-test.each(['/nonexistent', ''])('a runtime directory %j keeps nobody from the page', (XDG_RUNTIME_DIR) => {
+test.each(['/nonexistent', ''])('tolerates the unusable runtime directory %j', (XDG_RUNTIME_DIR) => {
   const remove = openBrowser(ADDRESS, { PATH: '/nonexistent', XDG_RUNTIME_DIR });
   expect(readdirSync('.').filter((name) => name.startsWith('krgview-'))).toEqual([]);
   remove();
@@ -47,7 +48,7 @@ test.each([
   [{ WAYLAND_DISPLAY: 'wayland-0' }, 1000, true],
   [{}, 1000, false],
   [{ DISPLAY: ':0' }, 0, false],
-])('with %j and uid %i there is a browser: %s', (environment, uid, isPresent) => {
+])('with the environment %j and UID %i, can open a browser: %s', (environment, uid, isPresent) => {
   expect(hasDisplay(environment, uid)).toBe(isPresent);
 });
 
@@ -56,6 +57,6 @@ test.each([
   [{ SUDO_UID: '1000' }, 0, [0, 1000]],
   [{ SUDO_UID: '1000' }, 1001, [1001]],
   [{ SUDO_UID: 'anna' }, 0, [0]],
-])('with %j and uid %i the browsers of %j may come in', (environment, uid, uids) => {
+])('with the environment %j and UID %i, admits the UIDs %j', (environment, uid, uids) => {
   expect(allowedUids(environment, uid)).toEqual(uids);
 });

@@ -115,6 +115,9 @@ const messages: [string, MembershipMessage][] = [
   ['a full state exchange', { kind: 'sync', wantsReply: true, members: updates(32) }],
 ];
 
-test.each(messages)('estimates the size of a failure detector message to within five percent: %s', (_, message) => {
-  expectClose(membershipBytes(message), encode({ swim: [encodeSwimMessage(message)] }).length);
-});
+test.each(messages)(
+  'estimates the size of a failure detector message to within five percent: %s',
+  (_, message) => {
+    expectClose(membershipBytes(message), encode({ swim: [encodeSwimMessage(message)] }).length);
+  },
+);

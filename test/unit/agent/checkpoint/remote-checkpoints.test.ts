@@ -1,4 +1,5 @@
-// What a home keeps of a save that comes from a machine at which anybody may be root.
+// Tests what a home node stores of a checkpoint that comes from an untrusted node. Anybody may be root on
+// such a node, so the home node must not rely on the checkpoint's contents.
 import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Writer } from 'protobufjs/minimal';
@@ -23,7 +24,8 @@ const UNTRUSTED_NODE = 3;
 const TEST_USER = { uid: 1000, gid: 1000, groups: [27], bounding: 7 };
 const LIMITS = { cpus: 1, memoryBytes: 4096, pids: 9, shared: [] };
 const HOME_FACTS = { user: TEST_USER, fileServer: 7, ppid: 65_540, limits: LIMITS };
-// root opens terminals by their paths where it is begun again
+// A forged description. The terminal path is dangerous, because root opens terminals by path on the node that
+// restarts the process.
 const REPORTED_DESCRIPTION = {
   tree: { pid: PID, generation: 1, migrationId: 0 },
   processes: [{ pid: PID, uid: TEST_USER.uid, comm: 'job' }],
@@ -52,7 +54,7 @@ async function storeCheckpointFrom(
     join(tempDir, name),
   );
   mkdirSync(images, { recursive: true });
-  writeFileSync(join(images, 'files.img'), filesImage); // CRIU's
+  writeFileSync(join(images, 'files.img'), filesImage); // normally written by CRIU
   for (const name of extraFiles) writeFileSync(join(images, name), '');
   writeManifest(images, REPORTED_DESCRIPTION, { mode: 'copy', lazy: [], precopyRounds: 0 }, undefined);
   const request = { pid: PID, kill: false } as CheckpointRequest__Output;
@@ -64,7 +66,7 @@ async function storeCheckpointFrom(
   return result.ok ? readManifest(directory).description : result.error;
 }
 
-test('it is begun again as its home knows it, whatever the host has written', async () => {
+test("replaces an untrusted node's description with the facts that the home node knows", async () => {
   expect(await storeCheckpointFrom(UNTRUSTED_NODE)).toMatchObject({
     user: TEST_USER,
     limits: LIMITS,
@@ -80,7 +82,7 @@ test('it is begun again as its home knows it, whatever the host has written', as
   });
 });
 
-test('a host with files of its own names none that others are lent, or that are cut back', async () => {
+test('drops the file list of an untrusted node without homefs, so that no listed file is exported or truncated', async () => {
   expect(
     await storeCheckpointFrom(UNTRUSTED_NODE, undefined, [], { ...HOME_FACTS, fileServer: undefined }),
   ).toMatchObject({
@@ -88,7 +90,7 @@ test('a host with files of its own names none that others are lent, or that are 
   });
 });
 
-test('it does not count when its host has not had its files marked', async () => {
+test('rejects a checkpoint if the remote node requested no file savepoint', async () => {
   const endCheckpoint = jest.fn();
   const remoteTree = { user: TEST_USER, record: { ...HOME_FACTS, pid: PID } };
   const home = {
@@ -118,8 +120,8 @@ test('it does not count when its host has not had its files marked', async () =>
   expect(endCheckpoint).toHaveBeenCalledWith(PID, undefined, true);
 });
 
-test('no file is copied into it that its host could not have', async () => {
-  // file_entry with a reg_file_entry: flags, name
+test('refuses to back up a file that the untrusted node could not have opened', async () => {
+  // A CRIU file_entry that contains a reg_file_entry with the fields flags and name.
   const file = Writer.create().uint32(16).uint32(1).uint32(50).string('/home/anna/.netrc').finish();
   const message = Buffer.from(Writer.create().uint32(26).bytes(file).finish());
   const image = imageOf(Buffer.alloc(8), [{ message, raw: Buffer.alloc(0) }]);
@@ -129,7 +131,7 @@ test('no file is copied into it that its host could not have', async () => {
 });
 
 test.each(['pages-1.img.zst', 'open-0', 'rewritten'])(
-  'its host does not add what its home adds: %s',
+  'rejects a file from the remote node that only the home node may add: %s',
   async (name) => {
     await expect(storeCheckpointFrom(UNTRUSTED_NODE, undefined, [name])).rejects.toThrow(
       `${name} is not a CRIU image`,

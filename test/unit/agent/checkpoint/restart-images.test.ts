@@ -1,4 +1,5 @@
-// The copy of a checkpoint that a restart uses up.
+// Tests the temporary copy of a checkpoint's images. A restart consumes the copy, so that the checkpoint
+// stays intact.
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -15,7 +16,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(tempDir, { recursive: true, force: true }));
 
-test('it lies where only root can enter, and has the memory itself and everything else anew', async () => {
+test('creates the copy in a root-only directory, hard-links the memory and copies the other images', async () => {
   const copy = await copyImages(checkpointDir, null);
   if (!copy.ok) throw new Error(copy.error.message);
   expect(statSync(dirname(copy.value)).mode & 0o777).toBe(0o700);
@@ -26,7 +27,7 @@ test('it lies where only root can enter, and has the memory itself and everythin
   expect(readFileSync(join(copy.value, 'files.img'), 'utf8')).toBe('files');
 });
 
-test('nothing is left of one that fails', async () => {
+test('removes a partial copy after a failure', async () => {
   writeFileSync(join(checkpointDir, 'remap-fpath.img'), 'this is no image');
   await expect(copyImages(checkpointDir, null)).rejects.toThrow();
   expect(readdirSync(tempDir)).toEqual(['v1']);

@@ -1,4 +1,5 @@
-// Who may start his saved program again: whoever has all rights that it had.
+// Tests who may restart a checkpoint. A user may restart their own checkpoint if they have all the privileges
+// that the checkpointed process had.
 import { checkStatusMayRestart } from '../../../../agent/checkpoint/restart-permissions';
 import { refusalLike } from '../../../helpers/refusal-matchers';
 
@@ -24,7 +25,7 @@ const procStatus = (changes: Readonly<Record<string, string>> = {}): string =>
     .map(([key, value]) => `${key}:\t${value}\n`)
     .join('');
 
-test('his own, with what he has and more', () => {
+test('allows the owner, whose groups and bounding set include those of the process', () => {
   expect(checkStatusMayRestart(CHECKPOINT, procStatus())).toBeUndefined();
 });
 
@@ -35,11 +36,11 @@ test.each([
   [{ CapBnd: '1' }, refusalLike('restart-needs-privilege', 'capability bounding set')],
   [{ NoNewPrivs: '1' }, refusalLike('restart-caller-confined')],
   [{ Seccomp: '2' }, refusalLike('restart-caller-confined')],
-])('not with %p', (changes, expectedReason) => {
+])('refuses a caller whose status has %p', (changes, expectedReason) => {
   expect(checkStatusMayRestart(CHECKPOINT, procStatus(changes))).toEqual(expectedReason);
 });
 
-test('not where root would have to open something, nor root’s', () => {
+test('refuses a checkpoint that needs root to open a file, and a checkpoint that belongs to root', () => {
   expect(
     checkStatusMayRestart({ ...CHECKPOINT, rootOpened: [{ path: '/var/log/x' } as never] }, procStatus()),
   ).toEqual(refusalLike('restart-restricted-file', '/var/log/x'));

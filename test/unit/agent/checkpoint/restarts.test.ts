@@ -1,4 +1,4 @@
-// What a restart has prepared when something fails.
+// Tests that a failure during the preparation of a restart leaves no temporary files behind.
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -6,7 +6,7 @@ import { Restarts } from '../../../../agent/checkpoint/restarts';
 import { MANIFEST_FORMAT, type Manifest } from '../../../../agent/checkpoint/store';
 import { writeChecksums } from '../../../../agent/platform/criu/checksums';
 
-const PID = 4_194_303; // of nobody
+const PID = 4_194_303; // a PID that is not in use
 const manifest: Manifest = {
   ...{
     format: MANIFEST_FORMAT,
@@ -25,7 +25,7 @@ let tempDir: string;
 beforeEach(() => (tempDir = mkdtempSync(join(tmpdir(), 'krg-restarts-'))));
 afterEach(() => rmSync(tempDir, { recursive: true, force: true }));
 
-test('no copy of the images is left when its user lets nobody have a cgroup below his own', async () => {
+test("removes the copy of the images if no cgroup can be created below the user's cgroup", async () => {
   const directory = join(tempDir, 'v1');
   const command = join(tempDir, 'criu');
   writeFileSync(command, '#!/bin/sh\necho Version: 4.2\n', { mode: 0o755 });

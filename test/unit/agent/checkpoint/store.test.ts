@@ -1,4 +1,5 @@
-// The directory of checkpoints: numbers, order, remains of failed ones, and what others could change.
+// Tests the checkpoint directory: version numbers, listing order, cleanup after failed checkpoints, and the
+// rejection of directories that other users could have modified.
 import {
   chmodSync,
   chownSync,
@@ -70,7 +71,7 @@ async function writeCheckpoint(pid: number): Promise<CheckpointPaths> {
   return location;
 }
 
-test('checkpoints are counted, listed in order, and found: the last one, unless another is named', async () => {
+test('numbers and lists checkpoints in order, and finds the latest version unless a version is given', async () => {
   for (const pid of [70_000, 65_700, 65_700]) await writeCheckpoint(pid);
   expect((await listAllCheckpoints(tempDir)).map(({ manifest: { pid, version } }) => [pid, version])).toEqual(
     [
@@ -93,19 +94,19 @@ test('checkpoints are counted, listed in order, and found: the last one, unless 
   expect(versionOf(await findCheckpointAt(join(tempDir, '65700', 'v1'), 0))).toBe(1);
 });
 
-test('what did not become one leaves nothing, whenever that was', async () => {
+test('removes an unfinished checkpoint, also after a power failure', async () => {
   const first = await nextLocation(65_700);
   mkdirSync(first.images);
   await removeUnfinished(first);
   expect(readdirSync(tempDir)).toEqual([]);
   const { directory } = await writeCheckpoint(65_700);
-  mkdirSync((await nextLocation(65_700)).images); // and then the node lost power
+  mkdirSync((await nextLocation(65_700)).images); // simulates a power failure during the checkpoint
   expect((await nextLocation(65_700)).version).toBe(2);
   expect(readdirSync(join(tempDir, '65700'))).toEqual(['v1']);
   expect(existsSync(directory)).toBe(true);
 });
 
-test('the copy that a restart reads stays, also while the next one is saved; one that was left is removed', async () => {
+test('keeps the copy that a restart is using during the next checkpoint, but removes a stale copy', async () => {
   const { directory } = await writeCheckpoint(65_700);
   const copy = await copyImages(directory, null);
   const privateDir = copy.ok ? dirname(copy.value) : '';
@@ -113,7 +114,7 @@ test('the copy that a restart reads stays, also while the next one is saved; one
   expect(existsSync(join(privateDir, 'images', 'checkpoint.json'))).toBe(true);
   const createStaleCopy = (): void => {
     mkdirSync(privateDir, { recursive: true });
-    utimesSync(privateDir, 0, bootTimeMs() / 1000 - 1); // and then the node lost power
+    utimesSync(privateDir, 0, bootTimeMs() / 1000 - 1); // older than the last boot
   };
   createStaleCopy();
   await nextLocation(65_700);
@@ -123,7 +124,7 @@ test('the copy that a restart reads stays, also while the next one is saved; one
   expect(existsSync(privateDir)).toBe(false);
 });
 
-test('a copy that was left is removed with the last save', async () => {
+test('removes a stale restart copy together with the last checkpoint', async () => {
   const { directory } = await writeCheckpoint(65_700);
   const privateDir = join(tempDir, '65700', '.v1.restart-x');
   mkdirSync(privateDir);
@@ -132,7 +133,7 @@ test('a copy that was left is removed with the last save', async () => {
   expect(readdirSync(tempDir)).toEqual([]);
 });
 
-test('a directory that others could have changed is no checkpoint', async () => {
+test('rejects a checkpoint with a world-writable directory or a corrupt manifest', async () => {
   const { directory } = await writeCheckpoint(65_700);
   chmodSync(directory, 0o777);
   expect(await findCheckpointAt(directory, 0)).toMatchObject({ ok: false, error: { kind: 'not-permitted' } });
@@ -141,7 +142,7 @@ test('a directory that others could have changed is no checkpoint', async () => 
   expect(await findCheckpointAt(directory, 0)).toMatchObject({ ok: false, error: { kind: 'not-found' } });
 });
 
-test("nothing is written, nor believed, below a directory that is not root's alone", async () => {
+test('neither writes nor trusts checkpoints below a directory that another user controls', async () => {
   const { directory } = await writeCheckpoint(65_700);
   const elsewhere = join(tempDir, 'elsewhere');
   mkdirSync(elsewhere);
@@ -155,7 +156,7 @@ test("nothing is written, nor believed, below a directory that is not root's alo
   await expectRefused(join(tempDir, 'new'), tempDir);
   expect(await findCheckpointAt(directory, 0)).toMatchObject({ ok: false, error: { kind: 'not-permitted' } });
   chownSync(tempDir, 0, 0);
-  chmodSync(tempDir, 0o1777); // as /tmp is: what root has in it stays root's
+  chmodSync(tempDir, 0o1777); // sticky like /tmp, so other users cannot replace root's entries
   expect((await nextLocation(65_701)).version).toBe(1);
   mkdirSync(join(tempDir, '65702'));
   chownSync(join(tempDir, '65702'), 4711, 0);
@@ -165,11 +166,11 @@ test("nothing is written, nor believed, below a directory that is not root's alo
   expect((await findCheckpointAt(directory, 0)).ok).toBe(true);
 });
 
-test('what is removed makes room', async () => {
+test("frees the user's quota when a checkpoint is deleted", async () => {
   const [older, newer] = [await writeCheckpoint(65_700), await writeCheckpoint(65_700)];
   const bytes = await bytesOnDisk([older]);
   expect(await userCheckpointBytes(tempDir, 0)).toBe(bytes + (await bytesOnDisk([newer])));
-  expect(await userCheckpointBytes(tempDir, 1000)).toBe(0); // root's
+  expect(await userCheckpointBytes(tempDir, 1000)).toBe(0); // both checkpoints belong to root
   await deleteCheckpoint(newer.directory);
   expect(await userCheckpointBytes(tempDir, 0)).toBe(bytes);
   await deleteCheckpoint(older.directory);

@@ -1,4 +1,5 @@
-// What is said of the gaps that were measured, and of those that were not.
+// Tests the downtime benchmark's report, both for memory sizes that were measured and for sizes that were
+// skipped.
 import {
   downtimeTargetRows,
   downtimeReport,
@@ -34,7 +35,7 @@ const large: DowntimeCase = {
   podman: { why: 'no podman here' },
 };
 
-test('each size has a row, also one that was left out', () => {
+test('has a row for each size, including a skipped size', () => {
   const { rows } = downtimeReport([small, large], new Map([[4096, 'skipped: no memory']]));
   expect(rows.map((row) => [row.what, verdict(row), row.why])).toEqual([
     ['downtime, 16 MiB', 'yes', ''],
@@ -48,7 +49,7 @@ test('each size has a row, also one that was left out', () => {
   expect(rows[1]?.peers?.at(-1)).toEqual({ name: 'podman', why: 'no podman here' });
 });
 
-test('the aims are the same rows without figures', () => {
+test('lists the targets as the same rows without measurements', () => {
   expect(downtimeTargetRows.map(({ what, target }) => [what, target?.value])).toEqual([
     ['downtime, 16 MiB', 50],
     ['downtime, 256 MiB', 60],
@@ -57,7 +58,7 @@ test('the aims are the same rows without figures', () => {
   ]);
 });
 
-test('the text has the trace of the median move, both directions, and the way', () => {
+test('shows the trace of the median migration, both directions, and the migration mode', () => {
   const { body } = downtimeReport([small, large], new Map());
   expect(body).toMatch(/\| 16 MiB \| copy +\| 45\.0 \(30\.0-80\.0\) n=7 \| 37\.5 \/ 70\.0/);
   expect(body).toMatch(/\| 1 GiB +\| postcopy \|/);
@@ -65,14 +66,14 @@ test('the text has the trace of the median move, both directions, and the way', 
   expect(body).toContain('podman 9, runc 9');
 });
 
-test('the plot has a line for each who was measured, and one for the targets', () => {
+test('plots one line for each measured tool and one for the targets', () => {
   const { plot, steps } = downtimeReport([small, large], new Map());
   for (const name of ['krg', 'plain CRIU, one node', 'podman, one node', 'target'])
     expect(plot).toContain(`>${name}</text>`);
   expect(steps).toContain('16 MiB');
 });
 
-test('nothing measured is no picture of nothing', () => {
+test('says so in the plot when nothing was measured', () => {
   const { rows, plot } = downtimeReport([], new Map([[16, 'left out']]));
   expect(rows).toHaveLength(1);
   expect(plot).toContain('nothing was measured');

@@ -1,4 +1,4 @@
-// The arithmetic and the drawing of the benches.
+// Tests the statistics, number formatting, tables and plots of the benchmark reports.
 import { formatNumber, formatSpread, spreadOf, formatTable } from '../../../../bench/report/format';
 import { logPlot } from '../../../../bench/report/log-plot';
 
@@ -6,7 +6,7 @@ test.each([
   [[3, 1, 2], { median: 2, min: 1, max: 3, count: 3 }],
   [[4, 1, 2, 30], { median: 3, min: 1, max: 30, count: 4 }],
   [[7], { median: 7, min: 7, max: 7, count: 1 }],
-])('the spread of %j', (values, spread) => {
+])('computes the median, minimum and maximum of %j', (values, spread) => {
   expect(spreadOf(values)).toEqual(spread);
 });
 
@@ -18,23 +18,23 @@ test.each([
   [0.0891, '0.0891'],
   [0, '0'],
   [NaN, '-'],
-])('%d is written %s', (value, text) => {
+])('formats %d as %s', (value, text) => {
   expect(formatNumber(value)).toBe(text);
 });
 
-test('a spread is written with its ends, and as a dash when there is none', () => {
+test('formats a median with its range, and prints a dash without samples', () => {
   expect(formatSpread(spreadOf([10, 20, 30]), true)).toBe('20.0 (10.0-30.0) n=3');
   expect(formatSpread(spreadOf([10]), true)).toBe('10.0 n=1');
   expect(formatSpread(spreadOf([]))).toBe('-');
 });
 
-test('a table can be read as it is', () => {
+test('aligns the columns of a Markdown table', () => {
   expect(formatTable(['what', 'ms'], [['a', '1234']])).toBe(
     '| what | ms   |\n| ---- | ---- |\n| a    | 1234 |\n',
   );
 });
 
-test('a plot puts powers of ten at equal distances', () => {
+test('spaces powers of ten evenly in a logarithmic plot', () => {
   const points = [
     { x: 10, y: 10, low: 10, high: 10 },
     { x: 100, y: 100, low: 100, high: 100 },

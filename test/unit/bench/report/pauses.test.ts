@@ -1,4 +1,5 @@
-// What a victim notes of its holes, and what of a move they are.
+// Tests reading the pause log, in which the benchmark fixture records every interruption of its execution,
+// and deriving a migration's downtime and later stalls from the log.
 import {
   readPausesFrom,
   readPauseLogHeader,
@@ -12,7 +13,7 @@ const pause = (endMs: number, realMs: number, monotonicMs = realMs): Pause => ({
   monotonicMs,
 });
 
-// As bench/fixtures/gap.c writes them.
+// Encodes pauses in the binary format that bench/fixtures/downtime.c writes.
 function encodePauseLog(entries: readonly Pause[], first = 0): Buffer {
   const buffer = Buffer.alloc(24 + 24 * 4096);
   [65600, 500, first + entries.length].forEach((value, index) =>
@@ -26,7 +27,7 @@ function encodePauseLog(entries: readonly Pause[], first = 0): Buffer {
   return buffer;
 }
 
-test('the gap is the longest hole, a stall one that came after it and before the move was over', () => {
+test('takes the longest pause as the downtime, and a later pause during the migration as the stall', () => {
   const holes = [
     pause(900, 40),
     pause(1100, 80, 30),
@@ -44,7 +45,7 @@ test('the gap is the longest hole, a stall one that came after it and before the
   expect(summarizePauses(holes, 1651)).toMatchObject({ stallMs: 50 });
 });
 
-test('without a hole there is no gap, and without a later one no stall', () => {
+test('reports no downtime without a pause, and no stall without a later pause', () => {
   expect(summarizePauses([], 0)).toEqual({
     longestMs: NaN,
     secondLongestMs: 0,
@@ -54,7 +55,7 @@ test('without a hole there is no gap, and without a later one no stall', () => {
   expect(summarizePauses([pause(10, 5)], 20)).toMatchObject({ longestMs: 5, secondLongestMs: 0, stallMs: 0 });
 });
 
-test('notes are read from the hole that is asked for, round the ring', () => {
+test('reads pauses from a given index, wrapping around the ring buffer', () => {
   const entries = [pause(10, 3, 2), pause(20, 4), pause(30, 5)];
   expect(readPauseLogHeader(encodePauseLog(entries))).toEqual({ pid: 65600, heartbeats: 500, pauseCount: 3 });
   expect(readPauseLogHeader(Buffer.alloc(0))).toEqual({ pid: 0, heartbeats: 0, pauseCount: 0 });

@@ -1,4 +1,5 @@
-// The one table of the bench: what is wanted, whether it is reached, and the page it stands on.
+// Tests the benchmark's summary table: the targets, whether each target is met, and the report page around
+// the table.
 import { spreadOf } from '../../../../bench/report/format';
 import { report, withSection, type Section } from '../../../../bench/report/results';
 import {
@@ -30,16 +31,16 @@ test.each<[number, Target, string]>([
   [0.995, { kind: 'within', value: 1, off: 0.01 }, 'yes'],
   [1.02, { kind: 'within', value: 1, off: 0.01 }, 'no'],
   [NaN, { kind: 'at most', value: 80 }, 'not measured'],
-])('%d against %j: %s', (value, target, expectedVerdict) => {
+])('rates %d against the target %j as "%s"', (value, target, expectedVerdict) => {
   expect(verdict(row(value, target))).toBe(expectedVerdict);
 });
 
-test('few rounds are said with the verdict, and without a target there is none', () => {
+test('adds a small sample count to the verdict, and gives no verdict without a target', () => {
   expect(verdict({ ...row(1, { kind: 'at most', value: 2 }), value: spreadOf([1, 1, 1]) })).toBe('yes (n=3)');
   expect(verdict({ what: 'it', unit: 'ms', value: sevenSamples(1) })).toBe('-');
 });
 
-test('a row that could not be measured says why, its peers stay', () => {
+test('shows the reason for a missing measurement, and still lists the baselines', () => {
   const text = rowTable([
     {
       what: 'gap',
@@ -57,7 +58,7 @@ test('a row that could not be measured says why, its peers stay', () => {
   );
 });
 
-test('the summary counts only what has a target, and names what misses it', () => {
+test('counts only targets and failures in the summary, and names the missed targets', () => {
   const rows: Row[] = [
     { ...row(1, { kind: 'at most', value: 2 }), what: 'good' },
     { ...row(3, { kind: 'at most', value: 2 }), what: 'slow' },
@@ -71,7 +72,7 @@ test('the summary counts only what has a target, and names what misses it', () =
   );
 });
 
-test('a failure is its last line, and is told from what was left out', () => {
+test('reduces a failure to its last line, and distinguishes a failure from a skipped measurement', () => {
   const why = formatFailure(new Error('Command failed: krglab exec\nmigrate: 65600 cannot move\n'));
   expect(why).toBe('failed: migrate: 65600 cannot move');
   expect([
@@ -81,7 +82,7 @@ test('a failure is its last line, and is told from what was left out', () => {
   ]).toEqual([true, false, false]);
 });
 
-test('ratios are those of each round, as far as both have one', () => {
+test('computes a ratio for each round that both series have', () => {
   expect(ratios([10, 30, 50], [5, 10])).toEqual([2, 3]);
 });
 
@@ -91,7 +92,7 @@ const section = (name: string, body: string): Section => ({
   rows: [{ ...row(1, { kind: 'at most', value: 2 }), what: `row of ${name}` }],
 });
 
-test('a section is put in its place and replaced from then on, the others stay', () => {
+test('inserts a section in order, replaces that section later, and keeps the other sections', () => {
   const both = withSection(
     withSection([], section('relay', 'stays'), ['gap', 'relay']),
     section('gap', 'old'),
@@ -105,14 +106,14 @@ test('a section is put in its place and replaced from then on, the others stay',
   expect(withSection(all, section('other', 'last'), ['gap', 'relay']).at(-1)?.name).toBe('other');
 });
 
-test('the page has one table of all rows and a section for each figure', () => {
+test('renders one table of all rows and one section per benchmark', () => {
   const text = report([section('gap', 'how\n'), section('relay', 'fast')]);
   expect(text).toMatch(
     /^# Latest benchmark results\n\n[^#|]*2 of 2 targets reached\.\n\n\| metric [^#]*row of gap[^#]*row of relay[^#]*## gap\n\nhow\n\n## relay\n\nfast\n$/,
   );
 });
 
-test('the page says of each target that is missed why, or that nobody knows', () => {
+test('explains each missed target, or notes that the cause has not been investigated', () => {
   const missed = (what: string): Row => ({ ...row(3, { kind: 'at most', value: 2 }), what });
   const text = report([
     { name: 'small', body: 'how', rows: [missed('downtime of a small program'), missed('new')] },

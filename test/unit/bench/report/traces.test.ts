@@ -1,4 +1,4 @@
-// The steps of a move, read back from what migrate prints, and as a picture.
+// Tests parsing the step timings that `migrate --trace` prints, and drawing the timings as a bar chart.
 import { stepBars } from '../../../../bench/report/step-bars';
 import { medianOf, readTrace } from '../../../../bench/report/trace';
 import { stepTable } from '../../../../cli/format/step-table';
@@ -11,7 +11,7 @@ const steps = [
 ];
 const printed = `${stepTable(steps, 20, (id) => `n${id}`).join('\n')}\npostcopy: 1.0 GiB would be frozen for 2 s\n65600 runs on n2, frozen for 10.0 ms of 20.0 ms\n`;
 
-test('what migrate prints is read back, step by step', () => {
+test('parses every step of the trace that migrate prints', () => {
   const trace = readTrace(printed);
   expect(trace.totalMs).toBe(20);
   expect(trace.mode).toBe('postcopy');
@@ -24,11 +24,11 @@ test('what migrate prints is read back, step by step', () => {
   ]);
 });
 
-test('text without a table has no steps', () => {
+test('finds no steps in text without a table', () => {
   expect(readTrace('nothing here')).toEqual({ text: 'nothing here', steps: [], totalMs: NaN, mode: '' });
 });
 
-test('the bars of a move fill its width, each step as wide as its share', () => {
+test('draws each step with a width proportional to its share of the migration', () => {
   const svg = stepBars('one < two', [{ label: '16 MiB', trace: readTrace(printed) }]);
   const widths = [...svg.matchAll(/<rect x="[\d.]+" y="44" width="([\d.]+)"/g)].map(([, width]) =>
     Number(width),
@@ -42,6 +42,6 @@ test.each([
   [[3, 1, 2], 2],
   [[4, 1, 3, 2], 2],
   [[], undefined],
-])('of %j the middle one is %s', (values, middle) => {
+])('picks from %j the median element %s', (values, middle) => {
   expect(medianOf(values, (item) => item)).toBe(middle);
 });

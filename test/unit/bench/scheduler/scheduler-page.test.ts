@@ -1,9 +1,10 @@
-// The page of the scheduler's figures when only the lab was measured anew.
+// Tests updating the scheduler benchmark's page when only the lab measurements, not the simulations, were
+// repeated.
 import { replaceLabSection } from '../../../../bench/scheduler/publish';
 
 const lab = { conditions: 'on a quiet machine', text: 'twelve loops', rows: [] };
 
-test('the part of the lab is put in place of the one before, and nothing else is touched', () => {
+test('replaces the lab section and leaves the rest of the page unchanged', () => {
   const page = replaceLabSection(
     '# Figures\n\n## Awk\n\na table\n\n## Lab measurements\n\nNot measured yet.\n',
     lab,

@@ -1,9 +1,9 @@
-// Lines of the logs of several nodes merged and printed.
+// Tests how `krgadm log` merges, follows, filters and formats the log entries of several nodes.
 import { formatEntry, isAbout, LogFollower, mergeEntries } from '../../../../cli/format/log-lines';
 import { createNameResolver } from '../../../../cli/format/name-resolver';
 import { sampleEntry, sampleNode } from '../standalone/samples';
 
-test('merges by time and keeps the order of each node when its clock was set back', () => {
+test('merges entries by time, but keeps the order of a node whose clock was set back', () => {
   const entries = [
     sampleEntry({ node: 1, timeMs: 100, text: 'a' }),
     sampleEntry({ node: 1, timeMs: 40, text: 'b' }),
@@ -13,7 +13,7 @@ test('merges by time and keeps the order of each node when its clock was set bac
   expect(mergeEntries(entries).map((entry) => entry.text)).toEqual(['c', 'a', 'b', 'd']);
 });
 
-test('an entry is fresh once, though the window of newest entries slides and nodes come and go', () => {
+test('returns each entry only once while the window of recent entries slides and nodes come and go', () => {
   const follower = new LogFollower();
   const [a, b, c, d] = ['a', 'b', 'c', 'd'].map((text, index) => sampleEntry({ text, timeMs: index })) as [
     never,
@@ -29,21 +29,21 @@ test('an entry is fresh once, though the window of newest entries slides and nod
   expect(follower.takeNew([c, d, other])).toEqual([d]);
 });
 
-test('the same entry written twice in one millisecond is two entries', () => {
+test('treats identical entries written in the same millisecond as separate entries', () => {
   const follower = new LogFollower();
   const entry = sampleEntry();
   follower.takeNew([entry]);
   expect(follower.takeNew([entry, { ...entry }])).toEqual([entry]);
 });
 
-test('a line says when, where, what kind and what', () => {
+test('formats an entry as time, node, kind and text', () => {
   const names = createNameResolver([sampleNode({ id: 1, name: 'alpha' })], () => new Map());
   const line = formatEntry(sampleEntry({ timeMs: 1_000_000_123, kind: 'note', text: 'two\nlines' }), names);
   expect(line).toMatch(/^1970-01-1[123] \d\d:\d\d:40\.123 alpha note two\?lines$/);
   expect(formatEntry(sampleEntry({ node: 9 }), names)).toContain(' 9 note ');
 });
 
-test('the id of a move stands at the end, and tells its lines from others', () => {
+test('prints the migration ID at the end of the line, and filters entries by that ID', () => {
   const entry = sampleEntry({ id: 'mk3', text: '65602 (awk) was not moved' });
   expect(
     formatEntry(
@@ -64,6 +64,6 @@ test.each([
   ['65602', { text: 'waited 65602.5 s' }, false],
   ['5602', { text: '65602 ended' }, false],
   ['65602', { text: 'it ends with 65602.' }, true],
-])('of process %s: %j is %s', (pid, fields, expected) => {
+])('filters by PID %s: %j matches: %s', (pid, fields, expected) => {
   expect(isAbout(pid, sampleEntry(fields))).toBe(expected);
 });

@@ -1,4 +1,5 @@
-// Tables, columns and figures as the tools print them.
+// Tests the output formatting that the command-line tools share: table layout, escaping, CPU times, sizes,
+// command lines and user names.
 import { formatCpuTime } from '../../../../cli/format/time';
 import { parsePasswd } from '../../../../cli/format/name-resolver';
 import { commandLine } from '../../../../cli/format/process-columns';
@@ -10,7 +11,7 @@ const NUMBER: TableColumn = { header: 'N', align: 'right' };
 const REASON: TableColumn = { header: 'REASON', align: 'left', shrinks: true };
 const NAME: TableColumn = { header: 'NAME', align: 'left' };
 
-test('columns are as wide as what is in them, and the last one ends with its text', () => {
+test('sizes columns to their content and does not pad the last column', () => {
   expect(
     layoutTable(
       [NAME, NUMBER, REASON],
@@ -22,12 +23,12 @@ test('columns are as wide as what is in them, and the last one ends with its tex
   ).toEqual(['NAME        N REASON', 'long name   7 x', 's         100']);
 });
 
-test('a line of empty headers is not printed and takes no room', () => {
+test('omits the header line and ignores its width when headers are empty or disabled', () => {
   expect(layoutTable([{ ...NUMBER, header: '' }], [['7']])).toEqual(['7']);
   expect(layoutTable([NAME, NUMBER], [['a', '7']], { headers: false })).toEqual(['a 7']);
 });
 
-test('columns that may shrink make room for the last one, but not below what can be read', () => {
+test('narrows shrinkable columns to fit the last column, down to a minimum width', () => {
   const rows = [['1', 'a reason of many many words', 'a command with arguments and more of them']];
   expect(layoutTable([NUMBER, REASON, NAME], rows, { maxWidth: 40 })).toEqual([
     'N REASON        NAME',
@@ -39,12 +40,12 @@ test('columns that may shrink make room for the last one, but not below what can
   ]);
 });
 
-test('text from elsewhere cannot steer the terminal', () => {
+test('replaces control characters so that untrusted text cannot control the terminal', () => {
   expect(printable('a\x1b[2J\nb\u009bc\u202ed\u2028é日')).toBe('a?[2J?b?c?d?é日');
   expect(layoutTable([NAME], [['a\nb']])).toEqual(['NAME', 'a?b']);
 });
 
-test('characters are never cut in half', () => {
+test('truncates text without splitting a character', () => {
   expect(truncate('a😀b', 2)).toBe('a😀');
   expect(truncate('abc', 5)).toBe('abc');
 });
@@ -58,7 +59,7 @@ test.each([
   [86_400_000, '1-00:00:00'],
   [100 * 86_400_000, '100-00:00:00'],
   [-5, '00:00:00'],
-])('%d ms of CPU time are %s', (spanMs, text) => {
+])('formats %d ms of CPU time as %s', (spanMs, text) => {
   expect(formatCpuTime(spanMs)).toBe(text);
 });
 
@@ -72,18 +73,18 @@ test.each([
   [2 ** 30, '1.0G'],
   [12.4 * 2 ** 30, '12G'],
   [2 ** 53, '8.0P'],
-])('%d bytes are %s', (sizeBytes, text) => {
+])('formats %d bytes as %s', (sizeBytes, text) => {
   expect(formatBytes(sizeBytes)).toBe(text);
 });
 
-test('a process without arguments is shown by its name in brackets', () => {
+test('shows a process without arguments as its name in brackets', () => {
   expect(commandLine(sampleProcess({ args: [], comm: 'kworker/0:1' }))).toBe('[kworker/0:1]');
   expect(commandLine(sampleProcess({ args: [''], comm: 'x' }))).toBe('[x]');
   expect(commandLine(sampleProcess({ args: [], comm: 'sh', state: 'Z+' }))).toBe('[sh] <defunct>');
   expect(commandLine(sampleProcess({ args: ['a', 'b c', ''] }))).toBe('a b c');
 });
 
-test('users have the first name the passwd file gives them', () => {
+test('maps each uid to its first name in the passwd file', () => {
   const names = parsePasswd(
     'root:x:0:0::/root:/bin/sh\ntoor:x:0:0::/:/bin/sh\n# no user\nann:x:1000:1000::/:/bin/sh\nbad:x:y:1::\n',
   );

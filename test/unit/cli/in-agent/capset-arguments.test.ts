@@ -1,4 +1,5 @@
-// The command line of krgcapset.
+// Tests the argument parser of krgcapset, the command that shows and changes a process's Kerrighed-style
+// capabilities, such as CAN_MIGRATE.
 import { parseCapsetArguments } from '../../../../cli/in-agent/capset-arguments';
 import { refusalLike } from '../../../helpers/refusal-matchers';
 
@@ -52,7 +53,7 @@ test.each([
       notices: ['-f (or --force) were specified twice'],
     },
   ],
-])('understands %j', (argv, expected) => {
+])('parses %j', (argv, expected) => {
   const isShow = !('changes' in expected || 'lock' in expected);
   expect(parseCapsetArguments(argv)).toEqual({
     ok: true,
@@ -76,6 +77,6 @@ test.each([
   [['-l', '-u'], refusalLike('exclusive-options', '--lock and --unlock')],
   [['-sl'], refusalLike('show-with-changes')],
   [['-k', '7', '-k', '8'], refusalLike('repeated-pid-option')],
-])('refuses %j', (argv, expected) => {
+])('rejects %j', (argv, expected) => {
   expect(parseCapsetArguments(argv)).toEqual({ ok: false, error: expected });
 });

@@ -1,4 +1,5 @@
-// krgadm config show: where each value came from, for people and for programs.
+// Tests `krgadm config show`, which prints each configuration value and its source, against a fake agent
+// (krgd).
 import { krgadm } from '../../../../cli/standalone/krgadm/krgadm';
 import { runTool } from '../standalone/captured-terminal';
 import { startFakeAgent, type FakeAgent } from '../standalone/fake-agent';
@@ -19,7 +20,7 @@ beforeAll(async () => {
 });
 afterAll(() => agent.stop());
 
-test('a table', async () => {
+test('prints a table of keys, values and sources', async () => {
   expect((await runTool(krgadm, ['config', 'show'])).out).toBe(
     [
       'KEY            VALUE       FROM',
@@ -32,7 +33,7 @@ test('a table', async () => {
   );
 });
 
-test('--json is for programs', async () => {
+test('prints typed values with --json', async () => {
   const { out } = await runTool(krgadm, ['config', '--json']);
   expect(JSON.parse(out)).toEqual({
     file: '/etc/krg/krg.toml',

@@ -1,4 +1,5 @@
-// krgadm jobs, and the column of krgps that says when a program was saved.
+// Tests `krgadm jobs` and the checkpoint age column of krgps against a fake agent (krgd). A job is a process
+// tree that krg checkpoints periodically and restarts after a failure.
 import type { Job } from '../../../../proto';
 import { krgps } from '../../../../cli/in-agent/krgps';
 import { krgadmInAgent } from '../../../../cli/in-agent/krgadm/query-verbs';
@@ -33,7 +34,7 @@ beforeAll(async () => {
 });
 afterAll(() => agent.stop());
 
-test('a line for each, in order of PID', async () => {
+test('prints one line per job, sorted by PID', async () => {
   expect(await runTool(krgadmInAgent, ['jobs'])).toEqual({
     status: 0,
     err: '',
@@ -46,7 +47,7 @@ test('a line for each, in order of PID', async () => {
   });
 });
 
-test('krgps -o ckpt knows it of all processes of a job', async () => {
+test('krgps shows the checkpoint age for every process of a job', async () => {
   expect((await runTool(krgps, ['--no-headers', '-o', 'pid,ckpt,comm'])).out).toBe(
     '65614 3min sim\n65615 3min sim\n65616    - sim\n',
   );
@@ -58,7 +59,7 @@ test.each([
   ['30min', 1_800_000, '30min'],
   ['1.5h', 5_400_000, '1.5h'],
   ['2d', 172_800_000, '2d'],
-])('a time of %s', (text, ms, formatted) => {
+])('parses and formats the duration %s', (text, ms, formatted) => {
   expect(parseDuration(text)).toBe(ms);
   expect(formatAge(ms)).toBe(formatted);
 });

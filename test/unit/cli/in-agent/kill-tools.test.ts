@@ -1,4 +1,5 @@
-// krgkill and its relatives: names of signals, targets, exit status.
+// Tests the cluster-wide process tools krgkill, krgpkill, krgrenice and krgwait: signal names, argument
+// parsing, process selection and exit statuses.
 import { parseKill } from '../../../../cli/in-agent/krgkill';
 import { krgpkill } from '../../../../cli/standalone/processes/krgpkill';
 import { parseUsers } from '../../../../cli/standalone/arguments/user-names';
@@ -35,18 +36,18 @@ test.each([
   ['RTMIN+3', 37],
   ['RTMAX-1', 63],
   ['64', 64],
-])('signal %s is %d', (text, number) => {
+])('parses signal %s as %d', (text, number) => {
   expect(parseSignal(text)).toEqual({ ok: true, value: number });
 });
 
 test.each(['', 'TERMINATE', '65', '-1', 'RTMIN-1', 'RTMAX+1', 'RTMIN+31', '1e1'])(
-  '%p is no signal',
+  'rejects %p as a signal',
   (text) => {
     expect(parseSignal(text)).toMatchObject({ ok: false, error: { kind: 'bad-input' } });
   },
 );
 
-test('names are listed and translated as by kill(1) of procps', () => {
+test('lists and translates signal names like kill(1) from procps', () => {
   expect(listSignals()).toBe(
     'HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM STKFLT\nCHLD CONT STOP TSTP TTIN TTOU URG XCPU XFSZ VTALRM PROF WINCH POLL PWR SYS\n',
   );
@@ -91,11 +92,11 @@ test.each([
       { kind: 'user', id: 65534 },
     ],
   ],
-])('krgrenice %p gives %d', (argv, priority, targets) => {
+])('krgrenice %p sets the nice value %d', (argv, priority, targets) => {
   expect(parseRenice(argv, parseUsers)).toEqual({ ok: true, value: { priority, targets } });
 });
 
-test('krgrenice says what it lacks', () => {
+test('krgrenice rejects an invalid nice value or a missing target', () => {
   expect(parseRenice(['x', '7'], parseUsers)).toMatchObject({
     ok: false,
     error: refusalLike('invalid-priority', '"x"'),
@@ -134,11 +135,11 @@ test.each([
   [{ only: 'newest' as const }, [1]],
   [{ only: 'oldest' as const, uids: [7] }, [2]],
   [{ olderMs: 2000 }, [2, 3]],
-])('%p chooses %p', (pattern, pids) => {
+])('the pattern %p selects the PIDs %p', (pattern, pids) => {
   expect(selectProcesses(processes, { ...matchAll, ...pattern }, 4).map(({ pid }) => pid)).toEqual(pids);
 });
 
-test('who looks is never chosen', () => {
+test('never selects the calling process', () => {
   expect(selectProcesses(processes, matchAll, 2).map(({ pid }) => pid)).toEqual([1, 3]);
 });
 
@@ -148,17 +149,17 @@ test.each([
   [['averyveryverylongname'], refusalStderr('krgpkill', 'pattern-too-long', '"averyveryverylongname"', 15)],
   [['--older', 'x', 'y'], refusalStderr('krgpkill', 'invalid-process-age', ' x ', '--older')],
   [['-u', 'nobodyofthatname'], refusalStderr('krgpkill', 'invalid-user', '"nobodyofthatname"')],
-])('krgpkill %p is refused', async (argv, expected) => {
+])('krgpkill rejects %p', async (argv, expected) => {
   const terminal = captureTerminal('krgpkill');
   expect(await krgpkill(argv, terminal)).toBe(2);
   expect(terminal.err()).toMatch(expected);
 });
 
-test("a status of wait(2) is the shell's", () => {
+test('converts a wait(2) status to a shell exit status', () => {
   expect([0, 5 << 8, 15, 9 | 0x80].map(shellStatus)).toEqual([0, 5, 143, 137]);
 });
 
-test('what krg-procctl says becomes an answer', () => {
+test('converts the output of krg-procctl to a wait result', () => {
   expect(parseWaitOutput(7, 'waiting\nended 1280\n')).toEqual({ statusKnown: true, status: 1280 });
   expect(parseWaitOutput(7, 'waiting\nended\n')).toEqual({ statusKnown: false, status: 0 });
   expect(parseWaitOutput(7, '').refusal?.kind).toBe('not-found');

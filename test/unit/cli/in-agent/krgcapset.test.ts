@@ -1,4 +1,5 @@
-// krgcapset: sets shown and changed, and what it says of those that do nothing.
+// Tests krgcapset against a fake agent (krgd). The command shows and changes a process's four sets of
+// Kerrighed-style capabilities, such as CAN_MIGRATE. These capabilities are unrelated to Linux capabilities.
 import { krgcapset } from '../../../../cli/in-agent/krgcapset';
 import type { CapabilityReply, CapabilityRequest__Output } from '../../../../proto';
 import { defaultSets } from '../../../../proto/capabilities';
@@ -26,28 +27,31 @@ beforeEach(() => {
 const requestedChanges = (): unknown =>
   requests.filter(({ changes }) => changes.length > 0).map(({ changes }) => changes);
 
-test.each([[['--show']], [[]]])('%j shows the sets of its parent as Kerrighed did', async (argv) => {
-  expect(await runTool(krgcapset, argv)).toEqual({
-    status: 0,
-    err: '',
-    out: [
-      'Permitted Capabilities: 011067',
-      '\tCHANGE_KERRIGHED_CAP, CAN_MIGRATE, DISTANT_FORK, CHECKPOINTABLE',
-      '\tUSE_REMOTE_MEMORY, SEE_LOCAL_PROC_STAT, SURVIVE',
-      'Effective Capabilities: 01',
-      '\tCHANGE_KERRIGHED_CAP',
-      'Inheritable Permitted Capabilities: 011067',
-      '\tCHANGE_KERRIGHED_CAP, CAN_MIGRATE, DISTANT_FORK, CHECKPOINTABLE',
-      '\tUSE_REMOTE_MEMORY, SEE_LOCAL_PROC_STAT, SURVIVE',
-      'Inheritable Effective Capabilities: 01',
-      '\tCHANGE_KERRIGHED_CAP',
-      '',
-    ].join('\n'),
-  });
-  expect(requests).toEqual([{ pid: process.ppid, changes: [], deputy: false, actor: null }]);
-});
+test.each([[['--show']], [[]]])(
+  '%j shows the sets of the parent process in Kerrighed format',
+  async (argv) => {
+    expect(await runTool(krgcapset, argv)).toEqual({
+      status: 0,
+      err: '',
+      out: [
+        'Permitted Capabilities: 011067',
+        '\tCHANGE_KERRIGHED_CAP, CAN_MIGRATE, DISTANT_FORK, CHECKPOINTABLE',
+        '\tUSE_REMOTE_MEMORY, SEE_LOCAL_PROC_STAT, SURVIVE',
+        'Effective Capabilities: 01',
+        '\tCHANGE_KERRIGHED_CAP',
+        'Inheritable Permitted Capabilities: 011067',
+        '\tCHANGE_KERRIGHED_CAP, CAN_MIGRATE, DISTANT_FORK, CHECKPOINTABLE',
+        '\tUSE_REMOTE_MEMORY, SEE_LOCAL_PROC_STAT, SURVIVE',
+        'Inheritable Effective Capabilities: 01',
+        '\tCHANGE_KERRIGHED_CAP',
+        '',
+      ].join('\n'),
+    });
+    expect(requests).toEqual([{ pid: process.ppid, changes: [], deputy: false, actor: null }]);
+  },
+);
 
-test('changes several sets of a process at once and is silent about it', async () => {
+test('changes several sets in one request and prints nothing', async () => {
   const argv = ['-k', '65601', '-d', '+CAN_MIGRATE', '-i', '-DISTANT_FORK', '-e', '03'];
   expect(await runTool(krgcapset, argv)).toEqual({ status: 0, out: '', err: '' });
   expect(requests.at(-1)).toEqual({
@@ -62,7 +66,7 @@ test('changes several sets of a process at once and is silent about it', async (
   });
 });
 
-test('names what it does not know, goes on with the rest and exits 1', async () => {
+test('reports unknown capabilities, applies the known capabilities and exits 1', async () => {
   expect(await runTool(krgcapset, ['-d', '+FOO,CAN_MIGRATE', '-i', '-toString'])).toEqual({
     status: 1,
     out: '',
@@ -81,12 +85,12 @@ test('names what it does not know, goes on with the rest and exits 1', async () 
   expect(requestedChanges()).toEqual([[{ set: 'inheritable_effective', spec: '+CAN_MIGRATE' }]]);
 });
 
-test('a set is never emptied because all of its names are unknown', async () => {
+test('leaves a set unchanged when all the given capabilities are unknown', async () => {
   expect((await runTool(krgcapset, ['-f', '-e', 'FOO'])).status).toBe(1);
   expect(requests).toEqual([]);
 });
 
-test('says of what it gives and krg does not act on why that changes nothing, and gives it', async () => {
+test('grants a capability that has no effect in krg, and prints a warning', async () => {
   expect(await runTool(krgcapset, ['-d', '+USE_REMOTE_MEMORY,CAN_MIGRATE,DEBUG'])).toEqual({
     status: 0,
     out: '',
@@ -103,7 +107,7 @@ test('says of what it gives and krg does not act on why that changes nothing, an
   );
 });
 
-test('shows why the agent refused', async () => {
+test('prints the reason when the agent refuses', async () => {
   reply = { refusal: { kind: 'not-permitted', message: 'process 65601 is not yours' } };
   expect(await runTool(krgcapset, ['-k', '65601', '-d', '2'])).toEqual({
     status: 1,
@@ -124,16 +128,19 @@ test.each([
     1,
     'krgcapset: no confirmation on standard input, so nothing was changed; use --force in scripts\n',
   ],
-])('asks before giving up CHANGE_KERRIGHED_CAP; answer %p', async (answer, changes, status, err) => {
-  const terminal = captureTerminal('krgcapset');
-  const argv = ['-e', '-CHANGE_KERRIGHED_CAP'];
-  expect(await krgcapset(argv, terminal, () => Promise.resolve(answer))).toBe(status);
-  expect(terminal.out()).toBe(question);
-  expect(terminal.err()).toBe(err);
-  expect(requestedChanges()).toHaveLength(changes);
-});
+])(
+  'asks for confirmation before dropping CHANGE_KERRIGHED_CAP; answer %p',
+  async (answer, changes, status, err) => {
+    const terminal = captureTerminal('krgcapset');
+    const argv = ['-e', '-CHANGE_KERRIGHED_CAP'];
+    expect(await krgcapset(argv, terminal, () => Promise.resolve(answer))).toBe(status);
+    expect(terminal.out()).toBe(question);
+    expect(terminal.err()).toBe(err);
+    expect(requestedChanges()).toHaveLength(changes);
+  },
+);
 
-test('asks nothing when forced, or when the right is not at stake', async () => {
+test('does not ask for confirmation with -f, or when CHANGE_KERRIGHED_CAP is kept', async () => {
   const terminal = captureTerminal('krgcapset');
   const refuseToAnswer = (): never => {
     throw new Error('asked');

@@ -1,5 +1,6 @@
-// krgps decides in C which form is meant, before Node.js is started: both must know the same columns, and the
-// same files in the same order.
+// Checks that the C and TypeScript parts of krgps agree. Before Node.js starts, C code decides from the
+// requested columns whether to use krg's built-in process listing or the system's ps, so both parts must know
+// the same columns. Both parts must also assign the same numbers to the /proc files that nodes exchange.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PROCESS_COLUMNS } from '../../../../cli/format/process-columns';
@@ -18,21 +19,21 @@ const readCStringList = (constant: string): string[] =>
     .trim()
     .split(' ');
 
-test('the columns of krg’s own form are those that native/proc-view/needs.c takes for it', () => {
+test('native/proc-view/needs.c lists exactly the columns of the built-in listing', () => {
   const names = PROCESS_COLUMNS.flatMap(({ key, aliases }) => [key, ...aliases]);
   expect([...readCStringList('COMMON_COLUMNS'), ...readCStringList('KRG_ONLY_COLUMNS')].sort()).toEqual(
     [...names].sort(),
   );
 });
 
-test('a column that ps reads from three files is one of ps’s or of both', () => {
+test('every column that needs only stat, status and cmdline is a ps column or a common column', () => {
   const ownColumns = new Set(readCStringList('COMMON_COLUMNS'));
   expect(
     readCStringList('PLAIN_COLUMNS').filter((name) => !ownColumns.has(name) && psColumn(name) === undefined),
   ).toEqual([]);
 });
 
-test('files travel under the numbers under which native/cluster-proc/rows.c reads them', () => {
+test('numbers the /proc files in the same order as native/cluster-proc/rows.c', () => {
   const list = /view_files\[[^\]]*\] = \{([^;]*)\};/.exec(readNativeSource('cluster-proc/rows.c'))?.[1] ?? '';
   const names = [...list.matchAll(/\{"(\w+)", 0\d+\}/g)].map(([, name = '']) => name);
   expect(names.map(partNumberOf)).toEqual(names.map((_name, index) => 6 + index));

@@ -1,4 +1,4 @@
-// krgps: its columns, order and width.
+// Tests krgps, the cluster-wide ps, against a fake agent (krgd): columns, sort order, line width and errors.
 import { krgps } from '../../../../cli/in-agent/krgps';
 import type { ListRequest__Output } from '../../../../proto';
 import { runTool } from '../standalone/captured-terminal';
@@ -57,7 +57,7 @@ beforeEach(() => {
   unreachable = [];
 });
 
-test('lists all processes of the cluster by PID', async () => {
+test('lists all processes of the cluster, sorted by PID', async () => {
   expect(await runTool(krgps, [])).toEqual({
     status: 0,
     err: '',
@@ -71,7 +71,7 @@ test('lists all processes of the cluster by PID', async () => {
   });
 });
 
-test('cuts lines at the width of a terminal and leaves room for the command', async () => {
+test('truncates lines to the terminal width and keeps space for the command', async () => {
   const { out } = await runTool(krgps, [], 72);
   expect(out.split('\n')).toEqual([
     '   PID NODE  HOME  NMIGS CANTMOVE   STAT       TIME COMMAND',
@@ -84,19 +84,19 @@ test('cuts lines at the width of a terminal and leaves room for the command', as
   expect(wide.out).toContain('terminal session Ss     00:00:00 -bash');
 });
 
-test('shows the columns, headers and order that were asked for', async () => {
+test('shows the requested columns, headers and sort order', async () => {
   const { out } = await runTool(krgps, ['-o', 'pid=ID,node', '-o', 'rss=,comm', '--sort=-rss,pid']);
   expect(out).toBe(
     '    ID NODE       COMMAND\n131200 beta  5120 cat\n 65601 alpha 1024 bash\n 65602 beta  1024 awk\n',
   );
 });
 
-test('prints no header line when all headers are empty or none is wanted', async () => {
+test('omits the header line when all headers are empty or --no-headers is given', async () => {
   expect((await runTool(krgps, ['-o', 'pid=', '-p', '65601'])).out).toBe('65601\n');
   expect((await runTool(krgps, ['-o', 'pid', '--no-headers', '-p', '65601'])).out).toBe('65601\n');
 });
 
-test('asks for reasons only when they are shown', async () => {
+test('requests the reasons why processes cannot migrate only when that column is shown', async () => {
   await runTool(krgps, ['-o', 'pid,comm']);
   await runTool(krgps, ['-e', '-o', 'pid,cantmove']);
   expect(requests.map((request) => request.withReasons)).toEqual([false, true]);
@@ -111,7 +111,7 @@ test('prints the header and exits 1 when no process matches', async () => {
   expect(requests[0]?.pids).toEqual([7, 8]);
 });
 
-test('names nodes that did not answer and still succeeds', async () => {
+test('reports unreachable nodes and still succeeds', async () => {
   unreachable = ['gamma'];
   const { status, err } = await runTool(krgps, []);
   expect(status).toBe(0);
@@ -126,14 +126,14 @@ test.each([
   [['-p', '0'], refusalStderr('krgps', 'invalid-pid', '"0"')],
   [['-z'], /^krgps: unknown option '-z'; see krgps --help/],
   [['aux'], /^krgps: too many arguments\. Expected 0 arguments but got 1/],
-])('refuses %j with one sentence and exit status 2', async (argv, message) => {
+])('rejects %j with a one-line message and exit status 2', async (argv, message) => {
   const { status, out, err } = await runTool(krgps, argv);
   expect({ status, out }).toEqual({ status: 2, out: '' });
   expect(err).toMatch(message);
   expect(err.match(/\n/g)).toHaveLength(1);
 });
 
-test('prints help and version and succeeds', async () => {
+test('prints the help and the version, and exits 0', async () => {
   const help = await runTool(krgps, ['--help']);
   expect(help.status).toBe(0);
   expect(help.out).toContain('Columns: pid, ppid, node, home, nmigs, cantmove');

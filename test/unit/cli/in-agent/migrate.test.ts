@@ -1,4 +1,5 @@
-// migrate: options passed on, trace and refusals.
+// Tests the `migrate` command against a fake agent (krgd): the request that the command sends, the output of
+// -v and --trace, and errors.
 import { migrate } from '../../../../cli/in-agent/migrate';
 import type { MigrateReply, MigrateRequest__Output } from '../../../../proto';
 import { runTool } from '../standalone/captured-terminal';
@@ -25,7 +26,7 @@ beforeEach(() => {
   reply = { node: 2, downtimeMs: 41.26, totalMs: 180 };
 });
 
-test('moves a process and is silent about it', async () => {
+test('migrates a process and prints nothing', async () => {
   expect(await runTool(migrate, ['65601', 'beta'])).toEqual({ status: 0, out: '', err: '' });
   expect(requests).toMatchObject([
     {
@@ -38,13 +39,13 @@ test('moves a process and is silent about it', async () => {
   ]);
 });
 
-test('says where it runs and how long that took when asked to', async () => {
+test('prints the target node, the downtime and the total time with -v', async () => {
   expect((await runTool(migrate, ['-v', '65601', 'balance'])).out).toBe(
     '65601 runs on beta, frozen for 41.3 ms of 180.0 ms\n',
   );
 });
 
-test('--trace shows where the time went; what ran beside another step counts once', async () => {
+test('--trace shows the duration of each step and counts overlapping time once', async () => {
   reply = {
     node: 2,
     downtimeMs: 60,
@@ -71,17 +72,17 @@ test('--trace shows where the time went; what ran beside another step counts onc
   );
 });
 
-test('--trace of a move that was none shows an empty table', async () => {
+test('--trace shows an empty table when no migration took place', async () => {
   reply = { node: 2, downtimeMs: 0, totalMs: 0 };
   expect((await runTool(migrate, ['--trace', '65601', '2'])).out).toContain('total   -    0.0     -\n');
 });
 
-test.each(['auto', 'copy', 'postcopy', 'precopy'])('--mode %s is passed on', async (mode) => {
+test.each(['auto', 'copy', 'postcopy', 'precopy'])('passes --mode %s to the agent', async (mode) => {
   await runTool(migrate, ['--mode', mode, '65601', '2']);
   expect(requests).toMatchObject([{ mode }]);
 });
 
-test('--trace says how the memory went and why', async () => {
+test('--trace shows the memory transfer mode and why the mode was chosen', async () => {
   reply = {
     node: 2,
     downtimeMs: 60,
@@ -94,7 +95,7 @@ test('--trace says how the memory went and why', async () => {
   );
 });
 
-test('shows why it was refused and exits 1', async () => {
+test('prints the reason for a refusal and exits 1', async () => {
   reply = {
     refusal: {
       kind: 'cannot-move',
@@ -108,7 +109,7 @@ test('shows why it was refused and exits 1', async () => {
   });
 });
 
-test('exits 2 when the agent calls the input bad', async () => {
+test('exits 2 when the agent rejects the input as invalid', async () => {
   reply = { refusal: { kind: 'bad-input', message: '99 is not a node id; ids are 1 to 63' } };
   expect(await runTool(migrate, ['65601', '99'])).toMatchObject({
     status: 2,
@@ -129,7 +130,7 @@ test.each([
   ],
   [['65601'], "migrate: missing required argument 'target'; see migrate --help\n"],
   [[], "migrate: missing required argument 'pid'; see migrate --help\n"],
-])('refuses %j without asking the agent', async (argv, err) => {
+])('rejects %j without calling the agent', async (argv, err) => {
   expect(await runTool(migrate, argv)).toEqual({ status: 2, out: '', err });
   expect(requests).toEqual([]);
 });

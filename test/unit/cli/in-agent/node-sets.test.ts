@@ -1,4 +1,6 @@
-// krgadm allow and deny, the columns that show them, and a node that takes nobody in.
+// Tests `krgadm allow` and `krgadm deny` against a fake agent (krgd). The commands change a process's node
+// sets: the nodes on which the process may or may not run. Also tests the krgps columns for node sets, and
+// how `krgadm nodes` shows a node that is being drained of processes.
 import { krgadm } from '../../../../cli/standalone/krgadm/krgadm';
 import { krgps } from '../../../../cli/in-agent/krgps';
 import type { CapabilityReply, CapabilityRequest__Output } from '../../../../proto';
@@ -39,12 +41,12 @@ test.each([
   ['deny', '2', '2'],
   ['allow', 'all', 'all'],
   ['deny', 'none', 'none'],
-])('%s %s goes to the agent as ids', async (verb, list, spec) => {
+])('sends %s %s to the agent, with node names resolved to IDs', async (verb, list, spec) => {
   expect(await runTool(krgadm, [verb, '65601', list])).toEqual({ status: 0, out: '', err: '' });
   expect(requests).toEqual([{ pid: 65_601, changes: [{ set: verb, spec }], deputy: false, actor: null }]);
 });
 
-test('what follows from it is printed', async () => {
+test('prints the note that the agent returns, with control characters replaced', async () => {
   reply = { note: '65601 (a\u001bwk) is on node1, where it is no longer allowed to run' };
   expect((await runTool(krgadm, ['deny', '65601', '1'])).out).toBe(
     '65601 (a?wk) is on node1, where it is no longer allowed to run\n',
@@ -65,18 +67,18 @@ test.each([
     ) as string,
   ],
   [['deny', 'x', '1'], expect.stringMatching(refusalStderr('krgadm', 'invalid-pid', '"x"')) as string],
-])('%j is wrong, and nothing is asked for', async (argv, err) => {
+])('rejects %j without requesting a change', async (argv, err) => {
   expect(await runTool(krgadm, argv)).toEqual({ status: 2, out: '', err });
   expect(requests).toEqual([]);
 });
 
-test('krgps shows both sets by names', async () => {
+test('krgps shows the allow and deny sets as node names', async () => {
   expect((await runTool(krgps, ['-o', 'pid,allow,deny'])).out).toBe(
     '  PID ALLOW       DENY\n65601 node1,node3 node2\n65602 all         none\n',
   );
 });
 
-test('a node that takes nobody in is shown as such, one that is gone as gone; scripts know two states', async () => {
+test('shows draining and dead nodes with -l, but only online and unreachable without -l', async () => {
   expect(
     (await runTool(krgadm, ['nodes', '-l'])).out
       .split('\n')

@@ -1,4 +1,5 @@
-// krgadm scheduler: settings shown, changed and refused.
+// Tests `krgadm scheduler`, which shows and changes scheduler settings, and `krgadm why`, which explains why
+// a process runs on its current node. Both run against a fake agent (krgd).
 import { krgadm } from '../../../../cli/standalone/krgadm/krgadm';
 import type { NodeScheduler, SchedulerReply, WhyReply } from '../../../../proto';
 import { runTool } from '../standalone/captured-terminal';
@@ -41,7 +42,7 @@ beforeEach(() => {
   reply = { nodes: [node(1, 'alpha'), node(2, 'beta')] };
 });
 
-test('nodes that are set alike are shown together, each with its speed', async () => {
+test('groups nodes with identical settings and shows the speed of each node', async () => {
   const { out, status } = await runTool(krgadm, ['scheduler']);
   expect(status).toBe(0);
   expect(out).toBe(
@@ -58,7 +59,7 @@ test('nodes that are set alike are shown together, each with its speed', async (
   expect(requests).toEqual([{ node: '', settings: [] }]);
 });
 
-test('nodes that differ are shown apart, and one that is silent is named', async () => {
+test('shows nodes with different settings separately, and reports an unreachable node', async () => {
   reply = { nodes: [node(1, 'alpha'), node(2, 'beta', '5')], unreachable: ['gamma'] };
   const { out, err, status } = await runTool(krgadm, ['scheduler', 'show', '--node', 'x']);
   expect(out).toMatch(/^alpha:\n[^]*\n\nbeta:\n[^]*migration-attempts +5 +3/);
@@ -66,7 +67,7 @@ test('nodes that differ are shown apart, and one that is silent is named', async
   expect(requests).toMatchObject([{ node: 'x' }]);
 });
 
-test('--json is for programs', async () => {
+test('prints the settings as JSON with --json', async () => {
   const { out } = await runTool(krgadm, ['scheduler', 'show', '--json']);
   expect(JSON.parse(out)).toMatchObject({
     nodes: [{ name: 'alpha', knobs: { 'migration-attempts': { value: '3', default: '3' } } }, { speed: 2 }],
@@ -74,7 +75,7 @@ test('--json is for programs', async () => {
   });
 });
 
-test('settings go to the agent as they are written', async () => {
+test('sends settings to the agent verbatim', async () => {
   expect(
     await runTool(krgadm, ['scheduler', 'set', 'policy=mosix', 'migration-attempts=2', '--node', '2']),
   ).toEqual({
@@ -109,12 +110,12 @@ test.each([
     ) as string,
   ],
   [['why', 'init'], expect.stringMatching(refusalStderr('krgadm', 'invalid-pid', '"init"')) as string],
-])('%j is refused before anybody is asked', async (argv, err) => {
+])('rejects %j without calling the agent', async (argv, err) => {
   expect(await runTool(krgadm, argv)).toEqual({ status: 2, out: '', err });
   expect(requests).toEqual([]);
 });
 
-test('what the agent refuses is told with its exit status', async () => {
+test('prints a refusal from the agent and exits with the matching status', async () => {
   reply = { refusal: { kind: 'bad-input', message: 'there is no policy "best"' } };
   expect(await runTool(krgadm, ['scheduler', 'set', 'policy=best'])).toEqual({
     status: 2,
@@ -123,7 +124,7 @@ test('what the agent refuses is told with its exit status', async () => {
   });
 });
 
-test('why prints a sentence a line', async () => {
+test('krgadm why prints one sentence per line, or the refusal', async () => {
   whyReply = { reasons: ['It is here', 'It stays'] };
   expect(await runTool(krgadm, ['why', '65601'])).toEqual({
     status: 0,

@@ -1,5 +1,4 @@
-// A stand-in for a terminal that remembers what was printed; `columns` is the width that a tool shall
-// believe.
+// Test helper: a fake terminal that records the output of a command-line tool.
 import { PROCESS_CONTEXT } from '../../../../cli/standalone/tool';
 import type { Terminal, Tool } from '../../../../cli/in-agent/command';
 
@@ -14,7 +13,13 @@ export interface CapturedTerminal extends Terminal {
   readonly err: () => string;
 }
 
-/** A terminal for a tool of that name. */
+/**
+ * Creates a terminal that records standard output and standard error.
+ *
+ * @param name the tool's name, which prefixes error messages
+ * @param columns the terminal width that the tool sees
+ * @param rows the terminal height that the tool sees
+ */
 export function captureTerminal(name: string, columns?: number, rows?: number): CapturedTerminal {
   let out = '';
   let err = '';
@@ -36,7 +41,7 @@ export function captureTerminal(name: string, columns?: number, rows?: number): 
   };
 }
 
-/** Runs a tool with these arguments and says what became of it. */
+/** Runs a tool in this process, and returns the exit status and the captured output. */
 export async function runTool(tool: Tool, argv: readonly string[], columns?: number): Promise<ToolResult> {
   const terminal = captureTerminal(tool.name, columns);
   const status = await tool(argv, terminal);

@@ -1,4 +1,5 @@
-// What the tools say when the agent is absent, silent or refuses.
+// Tests how the gRPC client of the command-line tools reports an agent (krgd) that is not running, times out
+// or refuses a request.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -24,7 +25,7 @@ async function callFakeAgent<T>(
   }
 }
 
-test('says which socket was tried when no agent is there', async () => {
+test('reports the socket path when no agent is running', async () => {
   const agent = connect('/nonexistent/krgd.sock');
   expect(await agent.nodes()).toEqual({
     ok: false,
@@ -33,7 +34,7 @@ test('says which socket was tried when no agent is there', async () => {
   agent.close();
 });
 
-test('a socket nobody listens on any more is an agent that is not running', async () => {
+test('reports that the agent is not running after the listening socket has closed', async () => {
   const directory = mkdtempSync(path.join(tmpdir(), 'krg-stale-'));
   const socketPath = path.join(directory, 'krgd.sock');
   const server = createServer().listen(socketPath);
@@ -46,7 +47,7 @@ test('a socket nobody listens on any more is an agent that is not running', asyn
   rmSync(directory, { recursive: true, force: true });
 });
 
-test('tells an agent that went away in the middle from one that was never there', async () => {
+test('distinguishes a connection lost during a call from an agent that is not running', async () => {
   const fake: FakeAgent = await startFakeAgent({
     migrate: () => {
       fake.stop();
@@ -59,7 +60,7 @@ test('tells an agent that went away in the middle from one that was never there'
   agent.close();
 });
 
-test('gives up on an agent that does not answer', async () => {
+test('times out when the agent does not reply', async () => {
   const deadlines = { listMs: 200, migrateMs: 5_000, otherMs: 5_000 };
   const reply = await callFakeAgent(
     { listProcesses: () => 'silence' },
@@ -70,13 +71,13 @@ test('gives up on an agent that does not answer', async () => {
   expect(reply).toEqual({ ok: false, error: refusalLike('agent-timeout', '0.2 s') });
 });
 
-test('waits for what takes long with much memory as long as for a move', async () => {
+test('applies the migration timeout to a restart, which is also slow for large processes', async () => {
   const deadlines = { listMs: 20_000, migrateMs: 200, otherMs: 20_000 };
   const reply = await callFakeAgent({ restart: () => 'silence' }, (agent) => agent.restart({}), deadlines);
   expect(reply).toEqual({ ok: false, error: refusalLike('agent-timeout', '0.2 s') });
 });
 
-test('turns a refusal inside a reply into a refusal', async () => {
+test('returns a refusal in a reply as an error, and maps an unknown kind to "failed"', async () => {
   const refusal = { kind: 'cannot-move', message: 'it has a socket to the X server' };
   expect(await callFakeAgent({ migrate: () => ({ refusal }) }, (agent) => agent.migrate({ pid: 1 }))).toEqual(
     {
@@ -93,7 +94,7 @@ test('turns a refusal inside a reply into a refusal', async () => {
   });
 });
 
-test('an empty refusal is none', async () => {
+test('treats an empty refusal as success', async () => {
   const reply = await callFakeAgent({ migrate: () => ({ refusal: {}, node: 2 }) }, (agent) =>
     agent.migrate({ pid: 1 }),
   );
@@ -105,7 +106,7 @@ test.each([
   [grpc.status.INVALID_ARGUMENT, 'no such thing', refusalLike('agent-rejected-request', 'no such thing')],
   [grpc.status.INTERNAL, 'broken', refusalLike('agent-call-failed', 'broken')],
   [grpc.status.UNIMPLEMENTED, '', refusalLike('agent-call-unsupported')],
-])('explains status %d', async (code, details, error) => {
+])('converts gRPC status %d to an error', async (code, details, error) => {
   const reply = await callFakeAgent({ balance: () => ({ code, details }) }, (agent) => agent.balance(true));
   expect(reply).toEqual({ ok: false, error });
 });

@@ -1,5 +1,5 @@
-// A real gRPC server on a Unix socket with canned answers: what the tools talk to in their tests. A test that
-// needs another answer passes it.
+// Test helper: a fake agent (krgd) for the tests of the command-line tools. The fake is a real gRPC server on
+// a Unix socket, and each test supplies stubs for the RPCs that the test needs.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -54,6 +54,7 @@ import {
   type WatchRequest__Output,
 } from '../../../../proto';
 
+/** Returns a reply, a gRPC error, or 'silence' to leave the call unanswered. */
 type Stub<Request, Reply> = (request: Request) => Reply | Partial<grpc.ServiceError> | 'silence';
 
 export interface AgentStubs {
@@ -83,7 +84,10 @@ export interface AgentStubs {
   destinations?: Stub<DestinationsRequest__Output, DestinationsReply>;
   history?: Stub<HistoryRequest__Output, HistoryReply>;
   watch?: (stream: grpc.ServerDuplexStream<WatchRequest__Output, ClusterChange>) => void;
-  /** Writes what it has to tell; the caller's end of the stream is its 'end'. */
+  /**
+   * Handles the Drain RPC by writing events to `stream`. The stream emits 'end' when the client closes its
+   * side.
+   */
   expel?: (
     request: DrainRequest__Output,
     stream: grpc.ServerDuplexStream<DrainRequest__Output, DrainEvent>,
@@ -95,7 +99,10 @@ export interface FakeAgent {
   stop(): void;
 }
 
-/** Starts the agent on a socket of its own and points KRG_SOCKET at it. Questions without an answer fail. */
+/**
+ * Starts a fake agent on a temporary socket and points KRG_SOCKET at that socket until `stop` is called. A
+ * unary RPC without a stub fails with UNIMPLEMENTED.
+ */
 export async function startFakeAgent(stubs: AgentStubs): Promise<FakeAgent> {
   const directory = mkdtempSync(path.join(tmpdir(), 'krg-fake-agent-'));
   const socketPath = path.join(directory, 'krgd.sock');

@@ -1,7 +1,8 @@
-// Processes and nodes for tests: complete messages of which a test says only what matters to it.
+// Test helpers that build complete protobuf messages for processes, nodes and log entries. A test passes only
+// the fields that matter to the test.
 import type { LogEntry__Output, NodeStatus__Output, Process__Output } from '../../../../proto';
 
-/** A process with the given fields, everything else being ordinary. */
+/** Returns an ordinary sleeping process on node 1, with `fields` overriding the defaults. */
 export function sampleProcess(fields: Partial<Process__Output> = {}): Process__Output {
   return {
     pid: 65601,
@@ -32,7 +33,7 @@ export function sampleProcess(fields: Partial<Process__Output> = {}): Process__O
   };
 }
 
-/** A node with the given fields, everything else being ordinary. */
+/** Returns an idle online node with one CPU, with `fields` overriding the defaults. */
 export function sampleNode(fields: Partial<NodeStatus__Output> = {}): NodeStatus__Output {
   const id = fields.id ?? 1;
   return {
@@ -63,7 +64,7 @@ export function sampleNode(fields: Partial<NodeStatus__Output> = {}): NodeStatus
   };
 }
 
-/** A log entry with the given fields. */
+/** Returns a log entry of node 1, with `fields` overriding the defaults. */
 export function sampleEntry(fields: Partial<LogEntry__Output> = {}): LogEntry__Output {
   return {
     timeMs: 1_000_000,

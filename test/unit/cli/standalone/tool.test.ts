@@ -1,10 +1,11 @@
-// A command as a process, when nobody reads what it says any more.
+// Tests how a command-line tool, running as a real process, reacts when the reader of its standard output
+// closes the pipe.
 import { join } from 'node:path';
 import { TestProcess } from '../../../helpers/running';
 
 const DIST_DIR = join(__dirname, '../../../../dist');
 
-test('what a command has begun is taken back when its reader is gone', async () => {
+test('lets a command roll back its work when stdout is closed', async () => {
   const script = `const { interruptible } = require('${DIST_DIR}/lab/interruption');
     require('${DIST_DIR}/cli/standalone/tool').run('test', (argv, terminal) => interruptible(async (signal) => {
       const timer = setInterval(() => terminal.print('on\\n'), 10);

@@ -1,4 +1,4 @@
-// What the demo draws, from runs that never were.
+// Tests the terminal output of the load-balancing demo, using made-up runs of its six busy loops.
 import type { Batch } from '../../../../lab/demo/batch';
 import {
   drawComparison,
@@ -40,13 +40,14 @@ const outcome = (status: number, output: string): Outcome => ({
   outputs: new Map(batch.loops.map(({ number }) => [number, number === 6 ? output : 'done 7\n'])),
 });
 
-test('progress counts CPU time, and what has ended as done', () => {
+test('measures progress by CPU time, and counts finished loops as complete', () => {
   expect(progressOf(batch, 8000)).toBeCloseTo((1 + 5 * 0.5) / 6);
   expect(progressOf({ ...batch, loops: [] }, 8000)).toBe(0);
-  expect(progressOf(batch, 1000)).toBeLessThan(1); // ended is what the shell says has ended
+  // A loop counts as finished only once the shell has reported its exit status.
+  expect(progressOf(batch, 1000)).toBeLessThan(1);
 });
 
-test('a frame has a bar and the PIDs for each node and fits into 80 columns', () => {
+test('draws a load bar and the PIDs for each node within 80 columns', () => {
   const frame = drawFrame('balancing on ', batch, 8000);
   expect(frame).toEqual([
     'balancing on    12.3 s  [#######################.................]  58 %',
@@ -56,17 +57,17 @@ test('a frame has a bar and the PIDs for each node and fits into 80 columns', ()
   expect(Math.max(...frame.map((line) => line.length))).toBeLessThan(80);
 });
 
-test('a line says the same', () => {
+test('draws the progress, loads and PIDs as a single line', () => {
   expect(drawLine('balancing on ', batch, 8000)).toBe(
     'balancing on  12.3 s | 58 % | n1 3.0: 65603 65605 | n2 12.0: 65602 65604 65606',
   );
 });
 
-test('before the first look there is nothing to draw but the progress', () => {
+test('draws only the progress bar before the first poll', () => {
   expect(drawFrame('t', { loops: [], view: undefined, elapsedMs: 0 }, 8000)).toHaveLength(1);
 });
 
-test('the outcome is sound when every status is 0 and every output is what it should be', () => {
+test('accepts an outcome only if every status is 0 and every output is correct', () => {
   expect(isCorrect(outcome(0, 'done 7\n'))).toBe(true);
   expect(isCorrect(outcome(0, 'done 7\ndone 7\n'))).toBe(false);
   expect(isCorrect(outcome(1, 'done 7\n'))).toBe(false);
@@ -78,7 +79,7 @@ test('the outcome is sound when every status is 0 and every output is what it sh
   );
 });
 
-test('the comparison says how much it was worth, and when it was unfair', () => {
+test('reports the speedup, and warns when other programs distorted the comparison', () => {
   const busy = { ...batch, loops: batch.loops.map((loop) => ({ ...loop, cpuMs: 8000 })), elapsedMs: 48_000 };
   const on = { ...batch, elapsedMs: 26_000 };
   expect(drawComparison(busy, on)).toEqual([

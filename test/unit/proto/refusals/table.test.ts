@@ -1,4 +1,5 @@
-// The table of refusals: its codes are well formed, unique and in use, and its documentation is current.
+// Checks the table of refusals (expected failures with a stable code): the codes are well formed, unique and
+// in use, and the generated documentation is current.
 import { spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,6 @@
-// The switches of one node: who leaves it and comes to it by itself, and what others hear of it.
+// Tests the openMosix-style switches that restrict migration on one node: `stay` (no process leaves
+// automatically), `lstay` (only guests leave automatically), `block` (no guest is accepted) and `quiet` (the
+// load is hidden from other nodes). A guest is a process that started on another node.
 import { localRange } from '../../../../proto/pid';
 import { acceptArrival } from '../../../../scheduler/rules/admission';
 import { DEFAULT_POLICY } from '../../../../scheduler/config/config';
@@ -13,8 +15,10 @@ const [LOCAL, GUEST] = [localRange(1).low + 1, localRange(2).low + 1];
 const longRunning = { load: 0.5, cpuMs: 60_000 };
 
 /**
- * n1 with two busy processes, one of its own and a guest, beside an idle n2; everything it decides within
- * three seconds.
+ * Runs the scheduler of n1 for three seconds next to an idle n2. Node n1 has three busy processes: one local
+ * process and two guests.
+ *
+ * @returns the driver, and the PIDs for which the scheduler requested a reservation on n2
  */
 function runWithSwitches(
   switches: Partial<NodeSwitches>,
@@ -34,7 +38,7 @@ function runWithSwitches(
   };
 }
 
-test('who leaves by itself: any, none with stay, with lstay only guests', () => {
+test('migrates any process by default, none with stay, and only guests with lstay', () => {
   expect(runWithSwitches({}).migrated).toContain(LOCAL);
   expect(runWithSwitches({ stay: true }).migrated).toEqual([]);
   const { migrated } = runWithSwitches({ lstay: true });
@@ -42,7 +46,7 @@ test('who leaves by itself: any, none with stay, with lstay only guests', () => 
   expect(migrated).not.toContain(LOCAL);
 });
 
-test('who is kept says by what, and what would let it go', () => {
+test('explains which switch keeps a process on the node and how to clear the switch', () => {
   const explain = (switches: Partial<NodeSwitches>, pid: number): string => {
     const { driver } = runWithSwitches(switches);
     return explainPlacement(driver.state, pid, driver.now).join('. ');
@@ -56,7 +60,7 @@ test('who is kept says by what, and what would let it go', () => {
   expect(explain({ lstay: true }, GUEST)).not.toContain('keeps');
 });
 
-test('what an idle node asks for is not given either', () => {
+test('gives no local process to a work-stealing node with stay or lstay', () => {
   const report = { cpus: 1, speed: 1, runnable: 0, freeMemoryBytes: 2 ** 33 };
   const stolenPid = (switches: Partial<NodeSwitches>): number => {
     const driver = new SchedulerDriver(createScheduler({ ...CONFIG, switches: { ...ALL_OFF, ...switches } }));
@@ -77,9 +81,10 @@ test('what an idle node asks for is not given either', () => {
   ]).toEqual([true, true, 0, 0]);
 });
 
-test('programs are born where they are started, unless somebody asks for the best node', () => {
+test('starts new programs locally with stay or lstay, unless the best node is requested', () => {
   const placementKinds = (switches: Partial<NodeSwitches>, mode: 'auto' | 'best' = 'auto'): string[] => {
-    const { driver } = runWithSwitches(switches, false); // nothing is on its way to n2
+    // The processes are not migratable, so n2 stays idle.
+    const { driver } = runWithSwitches(switches, false);
     return kindsOf(driver.send({ kind: 'place', id: 1, spec: { rssBytes: 0, mode } }));
   };
   expect([
@@ -90,7 +95,7 @@ test('programs are born where they are started, unless somebody asks for the bes
   ]).toEqual([['reserve'], ['placed'], ['placed'], ['reserve']]);
 });
 
-test('a blocked node takes no guests, not even by hand, and its own come home', () => {
+test('with block, refuses even manually migrated guests but accepts processes that return home', () => {
   const { driver } = runWithSwitches({ block: true });
   expect(acceptArrival(driver.state, undefined, GUEST)).toMatchObject({
     error: refusalLike('target-blocked', 'n1', 'krgadm node noblock n1'),
@@ -100,7 +105,7 @@ test('a blocked node takes no guests, not even by hand, and its own come home', 
   expect(acceptArrival(driver.state, undefined, GUEST).ok).toBe(true);
 });
 
-test('what is told of a node: that it is blocked, or quiet and nothing of its load; that it is emptied before both', () => {
+test('advertises block, hides the load with quiet, and reports draining ahead of either switch', () => {
   const ownReport = (switches: Partial<NodeSwitches>, admission: 'open' | 'draining' = 'open'): object => {
     const { driver } = runWithSwitches(switches);
     driver.send({ kind: 'admission', admission });
@@ -121,7 +126,7 @@ test('what is told of a node: that it is blocked, or quiet and nothing of its lo
   expect(ownReport({ quiet: true }, 'draining')).toMatchObject({ admission: 'draining', runnable: 0 });
 });
 
-test('a node that is blocked or quiet asks for no work', () => {
+test('does not steal work with block or quiet', () => {
   const triesToSteal = (switches: Partial<NodeSwitches>): boolean => {
     const driver = new SchedulerDriver(createScheduler({ ...CONFIG, switches: { ...ALL_OFF, ...switches } }));
     driver.send({ kind: 'members', syncMembers: [{ nodeId: 2, status: 'alive' }] });
@@ -140,7 +145,7 @@ test('a node that is blocked or quiet asks for no work', () => {
   ]);
 });
 
-test('they are set and kept like every other setting', () => {
+test('sets, validates and stores the switches like other settings', () => {
   const none: Settings = { options: {} };
   const all = SWITCH_NAMES.reduce((settings, name) => {
     const next = withSetting(settings, name, 'on');

@@ -1,4 +1,4 @@
-// The settings of the scheduler as text.
+// Tests the parsing, validation and display of the settings that `krgadm scheduler` shows and changes.
 import { DEFAULT_POLICY } from '../../../../scheduler/config/config';
 import {
   autoModeRows,
@@ -20,14 +20,14 @@ function applySettings(settings: Settings, ...changes: readonly string[]): Setti
   }, settings);
 }
 
-test('every knob takes its default back, and its own default as a value', () => {
+test('accepts the default value and the word "default" for every setting', () => {
   for (const { name, value, defaultValue } of tunableRows(DEFAULT_POLICY)) {
     expect(value).toBe(defaultValue);
     expect(applySettings(NO_SETTINGS, `${name}=${defaultValue}`, `${name}=default`)).toEqual(NO_SETTINGS);
   }
 });
 
-test('settings add up, and are shown by the values in force', () => {
+test('accumulates settings and shows the effective values', () => {
   const settings = applySettings(
     NO_SETTINGS,
     'policy=mosix',
@@ -59,7 +59,7 @@ test('settings add up, and are shown by the values in force', () => {
   ).toEqual(NO_SETTINGS);
 });
 
-test('what moves by itself is set for all, for a user and for a group', () => {
+test('sets the automatic migration mode globally, per user and per group', () => {
   const settings = applySettings(
     NO_SETTINGS,
     'automatic=sessions',
@@ -109,6 +109,6 @@ test.each([
   ['pull', 'yes', refusalLike('invalid-scheduler-choice', '"yes"', 'pull', 'on, off')],
   ['strict-hysteresis', 'off', refusalLike('unknown-scheduler-setting', '"strict-hysteresis"')],
   ['migrationAttempts', '3', refusalLike('unknown-scheduler-setting', '"migrationAttempts"')],
-])('%s=%s is refused in one sentence', (name, value, error) => {
+])('rejects %s=%s with an explanation', (name, value, error) => {
   expect(withSetting(NO_SETTINGS, name, value)).toEqual({ ok: false, error });
 });

@@ -1,4 +1,4 @@
-// Whom gossip goes to.
+// Tests the random choice of the peers with which a node exchanges load reports (gossip).
 import fc from 'fast-check';
 import { choosePeers, pickDistinct } from '../../../../scheduler/load-exchange/gossip-peers';
 import type { MemberStatus } from '../../../../agent/cluster/swim/messages';
@@ -7,7 +7,7 @@ import { mulberry32 } from '../../../helpers/random';
 const members = (statuses: readonly MemberStatus[]): Map<number, MemberStatus> =>
   new Map(statuses.map((status, index) => [index + 2, status]));
 
-test('picks are different, from the list, and as many as there are at most', () => {
+test('picks distinct items from the list, and no more than the list contains', () => {
   fc.assert(
     fc.property(fc.uniqueArray(fc.integer()), fc.nat(12), fc.integer(), (items, count, seed) => {
       const picked = pickDistinct(items, count, mulberry32(seed));
@@ -18,7 +18,7 @@ test('picks are different, from the list, and as many as there are at most', () 
   );
 });
 
-test('every item is picked about equally often', () => {
+test('picks every item about equally often', () => {
   const rng = mulberry32(7);
   const counts = new Map<string, number>();
   for (let round = 0; round < 4_000; round += 1) {
@@ -28,7 +28,7 @@ test('every item is picked about equally often', () => {
   for (const count of counts.values()) expect(Math.abs(count - 2_000)).toBeLessThan(200);
 });
 
-test('the silent are tried about every fifth time in a small cluster, and then only among all', () => {
+test('includes dead members in the draw about every fifth round in a small cluster', () => {
   const rng = mulberry32(3);
   const cluster = members(['alive', 'alive', 'dead']);
   let silent = 0;
@@ -36,7 +36,7 @@ test('the silent are tried about every fifth time in a small cluster, and then o
   expect(silent / 6_000).toBeCloseTo(1 / 15, 2);
 });
 
-test('when all are silent they are tried, and with nobody there is nobody', () => {
+test('picks an unreachable member when none is alive, and no peer when there are no members', () => {
   expect(choosePeers(members(['dead', 'suspect']), 1, () => 0.99)).toEqual([3]);
   expect(choosePeers(new Map(), 3, () => 0)).toEqual([]);
 });

@@ -1,4 +1,6 @@
-// The bulletin board: newest wins whatever the order of messages, ages travel, sizes are bounded.
+// Tests the load table, in which each node keeps the latest load reports that it has received by gossip. The
+// newest report wins regardless of message order, reports carry an age instead of a timestamp, and the table
+// and the messages have bounded sizes.
 import fc from 'fast-check';
 import {
   mergeLoadTable,
@@ -21,8 +23,8 @@ const merge = (
 const sorted = (loadTable: LoadTable): unknown => [...loadTable].sort(([left], [right]) => left - right);
 
 /**
- * Reports as honest nodes make them: one sequence number, one content; only the age differs by the way it
- * came.
+ * Generates reports like those of well-behaved nodes. Reports with the same node, boot epoch and sequence
+ * number have the same content, and differ only in age because they took different routes.
  */
 const arbitraryEntries = fc.array(
   fc
@@ -43,7 +45,7 @@ const arbitraryEntries = fc.array(
   { maxLength: 20 },
 );
 
-test('merging in any order, in any parts and twice gives the same board', () => {
+test('gives the same table regardless of order, batching and duplicates', () => {
   fc.assert(
     fc.property(arbitraryEntries, arbitraryEntries, (first, second) => {
       const once = merge(merge(new Map(), first), second);
@@ -54,7 +56,7 @@ test('merging in any order, in any parts and twice gives the same board', () => 
   );
 });
 
-test('per node the newest by boot, then by sequence, stays', () => {
+test('keeps the newest report of each node, by boot epoch and then by sequence number', () => {
   const loadTable = merge(new Map(), [
     aWireEntry(2, { seq: 7 }),
     aWireEntry(2, { seq: 9, upperRunnable: 3 }),
@@ -68,7 +70,7 @@ test('per node the newest by boot, then by sequence, stays', () => {
   ]);
 });
 
-test('ages become times of the own clock, and the older of two ages of one report is believed', () => {
+test('converts ages to local clock times, and uses the greatest age of a duplicated report', () => {
   const loadTable = merge(new Map(), [
     aWireEntry(2, { ageMs: 300 }),
     aWireEntry(2, { ageMs: 700 }),
@@ -78,12 +80,12 @@ test('ages become times of the own clock, and the older of two ages of one repor
   expect(loadTable.get(2)).not.toHaveProperty('ageMs');
 });
 
-test('a report that travels on carries the age it had and the time it lay on the board', () => {
+test('adds the time spent in the table to the age of a forwarded report', () => {
   const loadTable = merge(new Map(), [aWireEntry(2, { ageMs: 300 })]);
   expect([...selectEntries(loadTable, undefined, NOW + 200, DEFAULT_GOSSIP)][0]?.ageMs).toBe(500);
 });
 
-test('news about ourselves and nonsense are not kept', () => {
+test('ignores invalid reports and reports about the local node', () => {
   const invalid: Partial<WireEntry>[] = [
     { upperRunnable: Number.NaN },
     { upperRunnable: -1 },
@@ -99,14 +101,14 @@ test('news about ourselves and nonsense are not kept', () => {
   expect(merge(new Map(), [aWireEntry(1), ...invalid.map((entry) => aWireEntry(2, entry))]).size).toBe(0);
 });
 
-test('what is too old is dropped and not told on', () => {
+test('drops expired reports and does not forward them', () => {
   const loadTable = merge(new Map(), [aWireEntry(2, { ageMs: 59_000 }), aWireEntry(3, { ageMs: 61_000 })]);
   expect([...loadTable.keys()]).toEqual([2]);
   expect([...selectEntries(loadTable, undefined, NOW + 2_000, DEFAULT_GOSSIP)]).toEqual([]);
   expect(merge(loadTable, [], NOW + 2_000).size).toBe(0);
 });
 
-test('the board and the message are bounded, and hold the freshest', () => {
+test('limits the table and each message to the freshest reports', () => {
   const entries = Array.from({ length: 300 }, (_, index) => aWireEntry(index + 2, { ageMs: 300 - index }));
   const loadTable = merge(new Map(), entries);
   expect(loadTable.size).toBe(64);
@@ -119,14 +121,14 @@ test('the board and the message are bounded, and hold the freshest', () => {
   expect(sent[1]).toMatchObject({ nodeId: 301, ageMs: 1 });
 });
 
-test('only the first thousand entries of a message are read', () => {
+test('reads only the first 1024 entries of a message', () => {
   const entries = Array.from({ length: 2_000 }, (_, index) =>
     aWireEntry(index + 2, { ageMs: 2_000 - index }),
   );
   expect(Math.max(...merge(new Map(), entries).keys())).toBe(1_025);
 });
 
-test('who left the cluster leaves the board', () => {
+test('removes the reports of nodes that left the cluster', () => {
   const loadTable = merge(new Map(), [aWireEntry(2), aWireEntry(3)]);
   expect([
     ...withoutNonMembers(
@@ -139,7 +141,7 @@ test('who left the cluster leaves the board', () => {
   ]).toEqual([3]);
 });
 
-test('the board that was given is never changed', () => {
+test('does not modify the input table', () => {
   const loadTable = merge(new Map(), [aWireEntry(2)]);
   const before = JSON.stringify([...loadTable]);
   merge(loadTable, [aWireEntry(2, { seq: 9 }), aWireEntry(3)]);
@@ -147,8 +149,8 @@ test('the board that was given is never changed', () => {
 });
 
 /**
- * What the board is to be, written as plainly as possible: the best report of each node, the freshest of
- * these.
+ * A simple reference implementation of the merge. Takes the newest report of each node, and keeps the `size`
+ * freshest of those reports.
  */
 function referenceMerge(entries: readonly WireEntry[], now: number, size: number): unknown {
   const best = new Map<number, WireEntry>();
@@ -168,7 +170,7 @@ function referenceMerge(entries: readonly WireEntry[], now: number, size: number
     .map(({ nodeId, bootEpoch, seq, ageMs }) => [nodeId, bootEpoch, seq, now - ageMs]);
 }
 
-test('a board is what the plainest possible merge of one message gives, in its order', () => {
+test('matches the reference merge in content and order', () => {
   fc.assert(
     fc.property(arbitraryEntries, fc.integer({ min: 1, max: 6 }), (entries, tableSize) => {
       const loadTable = merge(new Map(), entries, NOW, { ...DEFAULT_GOSSIP, tableSize });
@@ -188,7 +190,7 @@ test('a board is what the plainest possible merge of one message gives, in its o
   );
 });
 
-test('whatever way news took, its age is the truth, less at most the time it was under way', () => {
+test('underestimates the age of a report by at most the network transit time, on any route', () => {
   const hop = fc.record({
     from: fc.nat(5),
     to: fc.nat(5),
@@ -198,7 +200,7 @@ test('whatever way news took, its age is the truth, less at most the time it was
   });
   fc.assert(
     fc.property(fc.array(hop, { maxLength: 60 }), (hops) => {
-      const clocks = [0, 7_000, 100, 90_000, 3, 500]; // what each shows at time 0: no two agree
+      const clocks = [0, 7_000, 100, 90_000, 3, 500]; // Clock offset of each node; all differ.
       const clock = (node: number, now: number): number => now + (clocks[node] ?? 0);
       const boards = clocks.map((): LoadTable => new Map());
       const sampledAt = new Map<string, number>();
@@ -229,16 +231,17 @@ test('whatever way news took, its age is the truth, less at most the time it was
   );
 });
 
-test('after millions of merges a node is still on the board once', () => {
+test('keeps one entry per node after millions of merges', () => {
   const empty = SortedLoadTable.of(new Map());
-  // as many as the stamps of a merge are numbered for
+  // All merges share a scratch array and tag their entries with a growing counter (`base` in merge.ts). Run
+  // enough merges to make that counter wrap around.
   for (let merges = 0; merges < 2 ** 21; merges += 1) new TableMerge(empty, 0);
   expect([...merge(empty, [aWireEntry(2, { seq: 1 }), aWireEntry(2, { seq: 2 })]).values()]).toMatchObject([
     { nodeId: 2, seq: 2 },
   ]);
 });
 
-test('a board knows how fast the fastest node is that it was told of, by entries or by a board passed on', () => {
+test('tracks the highest node speed, from individual reports and from a forwarded table', () => {
   const sent = merge(new Map(), [aWireEntry(2, { speed: 1 }), aWireEntry(3, { speed: 4 })]);
   const forwarded = mergeLoadTable(
     new Map(),

@@ -1,4 +1,5 @@
-// How much a program waits for its home's files, and whether that is too much.
+// Tests the smoothed measurement of how long a migrated process waits for files from its home node, and the
+// decision whether the process is file-bound.
 import { updateFileWaits, isFileBound, type FileWaits } from '../../../../scheduler/load/file-waits';
 
 const waitsAfter = (seconds: number, waitedMsEach: number): FileWaits | undefined =>
@@ -7,17 +8,17 @@ const waitsAfter = (seconds: number, waitedMsEach: number): FileWaits | undefine
     undefined,
   );
 
-test('what a room has waited before it is looked at first does not count', () =>
+test('ignores wait time from before the first reading', () =>
   expect(updateFileWaits(undefined, 90_000, 5).share).toBe(0));
 
-test('it takes some seconds to believe that programs wait, and that they do not any more', () => {
+test('takes several seconds to follow a rise or a fall in wait time', () => {
   expect(waitsAfter(1, 800)?.share).toBeCloseTo(0.2);
   expect(waitsAfter(20, 800)?.share).toBeCloseTo(0.8, 1);
   const steady = waitsAfter(20, 800);
   expect(updateFileWaits(steady, steady?.waitedMs ?? 0, 24_000).share).toBe(0);
 });
 
-test('a count that begins anew is no wait', () =>
+test('does not count a counter reset as wait time', () =>
   expect(updateFileWaits(waitsAfter(20, 800), 0, 24_000).share).toBe(0));
 
 test.each([
@@ -27,4 +28,6 @@ test.each([
   ['computes while its files are read ahead', 1, 0.95, false],
   ['computes on several CPUs', 1, 3.5, false],
   ['sleeps, and waits now and then', 0.1, 0.01, false],
-])('of one that %s', (_, part, load, expected) => expect(isFileBound(part, load)).toBe(expected));
+])('decides whether a process is file-bound when it %s', (_, part, load, expected) =>
+  expect(isFileBound(part, load)).toBe(expected),
+);

@@ -1,4 +1,5 @@
-// The filters and what loads mean.
+// Tests the scheduler's load arithmetic: the smoothing filters, the stretch (the wall time that one second of
+// work takes on a node) and a process's demand in runnable threads.
 import fc from 'fast-check';
 import {
   demandOf,
@@ -23,7 +24,7 @@ test.each([
   [2.25, 6, 3.65625],
   [6, 2, 2],
   [3, 3, 3],
-])('mean: from %d a sample of %d gives %d: up by 3/8, down at once', (old, sampled, expected) => {
+])('meanLoad(%d, %d) is %d: rises by 3/8 of the gap and falls immediately', (old, sampled, expected) => {
   expect(meanLoad(old, sampled)).toBe(expected);
 });
 
@@ -32,16 +33,16 @@ test.each([
   [8, 0, 4],
   [7, 0, 3.5],
   [3, 3, 3],
-])('upper: from %d a sample of %d gives %d: up at once, down by half', (old, sampled, expected) => {
+])('upperLoad(%d, %d) is %d: rises immediately and falls by half of the gap', (old, sampled, expected) => {
   expect(upperLoad(old, sampled)).toBe(expected);
 });
 
-test('process: 3/8 of the way each time, up and down', () => {
+test('processLoad closes 3/8 of the gap in both directions', () => {
   expect(processLoad(0, 1)).toBe(0.375);
   expect(processLoad(1, 0)).toBe(0.625);
 });
 
-test('a node always admits to others at least what it admits to itself', () => {
+test('keeps meanLoad at or below the sample, and upperLoad at or above the sample', () => {
   fc.assert(
     fc.property(fc.array(aLoad, { maxLength: 50 }), (samples) => {
       let mean = 0;
@@ -56,14 +57,14 @@ test('a node always admits to others at least what it admits to itself', () => {
   );
 });
 
-test('a steady load is reached by both filters within half a minute', () => {
+test('both filters converge to a steady load within 40 samples', () => {
   let [mean, upper] = [0, 50];
   for (let second = 0; second < 40; second += 1) [mean, upper] = [meanLoad(mean, 4), upperLoad(upper, 4)];
   expect(mean).toBeCloseTo(4, 3);
   expect(upper).toBeLessThan(4.3);
 });
 
-test('processes that ended are forgotten, new ones start from 0', () => {
+test('drops exited processes and starts new processes from a load of 0', () => {
   const loads = processLoads(
     new Map([
       [1, 0.8],
@@ -84,11 +85,11 @@ test.each([
   [6, 4, 1, 1.5],
   [6, 4, 2, 0.75],
   [0, 4, 2, 0.5],
-])('%d runnable on %d CPUs of speed %d stretch a computation by %d', (runnable, cpus, speed, expected) => {
+])('%d runnable threads on %d CPUs of speed %d give a stretch of %d', (runnable, cpus, speed, expected) => {
   expect(stretch(runnable, { cpus, speed })).toBe(expected);
 });
 
-test('more load never makes anything faster, more CPUs or speed never slower', () => {
+test('the stretch never falls with more load, and never rises with more CPUs or speed', () => {
   fc.assert(
     fc.property(aLoad, aLoad, aCapacity, (less, more, capacity) => {
       expect(stretch(less + more, capacity)).toBeGreaterThanOrEqual(stretch(less, capacity));
@@ -102,7 +103,7 @@ test('more load never makes anything faster, more CPUs or speed never slower', (
   );
 });
 
-test('the demand of a process is its use, undone by its share, and at least one', () => {
+test('computes demand as CPU use divided by the fair share, with a minimum of 1', () => {
   const singleCpu = { cpus: 1, speed: 1 };
   expect(fairShare(4, singleCpu)).toBe(0.25);
   expect(fairShare(0.5, singleCpu)).toBe(1);

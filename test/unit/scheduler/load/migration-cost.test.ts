@@ -1,4 +1,5 @@
-// What a move costs, and what is believed of the way to another node.
+// Tests the estimate of a migration's cost, and the moving averages of bandwidth and fixed downtime from
+// which the estimate is computed.
 import fc from 'fast-check';
 import {
   DEFAULT_FIXED_COST_MS,
@@ -16,11 +17,11 @@ test.each([
   [undefined, MIB, 1, undefined],
   [3, MIB, 1, 3],
   [3, 100 * MIB, 0, 3],
-])('after %s, %d bytes in %d ms: %s', (old, bytes, ms, expected) => {
+])('updates a bandwidth of %s after %d bytes in %d ms to %s', (old, bytes, ms, expected) => {
   expect(updateBandwidth(old, bytes, ms)).toBe(expected);
 });
 
-test('the mean lies between what was and what was measured', () => {
+test('keeps the bandwidth estimate between the old estimate and the measurement', () => {
   fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 2 ** 40 }),
@@ -36,12 +37,12 @@ test('the mean lies between what was and what was measured', () => {
   );
 });
 
-test('a move costs its fixed part and the time its memory needs', () => {
+test('estimates the cost as the fixed cost plus the memory transfer time', () => {
   expect(estimateMigrationCostMs(0, 100)).toBe(DEFAULT_FIXED_COST_MS);
   expect(estimateMigrationCostMs(50, 100, 20)).toBe(520);
 });
 
-test('the fixed part follows what moves took, neither at once nor without bound', () => {
+test('moves the fixed cost gradually toward measurements, and caps outliers', () => {
   const once = updateFixedCostMs(DEFAULT_FIXED_COST_MS, 500);
   expect(once).toBeGreaterThan(DEFAULT_FIXED_COST_MS);
   expect(once).toBeLessThan(500);

@@ -1,4 +1,5 @@
-// Which programs are worth a birth elsewhere, by how long those of their name have computed.
+// Tests the per-name CPU time statistics that predict whether a program runs long enough to be worth
+// launching on another node.
 import {
   isLauncher,
   ProgramLifetimes,
@@ -12,7 +13,7 @@ const withHistory = (runs: ReadonlyArray<readonly [string, number]>, costMs = 60
   return names;
 };
 
-test('a name nobody has heard of stays, one that computes longer than a birth costs goes, one that does not stays', () => {
+test('classifies a name as unknown, or as long or brief relative to the launch cost', () => {
   const names = withHistory([
     ['gcc', 140],
     ['sed', 0],
@@ -26,7 +27,7 @@ test('a name nobody has heard of stays, one that computes longer than a birth co
   ]);
 });
 
-test('one that runs and has computed long enough makes its name long before it ends', () => {
+test('classifies a name as long once a running instance exceeds the launch cost', () => {
   const names = withHistory([['sed', 0]]);
   expect([
     names.classify('simulate', 60, 0),
@@ -35,7 +36,7 @@ test('one that runs and has computed long enough makes its name long before it e
   ]).toEqual(['unknown', 'long', 'long']);
 });
 
-test('the mean follows what a name does lately', () => {
+test('weights recent runs most in the mean CPU time', () => {
   const names = withHistory([['test', 1000]]);
   for (let run = 0; run < 12; run++) names.recordExit('test', 0);
   expect(names.classify('test', 0, 0)).toBe('brief');
@@ -43,7 +44,7 @@ test('the mean follows what a name does lately', () => {
   expect(names.classify('test', 0, 0)).toBe('long');
 });
 
-test('a cheaper birth counts at once, a dearer one hardly: it was the machine that was busy', () => {
+test('lowers the launch cost immediately but raises it slowly, because a slow launch suggests a busy machine', () => {
   const names = new ProgramLifetimes();
   expect(names.costMs).toBe(100);
   names.recordLaunch(40);
@@ -52,7 +53,7 @@ test('a cheaper birth counts at once, a dearer one hardly: it was the machine th
   expect(names.costMs).toBe(50);
 });
 
-test('births that were dear while the machine was busy are not held against programs for good', () => {
+test('lets a launch cost measured on a busy machine decay', () => {
   const names = withHistory([['busy', 400]], 100);
   for (let launch = 0; launch < 20; launch++) names.recordLaunch(1000);
   expect(names.classify('busy', 0, 0)).toBe('brief');
@@ -60,13 +61,13 @@ test('births that were dear while the machine was busy are not held against prog
   expect(names.classify('busy', 0, 0)).toBe('long');
 });
 
-test('what could not be born elsewhere is left alone for ten seconds', () => {
+test('keeps a program local for ten seconds after a refused remote launch', () => {
   const names = withHistory([['gcc', 140]]);
   names.recordRefusal('gcc', 1_000);
   expect([names.classify('gcc', 0, 10_999), names.classify('gcc', 0, 11_000)]).toEqual(['unfit', 'long']);
 });
 
-test('who starts others, sits before a person, is part of a compiler or krg itself stays whatever it computes', () => {
+test('always keeps launchers, interactive and administrative programs, compiler stages and krg tools local', () => {
   const excluded = [
     'make',
     'xargs',
@@ -98,7 +99,7 @@ test('who starts others, sits before a person, is part of a compiler or krg itse
   );
 });
 
-test('it remembers two thousand names, and forgets the one that nobody has used for longest', () => {
+test('remembers 2000 names and evicts the least recently used name', () => {
   const names = withHistory([
     ['first', 500],
     ['second', 500],
@@ -113,7 +114,7 @@ test('it remembers two thousand names, and forgets the one that nobody has used 
   ]).toEqual(['long', 'unknown', 'long']);
 });
 
-test('a unit spreads when it starts others or has several that run; a driver that waits for its one child does not', () => {
+test('considers a tree to distribute its children only if it has a launcher or several running processes', () => {
   expect(distributesChildren(['make', 'gcc', 'cc1'], 1)).toBe(true);
   expect(distributesChildren(['bash', 'simulate', 'simulate'], 2)).toBe(true);
   expect(distributesChildren(['gcc', 'cc1'], 1)).toBe(false);
@@ -121,7 +122,7 @@ test('a unit spreads when it starts others or has several that run; a driver tha
   expect([isLauncher('make'), isLauncher('gcc')]).toEqual([true, false]);
 });
 
-test('compilers have ended before anybody could want them back, simulations and strangers may not', () => {
+test('considers a compiler short-lived, but not a simulation or an unknown program', () => {
   const names = new ProgramLifetimes();
   names.recordExit('gcc', 4_000);
   names.recordExit('simulate', 7_200_000);

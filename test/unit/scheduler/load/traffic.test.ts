@@ -1,7 +1,8 @@
-// How much a program talks over the network.
+// Tests the measurement of a process's network traffic, and the threshold above which the process counts as
+// network-bound.
 import { isNetworkBound, trafficRate } from '../../../../scheduler/load/traffic';
 
-test('what went over connections since the last look decides, and closing them is no traffic', () => {
+test('computes the rate since the last sample, and reports 0 when closed connections lower the counter', () => {
   const last = { atMs: 1000, bytes: 50_000_000 };
   expect(trafficRate(last, { atMs: 3000, bytes: 150_000_000 })).toBe(50_000_000);
   expect(trafficRate(last, { atMs: 3000, bytes: 0 })).toBe(0);

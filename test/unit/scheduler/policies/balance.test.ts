@@ -1,4 +1,6 @@
-// The age rule: who goes, where to, when nobody does, and the sentence for it.
+// Tests the default scheduling policy, `balance`: which process migrates, to which node, and the reason
+// given. The policy expects a process to need as much CPU time again as it has already used, and migrates the
+// process that would save the most time. See docs/design/scheduler.md.
 import fc from 'fast-check';
 import type { LoadEntry } from '../../../../scheduler/load-exchange/types';
 import type { MigrationChoice } from '../../../../scheduler/policies/policy';
@@ -21,7 +23,7 @@ const pid = (choice: MigrationChoice): number | undefined =>
 const peerEntry = (nodeId: number, runnable: number, overrides: Partial<LoadEntry> = {}): LoadEntry =>
   anEntry(nodeId, { runnable, upperRunnable: runnable, ...overrides });
 
-test('with six here and none there one moves, and the sentence says what it saves and costs', () => {
+test('migrates one of six processes to an idle node, and states the saving and the cost', () => {
   const choice = decide(aView(busyProcesses(6), [peerEntry(2, 0)]));
   expect(choice).toMatchObject({
     kind: 'move',
@@ -29,12 +31,14 @@ test('with six here and none there one moves, and the sentence says what it save
     reason:
       'n1 has 6.0 runnable per CPU, n2 would have 1.0: migrating 65601 (awk), which would save 47 s for a cost of 100 ms',
   });
-  // 6 − 0.1/10 is where it just pays; less itself and the noise.
+  // The break-even load on the target is 6 − 0.1 s / 10 s = 5.99. The limit subtracts the process itself (1)
+  // and the noise margin (0.25).
   expect(choice.kind === 'move' && choice.limitRunnable).toBeCloseTo(5.99 - 1.25, 6);
 });
 
-// Of two here, one gains three quarters of what it has still to do: it is to save a tenth of a second, or
-// eight of them.
+// With two processes on the source and an idle target, a migration saves 3/4 of the remaining CPU time. The
+// saving must exceed the 100 ms cost, or eight times that cost if the scheduler has recently placed a new
+// program.
 test.each([
   ['never', -Infinity, 130, 'stay'],
   ['never', -Infinity, 140, 'move'],
@@ -43,7 +47,7 @@ test.each([
   ['a second ago', -1_000, 1_070, 'move'],
   ['a minute ago', -60_000, 140, 'move'],
 ])(
-  'where births are placed a move must save more: last %s (%i ms), %i ms used: %s',
+  'requires a larger saving after a recent placement: last placement %s (%i ms), %i ms of CPU used: %s',
   (_, lastPlacementAtMs, cpuMs, expected) => {
     expect(decide(aView(busyProcesses(2, 1, { cpuMs }), [peerEntry(2, 0)], { lastPlacementAtMs })).kind).toBe(
       expected,
@@ -60,11 +64,11 @@ test.each([
   [2, 1, 'stay'],
   [1, 0, 'stay'],
   [0, 0, 'stay'],
-])('%i here and %i there: %s', (source, destination, expected) => {
+])('with %i processes on the source and %i on the target: %s', (source, destination, expected) => {
   expect(decide(aView(busyProcesses(source), [peerEntry(2, destination)])).kind).toBe(expected);
 });
 
-test('where others have half of the CPU, a family that computes is not moved whole to be as crowded there', () => {
+test('migrates one child instead of a whole busy tree that gets half of the CPU but would overload the target too', () => {
   const child = { load: 0.12, runnable: 1, cpuMs: 5_000 };
   const parent = aProcess(65_601, { load: 0.5, runnable: 4, cpuMs: 20_000 });
   const family = [parent, ...[2, 3, 4].map((last) => aProcess(65_600 + last, child))];
@@ -77,7 +81,7 @@ test('where others have half of the CPU, a family that computes is not moved who
   expect(pid(decide(view(true), { interactiveFactor: 3 }))).toBe(65_602);
 });
 
-test('the oldest goes, for it has most to do still', () => {
+test('migrates the process with the most CPU time, which has the most expected work left', () => {
   const processes = busyProcesses(3).map((process, index) => ({
     ...process,
     cpuMs: [5_000, 20_000, 8_000][index],
@@ -85,7 +89,7 @@ test('the oldest goes, for it has most to do still', () => {
   expect(pid(decide(aView(processes, [peerEntry(2, 0)])))).toBe(65_602);
 });
 
-test('one whose move costs more than it saves stays, and another goes', () => {
+test('skips a process whose migration costs more than it saves', () => {
   const [first, second, third] = busyProcesses(3);
   if (first === undefined || second === undefined || third === undefined) throw new Error('three were made');
   expect(
@@ -101,7 +105,7 @@ test('one whose move costs more than it saves stays, and another goes', () => {
   });
 });
 
-test('of those that gain alike the nicest goes; much more gain counts more', () => {
+test('prefers the highest nice value among similar gains, but not over a much larger gain', () => {
   const [first, second] = busyProcesses(2);
   if (first === undefined || second === undefined) throw new Error('two were made');
   expect(pid(decide(aView([first, { ...second, priority: 10, cpuMs: 9_500 }], [peerEntry(2, 0)])))).toBe(
@@ -112,22 +116,23 @@ test('of those that gain alike the nicest goes; much more gain counts more', () 
   );
 });
 
-test('what is promised to a node counts as if it were there', () => {
+test('counts the reservations of a target as load', () => {
   expect(target(decide(aView(busyProcesses(6), [peerEntry(2, 0, { reserved: 3 }), peerEntry(3, 2)])))).toBe(
     3,
   );
 });
 
-test('a node whose agent doubts itself is taken only when there is no other', () => {
+test('picks a node with a degraded agent only when there is no other target', () => {
   expect(
     target(decide(aView(busyProcesses(6), [peerEntry(2, 0, { degraded: true }), peerEntry(3, 2)]))),
   ).toBe(3);
   expect(target(decide(aView(busyProcesses(6), [peerEntry(2, 0, { degraded: true })])))).toBe(2);
 });
 
-test('a node where a person sits counts as slower, by the factor that is set', () => {
+test('treats a node with an interactive user as slower by the configured factor', () => {
   const interactivePeer = aView(busyProcesses(2), [peerEntry(2, 0, { interactive: true })]);
-  expect(decide(interactivePeer, { interactiveFactor: 1.5 }).kind).toBe('move'); // 1.25 · 1.5 < 2
+  // Target stretch 1.25 * factor 1.5 < local stretch 2
+  expect(decide(interactivePeer, { interactiveFactor: 1.5 }).kind).toBe('move');
   expect(decide(interactivePeer, { interactiveFactor: 2 }).kind).toBe('stay');
   expect(
     decide(
@@ -136,20 +141,20 @@ test('a node where a person sits counts as slower, by the factor that is set', (
   ).toBe('move');
 });
 
-test('the sets of nodes a process may run on are kept', () => {
+test('respects the allow and deny node sets of a process', () => {
   const others = [peerEntry(2, 0), peerEntry(3, 1)];
   expect(target(decide(aView(busyProcesses(6, 1, { deny: [2] }), others)))).toBe(3);
   expect(target(decide(aView(busyProcesses(6, 1, { allow: [1, 3] }), others)))).toBe(3);
   expect(decide(aView(busyProcesses(6, 1, { allow: [1] }), others)).kind).toBe('stay');
 });
 
-test('memory is a hard limit, and the target stays clear of a shortage', () => {
+test('does not migrate a process that would leave the target short of memory', () => {
   const other = peerEntry(2, 0, { freeMemoryBytes: 2 * GIB, totalMemoryBytes: 20 * GIB });
   expect(decide(aView(busyProcesses(3, 1, { rssBytes: 0.9 * GIB }), [other])).kind).toBe('move');
   expect(decide(aView(busyProcesses(3, 1, { rssBytes: 0.95 * GIB }), [other])).kind).toBe('stay');
 });
 
-test('who has moved stays 32 costs of its move, twice as long after each further one, five minutes at most', () => {
+test('keeps a migrated process in place for 32 times the cost, doubling per migration up to five minutes', () => {
   const residencyS = (migrationCount: number, migrationCostMs = 100): number => {
     const migrates = (sinceMs: number): boolean =>
       decide(
@@ -167,7 +172,7 @@ test('who has moved stays 32 costs of its move, twice as long after each further
   expect(residencyS(20)).toBe(300);
 });
 
-test('on four CPUs a node with a CPU for everybody sends nobody to an equal', () => {
+test('does not migrate between equal four-CPU nodes while every process has a CPU', () => {
   const cpus = 4;
   expect(
     decide(aView(busyProcesses(4, cpus), [peerEntry(2, 0, { cpus })], { node: aNode({ cpus, runnable: 4 }) }))
@@ -181,25 +186,25 @@ test('on four CPUs a node with a CPU for everybody sends nobody to an equal', ()
 
 test.each<[string, ClusterView, string, string]>([
   [
-    'few',
+    'low load',
     aView(busyProcesses(1), [peerEntry(2, 0)]),
     'not-loaded',
     'n1 has 1.0 runnable per CPU, below the migration threshold',
   ],
   [
-    'no news',
+    'no fresh load reports',
     aView(busyProcesses(3), []),
     'no-fresh-reports',
     'n1 has 3.0 runnable per CPU, but no available node has reported its load recently',
   ],
   [
-    'all busy',
+    'all nodes busy',
     aView(busyProcesses(3), [peerEntry(2, 3), peerEntry(3, 2)]),
     'no-better-node',
     'n1 has 3.0 runnable per CPU, and n3, the best other node, would have 3.0: no migration would gain more than it costs',
   ],
   [
-    'not-migratable',
+    'no migratable process',
     aView(
       [aProcess(7, { migratable: false, blockedReason: 'holds a device open' }), aProcess(8, { load: 0 })],
       [peerEntry(2, 0)],
@@ -207,7 +212,7 @@ test.each<[string, ClusterView, string, string]>([
     'nothing-migratable',
     'n1 has 2.0 runnable per CPU, but no process can migrate now; the busiest is 7 (awk): holds a device open',
   ],
-])('stays with a reason: %s', (_, view, cause, reason) => {
+])('gives a reason for not migrating: %s', (_, view, cause, reason) => {
   expect(decide(view)).toEqual({ kind: 'stay', cause, reason });
 });
 
@@ -217,7 +222,7 @@ const aCapacity = fc.record({
 });
 const aCount = fc.integer({ min: 0, max: 24 });
 
-test('strictHysteresis: no move is ever undone, whatever the nodes', () => {
+test('strictHysteresis: never migrates a process straight back, for any pair of nodes', () => {
   fc.assert(
     fc.property(aCapacity, aCapacity, aCount, aCount, (source, destination, n, m) => {
       const view = aView(busyProcesses(n, source.cpus), [peerEntry(2, m, destination)], {
@@ -233,7 +238,7 @@ test('strictHysteresis: no move is ever undone, whatever the nodes', () => {
   );
 });
 
-test('no move makes the process that moves slower', () => {
+test('migrates a process only to a node where it runs faster', () => {
   fc.assert(
     fc.property(aCapacity, aCapacity, aCount, aCount, (source, destination, n, m) => {
       const view = aView(busyProcesses(n, source.cpus), [peerEntry(2, m, destination)], {
@@ -248,7 +253,7 @@ test('no move makes the process that moves slower', () => {
   );
 });
 
-test('the limit told to the target is where the move just stops paying', () => {
+test('sends the target a load limit equal to the break-even point of the migration', () => {
   fc.assert(
     fc.property(aCapacity, aCapacity, aCount, (source, destination, n) => {
       const node = aNode({ ...source, runnable: n });

@@ -1,4 +1,5 @@
-// The rule: when something moves, what, where, and the sentence for it.
+// Tests the `mosix` scheduling policy, in which an overloaded node migrates its second busiest process: when
+// a migration happens, to which node, and the reason given. See docs/design/scheduler.md.
 import fc from 'fast-check';
 import { DEFAULT_POLICY } from '../../../../scheduler/config/config';
 import type { MigrationChoice } from '../../../../scheduler/policies/policy';
@@ -10,7 +11,7 @@ const decide = (view: ClusterView): MigrationChoice => chooseMigration(view, 0, 
 const processes = (count: number, cpus = 1): ReturnType<typeof aProcess>[] =>
   Array.from({ length: count }, (_, index) => aProcess(65_601 + index, { load: Math.min(1, cpus / count) }));
 
-test('with six here and none there the second busiest moves', () => {
+test('migrates the second busiest of six processes to an idle node', () => {
   const choice = decide(aView(processes(6), [anEntry(2)]));
   expect(choice).toMatchObject({
     kind: 'move',
@@ -31,11 +32,11 @@ test.each([
   [2, 1, 'stay'],
   [1, 0, 'stay'],
   [0, 0, 'stay'],
-])('%i here and %i there: %s', (source, destination, expected) => {
+])('with %i processes on the source and %i on the target: %s', (source, destination, expected) => {
   expect(decide(aView(processes(source), [anEntry(2, { upperRunnable: destination })])).kind).toBe(expected);
 });
 
-test('the threshold is one and a half processes on one CPU, four and a half on four', () => {
+test('starts migrating at a load of 1.5 on one CPU and 4.5 on four CPUs', () => {
   const kinds = (means: readonly number[], cpus: number): string[] =>
     means.map(
       (meanRunnable) =>
@@ -50,7 +51,7 @@ test('the threshold is one and a half processes on one CPU, four and a half on f
   expect(kinds([4.4, 4.5, 5.3], 4)).toEqual(['stay', 'move', 'move']);
 });
 
-test('a move is urgent only towards a node half as stretched', () => {
+test('marks a migration as urgent only when the target would run the process at least twice as fast', () => {
   const urgent = (source: number, destination: number): boolean | undefined => {
     const choice = decide(aView(processes(source), [anEntry(2, { upperRunnable: destination })]));
     return choice.kind === 'move' ? choice.urgent : undefined;
@@ -58,20 +59,20 @@ test('a move is urgent only towards a node half as stretched', () => {
   expect([urgent(20, 5), urgent(12, 5), urgent(6, 1.8), urgent(4, 2)]).toEqual([true, false, false, false]);
 });
 
-test('a process with a CPU of its own leaves only for a much faster one, though such a node be full', () => {
+test('migrates a process that has its own CPU only to a much faster node, and not if that node is full', () => {
   const full = anEntry(2, { speed: 4, upperRunnable: 4 });
   expect(decide(aView(processes(1), [full, anEntry(3, { speed: 1.2, cpus: 8 })])).kind).toBe('stay');
   expect(decide(aView(processes(1), [full, anEntry(3, { speed: 1.4, cpus: 8 })])).kind).toBe('move');
 });
 
-test('unlike speeds are named in the reason', () => {
+test('includes the node speeds in the reason when they differ', () => {
   const choice = decide(aView(processes(3), [anEntry(2, { speed: 2, upperRunnable: 1 })]));
   expect(choice.reason).toBe(
     'n1 has 3.0 runnable per CPU at speed 1.0, n2 would have 2.3 at speed 2.0: migrating 65602 (awk), the second busiest',
   );
 });
 
-test('when the second busiest does not fit anywhere the busiest is tried', () => {
+test('falls back to the busiest process when the second busiest fits on no node', () => {
   const [first, second, third] = processes(3);
   if (first === undefined || second === undefined || third === undefined) throw new Error('three were made');
   const huge = { ...second, rssBytes: 2 ** 40 };
@@ -83,25 +84,25 @@ test('when the second busiest does not fit anywhere the busiest is tried', () =>
 
 test.each<[string, ClusterView, string, string]>([
   [
-    'few',
+    'low load',
     aView(processes(1), [anEntry(2)]),
     'not-loaded',
     'n1 has 1.0 runnable per CPU, below the migration threshold',
   ],
   [
-    'no news',
+    'no fresh load reports',
     aView(processes(3), []),
     'no-fresh-reports',
     'n1 has 3.0 runnable per CPU, but no available node has reported its load recently',
   ],
   [
-    'all busy',
+    'all nodes busy',
     aView(processes(3), [anEntry(2, { upperRunnable: 3 })]),
     'no-better-node',
     'n1 has 3.0 runnable per CPU, and no other node would be better',
   ],
   [
-    'not-migratable',
+    'no migratable process',
     aView(
       [aProcess(7, { migratable: false, blockedReason: 'holds a device open' }), aProcess(8, { load: 0 })],
       [anEntry(2)],
@@ -110,12 +111,12 @@ test.each<[string, ClusterView, string, string]>([
     'n1 has 2.0 runnable per CPU, but no process can migrate now; the busiest is 7 (awk): holds a device open',
   ],
   [
-    'climbing',
+    'rising load',
     aView(processes(6), [anEntry(2, { upperRunnable: 6 })], { meanRunnable: 2.25 }),
     'no-better-node',
     'n1 has 2.3 runnable per CPU (6.0 in the last second), and no other node would be better',
   ],
-])('stays with a reason: %s', (_, view, cause, reason) => {
+])('gives a reason for not migrating: %s', (_, view, cause, reason) => {
   expect(decide(view)).toEqual({ kind: 'stay', cause, reason });
 });
 
@@ -125,7 +126,7 @@ const aCapacity = fc.record({
 });
 const aCount = fc.integer({ min: 0, max: 24 });
 
-test('no move is ever undone: whatever the nodes, the target would not send it back', () => {
+test('never migrates a process straight back, for any pair of nodes', () => {
   fc.assert(
     fc.property(aCapacity, aCapacity, aCount, aCount, (source, destination, n, m) => {
       const view = aView(processes(n, source.cpus), [anEntry(2, { ...destination, upperRunnable: m })], {
@@ -145,7 +146,7 @@ test('no move is ever undone: whatever the nodes, the target would not send it b
   );
 });
 
-test('no move makes the process that moves slower', () => {
+test('migrates a process only to a node where it runs faster', () => {
   fc.assert(
     fc.property(aCapacity, aCapacity, aCount, aCount, (source, destination, n, m) => {
       const view = aView(processes(n, source.cpus), [anEntry(2, { ...destination, upperRunnable: m })], {
@@ -160,7 +161,7 @@ test('no move makes the process that moves slower', () => {
   );
 });
 
-test('the limit told to the target is where the move just stops paying', () => {
+test('sends the target a load limit equal to the break-even point of the migration', () => {
   fc.assert(
     fc.property(aCapacity, aCapacity, aCount, (source, destination, n) => {
       const node = aNode({ ...source, runnable: n });

@@ -1,4 +1,5 @@
-// In turn, whatever the load.
+// Tests the scheduling policies `round-robin`, which picks nodes in rotation regardless of their load, and
+// `none`, which does no load balancing.
 import { DEFAULT_POLICY } from '../../../../scheduler/config/config';
 import { getPolicy } from '../../../../scheduler/policies/registry';
 import { ROUND_ROBIN } from '../../../../scheduler/policies/round-robin';
@@ -8,7 +9,7 @@ const SPEC = { mode: 'auto', rssBytes: 0 } as const;
 const peers = [anEntry(2, { runnable: 9 }), anEntry(3), anEntry(5)];
 const busyProcesses = [aProcess(7, { load: 0.4 }), aProcess(8, { load: 0.5 }), aProcess(9, { load: 0.1 })];
 
-test('births go to one node after the other, home in its turn', () => {
+test('places new programs on each node in rotation, including the local node', () => {
   const placedNode = (lastChosenNode: number): number => {
     const choice = ROUND_ROBIN.choosePlacement(
       aView([], peers, { lastChosenNode }),
@@ -23,7 +24,7 @@ test('births go to one node after the other, home in its turn', () => {
   expect([1, 2, 3, 4, 5].map(placedNode)).toEqual([2, 3, 5, 5, 1]);
 });
 
-test('a crowded node sends to whose turn it is, though that be more crowded', () => {
+test('migrates from an overloaded node to the next node in rotation, even if that node is busier', () => {
   const choice = ROUND_ROBIN.chooseMigration(
     aView(busyProcesses, peers, { lastChosenNode: 5 }),
     0,
@@ -43,7 +44,7 @@ test('a crowded node sends to whose turn it is, though that be more crowded', ()
   });
 });
 
-test('by the policy none nothing moves and everything is born at home', () => {
+test('the policy none migrates nothing and starts every program locally', () => {
   const none = getPolicy('none');
   expect(none.chooseMigration(aView(busyProcesses, peers), 0, DEFAULT_POLICY, () => 0)).toMatchObject({
     reason: 'n1 has 3.0 runnable per CPU, but the policy is none, so no process migrates',

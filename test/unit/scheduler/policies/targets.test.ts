@@ -1,4 +1,5 @@
-// Who takes processes, and who takes them best.
+// Tests which nodes are eligible migration targets, and how the scheduler picks the best target. A node's
+// stretch is the wall time that one second of work takes on the node.
 import type { Candidate } from '../../../../scheduler/policies/candidates';
 import { DEFAULT_POLICY } from '../../../../scheduler/config/config';
 import type { LoadEntry } from '../../../../scheduler/load-exchange/types';
@@ -37,13 +38,13 @@ const best = (
     rng,
   )?.target.entry.nodeId;
 
-test('news of 2 s is still taken, older is not', () => {
+test('accepts load reports up to 2 s old', () => {
   expect(ids([fresh(2, 0, { sampledAtMs: NOW - 2_000 }), fresh(3, 0, { sampledAtMs: NOW - 2_001 })])).toEqual(
     [2],
   );
 });
 
-test('blocked, draining, suspected, dead and unknown nodes are no targets', () => {
+test('excludes blocked, draining, suspect, dead and unknown nodes', () => {
   const entries = [
     fresh(2, 0, { admission: 'blocked' }),
     fresh(3, 0, { admission: 'draining' }),
@@ -62,7 +63,7 @@ test('blocked, draining, suspected, dead and unknown nodes are no targets', () =
   expect(ids(entries, { members })).toEqual([7]);
 });
 
-test('a node that just refused is left alone until its pause ends', () => {
+test('excludes a node during its backoff after a refusal', () => {
   const nodeBackoffs = new Map([
     [2, { failures: 1, untilMs: NOW + 1, refusedBy: 2 }],
     [3, { failures: 1, untilMs: NOW, refusedBy: 3 }],
@@ -70,29 +71,29 @@ test('a node that just refused is left alone until its pause ends', () => {
   expect(ids([fresh(2), fresh(3)], { nodeBackoffs })).toEqual([3]);
 });
 
-test('the least stretched is best: per CPU and by speed', () => {
+test('picks the node with the lowest stretch, considering CPU count and speed', () => {
   expect(best([fresh(2, 3), fresh(3, 1), fresh(4, 2)])).toBe(3);
   expect(best([fresh(2, 3), fresh(3, 6, { cpus: 4 })])).toBe(3);
   expect(best([fresh(2, 3), fresh(3, 4, { speed: 2 })])).toBe(3);
 });
 
-test('of nodes where nobody would wait the emptiest is best', () => {
+test('picks the least loaded node among nodes with a spare CPU', () => {
   expect(best([fresh(2, 6, { cpus: 8 }), fresh(3, 1, { cpus: 8 }), fresh(4, 4, { cpus: 8 })])).toBe(3);
 });
 
-test('within half a process all are equal, and chance decides', () => {
+test('picks randomly among nodes whose loads differ by at most 0.5', () => {
   const entries = [fresh(2, 1), fresh(3, 1.5), fresh(4, 1.6)];
   expect([0, 0.49, 0.5, 0.999].map((draw) => best(entries, () => draw))).toEqual([2, 2, 3, 3]);
 });
 
-test('memory is a hard limit, with a tenth to spare', () => {
+test('requires free memory for the process plus a 10 percent margin', () => {
   const entries = [fresh(2, 0, { freeMemoryBytes: GIB }), fresh(3, 5, { freeMemoryBytes: 2 * GIB })];
   expect(best(entries, undefined, { rssBytes: GIB })).toBe(3);
   expect(best(entries, undefined, { rssBytes: GIB / 1.1 })).toBe(2);
   expect(best(entries, undefined, { rssBytes: 2 * GIB })).toBeUndefined();
 });
 
-test('the node that refused this process last is taken only when no other is worth it', () => {
+test('picks the node that last refused the process only when no other node is worthwhile', () => {
   const entries = [fresh(2, 0), fresh(3, 4)];
   expect(best(entries, undefined, { refusedBy: 2 })).toBe(3);
   expect(best(entries, undefined, { refusedBy: 2, below: 3 })).toBe(2);

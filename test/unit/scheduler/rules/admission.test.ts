@@ -1,4 +1,5 @@
-// The receiver's word.
+// Tests admission control on the target node of a migration: whether the node accepts an incoming process,
+// and whether the node grants a reservation, which sets capacity aside for a process in advance.
 import { localRange } from '../../../../proto/pid';
 import { acceptArrival } from '../../../../scheduler/rules/admission';
 import { createScheduler } from '../../../../scheduler/state/state';
@@ -13,7 +14,7 @@ const driverWithLoad = (count: number): SchedulerDriver => {
   return driver;
 };
 
-test('a process is taken up to the limit, and declined above it with the load as a fact', () => {
+test('accepts a process up to the load limit, and reports the current load when refusing', () => {
   const { state } = driverWithLoad(3);
   expect(acceptArrival(state, 3)).toEqual({ ok: true, value: undefined });
   expect(acceptArrival(state, 2.7)).toEqual({
@@ -27,14 +28,14 @@ test('a process is taken up to the limit, and declined above it with the load as
   });
 });
 
-test('each promise counts against the next before anything has arrived', () => {
+test('counts a process as load as soon as it starts to arrive', () => {
   const driver = driverWithLoad(0);
   expect(acceptArrival(driver.state, 0.7).ok).toBe(true);
   driver.send({ kind: 'arriving', pid: 9 });
   expect(acceptArrival(driver.state, 0.7).ok).toBe(false);
 });
 
-test('what a user wishes is not stopped by load, but by a closed door', () => {
+test('accepts a manual migration at any load, but not while draining', () => {
   const driver = driverWithLoad(50);
   expect(acceptArrival(driver.state, undefined).ok).toBe(true);
   driver.send({ kind: 'admission', admission: 'draining' });
@@ -43,7 +44,7 @@ test('what a user wishes is not stopped by load, but by a closed door', () => {
   });
 });
 
-test('a node that is being emptied lets its own come home, and so does one that is blocked', () => {
+test('accepts processes that return home while draining or blocked', () => {
   const driver = driverWithLoad(1);
   const [local, guest] = [localRange(1).low, localRange(2).low];
   driver.send({ kind: 'admission', admission: 'draining' });
@@ -58,7 +59,7 @@ test('a node that is being emptied lets its own come home, and so does one that 
   ]).toEqual([true, false]);
 });
 
-test('before the first sample a node takes what it is offered', () => {
+test('accepts a process before the first load sample', () => {
   expect(acceptArrival(createScheduler(CONFIG), 0.2).ok).toBe(true);
 });
 
@@ -75,7 +76,7 @@ const RESERVE_REQUEST = {
 const reserve = (driver: SchedulerDriver, overrides: object = {}): ReserveReplyDecision =>
   findDecision(driver.send({ ...RESERVE_REQUEST, ...overrides }), 'reserve-reply');
 
-test('room is promised up to the limit, and what is promised counts at once', () => {
+test('grants reservations up to the load limit, and counts each reservation as load immediately', () => {
   const driver = driverWithLoad(1);
   expect(reserve(driver)).toMatchObject({
     kind: 'reserve-reply',
@@ -96,7 +97,7 @@ test('room is promised up to the limit, and what is promised counts at once', ()
   });
 });
 
-test('the answer tells the load of this moment, and who else has room, the last heard of first', () => {
+test('replies with the current load and with other nodes that have a free CPU, freshest first', () => {
   const driver = driverWithLoad(1);
   const peerLoads: readonly (readonly [number, number, number])[] = [
     [2, 0, 0],
@@ -108,12 +109,13 @@ test('the answer tells the load of this moment, and who else has room, the last 
   for (const [nodeId, runnable, ageMs] of peerLoads) driver.receiveLoad(nodeId, runnable, { ageMs });
   driver.receiveLoad(7, 0, { admission: 'blocked' });
   const { hints } = reserve(driver);
-  // 2 asks, 4 has none, 6 is old news, 7 is closed
+  // Excluded: node 2 is the requester, node 4 has no free CPU, node 6 has a stale report and node 7 is
+  // blocked.
   expect(hints.map(({ nodeId }) => nodeId)).toEqual([1, 5, 3]);
   expect(hints[0]).toMatchObject({ runnable: 1, reserved: 1 });
 });
 
-test('whom room was promised comes in, whatever came meanwhile', () => {
+test('accepts a process with a reservation even if the load has risen since', () => {
   const driver = driverWithLoad(1);
   reserve(driver);
   driver.sampleSecond(Array.from({ length: 5 }, (_, index) => aProcess(index + 1)));
@@ -123,7 +125,7 @@ test('whom room was promised comes in, whatever came meanwhile', () => {
   expect(driver.state.reservations).toMatchObject({ granted: 1, consumed: 1 });
 });
 
-test('a promise is over after five seconds', () => {
+test('expires a reservation after five seconds', () => {
   const driver = driverWithLoad(1);
   reserve(driver);
   driver.now += 5_000;
@@ -131,7 +133,7 @@ test('a promise is over after five seconds', () => {
   expect(driver.state.reservations).toMatchObject({ granted: 2, expired: 1 });
 });
 
-test('two moves come in at once at most; births are not counted', () => {
+test('reserves for at most two concurrent migrations, but does not limit launches', () => {
   const driver = driverWithLoad(0);
   const isGranted = (id: number, purpose: 'move' | 'launch'): boolean =>
     reserve(driver, { id, pid: 20 + id, purpose, limitRunnable: Infinity }).granted;
@@ -147,21 +149,21 @@ test('two moves come in at once at most; births are not counted', () => {
 
 test.each<[string, Partial<NodeSample>, object, string, RegExp]>([
   [
-    'memory',
+    'insufficient memory',
     { freeMemoryBytes: GIB, totalMemoryBytes: 16 * GIB },
     { rssBytes: GIB },
     'no-room',
     refusalText('reservation-exceeds-memory', 'n1', '205 MiB', '1.1 GiB'),
   ],
+  ['memory pressure', { memoryPressure: 50 }, {}, 'no-room', refusalText('target-memory-pressure', 'n1')],
   [
-    'a shortage of its own',
-    { memoryPressure: 50 },
+    'the guest limit',
+    { guests: 3, maxGuests: 3 },
     {},
     'no-room',
-    refusalText('target-memory-pressure', 'n1'),
+    refusalText('guest-limit-reached', 'n1', 3, 0, 3),
   ],
-  ['guests', { guests: 3, maxGuests: 3 }, {}, 'no-room', refusalText('guest-limit-reached', 'n1', 3, 0, 3)],
-])('room is refused for want of %s', (_, node, overrides, refusalKind, reason) => {
+])('refuses a reservation because of %s', (_, node, overrides, refusalKind, reason) => {
   const driver = new SchedulerDriver(createScheduler(CONFIG));
   driver.sampleSecond([], node);
   expect(reserve(driver, overrides)).toMatchObject({
@@ -171,7 +173,7 @@ test.each<[string, Partial<NodeSample>, object, string, RegExp]>([
   });
 });
 
-test('a blocked node is closed to reservations, and one without a sample does not promise', () => {
+test('refuses reservations while blocked and before the first load sample', () => {
   const driver = driverWithLoad(0);
   driver.send({ kind: 'admission', admission: 'blocked' });
   expect(reserve(driver)).toMatchObject({
@@ -185,7 +187,7 @@ test('a blocked node is closed to reservations, and one without a sample does no
   });
 });
 
-test('of what arrives the load is told until it is seen, and no longer when it did not come', () => {
+test('advertises an incoming process as reserved load until it is sampled or its migration fails', () => {
   const driver = driverWithLoad(0);
   const advertisedReserved = (): number | undefined =>
     [...findDecision(driver.send({ kind: 'gossip-due' }), 'gossip').entries][0]?.reserved;

@@ -1,10 +1,14 @@
-// What moves by itself though nobody gave it CAN_MIGRATE, by what is known of a program.
+// Tests which programs may migrate automatically although they lack krg's CAN_MIGRATE capability. The
+// decision depends on the configured mode (`everything`, `sessions` or `opt-in`) and on traits such as the
+// program's user, cgroup and terminal.
 import { classifyProgram, type ProgramTraits } from '../../../../scheduler/rules/auto-migration';
 
 const SESSION = '/user.slice/user-1000.slice/session-3.scope';
 const DESKTOP = '/user.slice/user-1000.slice/user@1000.service/app.slice';
 
-/** A loop that somebody typed over ssh a minute ago, on a node with three others. */
+/**
+ * A CPU-bound program that a user started over ssh a minute ago, on a node with three other busy processes.
+ */
 const LOOP: ProgramTraits = {
   comm: 'simulate',
   uid: 1000,
@@ -22,16 +26,16 @@ const AWK = { comm: 'awk', isSessionLeader: false, isNonDumpable: false };
 const CRON = { ...LOOP, cgroup: '/system.slice/cron.service', hasTerminal: false };
 
 test.each<[string, Partial<ProgramTraits>]>([
-  ['typed in a session', {}],
-  ['in the background, its session long closed', { hasTerminal: false }],
-  ['in a session, by a kernel that keeps no account of logins', { hasLoginUid: false }],
+  ['started in a login session', {}],
+  ['in the background after logout', { hasTerminal: false }],
+  ['in a session, on a kernel without login UIDs', { hasLoginUid: false }],
   ['after a login without systemd', { cgroup: '/' }],
-  ['in a window of the desktop', { cgroup: `${DESKTOP}/vte-spawn-1.scope` }],
-  ['as all that a terminal was opened for (tmux new -d ./simulate)', { isSessionLeader: true }],
-  ['as a script that is (tmux new -d ./job.sh)', { isSessionLeader: true, comm: 'job.sh' }],
-  ["a user's job of cron or at", CRON],
-  ['with what it has started', { descendants: [AWK] }],
-])('with sessions it moves: %s', (_, facts) => {
+  ['in a desktop terminal window', { cgroup: `${DESKTOP}/vte-spawn-1.scope` }],
+  ['as the session leader (tmux new -d ./simulate)', { isSessionLeader: true }],
+  ['a script as the session leader (tmux new -d ./job.sh)', { isSessionLeader: true, comm: 'job.sh' }],
+  ["a user's cron or at job", CRON],
+  ['with child processes', { descendants: [AWK] }],
+])('mode sessions migrates a program: %s', (_, facts) => {
   expect(classifyProgram({ ...LOOP, ...facts }, 'sessions')).toEqual({
     mayMigrate: true,
     reason: 'processes that non-root users start from a login session, cron or at migrate automatically',
@@ -58,7 +62,7 @@ test.each<[string, Partial<ProgramTraits>]>([
   ],
   ['it has used only 900 ms of CPU so far', { cpuMs: 900 }],
   ['it is mostly idle, like an interactive program', { comm: 'emacs', busyMs: 20_000 }],
-])('under no setting does it move: %s', (reason, facts) => {
+])('no mode migrates the program: %s', (reason, facts) => {
   for (const mode of ['sessions', 'everything'] as const)
     expect(classifyProgram({ ...LOOP, ...facts }, mode)).toEqual({ mayMigrate: false, reason });
 });
@@ -73,11 +77,11 @@ test.each<[string, Partial<ProgramTraits>]>([
     { cgroup: '/system.slice/slurmstepd.scope/job_1', hasLoginUid: false },
   ],
   ['it runs as root and may be administering this machine', { uid: 0, comm: 'dpkg' }],
-])('only with everything does it move: %s', (reason, facts) => {
+])('only mode everything migrates the program: %s', (reason, facts) => {
   expect(classifyProgram({ ...LOOP, ...facts }, 'sessions')).toEqual({ mayMigrate: false, reason });
   expect(classifyProgram({ ...LOOP, ...facts }, 'everything').mayMigrate).toBe(true);
 });
 
-test('with asked nothing does', () => {
+test('mode opt-in migrates no program without CAN_MIGRATE', () => {
   expect(classifyProgram(LOOP, 'opt-in')).toEqual({ mayMigrate: false, reason: 'it lacks CAN_MIGRATE' });
 });

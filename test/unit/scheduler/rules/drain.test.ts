@@ -1,4 +1,6 @@
-// Emptying a node: who goes, where to, how many at once, and what happens to those nobody takes.
+// Tests the planning of a drain, which migrates processes off a node: the order of the process trees, their
+// targets, the concurrency limit, and trees that no node accepts. A guest is a process that started on
+// another node, its home.
 import type { LoadEntry } from '../../../../scheduler/load-exchange/types';
 import { DEFAULT_POLICY } from '../../../../scheduler/config/config';
 import {
@@ -49,7 +51,7 @@ const startMigrations = (
 const destinations = ({ migrations }: { migrations: readonly DrainMigration[] }): number[][] =>
   migrations.map(({ tree, node }) => [tree.pid, node]);
 
-test('the topmost processes that are to leave take their descendants along', () => {
+test('selects only the topmost processes that must leave, because descendants migrate with them', () => {
   expect(
     pids(
       treesToDrain(
@@ -65,7 +67,7 @@ test('the topmost processes that are to leave take their descendants along', () 
   ).toEqual([2]);
 });
 
-test('of one that could not move, those below it that can are next', () => {
+test('tries the descendants of a process that could not migrate', () => {
   const family = [
     resident(2),
     resident(3, { parent: 2 }),
@@ -76,7 +78,7 @@ test('of one that could not move, those below it that can are next', () => {
   expect(pids(treesToDrain(family, new Set([2])))).toEqual([3, 5]);
 });
 
-test('guests go first, then the larger, then by PID; members of a guest go with its root', () => {
+test('orders trees by guests first, then size, then PID, and lists only the root of each tree', () => {
   const residents = [
     resident(4),
     resident(3),
@@ -87,7 +89,7 @@ test('guests go first, then the larger, then by PID; members of a guest go with 
   expect(pids(treesToDrain(residents, new Set()))).toEqual([9, 2, 3, 4]);
 });
 
-test('a circle of parents, as a snapshot may show, ends', () => {
+test('terminates on a cycle of parent links, which an inconsistent snapshot can contain', () => {
   expect(
     pids(
       treesToDrain(
@@ -102,11 +104,11 @@ test('a circle of parents, as a snapshot may show, ends', () => {
   ).toEqual([4]);
 });
 
-test('moves at once: some even on one CPU, more with more, never very many', () => {
+test('scales concurrent migrations with the CPU count, between 4 and 16', () => {
   expect([0.5, 1, 2, 64].map(maxConcurrentMigrations)).toEqual([4, 4, 8, 16]);
 });
 
-test('no more begin than may, the next when one has ended', () => {
+test('respects the concurrency limit and starts the next migration when one finishes', () => {
   const first = startMigrations(
     withTrees(
       INITIAL_DRAIN_STATE,
@@ -130,7 +132,7 @@ test('no more begin than may, the next when one has ended', () => {
   expect(activeMigrationCount(second.state)).toBe(2);
 });
 
-test('a guest goes home, also where others have more room; when home takes nobody, to the best of them', () => {
+test('sends a guest home even if the home is busier, or to another node if the home is draining', () => {
   const guest = withTrees(INITIAL_DRAIN_STATE, [resident(1, { isGuest: true, home: 3 })]);
   expect(destinations(startMigrations(guest, view(fresh(2), fresh(3, { upperRunnable: 9 }))))).toEqual([
     [1, 3],
@@ -140,7 +142,7 @@ test('a guest goes home, also where others have more room; when home takes nobod
   ]);
 });
 
-test('what was sent to a node counts there until its news shows it: sleepers are spread, memory is not promised twice', () => {
+test('counts trees already sent against a target, so idle trees spread out and memory is not overcommitted', () => {
   const sleepers = withTrees(
     INITIAL_DRAIN_STATE,
     Array.from({ length: 12 }, (_, index) => resident(index + 1)),
@@ -167,7 +169,7 @@ test('what was sent to a node counts there until its news shows it: sleepers are
   ]);
 });
 
-test('a unit that is refused is offered to others, three nodes at most, and then stays with the last reason', () => {
+test('tries a refused tree on at most three nodes, then records the last reason', () => {
   const nodes = view(
     fresh(2),
     fresh(3, { upperRunnable: 2 }),
@@ -190,7 +192,7 @@ test('a unit that is refused is offered to others, three nodes at most, and then
   expect(state.stuck).toEqual(new Map([[1, 'n4 would not']]));
 });
 
-test('where nobody takes processes every unit stays and says so', () => {
+test('records a reason for every tree when no node accepts processes', () => {
   const { state, migrations } = startMigrations(
     withTrees(INITIAL_DRAIN_STATE, [resident(1), resident(2)]),
     view(fresh(2, { admission: 'blocked' })),
@@ -203,7 +205,7 @@ test('where nobody takes processes every unit stays and says so', () => {
   ]);
 });
 
-test('after a stop nothing begins, and what is refused is not tried again', () => {
+test('starts no migration and retries no refused tree after a stop', () => {
   const first = startMigrations(
     withTrees(INITIAL_DRAIN_STATE, [resident(1), resident(2)]),
     view(fresh(2), fresh(3)),
@@ -220,7 +222,7 @@ test('after a stop nothing begins, and what is refused is not tried again', () =
   expect(activeMigrationCount(ended)).toBe(0);
 });
 
-test('a unit goes only where it may run, and home only if that is such a node', () => {
+test('respects the node sets of a tree, even when they exclude the home node', () => {
   const state = withTrees(INITIAL_DRAIN_STATE, [
     resident(7, { nodes: { allow: [3] } }),
     resident(8, { isGuest: true, home: 2, nodes: { deny: [2] } }),

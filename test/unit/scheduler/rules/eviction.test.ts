@@ -1,4 +1,5 @@
-// A process that people forbade the node it is on leaves, and only for where it may run.
+// Tests eviction: a process must leave a node that its node sets (the lists of allowed and denied nodes)
+// exclude, and may go only to a node that the sets permit.
 import type { SchedulerConfig } from '../../../../scheduler/config/config';
 import type { Decision } from '../../../../scheduler/state/decisions';
 import type { ProcessSample } from '../../../../scheduler/load/samples';
@@ -6,7 +7,7 @@ import { createScheduler } from '../../../../scheduler/state/state';
 import { explainPlacement } from '../../../../scheduler/explain';
 import { CONFIG, SchedulerDriver, aNode, aProcess, kindsOf, findDecision } from '../fixtures';
 
-/** n1 with one idle process; n2, n3 and n4 are idle too. */
+/** Returns the scheduler of n1, with the idle peers n2, n3 and n4. */
 function node(config: Partial<SchedulerConfig> = {}): SchedulerDriver {
   const driver = new SchedulerDriver(createScheduler({ ...CONFIG, ...config }));
   driver.send({
@@ -24,7 +25,7 @@ const sample = (driver: SchedulerDriver, process: Partial<ProcessSample>): reado
   });
 
 test.each(['balance', 'mosix', 'round-robin', 'none'] as const)(
-  'under %s it is offered to a node that it may run on, though it is idle',
+  'evicts even an idle process to an allowed node under the policy %s',
   (policyName) => {
     const driver = node({ policyName });
     const { to, id, pid, limitRunnable } = findDecision(sample(driver, { allow: [3] }), 'reserve');
@@ -45,10 +46,10 @@ test.each(['balance', 'mosix', 'round-robin', 'none'] as const)(
   },
 );
 
-test('one that may stay does', () =>
+test('does not evict a process that is allowed on its node', () =>
   expect(kindsOf(sample(node(), { allow: [1, 3], deny: [2] }))).not.toContain('reserve'));
 
-test('a no is followed by another node, never by a denied one', () => {
+test('retries after a refusal, but never on a denied node', () => {
   const driver = node();
   const first = findDecision(sample(driver, { deny: [1, 3] }), 'reserve');
   driver.send({
@@ -60,7 +61,7 @@ test('a no is followed by another node, never by a denied one', () => {
     refusalKind: 'no-room',
     reason: '',
   });
-  driver.now += 5_000; // it rests first
+  driver.now += 5_000; // Wait for the backoff to end.
   const second = findDecision(
     [2, 3, 4].flatMap((peer) => driver.receiveLoad(peer, 0)),
     'reserve',
@@ -76,24 +77,24 @@ test.each<[string, Partial<ProcessSample>, Partial<SchedulerConfig>, string]>([
     'Balancing is off on n1: run `krgadm cluster start`, or migrate the process manually',
   ],
   [
-    'it cannot move',
+    'it is not migratable',
     { migratable: false, blockedReason: 'it is locked' },
     {},
     'The node sets of the process exclude n1, but it cannot migrate: it is locked',
   ],
   [
-    'nobody it may go to is known',
+    'no allowed node is known',
     { allow: [9] },
     {},
     'The node sets of the process exclude n1, but no allowed node has recently reported enough capacity: it will migrate as soon as one does',
   ],
-])('while %s it stays, and the answer to why says so', (_, process, config, message) => {
+])('keeps the process and explains why when %s', (_, process, config, message) => {
   const driver = node(config);
   expect(kindsOf(sample(driver, { deny: [1], ...process }))).not.toContain('reserve');
   expect(explainPlacement(driver.state, 70, driver.now)).toContain(message);
 });
 
-test('while it is asked for it is said to be leaving, and where to it would be said before', () => {
+test('explains the possible targets before an eviction starts, and reports an eviction in progress', () => {
   const driver = node({ policy: { ...CONFIG.policy, maxOutbound: 0 } });
   sample(driver, { deny: [1], allow: [2, 4] });
   expect(explainPlacement(driver.state, 70, driver.now)).toContain(

@@ -1,9 +1,13 @@
-// The end of a process lets go of everything that was held for or against it, at once.
+// Tests that the scheduler releases a process's reservation requests, backoff and load as soon as the process
+// exits. A reservation is capacity that a target node sets aside before a migration.
 import { findUnnoticedExits } from '../../../../scheduler/rules/exited-processes';
 import { createScheduler } from '../../../../scheduler/state/state';
 import { CONFIG, SchedulerDriver, busyProcesses, findDecision } from '../fixtures';
 
-/** n1 with three loops, one of which n2 has just been asked to take. */
+/**
+ * Returns the scheduler of n1 with three busy processes, just after it has asked n2 to reserve capacity for
+ * the process `pid`. `id` identifies the request.
+ */
 function withPendingReservation(): { driver: SchedulerDriver; pid: number; id: number } {
   const driver = new SchedulerDriver(
     createScheduler({ ...CONFIG, policy: { ...CONFIG.policy, maxOutbound: 1, pull: false } }),
@@ -12,27 +16,28 @@ function withPendingReservation(): { driver: SchedulerDriver; pid: number; id: n
   driver.sampleSecond(busyProcesses(3));
   driver.receiveLoad(2, 0);
   const { pid, id } = findDecision(driver.sampleSecond(busyProcesses(3)), 'reserve');
-  driver.send({ kind: 'balance', on: false }); // or the next would be asked for in its place
+  // Otherwise the exit would trigger a request for the next process.
+  driver.send({ kind: 'balance', on: false });
   return { driver, pid, id };
 }
 
-test('the room that was asked for it is not used, and the node counts as empty again', () => {
+test('cancels the pending reservation request and the load assumed on the target', () => {
   const { driver, pid, id } = withPendingReservation();
   expect([driver.state.pendingRequests.length, driver.state.assumedLoads.size]).toEqual([1, 1]);
   driver.send({ kind: 'ended', pid });
   expect([driver.state.pendingRequests.length, driver.state.assumedLoads.size]).toEqual([0, 0]);
   expect(
     driver.send({ kind: 'reserve-response', from: 2, id, granted: true, runnable: 0, reason: '' }),
-  ).toEqual([]); // too late
+  ).toEqual([]); // The late grant is ignored.
 });
 
-test('the next one may leave in its place at once', () => {
+test('immediately requests a reservation for another process', () => {
   const { driver, pid } = withPendingReservation();
   driver.state = { ...driver.state, balance: true };
   expect(findDecision(driver.send({ kind: 'ended', pid }), 'reserve').pid).not.toBe(pid);
 });
 
-test('a pause after a refusal ends with it: its PID may be born again', () => {
+test('drops the backoff of an exited process, because the PID may be reused', () => {
   const { driver, pid, id } = withPendingReservation();
   driver.send({
     kind: 'reserve-response',
@@ -48,7 +53,7 @@ test('a pause after a refusal ends with it: its PID may be born again', () => {
   expect(driver.state.processBackoffs.size).toBe(0);
 });
 
-test('a program that was born here and ended before any sample is no load any more', () => {
+test('stops counting a newly launched program that exits before the first sample', () => {
   const driver = new SchedulerDriver(createScheduler(CONFIG));
   driver.sampleSecond([]);
   driver.send({ kind: 'place', id: 1, spec: { mode: 'auto', rssBytes: 0, pid: 77 } });
@@ -57,10 +62,11 @@ test('a program that was born here and ended before any sample is no load any mo
   expect(driver.state.reservations.all).toHaveLength(0);
 });
 
-test('who has ended unnoticed is found among those something is held for, and nobody else', () => {
+test('checks only tracked processes for unnoticed exits, and skips migrating processes', () => {
   const { driver, pid } = withPendingReservation();
   expect(findUnnoticedExits(driver.state, () => true)).toEqual([]);
   expect(findUnnoticedExits(driver.state, () => false)).toEqual([pid]);
   driver.send({ kind: 'migration-started', pid, target: 2 });
-  expect(findUnnoticedExits(driver.state, () => false)).toEqual([]); // on its way
+  // A migrating process is not reported as exited.
+  expect(findUnnoticedExits(driver.state, () => false)).toEqual([]);
 });

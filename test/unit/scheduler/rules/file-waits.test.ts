@@ -1,4 +1,5 @@
-// A guest that waits for its home's files more than it computes goes home.
+// Tests the rule that sends a guest (a process that has migrated away from its home node) back home if the
+// guest spends more time waiting for the home node's files than computing.
 import { localRange } from '../../../../proto/pid';
 import type { SchedulerConfig } from '../../../../scheduler/config/config';
 import type { Decision } from '../../../../scheduler/state/decisions';
@@ -8,7 +9,10 @@ import { CONFIG, SchedulerDriver, aNode, aProcess, kindsOf, findDecision } from 
 
 const GUEST = localRange(2).low;
 
-/** What n1 decides with one process that waits for its files half of its time. */
+/**
+ * Delivers one load sample to the scheduler of n1, and returns the decisions. By default the sample has one
+ * guest from n2 that waits for files half of the time.
+ */
 function decide(
   process: Partial<ProcessSample>,
   config: Partial<SchedulerConfig> = {},
@@ -26,7 +30,7 @@ function decide(
   };
 }
 
-test('its home is asked, however busy, and it is better kept there', () => {
+test('sends a file-bound guest home regardless of the load there, and marks the migration with forFiles', () => {
   const { driver, decisions } = decide({});
   const { to, id, pid, limitRunnable } = findDecision(decisions, 'reserve');
   expect({ to, pid, limitRunnable }).toEqual({ to: 2, pid: GUEST, limitRunnable: Infinity });
@@ -39,7 +43,7 @@ test('its home is asked, however busy, and it is better kept there', () => {
   });
 });
 
-test('after a no it rests', () => {
+test('backs off after the home node refuses', () => {
   const { driver, decisions } = decide({});
   const { to, id } = findDecision(decisions, 'reserve');
   const response = { kind: 'reserve-response', from: to, id, runnable: 0, reason: '' } as const;
@@ -48,13 +52,13 @@ test('after a no it rests', () => {
 });
 
 test.each<[string, Partial<ProcessSample>, Partial<SchedulerConfig>]>([
-  ['has its files here', { fileWaitShare: undefined }, {}],
-  ['computes more', { load: 0.6 }, {}],
-  ['has only just come', { arrivedAtMs: -1000 }, {}],
-  ['is at home here', { pid: localRange(1).low }, {}],
-  ['cannot move', { migratable: false }, {}],
-  ['must not run at home', { deny: [2] }, {}],
-  ['is on a node where nothing moves by itself', {}, { balance: false }],
-])('one that %s stays', (_, process, config) =>
+  ['uses local files', { fileWaitShare: undefined }, {}],
+  ['computes more than it waits', { load: 0.6 }, {}],
+  ['has just arrived', { arrivedAtMs: -1000 }, {}],
+  ['is already on its home node', { pid: localRange(1).low }, {}],
+  ['is not migratable', { migratable: false }, {}],
+  ['is denied its home node', { deny: [2] }, {}],
+  ['is on a node with balancing off', {}, { balance: false }],
+])('does not migrate a process that %s', (_, process, config) =>
   expect(kindsOf(decide(process, config).decisions)).not.toContain('reserve'),
 );

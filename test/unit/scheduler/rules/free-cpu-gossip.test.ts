@@ -1,4 +1,5 @@
-// Becoming idle or busy is told at once.
+// Tests that a node immediately sends a load report (gossip) to its peers when the node gains or loses its
+// last free CPU.
 import { createScheduler } from '../../../../scheduler/state/state';
 import { CONFIG, SchedulerDriver, aNode, busyProcesses, kindsOf, findDecision } from '../fixtures';
 
@@ -15,7 +16,7 @@ function node(count: number): SchedulerDriver {
   return driver;
 }
 
-test('a node that becomes idle tells a dozen others in short messages, and wants no answer', () => {
+test('sends a short message to 12 peers on becoming idle, and requests no reply', () => {
   const driver = node(1);
   const peers = Array.from({ length: 20 }, (_, index) => index + 2);
   driver.send({
@@ -29,7 +30,7 @@ test('a node that becomes idle tells a dozen others in short messages, and wants
   expect([new Set(gossip.to).size, gossip.entries.length]).toEqual([12, 4]);
 });
 
-test('a promise makes an idle node busy, and that is told before anything has come', () => {
+test('announces that it is busy as soon as it grants a reservation, before the process arrives', () => {
   const driver = node(0);
   const decisions = driver.send(
     {
@@ -48,7 +49,7 @@ test('a promise makes an idle node busy, and that is told before anything has co
   expect([...findDecision(decisions, 'gossip').entries][0]).toMatchObject({ runnable: 0, reserved: 1 });
 });
 
-test('what does not change that is not told at once, nor a load between the two', () => {
+test('announces nothing unless the load crosses the threshold between free and busy', () => {
   const driver = node(1);
   expect(kindsOf(driver.sampleSecond(busyProcesses(2)))).not.toContain('gossip');
   const idle = node(0);
@@ -56,7 +57,7 @@ test('what does not change that is not told at once, nor a load between the two'
   expect(kindsOf(idle.sampleSecond([], { runnable: 0.6 }))).toContain('gossip');
 });
 
-test('twice within a tenth of a second is told once', () => {
+test('sends at most one announcement within 100 ms', () => {
   const driver = node(1);
   const sample = (runnable: number): string[] =>
     kindsOf(driver.send({ kind: 'sample', node: aNode({ runnable }), processes: [] }, 60));
@@ -65,7 +66,7 @@ test('twice within a tenth of a second is told once', () => {
   ).toEqual([true, false, false, false]);
 });
 
-test('gossip goes to nodes with open streams only, once they are known', () => {
+test('gossips only to peers with open streams once the agent has listed those peers', () => {
   const driver = node(1);
   driver.send({ kind: 'peers', nodeIds: [3] });
   expect(findDecision(driver.send({ kind: 'gossip-due' }), 'gossip').to).toEqual([3]);
@@ -73,15 +74,16 @@ test('gossip goes to nodes with open streams only, once they are known', () => {
   expect(driver.send({ kind: 'gossip-due' })).toEqual([]);
 });
 
-test('what has ended is no load from then on: the others hear it before the next sample', () => {
+test('announces the lower load when a process exits, before the next sample', () => {
   const driver = node(1);
   const decisions = driver.send({ kind: 'ended', pid: 65_601 }, 300);
   expect([...findDecision(decisions, 'gossip').entries][0]).toMatchObject({ runnable: 0, reserved: 0 });
   expect(driver.state.processes).toEqual([]);
-  expect(kindsOf(driver.send({ kind: 'ended', pid: 65_601 }, 300))).toEqual([]); // once is enough
+  // A duplicate exit event has no effect.
+  expect(kindsOf(driver.send({ kind: 'ended', pid: 65_601 }, 300))).toEqual([]);
 });
 
-test('an end makes an idle node ask for work at once', () => {
+test('tries to steal work immediately when an exit frees a CPU', () => {
   const driver = new SchedulerDriver(createScheduler(CONFIG));
   driver.send({ kind: 'members', syncMembers: [{ nodeId: 2, status: 'alive' }] });
   driver.sampleSecond(busyProcesses(1));

@@ -1,11 +1,12 @@
-// Moves out of a crowded node: asked for, granted or not, several at a time, with exact accounts of what is
-// on its way.
+// Tests load shedding, in which an overloaded node migrates processes away. The source first asks a target to
+// reserve capacity, and migrates only after the grant. Covers refusals, concurrent migrations and the
+// accounting of processes in transit.
 import type { PolicyConfig } from '../../../../scheduler/config/config';
 import type { Decision, ReserveDecision } from '../../../../scheduler/state/decisions';
 import { createScheduler } from '../../../../scheduler/state/state';
 import { CONFIG, SchedulerDriver, busyProcesses, kindsOf, findDecision } from '../fixtures';
 
-/** A node with these processes for three seconds, and idle, living peers. */
+/** Returns a scheduler that has sampled `count` busy processes for three seconds and has live, idle peers. */
 function overloadedDriver(
   count: number,
   peers: readonly number[] = [2, 3, 4],
@@ -36,7 +37,7 @@ const respond = (
     5,
   );
 
-test('as many processes as may be under way are asked for at once, for two nodes, and the next when one has gone', () => {
+test('requests up to maxOutbound reservations on different nodes, and another when a migration finishes', () => {
   const driver = overloadedDriver(8, [2, 3, 4], { maxOutbound: 2 });
   const requested = reserves(driver.sampleSecond(busyProcesses(8)));
   expect(requested).toMatchObject([
@@ -57,13 +58,13 @@ test('as many processes as may be under way are asked for at once, for two nodes
   ]);
   respond(driver, second);
   driver.receiveLoad(first.to, 0);
-  expect(reserves(driver.sampleSecond(busyProcesses(8)))).toEqual([]); // two are under way
+  expect(reserves(driver.sampleSecond(busyProcesses(8)))).toEqual([]); // Two migrations are in progress.
   expect(
     reserves(driver.send({ kind: 'migration-finished', pid: 65_601, target: first.to, ok: true })),
   ).toMatchObject([{ pid: 65_603 }]);
 });
 
-test('what is on its way is no load any more: of three, with an idle node, exactly one goes', () => {
+test('subtracts a departing process from the load, so exactly one of three migrates to an idle node', () => {
   const driver = overloadedDriver(3, [2]);
   const [requested] = reserves(driver.sampleSecond(busyProcesses(3)));
   expect(requested).toBeDefined();
@@ -76,7 +77,7 @@ test('what is on its way is no load any more: of three, with an idle node, exact
     expect(reserves(driver.sampleSecond(busyProcesses(3).slice(1)))).toEqual([]);
 });
 
-test('a node that has too much by now is believed, and the next is asked, three at most', () => {
+test('tries at most three nodes when targets refuse as too busy, without a backoff', () => {
   const driver = overloadedDriver(4, [2, 3, 4, 5], { maxOutbound: 1 });
   const tried: number[] = [];
   let decisions: readonly Decision[] = driver.sampleSecond(busyProcesses(4));
@@ -91,7 +92,7 @@ test('a node that has too much by now is believed, and the next is asked, three 
   expect(driver.state.pendingRequests).toEqual([]);
 });
 
-test('a node that does not answer in time is left alone, the process is not', () => {
+test('backs off from a node that times out, and offers the same process to another node', () => {
   const driver = overloadedDriver(3, [2, 3], { maxOutbound: 1 });
   const first = findDecision(driver.sampleSecond(busyProcesses(3)), 'reserve');
   driver.receiveLoad(2, 0);
@@ -101,30 +102,30 @@ test('a node that does not answer in time is left alone, the process is not', ()
   expect(second.pid).toBe(first.pid);
   expect(second.to).not.toBe(first.to);
   expect([...driver.state.nodeBackoffs.keys()]).toEqual([first.to]);
-  expect(respond(driver, first)).toEqual([]); // too late
+  expect(respond(driver, first)).toEqual([]); // The late grant is ignored.
 });
 
-test('a yes to what no longer pays moves nothing', () => {
+test('does not migrate if the load reported with the grant removes the gain', () => {
   const driver = overloadedDriver(3, [2], { maxOutbound: 1 });
   const requested = findDecision(driver.sampleSecond(busyProcesses(3)), 'reserve');
   expect(kindsOf(respond(driver, requested, { runnable: 2 }))).not.toContain('migrate');
 });
 
-test('a yes for a process that has ended moves nothing', () => {
+test('does not migrate if the process exits before the grant arrives', () => {
   const driver = overloadedDriver(3, [2], { maxOutbound: 1 });
   const requested = findDecision(driver.sampleSecond(busyProcesses(3)), 'reserve');
   driver.send({ kind: 'sample', node: driver.node({ runnable: 2 }), processes: busyProcesses(3).slice(1) });
   expect(kindsOf(respond(driver, requested))).not.toContain('migrate');
 });
 
-test('reserve: without it the move begins at once, with the limit for the target to judge by', () => {
+test('with reservations disabled, migrates immediately and passes the load limit to the target', () => {
   const driver = overloadedDriver(3, [2], { reserve: false });
   expect(driver.sampleSecond(busyProcesses(3))).toMatchObject([
     { kind: 'migrate', pid: 65_601, target: 2, limitRunnable: expect.closeTo(1.745, 3) as number },
   ]);
 });
 
-test('a failed move is noted and the process rests; the node that has no room as well', () => {
+test('backs off from both the process and the target when the target lacks capacity', () => {
   const driver = overloadedDriver(3, [2], { maxOutbound: 1 });
   const requested = findDecision(driver.sampleSecond(busyProcesses(3)), 'reserve');
   respond(driver, requested, { granted: false, refusalKind: 'no-room' });
@@ -134,7 +135,7 @@ test('a failed move is noted and the process rests; the node that has no room as
   ]);
 });
 
-test('news is a reason to decide, twice a second at most', () => {
+test('reevaluates when a load report arrives, at most twice per second', () => {
   const driver = overloadedDriver(3, [2]);
   driver.send({ kind: 'member', nodeId: 2, status: 'suspect' });
   expect(kindsOf(driver.sampleSecond(busyProcesses(3)))).toEqual(['note']);
@@ -145,7 +146,7 @@ test('news is a reason to decide, twice a second at most', () => {
   expect(kindsOf(driver.receiveLoad(2, 0))).toEqual(['reserve']);
 });
 
-test('another policy, or other constants, count from the next decision on', () => {
+test('applies a new policy or new settings from the next decision', () => {
   const driver = overloadedDriver(4, [2]);
   driver.send({ kind: 'configure', policy: 'none', options: {} });
   expect(driver.sampleSecond(busyProcesses(4))).toMatchObject([
@@ -165,14 +166,15 @@ test('another policy, or other constants, count from the next decision on', () =
   ]);
 });
 
-test('a process that is busy itself whenever its move begins is backed off, and the others go', () => {
+test('backs off from a process that is busy whenever its migration starts, and migrates another process', () => {
   const driver = overloadedDriver(6, [2, 3, 4, 5, 6], { maxOutbound: 1 });
   const startTimes: number[] = [];
   for (let second = 0; second < 90; second += 1) {
     for (const peer of [2, 3, 4, 5, 6]) driver.receiveLoad(peer, 0);
     const [requested] = reserves(driver.sampleSecond(busyProcesses(6)));
     if (requested === undefined) continue;
-    if (findDecision(respond(driver, requested), 'migrate').pid !== 65_601) break; // another has its turn
+    // Another process was chosen.
+    if (findDecision(respond(driver, requested), 'migrate').pid !== 65_601) break;
     startTimes.push(driver.now);
     driver.send({
       kind: 'migration-finished',

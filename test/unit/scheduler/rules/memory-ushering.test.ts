@@ -1,4 +1,5 @@
-// A node short of memory sends away the process that cures it.
+// Tests memory ushering: a node that is short of memory migrates the process whose departure ends the
+// shortage.
 import { memoryReserveBytes, memoryDeficitBytes } from '../../../../scheduler/load/memory';
 import type { Decision } from '../../../../scheduler/state/decisions';
 import type { NodeSample, ProcessSample } from '../../../../scheduler/load/samples';
@@ -6,7 +7,7 @@ import { createScheduler } from '../../../../scheduler/state/state';
 import { CONFIG, SchedulerDriver, GIB, aNode, aProcess, kindsOf, findDecision } from '../fixtures';
 
 const MIB = 2 ** 20;
-/** Idle processes with so much memory, in MiB. */
+/** Returns idle processes with the given resident sizes, in MiB. */
 const processes = (...sizes: readonly number[]): ProcessSample[] =>
   sizes.map((size, index) => aProcess(70 + index, { load: 0, rssBytes: size * MIB }));
 
@@ -27,10 +28,10 @@ function decide(
   };
 }
 
-// Of 16 GiB, 5 % are 819 MiB: 419 MiB are missing.
+// The node must keep 5% of its 16 GiB free, which is 819 MiB, so the deficit is 419 MiB.
 const LOW_MEMORY = { freeMemoryBytes: 400 * MIB };
 
-test('the smallest process that cures it goes, whatever it would gain', () => {
+test('migrates the smallest process that ends the shortage, regardless of CPU load', () => {
   expect(
     findDecision(decide(LOW_MEMORY, processes(100, 900, 500, 4_000)).decisions, 'reserve'),
   ).toMatchObject({
@@ -41,17 +42,17 @@ test('the smallest process that cures it goes, whatever it would gain', () => {
   });
 });
 
-test('when none cures it alone the largest goes', () => {
+test('migrates the largest process when no single process ends the shortage', () => {
   expect(findDecision(decide(LOW_MEMORY, processes(100, 300, 200)).decisions, 'reserve').pid).toBe(71);
 });
 
-test('it goes where it just fits, so that large nodes stay free for large processes', () => {
+test('picks the target with the tightest fit, to keep large nodes free for large processes', () => {
   expect(
     findDecision(decide(LOW_MEMORY, processes(500), [8 * GIB, 2 * GIB, GIB]).decisions, 'reserve').to,
   ).toBe(3);
 });
 
-test('the sentence names both memories', () => {
+test('states the free memory of both nodes in the reason', () => {
   const { driver, decisions } = decide(LOW_MEMORY, processes(500));
   const { to, id } = findDecision(decisions, 'reserve');
   expect(
@@ -64,7 +65,7 @@ test('the sentence names both memories', () => {
   );
 });
 
-test('one is sent for one shortage', () => {
+test('migrates only one process when that process covers the deficit', () => {
   const { driver, decisions } = decide(LOW_MEMORY, processes(500, 600));
   const { to, id } = findDecision(decisions, 'reserve');
   driver.send({ kind: 'reserve-response', from: to, id, granted: true, runnable: 0, reason: '' });
@@ -80,25 +81,33 @@ test('one is sent for one shortage', () => {
 });
 
 test.each<[string, Partial<NodeSample>, readonly ProcessSample[]]>([
-  ['enough is free', { freeMemoryBytes: 900 * MIB }, processes(500)],
-  ['little pressure', { freeMemoryBytes: GIB, memoryPressure: 10 }, processes(500)],
-  ['nothing can move', LOW_MEMORY, [aProcess(70, { load: 0, rssBytes: 500 * MIB, migratable: false })]],
-  ['it came a moment ago', LOW_MEMORY, [aProcess(70, { load: 0, rssBytes: 500 * MIB, lastMigratedAtMs: 0 })]],
-])('nothing goes: %s', (_, node, samples) => {
+  ['enough memory is free', { freeMemoryBytes: 900 * MIB }, processes(500)],
+  ['memory pressure is low', { freeMemoryBytes: GIB, memoryPressure: 10 }, processes(500)],
+  [
+    'no process is migratable',
+    LOW_MEMORY,
+    [aProcess(70, { load: 0, rssBytes: 500 * MIB, migratable: false })],
+  ],
+  [
+    'the only process has just migrated',
+    LOW_MEMORY,
+    [aProcess(70, { load: 0, rssBytes: 500 * MIB, lastMigratedAtMs: 0 })],
+  ],
+])('migrates nothing when %s', (_, node, samples) => {
   expect(kindsOf(decide(node, samples).decisions)).not.toContain('reserve');
 });
 
-test('nothing goes where memory would get short', () => {
+test('does not migrate to a node that would become short of memory', () => {
   expect(kindsOf(decide(LOW_MEMORY, processes(500), [1_300 * MIB]).decisions)).not.toContain('reserve');
 });
 
-test('tasks that wait for memory are a shortage too', () => {
+test('treats memory pressure above the threshold as a shortage', () => {
   expect(kindsOf(decide({ freeMemoryBytes: GIB, memoryPressure: 10.1 }, processes(900)).decisions)).toContain(
     'reserve',
   );
 });
 
-test('least free: 5 %, or 256 MiB, on a small machine a quarter', () => {
+test('keeps the larger of 5 percent and 256 MiB free, but at most a quarter of the memory', () => {
   const reserveMib = (total: number): number => memoryReserveBytes(total, CONFIG.policy) / MIB;
   expect([reserveMib(100 * GIB), reserveMib(2 * GIB), reserveMib(GIB / 2)]).toEqual([5_120, 256, 128]);
   expect(memoryDeficitBytes(aNode(LOW_MEMORY), 500 * MIB, CONFIG.policy)).toBe(0);

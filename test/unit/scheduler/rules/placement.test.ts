@@ -1,5 +1,6 @@
-// Births: here while a CPU is free, else where it is better, confirmed by that node; never a launcher left
-// waiting.
+// Tests placement, the choice of a node for a new program. A program starts at home (on the local node) while
+// a CPU is free, and otherwise on a better node that grants a reservation. The caller always gets an answer,
+// even if no node replies.
 import type { PlacementSpec } from '../../../../scheduler/state/requests';
 import type { Decision, ReserveDecision } from '../../../../scheduler/state/decisions';
 import { createScheduler } from '../../../../scheduler/state/state';
@@ -7,7 +8,10 @@ import { CONFIG, SchedulerDriver, GIB, aWireEntry, busyProcesses, kindsOf, findD
 
 const AUTO: PlacementSpec = { mode: 'auto', rssBytes: 2 ** 20 };
 
-/** A node with these processes, whose peers are idle; nothing moves by itself. */
+/**
+ * Returns a scheduler with `count` busy processes and idle peers. Automatic migration and work stealing are
+ * disabled.
+ */
 function homeDriver(count: number, peers: readonly number[] = [2, 3, 4]): SchedulerDriver {
   const driver = new SchedulerDriver(
     createScheduler({ ...CONFIG, policy: { ...CONFIG.policy, maxOutbound: 0, pull: false } }),
@@ -38,7 +42,7 @@ const respond = (
     ...overrides,
   });
 
-test('with a CPU free it is born at home, without asking anybody', () => {
+test('starts a program at home without a reservation when a CPU is free', () => {
   expect(findDecision(place(homeDriver(0)), 'placed')).toEqual({
     kind: 'placed',
     id: 9,
@@ -47,13 +51,13 @@ test('with a CPU free it is born at home, without asking anybody', () => {
   });
 });
 
-test('the next birth sees the one before, though no sample has', () => {
+test('counts the previous launch as load before the next sample', () => {
   const driver = homeDriver(0);
   expect(kindsOf(place(driver))).toContain('placed');
   expect(kindsOf(place(driver))).toContain('reserve');
 });
 
-test('with all CPUs taken a node is asked, and born there when it says yes', () => {
+test('requests a reservation when all CPUs are busy, and places the program on the granting node', () => {
   const driver = homeDriver(2);
   const requested = findDecision(place(driver, { ...AUTO, pid: 777 }), 'reserve');
   expect(requested).toMatchObject({
@@ -75,7 +79,7 @@ test('with all CPUs taken a node is asked, and born there when it says yes', () 
   ]);
 });
 
-test('after five noes it is born at home', () => {
+test('starts the program at home after five refusals', () => {
   const driver = homeDriver(2, [2, 3, 4, 5, 6, 7]);
   const requested = [findDecision(place(driver), 'reserve')];
   for (let refusals = 1; refusals < 5; refusals += 1)
@@ -101,7 +105,7 @@ test('after five noes it is born at home', () => {
   });
 });
 
-test('after a silence nobody else is asked: who starts it has waited long enough', () => {
+test('starts the program at home after one timeout, so that the caller waits no longer', () => {
   const driver = homeDriver(2);
   const requested = findDecision(place(driver), 'reserve');
   expect(
@@ -113,10 +117,10 @@ test('after a silence nobody else is asked: who starts it has waited long enough
   const elsewhere = findDecision(place(driver, { ...AUTO, deny: [1] }), 'reserve');
   expect(
     findDecision(respond(driver, elsewhere, { granted: false, refusalKind: 'unreachable' }), 'reserve').to,
-  ).not.toBe(elsewhere.to); // it may not run at home
+  ).not.toBe(elsewhere.to); // The home node is denied, so another node is tried.
 });
 
-test('a no that names a node with room is believed: that node is asked next', () => {
+test('next tries the node that a refusal reports as having capacity', () => {
   const driver = homeDriver(2, [2, 3]);
   driver.receiveLoad(3, 2);
   const requested = findDecision(place(driver), 'reserve');
@@ -130,14 +134,14 @@ test('a no that names a node with room is believed: that node is asked next', ()
   ).toBe(3);
 });
 
-test('a node that never answers keeps nobody waiting', () => {
+test('starts the program at home when a node never replies', () => {
   const driver = homeDriver(2, [2]);
   place(driver);
   driver.now += 2_000;
   expect(findDecision(driver.send({ kind: 'gossip-due' }), 'placed')).toMatchObject({ id: 9, nodeId: 1 });
 });
 
-test('where it would be no better it is not sent', () => {
+test('starts the program at home when no other node is better', () => {
   const driver = homeDriver(2, [2]);
   driver.receiveLoad(2, 2);
   expect(findDecision(place(driver), 'placed').reason).toBe(
@@ -145,39 +149,41 @@ test('where it would be no better it is not sent', () => {
   );
 });
 
-test('best: a faster node is asked though a CPU is free here, an equal one is not', () => {
+test('mode best picks a faster node even if a local CPU is free, but not an equal node', () => {
   const driver = homeDriver(0, [2]);
   expect(findDecision(place(driver, { ...AUTO, mode: 'best' }), 'placed').nodeId).toBe(1);
   driver.receiveLoad(2, 0, { speed: 2 });
   expect(findDecision(place(driver, { ...AUTO, mode: 'best' }), 'reserve').to).toBe(2);
 });
 
-test('its sets of nodes and its memory are looked at, home included', () => {
+test('respects the memory needs and the node sets of the program, even when they exclude the home node', () => {
   const driver = homeDriver(0);
   expect(findDecision(place(driver, { ...AUTO, deny: [1, 2, 3] }), 'reserve').to).toBe(4);
   driver.receiveLoad(3, 0, { freeMemoryBytes: GIB });
-  // nobody else may: the launcher decides
+  // No allowed node has enough memory. The scheduler returns the home node, and the caller decides what to
+  // do.
   expect(findDecision(place(driver, { ...AUTO, allow: [3], rssBytes: GIB }), 'placed').nodeId).toBe(1);
 });
 
-test('with balancing off it still goes to the best node for whoever asks for that', () => {
+test('mode best picks a remote node even when balancing is off', () => {
   const driver = homeDriver(3);
   driver.send({ kind: 'balance', on: false });
   expect(findDecision(place(driver, { ...AUTO, mode: 'best' }), 'reserve').to).not.toBe(1);
 });
 
-test('with balancing off, or by a policy that places nothing, it is born at home', () => {
+test('starts a program at home when balancing is off or the policy does no placement', () => {
   const driver = homeDriver(3);
   driver.send({ kind: 'balance', on: false });
   expect(findDecision(place(driver), 'placed').reason).toBe('balancing is off on n1: launching locally');
-  expect(kindsOf(place(driver, { ...AUTO, mode: 'best' }))).toContain('reserve'); // asked for by name
+  // An explicit request for the best node still works.
+  expect(kindsOf(place(driver, { ...AUTO, mode: 'best' }))).toContain('reserve');
   driver.send({ kind: 'balance', on: true });
   driver.send({ kind: 'configure', policy: 'mosix', options: {} });
   expect(findDecision(place(driver), 'placed').nodeId).toBe(1);
 });
 
 test.each(['none', 'mosix'] as const)(
-  'who asks for the best node gets it under %s too, by which nothing is born away by itself',
+  'mode best works under the policy %s, which does no automatic placement',
   (policyName) => {
     const driver = homeDriver(2);
     driver.send({ kind: 'configure', policy: policyName, options: {} });
@@ -187,7 +193,7 @@ test.each(['none', 'mosix'] as const)(
   },
 );
 
-test('one that may not begin here is asked for elsewhere, though a CPU is free, and only where it may run', () => {
+test('places a program only on an allowed node, even if the denied home node has a free CPU', () => {
   for (let round = 0; round < 5; round += 1)
     expect(findDecision(place(homeDriver(0), { ...AUTO, deny: [1, 2, 4] }), 'reserve').to).toBe(3);
   expect(findDecision(place(homeDriver(2), { ...AUTO, allow: [4] }), 'reserve').to).toBe(4);

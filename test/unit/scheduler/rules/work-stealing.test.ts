@@ -1,4 +1,5 @@
-// Idle nodes ask for work, and crowded ones give it.
+// Tests work stealing: an idle node (the thief) asks an overloaded node (the victim) for a process. The
+// setting `pull` enables work stealing.
 import type { PolicyConfig } from '../../../../scheduler/config/config';
 import type { Decision } from '../../../../scheduler/state/decisions';
 import { createScheduler } from '../../../../scheduler/state/state';
@@ -24,7 +25,7 @@ const report = { cpus: 1, speed: 1, runnable: 0, freeMemoryBytes: GIB };
 const steal = (driver: SchedulerDriver, overrides: object = {}): readonly Decision[] =>
   driver.send({ kind: 'steal-request', from: 2, id: 5, report: { ...report, ...overrides } });
 
-test('pull: an idle node asks the most crowded one whose processes would gain', () => {
+test('an idle node asks the most loaded node whose processes would gain from migrating', () => {
   const driver = node(0);
   driver.receiveLoad(2, 3, overloadedReport);
   driver.now += 500;
@@ -35,16 +36,16 @@ test('pull: an idle node asks the most crowded one whose processes would gain', 
 });
 
 test.each<[string, number, object]>([
-  ['a busy node', 1, overloadedReport],
-  ['where nobody may leave', 0, { exportAgeMs: 0 }],
-  ['where all are too young for the cost', 0, { exportAgeMs: 20 }],
-])('nobody is asked: %s', (_, count, news) => {
+  ['the local node is busy', 1, overloadedReport],
+  ['the peer has no eligible process', 0, { exportAgeMs: 0 }],
+  ['the processes of the peer are too young to repay the cost', 0, { exportAgeMs: 20 }],
+])('sends no steal request when %s', (_, count, news) => {
   const driver = node(count);
   driver.now += 500;
   expect(kindsOf(driver.receiveLoad(3, 5, news))).not.toContain('steal');
 });
 
-test('a second question waits for the answer; after noes it waits longer, four seconds at most', () => {
+test('doubles the interval between steal requests after each refusal, up to four seconds', () => {
   const driver = node(0);
   const requestTimes: number[] = [];
   for (let round = 0; round < 200; round += 1) {
@@ -58,7 +59,7 @@ test('a second question waits for the answer; after noes it waits longer, four s
   expect(intervals.slice(0, 5)).toEqual([500, 1_000, 2_000, 4_000, 4_000]);
 });
 
-test('a victim that does not answer is no victim for a while', () => {
+test('drops a steal request that gets no reply', () => {
   const driver = node(0);
   driver.now += 500;
   findDecision(driver.receiveLoad(3, 5, overloadedReport), 'steal');
@@ -67,11 +68,11 @@ test('a victim that does not answer is no victim for a while', () => {
   expect(driver.state.stealing.pending).toBeUndefined();
 });
 
-test('what was promised is expected: it is load at once, and let in though others came meanwhile', () => {
+test('counts a promised process as load immediately, and accepts that process at any load', () => {
   const driver = node(0);
   driver.now += 500;
   const { id } = findDecision(driver.receiveLoad(3, 5, overloadedReport), 'steal');
-  expect(acceptArrival(driver.state, -1, 77, 3).ok).toBe(true); // it may come before the answer
+  expect(acceptArrival(driver.state, -1, 77, 3).ok).toBe(true); // The process may arrive before the reply.
   driver.send({ kind: 'steal-response', from: 3, id, pid: 77, reason: '' });
   expect(acceptArrival(driver.state, -1, 77).ok).toBe(true);
   expect(acceptArrival(driver.state, 0.5, 78).ok).toBe(false);
@@ -79,7 +80,7 @@ test('what was promised is expected: it is load at once, and let in though other
   expect(driver.state.reservations).toMatchObject({ granted: 1, consumed: 1 });
 });
 
-test('one that comes before its announcement counts once', () => {
+test('counts a process once when it arrives before the reply', () => {
   const driver = node(0);
   driver.now += 500;
   const { id } = findDecision(driver.receiveLoad(3, 5, overloadedReport), 'steal');
@@ -92,7 +93,7 @@ test('one that comes before its announcement counts once', () => {
   });
 });
 
-test('a crowded node gives the process that gains most, and says why to both', () => {
+test('an overloaded node replies with the process that gains most, and migrates that process', () => {
   const decisions = steal(node(3));
   expect(kindsOf(decisions).slice(0, 2)).toEqual(['steal-reply', 'migrate']);
   expect(findDecision(decisions, 'steal-reply')).toMatchObject({ to: 2, id: 5, pid: 65_601 });
@@ -106,30 +107,30 @@ test('a crowded node gives the process that gains most, and says why to both', (
 
 test.each<[string, SchedulerDriver, object, string]>([
   [
-    'nothing would gain',
+    'no process would gain',
     node(1),
     {},
     'n1 has 1.0 runnable on 1 CPU and no process that would gain by migrating',
   ],
   [
-    'the thief is as busy',
+    'the thief would be equally busy',
     node(3),
     { runnable: 2 },
     'n1 has 3.0 runnable on 1 CPU and no process that would gain by migrating',
   ],
   [
-    'no memory there',
+    'the thief lacks memory',
     node(3),
     { freeMemoryBytes: 1_000 },
     'n1 has 3.0 runnable on 1 CPU and no process that would gain by migrating',
   ],
-  ['no good news of it', node(3, [3]), {}, 'n1 does not consider the requesting node alive'],
-  ['pulls are off', node(3, [2], { pull: false }), {}, 'n1 does not allow work stealing now'],
-])('nothing is given: %s', (_, driver, thief, reason) => {
+  ['the thief is not known to be alive', node(3, [3]), {}, 'n1 does not consider the requesting node alive'],
+  ['work stealing is disabled', node(3, [2], { pull: false }), {}, 'n1 does not allow work stealing now'],
+])('refuses a steal request when %s', (_, driver, thief, reason) => {
   expect(steal(driver, thief)).toEqual([{ kind: 'steal-reply', to: 2, id: 5, pid: 0, reason }]);
 });
 
-test('no more go at once than may, however many ask', () => {
+test('refuses steal requests beyond the limit of concurrent migrations', () => {
   const driver = node(8, [2], { maxOutbound: 2 });
   expect(findDecision(steal(driver), 'steal-reply').pid).not.toBe(0);
   expect(findDecision(steal(driver), 'steal-reply').pid).not.toBe(0);

@@ -1,4 +1,4 @@
-// Quantities as sentences show them.
+// Tests the formatting of sizes, rates and durations in the scheduler's messages.
 import { formatBytes, formatMs, formatRate } from '../../../../scheduler/state/format';
 
 test.each([
@@ -9,7 +9,7 @@ test.each([
   [1.5 * 2 ** 30, '1.5 GiB'],
   [2 ** 40, '1.0 TiB'],
   [2 ** 60, '1048576 TiB'],
-])('%d bytes: %s', (bytes, text) => {
+])('formats %d bytes as %s', (bytes, text) => {
   expect(formatBytes(bytes)).toBe(text);
   expect(formatRate(bytes)).toBe(`${text}/s`);
 });
@@ -20,6 +20,6 @@ test.each([
   [41.4, '41 ms'],
   [1000, '1.0 s'],
   [99_900, '100 s'],
-])('%d ms: %s', (ms, text) => {
+])('formats %d ms as %s', (ms, text) => {
   expect(formatMs(ms)).toBe(text);
 });

@@ -1,4 +1,5 @@
-// When news are in no hurry: while nobody could decide anything by them.
+// Tests the detection of an idle cluster. While every node has a spare CPU, no scheduling decision depends on
+// fresh load reports, so nodes can sample and exchange their load less often.
 import { isClusterIdle } from '../../../../scheduler/state/idle-cluster';
 import { createScheduler } from '../../../../scheduler/state/state';
 import { CONFIG, SchedulerDriver, aNode } from '../fixtures';
@@ -12,22 +13,22 @@ function cluster(): SchedulerDriver {
 
 const isIdleNow = (driver: SchedulerDriver): boolean => isClusterIdle(driver.state, driver.now);
 
-test('a cluster with a CPU to spare on every node is quiet', () => {
+test('reports idle when every node has a spare CPU', () => {
   const driver = cluster();
   driver.receiveLoad(2, 0.2);
   expect(isIdleNow(driver)).toBe(true);
 });
 
-test('a node that has not been sampled is not', () =>
+test('does not report idle before the first load sample', () =>
   expect(isClusterIdle(createScheduler(CONFIG), 0)).toBe(false));
 
-test('a node without a CPU to spare is in a hurry', () => {
+test('does not report idle when the local node has no spare CPU', () => {
   const driver = cluster();
   driver.sampleSecond([], { cpus: 2, runnable: 2 });
   expect(isIdleNow(driver)).toBe(false);
 });
 
-test('so are those who hear of such a node, until the news is old', () => {
+test('does not report idle while a recent report shows a peer without a spare CPU', () => {
   const driver = cluster();
   driver.receiveLoad(2, 1);
   expect(isIdleNow(driver)).toBe(false);
@@ -35,7 +36,7 @@ test('so are those who hear of such a node, until the news is old', () => {
   expect(isIdleNow(driver)).toBe(true);
 });
 
-test('what a node has promised to take in counts', () => {
+test('counts the reservations of a peer as load', () => {
   const driver = cluster();
   driver.receiveLoad(2, 0, { reserved: 1 });
   expect(isIdleNow(driver)).toBe(false);

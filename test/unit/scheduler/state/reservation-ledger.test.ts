@@ -1,4 +1,5 @@
-// Promised room: counted once, from the promise until the samples show what came.
+// Tests the ledger of capacity that a node has reserved for incoming processes. Each process counts as load
+// exactly once: in the ledger from the grant onward, and in the load samples after the process has arrived.
 import fc from 'fast-check';
 import {
   EMPTY_LEDGER,
@@ -21,12 +22,12 @@ const grant = (ledger: ReservationLedger, id: number, pid: number, expiresAtMs =
 const afterSample = (ledger: ReservationLedger, pid: number, part: number): ReservationLedger =>
   withoutSampled(ledger, [aProcess(pid)], () => part);
 
-test('a promise counts from the moment it is given, in tasks, memory and moves', () => {
+test('counts a reservation as threads, memory and an inbound migration from the moment of the grant', () => {
   const single = grant(EMPTY_LEDGER, 1, 7);
   expect([reservedRunnable(single), reservedBytes(single), inboundCount(single)]).toEqual([2, 10, 1]);
 });
 
-test('who comes uses it up, by PID or by number; it counts until a sample shows it whole', () => {
+test('consumes a reservation by PID or by ID, and counts it until a sample shows the full load', () => {
   const reserved = grant(grant(EMPTY_LEDGER, 1, 7), 2, 0);
   expect(findReservation(reserved, 7)?.id).toBe(1);
   expect(findReservation(reserved, 9)).toBeUndefined();
@@ -42,23 +43,26 @@ test('who comes uses it up, by PID or by number; it counts until a sample shows 
     0.5,
   );
   expect(reservedRunnable(partlySampled)).toBe(1.5);
-  expect(reservedRunnable(afterSample(partlySampled, 7, 0.5))).toBe(0); // twice seen: that is all of it
-  expect(reservedRunnable(afterSample(arrived, 7, 1.9))).toBe(2); // of the other, which is held still
+  // The second sample that shows the process removes the entry.
+  expect(reservedRunnable(afterSample(partlySampled, 7, 0.5))).toBe(0);
+  // The sample removes the entry of the arrived process. The remaining load belongs to a second entry that is
+  // still in the `reserved` phase.
+  expect(reservedRunnable(afterSample(arrived, 7, 1.9))).toBe(2);
 });
 
-test('one that does not come after all counts no more', () => {
+test('stops counting a process whose arrival fails', () => {
   expect(reservedRunnable(withArrived(withArriving(EMPTY_LEDGER, 7, undefined, 60_000), 7, false, 0))).toBe(
     0,
   );
 });
 
-test('a promise nobody comes for is over when its time is', () => {
+test('expires an unused reservation at its deadline', () => {
   const reserved = grant(EMPTY_LEDGER, 1, 7, 5_000);
   expect(withoutExpired(reserved, 4_999)).toBe(reserved);
   expect(withoutExpired(reserved, 5_000)).toEqual({ all: [], granted: 1, consumed: 0, expired: 1 });
 });
 
-test('what is born here counts for a moment', () => {
+test('counts a local launch as load until the entry expires', () => {
   const launched = withLocalLaunch(EMPTY_LEDGER, 0, 0, 2_500);
   expect([reservedRunnable(launched), reservedRunnable(withoutExpired(launched, 2_500))]).toEqual([1, 0]);
 });
@@ -72,7 +76,7 @@ const operations = fc.array(
   { maxLength: 60 },
 );
 
-test('whatever happens, what was granted is consumed, expired or held, and nothing is negative', () => {
+test('keeps every grant consumed, expired or still reserved, and the reserved load non-negative', () => {
   fc.assert(
     fc.property(operations, (sequence) => {
       let ledger = EMPTY_LEDGER;

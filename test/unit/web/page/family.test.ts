@@ -1,10 +1,10 @@
-// Who is shown beside a process.
+// Tests which relatives krgview's page lists for a selected process.
 import { familyOf } from '../../../../web/page/model/family';
 import type { ProcessRow } from '../../../../web/wire';
 
 const row = (pid: number, ppid: number): ProcessRow => ({ pid, ppid }) as ProcessRow;
 
-test('ancestors come first, the oldest at the top, then children', () => {
+test('lists the ancestors, oldest first, and then the children', () => {
   const rows = [row(4, 3), row(1, 0), row(3, 2), row(2, 1), row(5, 4), row(6, 4), row(7, 3)];
   expect(familyOf(4, rows).map(({ relation, process }) => `${process.pid} ${relation}`)).toEqual([
     '1 ancestor',
@@ -15,6 +15,6 @@ test('ancestors come first, the oldest at the top, then children', () => {
   ]);
 });
 
-test('a family in a circle comes to an end', () => {
+test('terminates on a cycle of parent PIDs', () => {
   expect(familyOf(1, [row(1, 2), row(2, 1)])).toHaveLength(2);
 });

@@ -1,4 +1,5 @@
-// Where machines and bricks stand.
+// Tests the layout of krgview's page. Each node is drawn as a machine with one seat (a slot) per CPU, and
+// each process as a brick that occupies seats in proportion to its CPU demand.
 import { grid, neededHeight, seats, stack } from '../../../../web/page/stage/layout';
 
 const machines = (count: number, cpus = 8): { id: number; cpus: number }[] =>
@@ -10,7 +11,7 @@ test.each([
   [60, 900, 620, 's'],
   [200, 900, 620, 'xs'],
   [3, 2100, 1200, 'xl'],
-])('%i machines in %i x %i pixels are of size %s and fit', (count, width, height, size) => {
+])('fits %i machines into %i x %i pixels at size %s', (count, width, height, size) => {
   const gridLayout = grid(count, width, height);
   expect(gridLayout.size).toBe(size);
   expect(gridLayout.columns * gridLayout.rows).toBeGreaterThanOrEqual(count);
@@ -18,11 +19,11 @@ test.each([
   expect(gridLayout.height).toBe(height);
 });
 
-test('more machines than there is room for are taller than the window', () => {
+test('grows taller than the window when the machines do not fit', () => {
   expect(grid(63, 100, 200, true).height).toBeGreaterThan(200);
 });
 
-test('a CPU is of the same size for everybody, and one overloaded node leaves it legible', () => {
+test("fills the machine's width with seats, and keeps seats legible when one node is overloaded", () => {
   const gridLayout = grid(3, 900, 620);
   const idleSlots = seats(gridLayout, machines(3), new Map());
   const overloadedSlots = seats(gridLayout, machines(3), new Map([[1, 100]]));
@@ -30,7 +31,7 @@ test('a CPU is of the same size for everybody, and one overloaded node leaves it
   expect(overloadedSlots.h).toBeGreaterThanOrEqual(18);
 });
 
-test('bricks fill seats from the floor, large ones first, and stay in order', () => {
+test('stacks bricks from the bottom, largest first, and returns them in input order', () => {
   expect(stack([0.25, 1, 1, 0.5], 2)).toEqual([
     { row: 1, from: 2, units: 1, rowSpan: 1 },
     { row: 0, from: 0, units: 4, rowSpan: 1 },
@@ -39,14 +40,14 @@ test('bricks fill seats from the floor, large ones first, and stay in order', ()
   ]);
 });
 
-test('what wants more than a row takes several, and what wants next to nothing is seen', () => {
+test('spans several rows for a large demand, and keeps a tiny demand visible', () => {
   expect(stack([3, 0.06], 2)).toEqual([
     { row: 0, from: 0, units: 8, rowSpan: 2 },
     { row: 2, from: 0, units: 1, rowSpan: 1 },
   ]);
 });
 
-test('a single row of machines is as high as the fullest needs', () => {
+test('makes a single row of machines as tall as the most loaded machine needs', () => {
   const gridLayout = grid(3, 900, 620);
   const slots = seats(gridLayout, machines(3), new Map());
   const height = (load: number): number =>

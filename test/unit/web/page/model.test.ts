@@ -1,4 +1,5 @@
-// What the page makes of what it hears.
+// Tests the data model of krgview's page, which turns the server's updates into totals, history and a journal
+// of events.
 import { selectEntries, reasonOf } from '../../../../web/page/model/journal';
 import { Cluster, healthOf, matchesQuery, computeTotals } from '../../../../web/page/model/cluster';
 import { buildCurve, extendCurve, snapshotAt } from '../../../../web/page/model/history';
@@ -32,8 +33,8 @@ const clusterOf = (nodes: number, processes: readonly ProcessRow[] = []): Cluste
   return cluster;
 };
 
-describe('the cluster', () => {
-  test('keeps up with what it hears', () => {
+describe('the cluster model', () => {
+  test('applies incremental updates', () => {
     const cluster = clusterOf(2, [process(7), process(8)]);
     cluster.apply(
       message({ removedPids: [7, 8], processes: [process(8, { node: 2 })], removedNodes: [2] }),
@@ -43,13 +44,13 @@ describe('the cluster', () => {
     expect(cluster.ordered).toHaveLength(1);
   });
 
-  test('goes by the clock of its server', () => {
+  test("uses the server's clock", () => {
     const cluster = new Cluster();
     cluster.apply(message({ nowMs: 5_000 }), 1_000);
     expect(cluster.clock(2_000)).toBe(6_000);
   });
 
-  test('of a large one those homes have colours that have most away, and keep them', () => {
+  test('gives stable colors to the home nodes with the most remote load in a large cluster', () => {
     const cluster = clusterOf(20);
     const away = [9, 8, 7, 6, 5, 4, 3].map((home) => process(home, { home, node: 1, demand: home }));
     expect([...cluster.colors(away).keys()]).toEqual([9, 8, 7, 6, 5, 4]);
@@ -58,7 +59,7 @@ describe('the cluster', () => {
     expect(cluster.colors(away.slice(1)).get(4)).toBe(hue);
   });
 
-  test('is summed up in a line', () => {
+  test('computes the totals for the summary line', () => {
     const nodes = [node(1, { load: 8 }), node(2), node(3, { state: 'dead' })];
     const processes = [process(1), process(2, { node: 2 }), process(3, { demand: 0 })];
     expect(computeTotals(nodes, processes)).toEqual({
@@ -76,7 +77,7 @@ describe('the cluster', () => {
     [{ admission: 'draining' }, 'draining'],
     [{ admission: 'blocked' }, 'blocked'],
     [{}, ''],
-  ])('a node %j is called %j', (overrides, label) => {
+  ])('labels a node with %j as %j', (overrides, label) => {
     expect(healthOf(node(1, overrides)).label).toBe(label);
   });
 
@@ -85,12 +86,12 @@ describe('the cluster', () => {
     ['65', true],
     ['n2', true],
     ['n', false],
-  ])('%j means a process awk 65601 from n2: %s', (query, expected) => {
+  ])('matches the query %j against process 65601 (awk) from n2: %s', (query, expected) => {
     expect(matchesQuery(process(65_601, { home: 2 }), query, clusterOf(2))).toBe(expected);
   });
 });
 
-describe('the last hour', () => {
+describe('the history of the last hour', () => {
   const loads = [
     { node: 1, startMs: 0, intervalMs: 5_000, load: [4, 4, 8] },
     { node: 2, startMs: 5_000, intervalMs: 5_000, load: [0, 0] },
@@ -100,7 +101,7 @@ describe('the last hour', () => {
     ...overrides,
   });
 
-  test('is the load per CPU of the nodes that were there', () => {
+  test('computes the load per CPU over the nodes that were present', () => {
     const cpus = new Map([
       [1, 4],
       [2, 4],
@@ -111,7 +112,7 @@ describe('the last hour', () => {
     expect(result).toEqual({ t: [10, 3610], mean: [100, 50], min: [0, 50], max: [200, 50] });
   });
 
-  test('shows each moment as it was', () => {
+  test('reconstructs the cluster at a past time', () => {
     const spans = [span({ endMs: 6_000 }), span({ node: 2, startMs: 6_000 })];
     const nodesAt = (ms: number): number[] =>
       snapshotAt({ loads, spans }, [node(1), node(2)], ms).processes.map((row) => row.node);
@@ -120,7 +121,7 @@ describe('the last hour', () => {
     expect(pastNodes).toMatchObject([{ load: 4, state: 'online' }, { state: 'unreachable' }]);
   });
 
-  test('of a process is a lane without gaps that ends where it is', () => {
+  test('builds a gapless timeline for a process that ends on the current node', () => {
     const spans = [span({ startMs: 20, endMs: 40 }), span({ startMs: 50, endMs: 60 })];
     expect(buildTimeline(spans, process(7, { node: 2 }), 0, 100)).toMatchObject([
       { from: 0, to: 0.6, row: { node: 1 } },
@@ -129,7 +130,7 @@ describe('the last hour', () => {
   });
 });
 
-test('the journal says once what several nodes have seen, the newest first', () => {
+test('merges an event that several nodes reported, and lists the newest journal entry first', () => {
   const entry = (timeMs: number, kind: string, text: string): EntryRow => ({
     timeMs,
     kind,
@@ -149,14 +150,14 @@ test('the journal says once what several nodes have seen, the newest first', () 
   expect(times(selectEntries(entries, 'Nodes', 5_000))).toEqual([0]);
 });
 
-test('a sentence keeps the names that it begins with', () => {
+test('capitalizes a message unless the message starts with a node name', () => {
   expect([formatSentence('it is locked'), formatSentence('n2 is `blocked`')]).toEqual([
     'It is locked.',
     'n2 is blocked.',
   ]);
 });
 
-test('a scale shrinks at once and grows after ten calm seconds', () => {
+test('shrinks a scale immediately, and grows the scale only after ten stable seconds', () => {
   const scale = new Hysteresis<number>(
     (next, shown) => next < shown,
     (next, shown) => next === shown,
@@ -171,7 +172,7 @@ test('a scale shrinks at once and grows after ten calm seconds', () => {
   expect(steps.map(([value, ms]) => scale.next(value, ms, false))).toEqual([5, 3, 3, 3, 5]);
 });
 
-test('the journal says of a move that the scheduler has made why it was decided', () => {
+test("shows the scheduler's reason in the journal entry of an automatic migration", () => {
   const rest = { node: 1, pid: 7 };
   const migration = { comm: 'awk', source: 1, target: 2, downtimeMs: 40, reason: 'balancing' };
   const text = 'n1 has 3.0 runnable per CPU, n2 would have 1.0: migrating 7 (awk)';

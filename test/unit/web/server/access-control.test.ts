@@ -1,11 +1,11 @@
-// Until when an address opens.
+// Tests when the one-time token in krgview's URL expires, and the check of the Host header.
 import { AccessControl } from '../../../../web/server/access-control';
 
 function accessControlAt(clock: { ms: number }): AccessControl {
   return new AccessControl(80, [0], () => clock.ms);
 }
 
-test('an address opens within a minute', () => {
+test('accepts a token within one minute', () => {
   const clock = { ms: 0 };
   const access = accessControlAt(clock);
   const token = access.invite();
@@ -13,7 +13,7 @@ test('an address opens within a minute', () => {
   expect(access.redeem(token)).toBeDefined();
 });
 
-test('later it does not, and neither does one that was followed by another', () => {
+test('rejects an expired token, and a token that a newer token has replaced', () => {
   const clock = { ms: 0 };
   const access = accessControlAt(clock);
   const first = access.invite();
@@ -23,7 +23,10 @@ test('later it does not, and neither does one that was followed by another', () 
   expect(access.redeem(second)).toBeUndefined();
 });
 
-test.each(['localhost:80', 'evil.example:80', '127.0.0.1:81'])('%s may be another server', (host) => {
-  const request = { method: 'GET', path: '/', headers: { host }, uid: 0 };
-  expect(accessControlAt({ ms: 0 }).check(request)).toMatchObject({ status: 421 });
-});
+test.each(['localhost:80', 'evil.example:80', '127.0.0.1:81'])(
+  'rejects the Host header %s, which could name another server',
+  (host) => {
+    const request = { method: 'GET', path: '/', headers: { host }, uid: 0 };
+    expect(accessControlAt({ ms: 0 }).check(request)).toMatchObject({ status: 421 });
+  },
+);

@@ -1,4 +1,5 @@
-// What a page is told that was away for a while: everything since, once.
+// Tests the versioned cluster state in krgview's server. A page that polls with its last version must receive
+// every later change exactly once.
 import type { ClusterChange__Output, NodeStatus__Output, Process__Output } from '../../../../proto';
 import { ClusterState } from '../../../../web/server/cluster-state';
 
@@ -26,7 +27,7 @@ function stateWith(change: Partial<ClusterChange__Output>): ClusterState {
   return state;
 }
 
-test('first everything, then what is new, then nothing', () => {
+test('returns a snapshot first, then only changes, and nothing without changes', () => {
   const state = stateWith({ nodes: [node(1), node(2)], processes: [process(7)] });
   expect(state.since(0, 5)).toMatchObject({ isSnapshot: true, nowMs: 5, nodes: [{ id: 1 }, { id: 2 }] });
   const seenVersion = state.version;
@@ -41,7 +42,7 @@ test('first everything, then what is new, then nothing', () => {
   });
 });
 
-test('what has gone and come again is there', () => {
+test('reports a process that was removed and added again', () => {
   const state = stateWith({ processes: [process(7)] });
   const seenVersion = state.version;
   state.apply({ ...EMPTY_CHANGE, removedPids: [7] });
@@ -49,7 +50,7 @@ test('what has gone and come again is there', () => {
   expect(state.since(seenVersion, 0)).toMatchObject({ removedPids: [7], processes: [{ pid: 7, demand: 2 }] });
 });
 
-test('an agent that begins anew makes what was known void', () => {
+test('sends a new snapshot after the agent restarts', () => {
   const state = stateWith({ processes: [process(7)] });
   const seenVersion = state.version;
   state.setAgentError('the agent has ended');
@@ -62,7 +63,7 @@ test('an agent that begins anew makes what was known void', () => {
   });
 });
 
-test('a page that was away for too long gets everything', () => {
+test('sends a snapshot to a page that has fallen too far behind', () => {
   const state = stateWith({ processes: [process(1)] });
   const seenVersion = state.version;
   for (let pid = 10; pid < 6_000; pid += 1) {
@@ -76,7 +77,7 @@ test('a page that was away for too long gets everything', () => {
   });
 });
 
-test('a process is told again when it begins to move, and when it is over', () => {
+test('reports a process again when its migration starts and ends', () => {
   const state = stateWith({ processes: [process(7), process(8)] });
   for (const isMigrating of [true, false]) {
     const seenVersion = state.version;

@@ -1,4 +1,4 @@
-// Who may come in, by real connections: what must fail, fails.
+// Tests the access control of krgview's HTTP server over real connections.
 import { spawn } from 'node:child_process';
 import { request } from 'node:http';
 import { join } from 'node:path';
@@ -58,21 +58,22 @@ afterAll(() => {
   agent.close();
 });
 
-test('the page is there for its user, may run nothing but itself, and sets no cookie', async () => {
+test('serves the page to its user with a strict content security policy and no cookie', async () => {
   const { status, headers } = await call('/');
   expect(status).toBe(200);
   expect(headers['content-security-policy']).toMatch(/^default-src 'none'; script-src 'self';/);
   expect(headers).not.toHaveProperty('set-cookie');
-  expect(headers).not.toHaveProperty(SERVER_KEY); // it proves something to who has the page's alone
+  // The server key authenticates the server, so only a request with the page key may receive it.
+  expect(headers).not.toHaveProperty(SERVER_KEY);
 });
 
-test('an address opens once', async () => {
+test('accepts a token only once', async () => {
   const word = tokenOf(server.invite());
   expect((await post('/enter', { word })).status).toBe(200);
   expect((await post('/enter', { word })).status).toBe(401);
 });
 
-test('the keys open what is asked, and the answer proves that it is the same server', async () => {
+test('answers a request that has the page key, and authenticates the reply with the server key', async () => {
   const { status, headers } = await call('/api/loads', validHeaders);
   expect(status).toBe(200);
   expect(headers[SERVER_KEY]).toBe(keys.server);
@@ -81,40 +82,40 @@ test('the keys open what is asked, and the answer proves that it is the same ser
 test.each<[string, number, Headers]>([
   ['without a key', 401, { [PAGE_KEY]: '' }],
   ['with a wrong key', 401, { [PAGE_KEY]: 'x'.repeat(32) }],
-  ['under a foreign name that leads here', 421, { host: 'evil.example:80' }],
-  ['under the port of another server', 421, { host: '127.0.0.1:1' }],
+  ['with a foreign hostname that resolves to this server', 421, { host: 'evil.example:80' }],
+  ['with the port of another server in the Host header', 421, { host: '127.0.0.1:1' }],
   ['from another page', 403, { origin: 'http://127.0.0.1:1' }],
-  ['from another port, which browsers take for the same site', 403, { 'sec-fetch-site': 'same-site' }],
-  ['by a link', 403, { 'sec-fetch-site': 'none' }],
-])('nothing is told %s', async (_name, status, overrides) => {
+  ['from another port, which browsers treat as the same site', 403, { 'sec-fetch-site': 'same-site' }],
+  ['from a direct navigation', 403, { 'sec-fetch-site': 'none' }],
+])('rejects a query %s', async (_name, status, overrides) => {
   const reply = await call('/api/loads', { ...validHeaders, ...overrides });
   expect(reply.status).toBe(status);
   expect(reply.headers).not.toHaveProperty(SERVER_KEY);
 });
 
 test.each<[string, Headers]>([
-  ['of another kind', { 'content-type': 'text/plain' }],
+  ['with another content type', { 'content-type': 'text/plain' }],
   ['from another page', { origin: 'null' }],
-])('nothing is done for a request %s', async (_name, overrides) => {
+])('rejects an action %s', async (_name, overrides) => {
   expect((await post('/do/balance', { on: false }, overrides)).status).toBe(403);
 });
 
-test('nothing is done without a word of where the request comes from', async () => {
+test('rejects an action without an Origin header', async () => {
   const headers = { [PAGE_KEY]: keys.page, 'content-type': 'application/json' };
   expect((await call('/do/balance', headers, '{"on":false}')).status).toBe(403);
 });
 
 test.each([
-  ['words that are no JSON', 'on'],
-  ['other words than it needs', '{"on":"perhaps"}'],
-  ['too many words', JSON.stringify({ on: 'x'.repeat(20_000) })],
-])('%s are refused', async (_name, body) => {
+  ['invalid JSON', 'on'],
+  ['a field of the wrong type', '{"on":"perhaps"}'],
+  ['too many bytes', JSON.stringify({ on: 'x'.repeat(20_000) })],
+])('rejects a body with %s', async (_name, body) => {
   const headers = { ...validHeaders, 'content-type': 'application/json' };
   expect((await call('/do/balance', headers, body)).status).toBe(400);
 });
 
-// With the right key, as if he had found it on a screen.
-test('another user of the machine gets nothing', async () => {
+// The other user has the correct key, as if read from the owner's screen.
+test('rejects another user of the machine', async () => {
   const script = `fetch('http://127.0.0.1:${server.port}/api/loads', { headers: ${JSON.stringify({ [PAGE_KEY]: keys.page })} }).then((reply) => console.log(reply.status))`;
   const otherUser = spawn(process.execPath, ['-e', script], { uid: 65_534, gid: 65_534, cwd: '/' });
   let printed = '';
@@ -123,7 +124,7 @@ test('another user of the machine gets nothing', async () => {
   expect(printed).toBe('403\n');
 });
 
-test('another user cannot fill it with connections', async () => {
+test('limits the number of connections from another user', async () => {
   const script = `let open = 40;
     const end = () => { console.log(open); process.exit(); };
     for (let at = 0; at < 40; at++)
@@ -133,7 +134,7 @@ test('another user cannot fill it with connections', async () => {
   expect((await otherUser.result()).stdout).toBe('16\n');
 });
 
-test('a page hears the whole cluster at first, and then what is newer than what it has seen', async () => {
+test('sends a page a snapshot first, and then only newer changes', async () => {
   const fetchFeed = async (seenVersion: number): Promise<FeedMessage> => {
     const response = await fetch(`http://127.0.0.1:${server.port}/api/feed?seen=${seenVersion}`, {
       headers: validHeaders,

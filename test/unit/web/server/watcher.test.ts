@@ -1,10 +1,10 @@
-// For how long krgview listens to the agent.
+// Tests how long krgview's server stays subscribed to the agent's updates.
 import { ok } from '../../../../proto/errors';
 import { Watcher } from '../../../../web/server/watcher';
 
 afterEach(() => jest.useRealTimers());
 
-test('it listens for as long as a page asks again and again, and some seconds more', () => {
+test('stays subscribed while a page keeps polling, and for some seconds afterwards', () => {
   jest.useFakeTimers();
   const aborted: unknown[] = [];
   const watch = (_listener: unknown, stop: AbortSignal): Promise<ReturnType<typeof ok<undefined>>> =>
@@ -19,7 +19,8 @@ test('it listens for as long as a page asks again and again, and some seconds mo
     const unsubscribe = watcher.listen(() => undefined);
     jest.advanceTimersByTime(5_000);
     unsubscribe();
-    unsubscribe(); // the answer was sent, and its connection closed
+    // The server unsubscribes twice: when the response is sent, and when the connection closes.
+    unsubscribe();
   }
   expect(aborted).toHaveLength(0);
   jest.advanceTimersByTime(11_000);

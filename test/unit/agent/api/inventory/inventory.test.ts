@@ -1,9 +1,10 @@
-// What a node is made of is found out by a process of user nobody, whom others can be as well.
+// Tests the timeout of the child process that gathers a node's hardware inventory. The child runs as the user
+// nobody, so any other process of that user can stop the child with SIGSTOP.
 import { Inventory } from '../../../../../agent/api/inventory/inventory';
 import type { Peers } from '../../../../../agent/cluster/rpc/peers';
 import type * as Processes from '../../../../../agent/platform/linux/child-process';
 
-// In its place one that stands still at once, and is waited for no longer than a moment.
+// Replaces the inventory program with a shell that stops itself immediately, and shortens the timeout.
 jest.mock('../../../../../agent/platform/linux/child-process', () => {
   const { execFile } = jest.requireActual<typeof Processes>(
     '../../../../../agent/platform/linux/child-process',
@@ -13,7 +14,7 @@ jest.mock('../../../../../agent/platform/linux/child-process', () => {
   return { execFile: execStoppedProcess };
 });
 
-test('a process that was stopped while it looked is ended when its time is over', async () => {
+test('kills a stopped inventory process when the timeout expires', async () => {
   const inventory = new Inventory({} as Peers, () => true);
   await expect(inventory.ofLocalNode()).rejects.toMatchObject({ killed: true });
 });

@@ -1,4 +1,4 @@
-// What one node asks all others for its users.
+// Tests the queries that an agent sends to all other nodes on behalf of its local users.
 import { ClusterRequests } from '../../../../../agent/api/processes/cluster-requests';
 import { LoadHistory } from '../../../../../agent/scheduling/balancing/load-history';
 import { ok } from '../../../../../proto';
@@ -17,7 +17,7 @@ class TestRequests extends ClusterRequests {
   }
 }
 
-test('the nodes are asked once for the last hour, whatever minutes a hundred want of it', async () => {
+test('coalesces 100 concurrent history requests for different time ranges', async () => {
   let callCount = 0;
   const requests = new TestRequests(() => {
     callCount += 1;
@@ -31,7 +31,8 @@ test('the nodes are asked once for the last hour, whatever minutes a hundred wan
       requests.clusterHistory({ fromMs, toMs: 0, pid: 0, loadsOnly: false }),
     ),
   );
-  expect(callCount).toBe(2); // the second for all who came after the first had begun
+  // The first request makes one RPC. All requests that arrive during that RPC share a second RPC.
+  expect(callCount).toBe(2);
   const spans = replies.map(({ nodes }) => nodes?.find(({ node }) => node === 2)?.spans?.length);
   expect([spans[0], spans[60], spans[61]]).toEqual([1, 1, 0]);
 });

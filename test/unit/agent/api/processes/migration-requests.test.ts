@@ -1,14 +1,18 @@
-// Who is asked before a process is moved: its home alone, unless that does not know whose unit it belongs to.
+// Tests the routing of migration requests. A request goes only to the process's home node (the node where the
+// process started). All nodes are queried only if the home node does not know which process tree the process
+// belongs to.
 import { MigrationRequests } from '../../../../../agent/api/processes/migration-requests';
 import { SYSTEM_ACTOR } from '../../../../../agent/platform/native/may-signal';
 import { refusalLike } from '../../../../helpers/refusal-matchers';
 
-const REMOTE_PID = 65_600; // of n1, with a child, on n2
+const REMOTE_PID = 65_600; // home n1; runs on n2 with one child
 const CHILD_PID = 65_601;
-const BORN_IN_GUEST_PID = 100_000; // on n1, in a body that has left since
-const OTHER_HOME_PID = 131_100; // of n2
+const BORN_IN_GUEST_PID = 100_000; // Forked on n1 by a guest (a migrated process) that has since left n1.
+const OTHER_HOME_PID = 131_100; // home n2
 
-/** What a `migrate` on n1 of a cluster of three nodes does: the refusal, and whom it asked. */
+/**
+ * Requests a migration on node n1 of a three-node cluster. Returns the refusal, if any, and the calls made.
+ */
 async function migrate(
   pid: number,
   actor = SYSTEM_ACTOR,
@@ -66,28 +70,28 @@ async function migrate(
   };
 }
 
-test('a unit that is away is moved on without a question to the other nodes', async () => {
+test('migrates a remote tree again without querying other nodes', async () => {
   expect(await migrate(REMOTE_PID)).toEqual({ callees: ['coordinator'] });
 });
 
-test('what a user gives for a reason is short, and said to be his', async () => {
+test('truncates the reason that a user gives and attributes it to that user', async () => {
   const reasons: string[] = [];
   await migrate(REMOTE_PID, { uid: 1000, gid: 1000, pid: 0 }, reasons);
   expect(reasons).toEqual([`reason given by user 1000: ${'by root'.padEnd(100)}`]);
 });
 
-test('a process of another home is left to that', async () => {
+test('forwards the request to the home node of the process', async () => {
   expect(await migrate(OTHER_HOME_PID)).toEqual({ callees: ['Migrate n2'] });
 });
 
-test('a child that is away with its parent is refused by what its home knows', async () => {
+test('refuses the child of a remote tree using only the records of the home node', async () => {
   expect(await migrate(CHILD_PID)).toEqual({
     callees: [],
     refusal: refusalLike('part-of-tree', CHILD_PID, REMOTE_PID),
   });
 });
 
-test('what was born in a body here and left with it is looked for everywhere', async () => {
+test('queries all nodes for a process that a guest forked here before leaving', async () => {
   expect(await migrate(BORN_IN_GUEST_PID)).toEqual({
     callees: ['everybody'],
     refusal: refusalLike('part-of-tree', BORN_IN_GUEST_PID, REMOTE_PID),

@@ -1,4 +1,5 @@
-// Which user may read what of a process in the /proc of the cluster.
+// Tests which user may read which files of a process in the cluster-wide /proc. A row is the binary encoding
+// of one process's /proc files.
 import {
   hasSingleOwner,
   permittedKinds,
@@ -29,7 +30,7 @@ const row = (uid: number, gid: number, files = FILES): Buffer =>
     files,
   });
 
-test('a row loses what is private for everybody but its user, of that group, and root', () => {
+test('removes private files from a row unless the reader is root or has the same UID and GID', () => {
   const fullRow = row(1000, 100);
   expect(redactRow({ uid: 1000, gid: 100 }, fullRow)).toBe(fullRow);
   expect(redactRow({ uid: 0, gid: 0 }, fullRow)).toBe(fullRow);
@@ -41,13 +42,13 @@ test('a row loses what is private for everybody but its user, of that group, and
     expect(redactRow(reader, fullRow)).toEqual(publicRow);
 });
 
-test('parts can be taken out of a row, and it is one still', () => {
+test('produces a well-formed row after removing files', () => {
   const shorter = withoutParts(row(1, 1), new Set([partNumberOf('environ') ?? 0]));
   expect(shorter).toEqual(row(1, 1, new Map([...FILES].filter(([name]) => name !== 'environ'))));
   expect(shorter.readUInt32LE(0)).toBe(shorter.length);
 });
 
-test('what is root’s alone only root may ask for', () => {
+test('lets only root request the restricted kind of data', () => {
   expect(permittedKinds({ uid: 1000, gid: 1 }, ['environ', 'restricted', ''])).toEqual(['environ']);
   expect(permittedKinds({ uid: 0, gid: 0 }, ['environ', 'restricted'])).toEqual(['environ', 'restricted']);
 });
@@ -58,7 +59,7 @@ test.each([
   ['environ', 1000, 2, false],
   ['environ', 0, 0, true],
   ['limits', 1001, 1, true],
-])('%s of user 1000 and group 1 by %d:%d: %p', (name, uid, gid, isAllowed) => {
+])('reading %s of a process owned by 1000:1 as %d:%d is allowed: %p', (name, uid, gid, isAllowed) => {
   expect(mayReadFile({ uid, gid }, name, { uid: 1000, gid: 1 })).toBe(isAllowed);
 });
 
@@ -69,6 +70,9 @@ test.each([
   ['1000\t1000\t1000\t1000', '5\t42\t42\t42', 1000, false],
   ['1000\t1000\t1000\t1000', '5\t5\t5\t5', 0, false],
   ['1000\t1000\t1000\t1000', '5\t5\t5\t5', undefined, false],
-])('users %s, groups %s, files of %s: one user’s alone: %p', (users, groups, owner, expected) => {
-  expect(hasSingleOwner(`Name:\tx\nUid:\t${users}\nGid:\t${groups}\n`, owner)).toBe(expected);
-});
+])(
+  'a process with UIDs %s, GIDs %s and /proc files owned by %s has a single owner: %p',
+  (users, groups, owner, expected) => {
+    expect(hasSingleOwner(`Name:\tx\nUid:\t${users}\nGid:\t${groups}\n`, owner)).toBe(expected);
+  },
+);

@@ -1,7 +1,8 @@
-// What a node remembers of the others' processes, for whoever looks again.
+// Tests the cache of other nodes' process rows behind the cluster-wide /proc. With a cached generation
+// number, a repeated query fetches only changed rows; generation 0 fetches all rows.
 import { ClusterView } from '../../../../../agent/api/procfs/cluster-view';
 
-test('rows are kept for the newest wishes alone, whatever anybody asks for', async () => {
+test('caches rows only for the most recent kinds of request', async () => {
   const requestedGenerations: number[] = [];
   const call = (_node: number, _call: string, { generation }: { generation: number }): Promise<unknown> => {
     requestedGenerations.push(generation);

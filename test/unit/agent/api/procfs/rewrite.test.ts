@@ -1,4 +1,5 @@
-// Files of /proc of a moved process, rewritten with its PIDs and times at home.
+// Tests the rewriting of /proc/PID/stat and /proc/PID/status for the cluster-wide /proc. A guest (a migrated
+// process) must show the PIDs and start time that the process has on its home node.
 import { ownerOf, rewriteStatus, splitStat, type Relations } from '../../../../../agent/api/procfs/rewrite';
 
 const GUEST_RELATIONS: Relations = {
@@ -26,24 +27,24 @@ const LOCAL_RELATIONS: Relations = {
   startTicks: undefined,
 };
 
-/** Fields 3 to 52 as their own numbers, but for the letter of the state. */
+/** Returns a run of stat fields in which each value is the field's number in proc(5). */
 const fields = (from: number, to: number): string =>
   Array.from({ length: to - from + 1 }, (_unused, index) => String(from + index)).join(' ');
 const STAT = `812 (a) b) (c) S ${fields(4, 52)}\n`;
 const joinStat = ({ head, startTicks, middle, processor, tail }: ReturnType<typeof splitStat>): string =>
   `${head} ${startTicks} ${middle} ${processor} ${tail}`;
 
-/** Addresses of the program and its exit code are nobody's business. */
+/** The expected output, in which the program's addresses and exit code are zeroed for every reader. */
 const MIDDLE = `${fields(23, 25)} 0 0 0 0 0 ${fields(31, 38)}`;
 const TAIL = `${fields(40, 44)} 0 0 0 0 0 0 0 0`;
 
-test('a stat line in parts is the same line where nothing differs but for addresses, whatever the name', () => {
+test('changes only the addresses in a stat line, even if the process name contains parentheses', () => {
   const same = { ...LOCAL_RELATIONS, ppid: 4, pgrp: 5, session: 6, ttyNr: 7, tpgid: 8 };
   expect(joinStat(splitStat(STAT, same))).toBe(`812 (a) b) (c) S ${fields(4, 22)} ${MIDDLE} 39 ${TAIL}`);
   expect(splitStat(STAT, same)).toMatchObject({ startTicks: 22, processor: 39 });
 });
 
-test('a body has its PID and parent at home, the time of all nodes, and began when it was born', () => {
+test('gives a guest its home PID and parent, its total CPU time and its original start time', () => {
   const parts = splitStat(STAT, GUEST_RELATIONS);
   expect(parts.head).toBe(
     `65602 (a) b) (c) S 65601 65602 65600 34817 -1 ${fields(9, 13)} 514 ${fields(15, 21)}`,
@@ -51,7 +52,7 @@ test('a body has its PID and parent at home, the time of all nodes, and began wh
   expect(parts).toMatchObject({ startTicks: 1234, middle: MIDDLE, processor: 39, tail: TAIL });
 });
 
-test('one that waits for its home has a state of its own in both files', () => {
+test('overrides the state in both stat and status, as for a frozen guest', () => {
   expect(splitStat(STAT, { ...GUEST_RELATIONS, state: 'F' }).head).toMatch(/^65602 \(a\) b\) \(c\) F 65601 /);
   expect(rewriteStatus('Name:\tx\nState:\tD (disk sleep)\n', { ...GUEST_RELATIONS, state: 'F' })).toBe(
     'Name:\tx\nState:\tF (disk sleep)\n',
@@ -61,11 +62,11 @@ test('one that waits for its home has a state of its own in both files', () => {
   );
 });
 
-test('the line of an old kernel that ends with the processor is cut as well', () => {
+test('splits the stat line of an old kernel, which ends at the processor field', () => {
   expect(splitStat(`1 (x) R ${fields(4, 39)}\n`, LOCAL_RELATIONS)).toMatchObject({ processor: 39, tail: '' });
 });
 
-test('a status file names the process as the cluster does, and its numbers in no PID namespace', () => {
+test('writes cluster PIDs into status and hides the nested PID namespace', () => {
   const text =
     'Name:\tawk\nState:\tS (sleeping)\nTgid:\t900\nPid:\t900\nPPid:\t800\nTracerPid:\t0\nUid:\t1\t2\t3\t4\nGid:\t5\t6\t7\t8\nNStgid:\t900\t65602\nNSpid:\t900\t65602\nNSpgid:\t800\t0\nNSsid:\t800\t0\nThreads:\t1\n';
   expect(rewriteStatus(text, GUEST_RELATIONS)).toBe(

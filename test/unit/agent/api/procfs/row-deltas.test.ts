@@ -1,4 +1,6 @@
-// The rows of a node told to others as changes.
+// Tests the delta encoding with which a node sends its process rows to other nodes for the cluster-wide
+// /proc. A row holds the /proc files of one process or thread. A series is the output of one encoder
+// instance.
 import { RowDeltaDecoder, RowDeltaEncoder } from '../../../../../agent/api/procfs/row-deltas';
 import { encodeRow, splitRows, type ViewRow } from '../../../../../agent/api/procfs/row-format';
 
@@ -18,7 +20,7 @@ const row = (pid: number, status = 'S', tgid = pid): ViewRow => ({
 });
 const encoded = (...rows: ViewRow[]): Buffer[] => rows.map(encodeRow);
 
-test('only what has changed is told, and who listens knows all', () => {
+test('sends only changed rows, from which the receiver rebuilds all rows', () => {
   const series = new RowDeltaEncoder(7);
   const receiver = new RowDeltaDecoder();
   const first = encoded(row(1), row(2), row(3), row(9, 'S', 3));
@@ -32,7 +34,7 @@ test('only what has changed is told, and who listens knows all', () => {
   expect(Buffer.concat(receiver.currentRows())).toEqual(Buffer.concat(second));
 });
 
-test('who has heard of another series is told everything; an answer that comes late changes nothing', () => {
+test('sends all rows to a receiver that knows another series, and ignores a late reply', () => {
   const series = new RowDeltaEncoder(7);
   const receiver = new RowDeltaDecoder();
   receiver.apply(new RowDeltaEncoder(6).encode(encoded(row(8)), receiver));
@@ -45,7 +47,7 @@ test('who has heard of another series is told everything; an answer that comes l
   expect(receiver.currentRows()).toEqual(encoded(row(1, 'R')));
 });
 
-test('rows that stand one after the other are found again', () => {
+test('splits concatenated rows', () => {
   const rows = encoded(row(1), row(2, 'longer'), row(3));
   expect(splitRows(Buffer.concat(rows))).toEqual(rows);
   expect(splitRows(Buffer.alloc(0))).toEqual([]);

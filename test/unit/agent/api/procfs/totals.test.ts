@@ -1,4 +1,5 @@
-// CPUs, memory, loads and clocks of all nodes as those of one machine.
+// Tests how the cluster-wide /proc combines the CPUs, memory, load and clocks of all nodes, so that the
+// cluster looks like one machine.
 import {
   countCpus,
   joinCpuInfo,
@@ -19,7 +20,7 @@ const node = (name: string, texts: Readonly<Record<string, string>>): NodeSystem
 });
 const CLOCK = { uptimeS: 500, bootS: 1234 };
 
-test('the CPUs of all nodes are numbered through and summed', () => {
+test('numbers the CPUs of all nodes consecutively and sums their counters', () => {
   const nodes = [node('a', { stat: STAT }), node('b', { stat: STAT })];
   expect(sumStat(nodes, CLOCK)).toBe(
     'cpu  20 40 60\ncpu0 4 8 12\ncpu1 6 12 18\ncpu2 4 8 12\ncpu3 6 12 18\nintr 200\nctxt 14\nbtime 1234\nprocesses 10\nprocs_running 4\nprocs_blocked 2\nsoftirq 18\n',
@@ -32,7 +33,7 @@ test('the CPUs of all nodes are numbered through and summed', () => {
   );
 });
 
-test('memory is summed in the kernel’s columns, the size of a page is not', () => {
+test('sums memory counters but not the page size, and keeps the column alignment', () => {
   const first = 'MemTotal:        8000 kB\nHugePages_Total:       1\nHugepagesize:       2048 kB\n';
   const second =
     'MemTotal:       14000 kB\nHugePages_Total:       2\nHugepagesize:       2048 kB\nNew:               5 kB\n';
@@ -44,7 +45,7 @@ test('memory is summed in the kernel’s columns, the size of a page is not', ()
   ).toBe('pgfault 12\nnr_x 1\n');
 });
 
-test('loads add up, and the cluster is as old as its oldest node', () => {
+test('sums the load averages and reports the longest uptime', () => {
   const nodes = [
     node('a', { loadavg: '0.50 1.00 2.00 1/100 812\n', uptime: '10.00 5.00\n' }),
     node('b', { loadavg: '0.25 0.50 1.00 2/50 65602\n', uptime: '500.00 7.50\n' }),
@@ -54,20 +55,21 @@ test('loads add up, and the cluster is as old as its oldest node', () => {
   expect(sumUptime(nodes, CLOCK)).toBe('500.00 12.50\n');
 });
 
-describe('the clocks of the nodes', () => {
-  test('start times are put on the clock of the node that has been up longest', () => {
+describe('node clocks', () => {
+  test('shifts start times to the clock of the node with the longest uptime', () => {
     const clocks = new ViewClocks();
     expect([clocks.aheadMs, clocks.shiftMs(2)]).toEqual([0, 0]);
-    clocks.recordSample(2, 9_005, 1_000, 1_010); // up 8 s longer
-    clocks.recordSample(3, 505, 1_000, 1_010); // half a second shorter
+    clocks.recordSample(2, 9_005, 1_000, 1_010); // uptime 8 s longer than this node's
+    clocks.recordSample(3, 505, 1_000, 1_010); // uptime 0.5 s shorter than this node's
     expect(clocks.aheadMs).toBe(8_000);
     expect([1, 2, 3].map((id) => clocks.shiftMs(id))).toEqual([8_000, 0, 8_500]);
   });
 
-  test('of several answers the fastest is believed, until the node has been booted', () => {
+  test('uses the sample with the fastest round trip until the node reboots', () => {
     const clocks = new ViewClocks();
     clocks.recordSample(2, 5_005, 1_000, 1_010);
-    clocks.recordSample(2, 6_300, 2_000, 2_400); // 200 ms off, which a slow answer can be
+    // The offset differs from the first sample, but within the error of a 400 ms round trip.
+    clocks.recordSample(2, 6_300, 2_000, 2_400);
     expect(clocks.shiftMs(2)).toBe(0);
     expect(clocks.aheadMs).toBe(4_000);
     clocks.recordSample(2, 30, 9_000, 9_400);

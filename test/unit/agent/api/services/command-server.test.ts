@@ -1,4 +1,6 @@
-// Commands that the agent runs for whoever types them, over a real connection, with canned answers behind it.
+// Tests the server that runs simple CLI commands inside the agent, over a real Unix socket with stubbed RPC
+// handlers. The first letter of each reply message is its type: `o` stdout, `e` stderr, `s` exit status, `a`
+// keepalive, and `x` for "run this command as a standalone process instead".
 import { mkdtempSync, rmSync } from 'node:fs';
 import { connect, createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -52,7 +54,7 @@ afterAll(() => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-/** What the agent says to these words: a line for each message but those that only say that it is alive. */
+/** Runs a command in the agent and returns the reply messages, without the keepalives. */
 async function runCommand(...args: readonly string[]): Promise<readonly string[]> {
   const socket = connect(path);
   const text = ['80', '24', '1', ...args].map((arg) => `${arg}\0`).join('');
@@ -66,7 +68,7 @@ async function runCommand(...args: readonly string[]): Promise<readonly string[]
   return messages.filter((message) => message !== 'a');
 }
 
-test('it prints what the command prints, and ends with its status', async () => {
+test('relays the output and exit status of a command', async () => {
   expect(await runCommand('krgadm', 'nodes')).toEqual(['o1:online\n', 's0']);
   expect(await runCommand('krgkill', 'abc')).toEqual([
     expect.stringMatching(refusalStderr('ekrgkill', 'invalid-pid', '"abc"')) as string,
@@ -75,12 +77,12 @@ test('it prints what the command prints, and ends with its status', async () => 
   expect(await runCommand('krgkill', '7')).toEqual(['ekrgkill: (7): Operation not permitted\n', 's1']);
 });
 
-test('a short list is printed as ps does', async () => {
+test('prints a short process list in the format of ps', async () => {
   processes = [{ pid: 1 }, { pid: 2 }];
   expect(await runCommand('krgps', '-o', 'pid')).toEqual(['oPID\n  1\n  2\n', 's0']);
 });
 
-test('a user is refused what is about nodes', async () => {
+test('refuses node administration to a non-root user', async () => {
   expect(await runCommand('krgadm', 'scheduler', 'set', 'policy=none')).toEqual([
     expect.stringMatching(
       refusalStderr('ekrgadm', 'agent-call-denied', 'only root may change scheduler settings'),
@@ -91,20 +93,20 @@ test('a user is refused what is about nodes', async () => {
 });
 
 test.each([
-  ['another word of krgadm', ['krgadm', 'init']],
-  ['what only looks like a command', ['constructor']],
-  ['no command', []],
-  ['the version, which may be newer than the agent', ['migrate', '--version']],
-  ['columns of ps', ['krgps', '-o', 'pid,pcpu']],
-  ['users by name', ['krgrenice', '5', '-u', 'root']],
-  ['more words than an agent reads', ['krgkill', ...Array<string>(200).fill('65601')]],
-  ['the own process group, before anybody is signalled', ['krgkill', '7', '0']],
-])('left to a process of its own: %s', async (_label, args) => {
+  ['an unsupported krgadm subcommand', ['krgadm', 'init']],
+  ['an Object.prototype property name', ['constructor']],
+  ['an empty command line', []],
+  ['--version, because the CLI may be newer than the agent', ['migrate', '--version']],
+  ['columns that only the real ps provides', ['krgps', '-o', 'pid,pcpu']],
+  ['a user given by name', ['krgrenice', '5', '-u', 'root']],
+  ['too many arguments', ['krgkill', ...Array<string>(200).fill('65601')]],
+  ['PID 0 (the process group of the caller), before sending any signal', ['krgkill', '7', '0']],
+])('falls back to a standalone process for %s', async (_label, args) => {
   expect(await runCommand(...args)).toEqual(['x']);
   expect(calls).toEqual([]);
 });
 
-test('a list that would keep the agent busy is for a process of his own', async () => {
+test('falls back to a standalone process for a list that would keep the agent busy', async () => {
   uid = 1001;
   processes = Array.from({ length: 20_000 }, (_, pid) => ({
     pid: pid + 1,
@@ -113,7 +115,7 @@ test('a list that would keep the agent busy is for a process of his own', async 
   expect(await runCommand('krgps', '-o', 'pid')).toEqual(['x']);
 });
 
-test('so is everything else for a while of a user who asks for lists all the time', async () => {
+test('temporarily falls back for all commands of a user who keeps requesting lists', async () => {
   uid = 1002;
   processes = Array.from({ length: 2000 }, (_, pid) => ({
     pid: pid + 1,

@@ -1,4 +1,4 @@
-// What one user has worked out at the same time.
+// Tests the per-user concurrency limit on expensive RPCs, such as the list of all processes.
 import type { ServiceBinding } from '../../../../../agent/cluster/rpc/handlers';
 import { limitExpensiveCalls } from '../../../../../agent/api/services/expensive-calls';
 
@@ -6,7 +6,7 @@ type Handler = (call: object, callback: (error: object | null, reply?: object) =
 
 const sleep = (ms: number): Promise<unknown> => new Promise((resolve) => setTimeout(resolve, ms));
 
-/** A service whose lists take a moment. */
+/** Creates a service whose History method takes 5 ms, with counters of calls and serialized replies. */
 function createSlowService(): {
   offer: ServiceBinding;
   counts: { running: number; maxRunning: number; started: number; serialized: number };
@@ -31,7 +31,7 @@ function createSlowService(): {
   return { offer, counts };
 }
 
-/** Asks all of this at once; resolves with the answers. */
+/** Sends all requests concurrently and resolves with the replies. */
 function callConcurrently(
   { createPeerHandlers }: ServiceBinding,
   requests: readonly object[],
@@ -48,7 +48,7 @@ function callConcurrently(
   );
 }
 
-test('different questions of a user are worked out a few at a time, and another one does not wait for them', async () => {
+test('runs a few distinct requests of a user at a time without delaying another user', async () => {
   const { offer, counts } = createSlowService();
   const pending = callConcurrently(
     limitExpensiveCalls(offer, 1),
@@ -60,7 +60,7 @@ test('different questions of a user are worked out a few at a time, and another 
   expect(counts).toMatchObject({ maxRunning: 9, started: 41 });
 });
 
-test('the same question is worked out and written for all who ask it at once', async () => {
+test('computes and serializes one shared reply for identical queued requests', async () => {
   const { offer, counts } = createSlowService();
   const limited = limitExpensiveCalls(offer, 1);
   const replies = await callConcurrently(limited, Array(100).fill({ pid: 1 }));
@@ -69,14 +69,14 @@ test('the same question is worked out and written for all who ask it at once', a
   expect(counts.serialized).toBe(counts.started);
 });
 
-test('what nobody waits for any more is not worked out', async () => {
+test('skips a cancelled request', async () => {
   const { offer, counts } = createSlowService();
   void callConcurrently(limitExpensiveCalls(offer, 1), [{ pid: 1 }], true);
   await sleep(20);
   expect(counts.started).toBe(0);
 });
 
-test('a handler that throws fails its own question, and the next ones are answered', async () => {
+test('fails only the request whose handler throws, and continues with the queue', async () => {
   const handle: Handler = () => {
     throw new Error('it is broken');
   };

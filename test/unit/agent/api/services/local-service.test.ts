@@ -1,5 +1,5 @@
-// What the tools may ask of the agent, by the user who runs them: over a real connection, with nothing behind
-// the service.
+// Tests authorization and rate limits of the Local gRPC service, through which the CLI tools call their
+// node's agent. The tests use a real connection, with recording stubs behind the service.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { connect as connectHttp, type ClientHttp2Session } from 'node:http2';
 import { connect, createServer, type Server } from 'node:net';
@@ -25,7 +25,7 @@ const ROOT_ONLY = {
   Power: 'only root may power off or reboot nodes',
   Netboot: 'only root may manage network boot',
 };
-/** Calls that anybody may make, as long as a request asks for nothing that is root's. */
+/** Methods that any user may call, unless the request sets a field that is reserved for root. */
 const PARTLY_ROOT_ONLY = {
   Scheduler: 'only root may change scheduler settings',
   Checkpoint: 'only root may specify a checkpoint directory',
@@ -58,7 +58,7 @@ afterAll(() => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-/** Asks everything there is, each call once, and returns what was refused, with the reasons. */
+/** Calls every method once as the UID `caller`. Returns the error message of each denied method, by name. */
 async function deniedMethodsFor(caller: number, request: object): Promise<Record<string, string>> {
   uid = caller;
   session = connectHttp('http://krgd', { createConnection: () => connect(join(directory, 'krgd.sock')) });
@@ -71,7 +71,7 @@ async function deniedMethodsFor(caller: number, request: object): Promise<Record
   return Object.fromEntries(refused.map(([method, { details }]) => [method, details]));
 }
 
-test('a user is refused what is about nodes, and nothing of the agent is reached by it', async () => {
+test('denies node administration to a non-root user before any handler runs', async () => {
   const refused = await deniedMethodsFor(1000, {
     settings: [{ name: 'policy', value: 'none' }],
     directory: '/etc',
@@ -80,12 +80,12 @@ test('a user is refused what is about nodes, and nothing of the agent is reached
   expect(reachedHandlers).toHaveLength(METHODS.length - Object.keys(refused).length);
 });
 
-test('he may look at how the nodes decide, and save his program where it is usual', async () => {
+test('lets a non-root user read scheduler settings and use the default checkpoint directory', async () => {
   expect(await deniedMethodsFor(1000, {})).toEqual(ROOT_ONLY);
   expect(reachedHandlers).toHaveLength(METHODS.length - Object.keys(ROOT_ONLY).length);
 });
 
-test('a user has so many calls open at a time, over all his connections', async () => {
+test('limits the open calls of a user across all connections', async () => {
   uid = 1000;
   const openSession = (): ClientHttp2Session =>
     connectHttp('http://krgd', { createConnection: () => connect(join(directory, 'krgd.sock')) });
@@ -94,7 +94,7 @@ test('a user has so many calls open at a time, over all his connections', async 
     clientSession
       .request(headers)
       .on('error', () => undefined)
-      .write(Buffer.from([0, 0, 15, 0, 0])); // of a message that does not come
+      .write(Buffer.from([0, 0, 15, 0, 0])); // the header of a gRPC message whose body never arrives
   };
   const [first, second] = [openSession(), openSession()];
   for (let count = 0; count < MAX_OPEN_CALLS; count += 1) startHangingCall(count % 2 === 0 ? first : second);
@@ -106,14 +106,14 @@ test('a user has so many calls open at a time, over all his connections', async 
   second.destroy();
 });
 
-test('root may ask for everything', async () => {
+test('lets root call every method', async () => {
   expect(
     await deniedMethodsFor(0, { settings: [{ name: 'policy', value: 'none' }], directory: '/etc' }),
   ).toEqual({});
   expect(reachedHandlers).toHaveLength(METHODS.length);
 });
 
-test('nobody fills the memory of the agent with questions', async () => {
+test('rate-limits large requests to protect the memory of the agent', async () => {
   uid = 1001;
   session = connectHttp('http://krgd', { createConnection: () => connect(join(directory, 'krgd.sock')) });
   const large = methodsOf('Local')['Control']?.requestSerialize({ action: 'a'.repeat(131_000), targets: [] });

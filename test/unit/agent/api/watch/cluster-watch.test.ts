@@ -1,4 +1,5 @@
-// Who watches here, and which nodes are heard for him.
+// Tests ClusterWatch, which streams live cluster updates to local clients (watchers). The agent opens one
+// stream to each other node and merges the updates.
 import { EventEmitter } from 'node:events';
 import { Duplex } from 'node:stream';
 import { pino } from 'pino';
@@ -17,7 +18,7 @@ const EMPTY_CHANGE = {
   ...{ entries: [], migrations: [], migrationsChanged: false, viewer: null },
 };
 
-/** A node's stream, as its client has it. */
+/** The client side of the watch stream from another node. */
 class FakeNodeStream extends EventEmitter {
   isCancelled = false;
   ackCount = 0;
@@ -29,7 +30,7 @@ class FakeNodeStream extends EventEmitter {
   }
 }
 
-/** A caller who takes everything at once, or nothing. */
+/** A watcher that acknowledges each update immediately, unless `acknowledges` is false. */
 class FakeWatcher extends Duplex {
   readonly received: ClusterChange[] = [];
   error: { details: string } | undefined;
@@ -77,7 +78,7 @@ function createTwoNodeCluster(): {
 
 const sleep = (ms: number): Promise<unknown> => new Promise((resolve) => setTimeout(resolve, ms));
 
-test('all who watch share one stream from each node, and a user watches so many times', async () => {
+test('shares one stream per node among all watchers, and limits the watchers per user', async () => {
   const { streams, startWatching } = createTwoNodeCluster();
   const first = startWatching(0);
   streams[0]?.emit('data', { ...EMPTY_CHANGE, idle: [{ node: 9, processes: 5 }] });
@@ -97,7 +98,7 @@ test('all who watch share one stream from each node, and a user watches so many 
   expect(startWatching(1000).error).toBeUndefined();
 });
 
-test('what is on its way to a caller is one change, and the next one the newest', async () => {
+test('keeps one update in flight per watcher and then sends only the latest state', async () => {
   const { watch, streams, startWatching } = createTwoNodeCluster();
   const watcher = startWatching(0);
   watcher.acknowledges = false;
@@ -117,7 +118,7 @@ test('what is on its way to a caller is one change, and the next one the newest'
   expect(watcher.received[1]?.idle).toEqual([{ node: 2, processes: 19 }]);
 });
 
-test('who hears nothing new hears that the agent lives', async () => {
+test('sends an empty update as a keepalive when nothing changes', async () => {
   const { watch, streams, startWatching } = createTwoNodeCluster();
   const watcher = startWatching(0);
   const stop = watch.start();
@@ -131,10 +132,10 @@ test('who hears nothing new hears that the agent lives', async () => {
 });
 
 test.each([
-  ['nonsense', [{ ...EMPTY_CHANGE, removedPids: [2 ** 31] }]],
-  ['lists without end', [{ ...EMPTY_CHANGE, removedPids: new Array<number>(30_000).fill(7) }]],
-  ['changes without end', new Array<typeof EMPTY_CHANGE>(100).fill(EMPTY_CHANGE)],
-])('a node that tells %s is not heard for a while', async (_label, changes) => {
+  ['invalid data', [{ ...EMPTY_CHANGE, removedPids: [2 ** 31] }]],
+  ['an oversized list', [{ ...EMPTY_CHANGE, removedPids: new Array<number>(30_000).fill(7) }]],
+  ['a flood of updates', new Array<typeof EMPTY_CHANGE>(100).fill(EMPTY_CHANGE)],
+])('temporarily disconnects from a node that sends %s', async (_label, changes) => {
   const { watch, streams, startWatching } = createTwoNodeCluster();
   const stop = watch.start();
   startWatching(0);
@@ -145,7 +146,7 @@ test.each([
   expect(streams).toHaveLength(1);
 });
 
-test('what a node tells is kept within bounds, whatever it tells', async () => {
+test('drops oversized process and log entries from a node', async () => {
   const { streams, startWatching } = createTwoNodeCluster();
   const watcher = startWatching(0);
   const long = 'x'.repeat(100_000);

@@ -1,4 +1,5 @@
-// Who runs where, when nodes tell one after the other.
+// Tests UpdateMerger, which merges the watch updates of all nodes into one cluster state. The updates arrive
+// independently, so the merger must decide on which node a migrating process is shown.
 import { UpdateMerger } from '../../../../../agent/api/watch/merger';
 import type { ClusterUpdate } from '../../../../../agent/api/watch/versioned-store';
 import type { LogEntry, Process } from '../../../../../proto';
@@ -35,45 +36,46 @@ function createTwoNodeCluster(): UpdateMerger {
   return merger;
 }
 
-test('a program that moves is somewhere at every moment, with what it has started', () => {
+test('lists a migrating process and its child on some node at every moment', () => {
   const merger = createTwoNodeCluster();
   merger.applyUpdate(1, { ...EMPTY_CHANGE, entries: [MIGRATION_ENTRY] }, 1000);
   expect(nodesOf(merger)).toEqual({ [PID]: 2, [PID + 1]: 2 });
   merger.applyUpdate(1, { ...EMPTY_CHANGE, removedPids: [PID, PID + 1] }, 1500);
   expect(nodesOf(merger)).toEqual({ [PID]: 2, [PID + 1]: 2 });
-  // the node has it, and has not measured it yet
+  // The target node reports the process but has not yet measured its CPU demand.
   merger.applyUpdate(2, { ...EMPTY_CHANGE, processes: [processOn(2, 1, { demand: 0 })] }, 1600);
   expect(merger.store.listedProcesses()[0]?.[1].demand).toBe(1);
   merger.applyUpdate(2, { ...EMPTY_CHANGE, processes: [processOn(2, 1, { demand: 0.9 })] }, 2600);
   expect(merger.store.listedProcesses()[0]?.[1].demand).toBe(0.9);
   merger.setNodes([{ id: 1 }, { id: 2 }], 6000);
-  expect(nodesOf(merger)).toEqual({ [PID]: 2 }); // what it had started has ended
+  expect(nodesOf(merger)).toEqual({ [PID]: 2 }); // the child has exited
   merger.applyUpdate(2, { ...EMPTY_CHANGE, removedPids: [PID] }, 7000);
   expect(nodesOf(merger)).toEqual({});
 });
 
-test('of two nodes that tell of it the one it has moved to last is right, in any order', () => {
+test('prefers the report with the higher migration count, regardless of arrival order', () => {
   const merger = createTwoNodeCluster();
   merger.applyUpdate(2, { ...EMPTY_CHANGE, processes: [processOn(2, 1)] }, 100);
   merger.applyUpdate(1, { ...EMPTY_CHANGE, processes: [processOn(1, 0, { demand: 0.5 })] }, 200);
   expect(nodesOf(merger)).toMatchObject({ [PID]: 2 });
 });
 
-test('a silent node stands as it was; one that begins anew says what is, and nothing twice', () => {
+test('keeps the state of a silent node, and applies a new snapshot without duplicating log entries', () => {
   const merger = createTwoNodeCluster();
   merger.applyUpdate(1, { ...EMPTY_CHANGE, entries: [{ node: 1, timeMs: 9, text: 'one' }] }, 0);
   merger.setNodes([{ id: 1, state: 'dead' }, { id: 2 }], 60_000);
   expect(nodesOf(merger)).toEqual({ [PID]: 1, [PID + 1]: 1 });
   const entries = [{ node: 1, timeMs: 9, text: 'one' }, MIGRATION_ENTRY];
   merger.applyUpdate(1, { ...EMPTY_CHANGE, isSnapshot: true, processes: [processOn(1, 0)], entries }, 70_000);
-  expect(nodesOf(merger)).toEqual({ [PID]: 1 }); // what was written down before it began tells no news
+  // A migration entry in a snapshot is history, and must not relocate the process.
+  expect(nodesOf(merger)).toEqual({ [PID]: 1 });
   expect(merger.store.changesSince(0).entries).toHaveLength(2);
   merger.setNodes([{ id: 2 }], 80_000);
   expect(nodesOf(merger)).toEqual({});
   expect(merger.store.changesSince(1).removedNodes).toEqual([1]);
 });
 
-test('a node moves nobody of another home, and tells no more than a machine has', () => {
+test('ignores migration entries that are not from the home node, and caps the processes per node', () => {
   const merger = createTwoNodeCluster();
   merger.applyUpdate(2, { ...EMPTY_CHANGE, entries: [{ ...MIGRATION_ENTRY, node: 2 }] }, 0);
   expect(nodesOf(merger)).toMatchObject({ [PID]: 1 });
@@ -92,7 +94,7 @@ test('a node moves nobody of another home, and tells no more than a machine has'
   expect(merger.store.listedProcesses()).toHaveLength(10_002);
 });
 
-test('of what all nodes have written down the newest is told first', () => {
+test('starts a subscriber with the newest log entries of all nodes, in time order', () => {
   const merger = createTwoNodeCluster();
   for (const node of [1, 2]) {
     const entries = Array.from({ length: 200 }, (_, processOn) => ({

@@ -1,4 +1,5 @@
-// What a listener is told, however slow he is.
+// Tests which updates the subscribers of a watch stream receive from the versioned store, including
+// subscribers that are slow to accept updates.
 import { Subscribers } from '../../../../../agent/api/watch/subscribers';
 import { VersionedStore, type ClusterUpdate } from '../../../../../agent/api/watch/versioned-store';
 import { isProcessChangeSignificant } from '../../../../../agent/api/watch/change-thresholds';
@@ -7,7 +8,7 @@ import { sampleEntry, sampleProcess } from '../../../cli/standalone/samples';
 const row = (pid: number, demand = 1) => sampleProcess({ pid, demand });
 const pidsOf = ({ processes }: ClusterUpdate): (number | undefined)[] => processes.map(({ pid }) => pid);
 
-/** Listens, and is ready for the next change only when `ready` is called. */
+/** Adds a subscriber that records its updates and accepts the next update only after `ready` is called. */
 function subscribe(subscribers: Subscribers): {
   received: ClusterUpdate[];
   ready: () => void;
@@ -25,7 +26,7 @@ function subscribe(subscribers: Subscribers): {
   return subscriber;
 }
 
-test('first everything, then what is new; nothing new is not told', () => {
+test('sends a snapshot first, then only significant changes', () => {
   const store = new VersionedStore(isProcessChangeSignificant);
   const subscribers = new Subscribers(store, 0);
   store.setProcess(row(7), 0);
@@ -42,7 +43,7 @@ test('first everything, then what is new; nothing new is not told', () => {
   expect(only.received.slice(1).map(pidsOf)).toEqual([[8]]);
 });
 
-test('a slow one is told the newest when he is ready, in one change', () => {
+test('sends a slow subscriber the latest state in a single update', () => {
   const store = new VersionedStore(isProcessChangeSignificant);
   const subscribers = new Subscribers(store, 0);
   const [slow, quick] = [subscribe(subscribers), subscribe(subscribers)];
@@ -66,7 +67,7 @@ test('a slow one is told the newest when he is ready, in one change', () => {
   expect(slow.received).toHaveLength(2);
 });
 
-test('who has heard nothing while thousands have gone is told everything anew', () => {
+test('sends a new snapshot to a subscriber that missed thousands of removals', () => {
   const store = new VersionedStore(isProcessChangeSignificant);
   store.setProcess(row(1), 0);
   const heard = store.version;
@@ -79,7 +80,7 @@ test('who has heard nothing while thousands have gone is told everything anew', 
   expect(store.changesSince(store.version - 2)).toMatchObject({ isSnapshot: false, removedPids: [5999] });
 });
 
-test('a small difference is told late, a running process that sleeps never', () => {
+test('delays small changes and ignores switches between running and sleeping', () => {
   const before = sampleProcess({ demand: 1, state: 'R+' });
   expect(isProcessChangeSignificant(before, { ...before, demand: 1.08 }, 1000)).toBe(false);
   expect(isProcessChangeSignificant(before, { ...before, demand: 1.08 }, 6000)).toBe(true);

@@ -1,4 +1,5 @@
-// A job that cannot be begun again, though all was prepared for it.
+// Tests the cleanup when the automatic restart of a job fails after the preparation has succeeded. A job is a
+// process tree that krg checkpoints periodically and restarts after a failure.
 import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -11,7 +12,7 @@ let tempDir: string;
 beforeEach(() => (tempDir = mkdtempSync(join(tmpdir(), 'krg-jobs-'))));
 afterEach(() => rmSync(tempDir, { recursive: true, force: true }));
 
-test('no copy of its images is left when nobody can say which files it had open', async () => {
+test('removes the copy of the images if the list of open files cannot be read', async () => {
   const images = join(tempDir, '.v1.restart-x', 'images');
   const prepare = (): Promise<unknown> => {
     mkdirSync(images, { recursive: true });

@@ -1,4 +1,5 @@
-// Which files of a job are copied when it is saved, and which of them are put back.
+// Tests which files of a job are copied at a checkpoint, and which copies are rolled back at a restart. A job
+// is a process tree that krg checkpoints periodically and restarts after a failure.
 import { existsSync, mkdirSync, mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import {
@@ -23,7 +24,10 @@ interface Scenario {
   readonly run?: () => Promise<void>;
 }
 
-/** What a save has of a job with /a/base open. */
+/**
+ * Checkpoints the files of a job that has /a/base open for reading and writing, and returns the stored
+ * snapshot.
+ */
 async function checkpointFiles({
   existingFiles = { '/a/base': {} },
   mostBytes: maxBytes = Infinity,
@@ -50,7 +54,7 @@ async function checkpointFiles({
   return readFileSnapshot(complete);
 }
 
-test('journals beside a database are copied with it, or noted as not there', async () => {
+test('copies the journal files of a database, and records missing journals as absent', async () => {
   expect(await checkpointFiles({ existingFiles: { '/a/base': {}, '/a/base-journal': {} } })).toMatchObject({
     copied: [
       { path: '/a/base', isOpen: true },
@@ -73,13 +77,13 @@ test.each<[string, Scenario]>([
   ],
   ['not enough space for the copies: it is full', { mostBytes: 4095 }],
   ['copying failed: no disk', { run: () => Promise.reject(new Error('no disk')) }],
-])('it is saved without copies: %s', async (why, scenario) => {
+])('takes the checkpoint without file copies and records the reason: %s', async (why, scenario) => {
   const { copied, skipReason } = await checkpointFiles(scenario);
   expect(copied).toEqual([]);
   expect(skipReason).toContain(why);
 });
 
-test('a file whose name no program could be told is not copied', async () => {
+test('does not copy a file whose name is not valid UTF-8', async () => {
   const location = {
     version: 1,
     images: '',
@@ -97,7 +101,7 @@ test('a file whose name no program could be told is not copied', async () => {
   expect((await readFileSnapshot(location.complete)).skipReason).toContain('is not valid UTF-8');
 });
 
-test('nobody is asked anything for a job without such files', async () => {
+test('does no file access for a job without read-write files', async () => {
   const location = { version: 1, images: '', complete: join(scratch.path, 'none'), directory: '' };
   const copies = new JobFileSnapshotter({} as never, location, { maxBytes: 0, limitReason: '' }, jest.fn());
   await copies.takeSnapshot(TEST_USER, openFiles());
@@ -105,7 +109,7 @@ test('nobody is asked anything for a job without such files', async () => {
   expect(existsSync(location.complete)).toBe(false);
 });
 
-test('a database that another job writes to is left with its journals, and the rest is put back', () => {
+test('skips a database that another job writes, with its journals, and rolls back the other files', () => {
   const copied = ['/theirs', '/theirs-shm', '/own'].map((path) => ({
     path,
     mode: 384,

@@ -1,4 +1,5 @@
-// What a user's jobs may take of the disk.
+// Tests the per-user disk quota for the checkpoints of jobs (process trees that krg checkpoints
+// periodically).
 import { mkdirSync, mkdtempSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,7 +13,12 @@ let lib: string;
 beforeEach(() => (lib = mkdtempSync(join(tmpdir(), 'krg-ration-'))));
 afterEach(() => rmSync(lib, { recursive: true }));
 
-/** A save of a job that he has started, twice as large as his part of the disk. */
+/**
+ * Writes a checkpoint of a job that `USER` started. The checkpoint is twice as large as the quota in the
+ * test.
+ *
+ * @param user the credentials recorded in the manifest; null means root
+ */
 function writeCheckpoint(user: { readonly uid: number } | null): JobStore {
   const record: JobRecord = {
     ...{ id: 'boot.1.70000', pid: 70_000, comm: 'program', uid: USER, bootId: 'boot', startTicks: 1 },
@@ -30,7 +36,7 @@ function writeCheckpoint(user: { readonly uid: number } | null): JobStore {
 }
 
 test.each([{ uid: USER }, null])(
-  'a save counts as that of who started it, with the rights of %p',
+  "charges a checkpoint to the user who started the job, if the manifest's user is %p",
   async (user) => {
     const { blocks, bsize } = statfsSync(lib);
     const limits = { checkpoint_disk_percent: (100 * CHECKPOINT_BYTES) / 2 / (blocks * bsize) };
@@ -42,7 +48,8 @@ test.each([{ uid: USER }, null])(
     });
     expect(await ensureQuota(agent, store, { uid: USER + 1 }, 1)).toMatchObject({
       ok: true,
-      value: { capacity: { maxBytes: expect.any(Number) as number } }, // which is as much as it may take
+      // the size limit for the new checkpoint
+      value: { capacity: { maxBytes: expect.any(Number) as number } },
     });
   },
 );

@@ -1,4 +1,5 @@
-// After a start of its home a job is begun again only when no other node can be running it.
+// Tests the split-brain check: after a reboot, a home node restarts a job from its checkpoint only if no
+// other node can still be running the job.
 import { findPossibleLiveCopy } from '../../../../../agent/checkpoint/jobs/split-brain-check';
 import type { AgentContext } from '../../../../../agent/context';
 
@@ -11,17 +12,20 @@ const contextWith = (reply: Reply): Pick<AgentContext, 'config' | 'peers'> =>
   }) as unknown as Pick<AgentContext, 'config' | 'peers'>;
 
 test.each([
-  ['has none of it', { ok: true, value: { processes: [] } }, 0, undefined],
+  ['has no process of the job', { ok: true, value: { processes: [] } }, 0, undefined],
   [
-    'has it',
+    'still has the job',
     { ok: true, value: { processes: [{}] } },
     1e9,
     'n2 still has a copy of the job and is about to kill it',
   ],
-  ['is silent', { ok: false }, 59_000, 'n2 is unreachable and may still run the job'],
-  ['was silent for so long that it stands still there', { ok: false }, 61_000, undefined],
-])('another node %s', async (_label, reply, uptimeMs, expectedReason) => {
-  const reason = await findPossibleLiveCopy(contextWith(reply), [65_602], uptimeMs);
-  if (expectedReason === undefined) expect(reason).toBeUndefined();
-  else expect(reason).toContain(expectedReason);
-});
+  ['does not reply', { ok: false }, 59_000, 'n2 is unreachable and may still run the job'],
+  ['has been silent for so long that any copy there is frozen', { ok: false }, 61_000, undefined],
+])(
+  'decides whether a copy may be running when the other node %s',
+  async (_label, reply, uptimeMs, expectedReason) => {
+    const reason = await findPossibleLiveCopy(contextWith(reply), [65_602], uptimeMs);
+    if (expectedReason === undefined) expect(reason).toBeUndefined();
+    else expect(reason).toContain(expectedReason);
+  },
+);

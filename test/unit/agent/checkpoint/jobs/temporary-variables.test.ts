@@ -1,8 +1,9 @@
-// Which variables of a job say where its temporary files are, also by the word of a host.
+// Tests which environment variables are recorded as pointing to a job's temporary files. The list of
+// variables may come from an untrusted node.
 import { selectTemporaryVariables } from '../../../../../agent/checkpoint/temporary-files';
 import { isExported } from '../../../../../agent/migration/sandbox/exported-paths';
 
-test('$TMPDIR, and those that name something in such a directory', () => {
+test('selects TMPDIR and the variables that mention a temporary directory', () => {
   const environment = [
     'HOME=/home/anna',
     'OLDPWD=/tmp/a',
@@ -24,7 +25,7 @@ test.each([
   'TMPDIR=/lent/\0',
   'TMPDIR=lent',
   'TMPDIR=/lent/home',
-])('a host has nothing copied that it was not lent: %j', (text) =>
+])('ignores a variable from an untrusted node that names no exported directory: %j', (text) =>
   expect(
     selectTemporaryVariables(
       [text],

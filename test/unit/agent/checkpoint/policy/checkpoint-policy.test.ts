@@ -1,4 +1,5 @@
-// How often programs are saved, and which is next.
+// Tests the policy for periodic checkpoints: the interval, the backoff, the choice of the next job, and the
+// length of incremental chains.
 import fc from 'fast-check';
 import {
   meanTimeBetweenFailuresMs,
@@ -14,7 +15,7 @@ import {
 const MINUTE = 60_000;
 const DAY = 24 * 60 * MINUTE;
 
-test('Young: what a save costs, and how long the node lives', () => {
+test("derives the interval from the checkpoint cost and the mean time between failures (Young's formula)", () => {
   expect(meanTimeBetweenFailuresMs({ upMs: 0, failures: 0 })).toBe(30 * DAY);
   expect(meanTimeBetweenFailuresMs({ upMs: 30 * DAY, failures: 2 })).toBe(20 * DAY);
   expect(checkpointIntervalMs(200, { upMs: 0, failures: 0 }) / MINUTE).toBeCloseTo(16.97, 2);
@@ -22,13 +23,13 @@ test('Young: what a save costs, and how long the node lives', () => {
 
 test.each([
   ['a short freeze', 1, 0, 5],
-  ['all CPUs taken for 1.5 s', 1500, 0, 30],
-  ['a node that dies all the time', 1500, 1000, 5],
-])('%s: between 5 and 30 minutes', (_what, costMs, failures, minutes) => {
+  ['a checkpoint that takes all CPUs for 1.5 s', 1500, 0, 30],
+  ['a node that fails very often', 1500, 1000, 5],
+])('clamps the interval to between 5 and 30 minutes for %s', (_what, costMs, failures, minutes) => {
   expect(checkpointIntervalMs(costMs, { upMs: 0, failures })).toBe(minutes * MINUTE);
 });
 
-test('what fails is tried later and later, and as before when it was saved', () => {
+test('backs off exponentially after failures, and returns to the interval after a success', () => {
   let plan = { dueMs: 0, failures: 0 };
   const delays = [1, 2, 3, 4, 20].map(
     () => (plan = scheduleAfter(plan, 'failed', 0, 10 * MINUTE)).dueMs / MINUTE,
@@ -44,7 +45,7 @@ const jobOf = (uid: number, dueMs: number): { record: { uid: number }; plan: Che
   plan: { dueMs, failures: 0 },
 });
 
-test('whichever has waited longest is next, and none before its time', () => {
+test('picks the most overdue job, and no job that is not yet due', () => {
   const times = fc.array(fc.integer({ min: 0, max: 100 }));
   fc.assert(
     fc.property(times, fc.nat(100), (dueTimes, now) => {
@@ -56,7 +57,7 @@ test('whichever has waited longest is next, and none before its time', () => {
   );
 });
 
-test('nobody waits for the thousand jobs of another user, or for the one that is being saved', () => {
+test("does not delay a user behind the 1000 jobs of another user, or behind that user's running checkpoint", () => {
   const many = Array.from({ length: 1000 }, (_, index) => jobOf(1, index));
   const last = jobOf(2, 5000);
   expect(pickNextJob([...many, last], 6000, new Map([[1, 5999]]))).toBe(last);
@@ -74,10 +75,10 @@ test('nobody waits for the thousand jobs of another user, or for the one that is
 });
 
 test.each([
-  ['on a whole one', [100], true],
-  ['on some that are small beside it', [100, 20, 20], true],
-  ['not on more than it is worth', [100, 20, 40], false],
-  ['not on eight', [100, 1, 1, 1, 1, 1, 1, 1], false],
-])('a save builds %s', (_what, parts, expected) => {
+  ['one full checkpoint', [100], true],
+  ['a full checkpoint and small increments', [100, 20, 20], true],
+  ['increments that exceed half the full size', [100, 20, 40], false],
+  ['eight layers', [100, 1, 1, 1, 1, 1, 1, 1], false],
+])('decides whether to extend a chain of %s', (_what, parts, expected) => {
   expect(mayExtendChain(parts)).toBe(expected);
 });

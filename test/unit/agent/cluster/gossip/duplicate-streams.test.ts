@@ -1,4 +1,5 @@
-// Two nodes that dial each other at once, over a network or on machines of any speed, come to one stream.
+// Tests that two nodes that dial each other simultaneously end up with a single gossip stream, whatever the
+// network latency.
 import { EventEmitter } from 'node:events';
 import { connectivityState, type ServerDuplexStream } from '@grpc/grpc-js';
 import {
@@ -26,25 +27,28 @@ const { requestSerialize: encode, requestDeserialize: decode } = (
 const dialing: ExistingStream = { open: false, epoch: 0, dial: 0 };
 const open: ExistingStream = { open: true, epoch: 7, dial: 3 };
 
-describe('which of two streams stays', () => {
-  test('of two that cross, both ends keep the one of the smaller id', () => {
+describe('choosing between two streams', () => {
+  test('keeps the stream from the lower node ID at both ends after simultaneous dials', () => {
     expect(shouldKeepExisting(dialing, 1, 2, { epoch: 7, dial: 4 })).toBe(true);
     expect(shouldKeepExisting(dialing, 2, 1, { epoch: 7, dial: 4 })).toBe(false);
   });
 
-  test('an open one is replaced by one dialled later, and not by one that was long under way', () => {
+  test('replaces an open stream with a later dial, but not with a delayed earlier dial', () => {
     expect(shouldKeepExisting(open, 1, 2, { epoch: 7, dial: 4 })).toBe(false);
     expect(shouldKeepExisting(open, 1, 2, { epoch: 7, dial: 3 })).toBe(true);
     expect(shouldKeepExisting(open, 2, 1, { epoch: 7, dial: 2 })).toBe(true);
   });
 
-  test('one to an earlier run of the peer goes, and one from an earlier run does not come', () => {
+  test('prefers the stream with the newer epoch after the peer restarts', () => {
     expect(shouldKeepExisting(open, 1, 2, { epoch: 8, dial: 1 })).toBe(false);
     expect(shouldKeepExisting(open, 2, 1, { epoch: 6, dial: 4 })).toBe(true);
   });
 });
 
-/** One end of a call whose messages take `delayMs`. What the peer has not read when it is cancelled is lost. */
+/**
+ * One end of a fake gRPC stream with a latency of `delayMs`. Cancelling the stream loses all messages that
+ * the peer has not yet received.
+ */
 class SlowCall extends EventEmitter {
   readonly writableLength = 0;
   peerEnd!: SlowCall;
@@ -82,12 +86,12 @@ class SlowDial extends SlowCall {
   }
 }
 
-describe('two nodes that dial at once', () => {
+describe('two nodes that dial simultaneously', () => {
   beforeEach(() => jest.useFakeTimers());
   afterEach(() => jest.useRealTimers());
 
-  // a connection takes two round trips, so the last one takes three seconds
-  test.each([1, 200, 400, 700])('keep one stream when a message takes %d ms', (delayMs) => {
+  // Connecting takes two round trips, which is about three seconds at the highest latency.
+  test.each([1, 200, 400, 700])('keep one stream at a latency of %d ms', (delayMs) => {
     const ids = [1, 2] as const;
     const disruptions: string[] = [];
     const nodes = new Map<number, GossipStreams>();
@@ -119,7 +123,8 @@ describe('two nodes that dial at once', () => {
       streams.maintain(new Set(), performance.now());
       nodes.set(id, streams);
     }
-    jest.advanceTimersByTime(1000); // both have been there for a while, as when a machine has joined
+    // Both agents have run for a while before dialing, as when a machine has just joined.
+    jest.advanceTimersByTime(1000);
     for (let elapsedMs = 0; elapsedMs < 20_000; elapsedMs += 100) {
       for (const id of ids)
         nodes.get(id)?.maintain(new Set(ids.filter((candidate) => candidate !== id)), performance.now());

@@ -1,5 +1,5 @@
-// A stream of gossip is believed under the id in its opener's certificate only: no node speaks in another
-// one's name.
+// Tests the authentication of incoming gossip streams. A stream is accepted only under the node ID in the
+// dialer's certificate, so no node can impersonate another node.
 import { EventEmitter } from 'node:events';
 import { PassThrough } from 'node:stream';
 import type { ServerDuplexStream } from '@grpc/grpc-js';
@@ -17,7 +17,7 @@ class FakeCall extends EventEmitter {
     this.written.push(message);
   }
   end(): void {
-    /* nobody listens */
+    /* the fake has no peer to notify */
   }
 }
 
@@ -25,7 +25,7 @@ test.each([
   [2, [2]],
   [3, []],
   [0, []],
-])('a hello of node 2 with the certificate of %j opens %j', (certificateNodeId, opened) => {
+])('a hello from node 2 with the certificate of node %j opens streams to %j', (certificateNodeId, opened) => {
   const streams = new GossipStreams(peers, 1);
   streams.start();
   const call = new FakeCall();
@@ -44,9 +44,9 @@ test.each([
   expect(call.written.some(({ bye }) => bye === true)).toBe(opened.length === 0);
 });
 
-test('a stream that comes in while the agent starts is heard when somebody listens', () => {
+test('accepts a stream that arrives before the agent has finished starting', () => {
   const streams = new GossipStreams(peers, 1);
-  const call = new PassThrough({ objectMode: true }); // keeps what nobody has read yet, as a real one
+  const call = new PassThrough({ objectMode: true }); // buffers unread messages, like a real stream
   streams.accept(call as unknown as ServerDuplexStream<GossipMessage__Output, GossipMessage>, 2);
   call.write({ hello: { from: 2, epoch: 7, dialCount: 1 }, swim: [], facts: [], window: null, bye: false });
   const opened = new Promise((resolve) => streams.on('opened', resolve));

@@ -1,4 +1,6 @@
-// The pure parts of gossip: what goes over the wire, and what the journal says.
+// Tests the parts of gossip that do no I/O: the wire encoding of SWIM messages and load reports, and the
+// journal entries about membership changes. "Facts" are a node's rarely changing properties, such as its CPU
+// count. An epoch identifies one run of an agent, and derives from the agent's start time.
 import {
   type LoadWindow__Output,
   type NodeFacts__Output,
@@ -40,7 +42,7 @@ const { responseSerialize: encodeReply, responseDeserialize: decodeReply } = (
 ).Reserve;
 const BOOT_ID = '0f8fad5b-d9cb-469f-a165-70867728950e';
 
-describe('messages of the failure detector', () => {
+describe('failure detector messages', () => {
   const updates = [
     {
       nodeId: 3,
@@ -66,7 +68,7 @@ describe('messages of the failure detector', () => {
   ];
 
   test.each(messages.map((message) => [message.kind, message] as const))(
-    '%s arrives as it was sent',
+    '%s survives encoding and decoding',
     (_, message) => {
       expect(decode(encode({ swim: [encodeSwimMessage(message)] })).swim.map(decodeSwimMessage)).toEqual([
         message,
@@ -74,7 +76,7 @@ describe('messages of the failure detector', () => {
     },
   );
 
-  test('a probe asks, its answer answers, and news do neither', () => {
+  test('classifies only pings and acks as probe traffic', () => {
     const classified = messages.map((message) => [
       message.kind,
       classifyProbe({ swim: [encodeSwimMessage(message)] }),
@@ -91,7 +93,7 @@ describe('messages of the failure detector', () => {
     expect(classifyProbe({ window: { wantsReply: true, reports: [] } })).toBeUndefined();
   });
 
-  test('nobody has the last word by an agent that would have been started after today', () => {
+  test('drops updates whose epoch is far in the future', () => {
     const [nowS, yearS] = [1_795_000_000, 31_536_000];
     const messageWithEpoch = (epoch: number): GossipMessage__Output =>
       decode(
@@ -108,10 +110,11 @@ describe('messages of the failure detector', () => {
       );
     const { swim, facts, window } = dropFutureEpochs(messageWithEpoch(nowS + yearS), nowS);
     expect([swim[0]?.rumors, facts, window?.reports]).toEqual([[], [], []]);
-    expect(dropFutureEpochs(messageWithEpoch(nowS + 43_200), nowS)).toEqual(messageWithEpoch(nowS + 43_200)); // a clock in local time
+    // A skew of 12 hours is tolerated, because a clock may be set to local time instead of UTC.
+    expect(dropFutureEpochs(messageWithEpoch(nowS + 43_200), nowS)).toEqual(messageWithEpoch(nowS + 43_200));
   });
 
-  test('what nobody knows is passed over', () => {
+  test('ignores unknown message kinds', () => {
     expect(
       decodeSwimMessage({ kind: 99, seq: 0, target: 0, wantsReply: false, answered: false, rumors: [] }),
     ).toBeUndefined();
@@ -120,14 +123,14 @@ describe('messages of the failure detector', () => {
     ).toBeUndefined();
   });
 
-  test('boot ids are 16 bytes', () => {
+  test('encodes a boot ID in 16 bytes', () => {
     expect(encodeBootId(BOOT_ID)).toHaveLength(16);
     expect(decodeBootId(encodeBootId(BOOT_ID))).toBe(BOOT_ID);
     expect(decodeBootId(Buffer.from('short'))).toBe('');
   });
 });
 
-describe('reports of load', () => {
+describe('load reports', () => {
   const entry: WireEntry = {
     nodeId: 1,
     name: 'n1',
@@ -184,7 +187,7 @@ describe('reports of load', () => {
     return { facts, window: window ?? { wantsReply: false, reports: [], rows: [], columns: 0 } };
   };
 
-  test('arrive as they were sent, with what people see', () => {
+  test('survive encoding and decoding, including the display metrics', () => {
     const { facts, reports } = createSender().encodeUpdates([entry], new Map());
     const { facts: receivedFacts, window } = roundTrip({ facts, window: { reports } });
     const receiver = new LoadReportStore((id) => ids.has(id), nameOf);
@@ -203,7 +206,7 @@ describe('reports of load', () => {
     });
   });
 
-  test('travel with an answer to a question for room, without the facts, which its asker has from the gossip', () => {
+  test('are usable from a Reserve reply once gossip has delivered the node facts', () => {
     const { facts, reports } = createSender().encodeUpdates([entry], new Map());
     const reply = decodeReply(
       encodeReply({ granted: false, runnable: 2, refusalKind: 'busy', reason: 'full', updates: reports }),
@@ -214,7 +217,7 @@ describe('reports of load', () => {
     expect(receiver.decodeUpdates([], { reports: reply.updates }, 2, 1000)).toEqual([entry]);
   });
 
-  test('take at most 41 bytes, and facts are told once on each stream', () => {
+  test('take at most 41 bytes, because facts are sent once per stream', () => {
     const reports = createSender();
     const sent = new Map<number, number>();
     expect(reports.encodeUpdates([entry], sent).facts).toHaveLength(1);
@@ -224,7 +227,7 @@ describe('reports of load', () => {
     expect(reports.encodeUpdates([entry], new Map()).facts).toHaveLength(1);
   });
 
-  test('facts that have changed are told again', () => {
+  test('include the facts again after the facts change', () => {
     const reports = createSender();
     const sent = new Map<number, number>();
     reports.encodeUpdates([entry], sent);
@@ -258,7 +261,7 @@ describe('reports of load', () => {
     expect(reports.encodeUpdates([entry], sent).facts).toMatchObject([{ cpus: 1, version: 2 }]);
   });
 
-  test('an older report, one of ourselves and one of a stranger change nothing', () => {
+  test('are ignored if stale, about the receiver itself, or about a non-member', () => {
     const { facts, reports } = createSender().encodeUpdates([entry], new Map());
     const { facts: receivedFacts, window } = roundTrip({ facts, window: { reports } });
     const receiver = new LoadReportStore((id) => ids.has(id), nameOf);
@@ -275,7 +278,7 @@ describe('reports of load', () => {
   });
 });
 
-describe('what the journal says', () => {
+describe('journal entries', () => {
   const nameOf = (id: number): string => `n${id}`;
   const change = {
     kind: 'changed',
@@ -291,7 +294,9 @@ describe('what the journal says', () => {
     [{ ...change, status: 'alive' as const, previous: 'alive' as const }, 'the agent of n3 restarted'],
     [{ ...change, status: 'alive' as const, rebooted: true }, 'n3 was rebooted'],
     [{ ...change, status: 'left' as const }, 'n3 has left'],
-  ])('%o', (effect, expectedMessage) => expect(describeChange(effect, nameOf)).toBe(expectedMessage));
+  ])('describes %o', (effect, expectedMessage) =>
+    expect(describeChange(effect, nameOf)).toBe(expectedMessage),
+  );
 
   function createDetector(): { detector: FailureDetector; sent: string[] } {
     const members = [{ id: 1 }, { id: 3 }];
@@ -303,7 +308,7 @@ describe('what the journal says', () => {
     return { detector, sent };
   }
 
-  test('of nodes that start one after another it says that they are there, and no more', () => {
+  test('logs only the arrival of a starting node, and omits a refuted suspicion', () => {
     const { detector, sent } = createDetector();
     const receiveStatus = (status: 'alive' | 'dead' | 'suspect', generation: number): void =>
       detector.step({
@@ -330,7 +335,7 @@ describe('what the journal says', () => {
     ]);
   });
 
-  test('a member that says all the time that it was started anew does not fill it', () => {
+  test('rate-limits entries about a member that keeps announcing restarts', () => {
     const { detector, sent } = createDetector();
     detector.onConnected(3);
     const update = { nodeId: 3, status: 'alive', generation: 0, bootId: '', by: 3 } as const;

@@ -1,5 +1,6 @@
-// Reports as rows of figures: that they arrive as they were, and that an agent that does not know rows is
-// told in the old way.
+// Tests the compact encoding of load reports as rows of integers, and the fallback to named fields for agents
+// that do not support rows. A row omits the epoch (the ID of an agent's run) if the receiver can take the
+// epoch from the node's facts, which are sent separately.
 import { EventEmitter } from 'node:events';
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { unpackRows, packRows } from '../../../../../agent/cluster/gossip/load-rows';
@@ -41,8 +42,8 @@ const report = (node: number, epoch = EPOCH): LoadReport__Output => ({
   unusedPercent: 12,
 });
 
-describe('rows', () => {
-  test('arrive as they were, with the epochs of the facts heard before and with them', () => {
+describe('packed rows', () => {
+  test('survive a round trip, taking epochs from earlier or accompanying facts', () => {
     const facts = [{ node: 2, epoch: EPOCH + 2 }];
     const message = roundTrip({
       facts,
@@ -59,7 +60,7 @@ describe('rows', () => {
     });
   });
 
-  test('a report of another life than the facts keeps its epoch, and one without facts as well', () => {
+  test('keep the epoch of a report whose facts are missing or have another epoch', () => {
     const reports = [report(1, EPOCH - 9), report(2)];
     const message = roundTrip({
       window: packRows({ wantsReply: false, reports }, (node) => (node === 1 ? EPOCH : undefined)),
@@ -67,14 +68,14 @@ describe('rows', () => {
     expect(unpackRows(message, new Map([[1, EPOCH]])).window?.reports).toEqual(reports);
   });
 
-  test('figures that a later version adds are passed over, and a row whose facts were not heard is, too', () => {
+  test('ignore columns that a later version adds, and skip a row with unknown facts', () => {
     const { rows = [], columns = 0 } = packRows({ reports: [report(1)] }, () => EPOCH);
     const longer = roundTrip({ window: { rows: [...rows, 7, ...rows, 7], columns: columns + 1 } });
     expect(unpackRows(longer, new Map([[1, EPOCH]])).window?.reports).toEqual([report(1), report(1)]);
     expect(unpackRows(longer, new Map()).window?.reports).toEqual([]);
   });
 
-  test('a peer that tells of nodes that cannot be does not fill the memory', () => {
+  test('store no epoch for an impossible node ID, which bounds memory use', () => {
     const epochs = new Map<number, number>();
     unpackRows(
       roundTrip({
@@ -88,14 +89,14 @@ describe('rows', () => {
     expect([...epochs.keys()]).toEqual([1]);
   });
 
-  test.each([[0], [99]])('rows of %i figures that are not there are none', (columns) => {
+  test.each([[0], [99]])('yield no reports for the invalid column count %i', (columns) => {
     expect(
       unpackRows(roundTrip({ window: { rows: [1, 2, 3], columns } }), new Map([[1, EPOCH]])).window?.reports,
     ).toEqual([]);
   });
 });
 
-describe('a stream', () => {
+describe('a gossip stream', () => {
   const owner: StreamOwner = {
     onHello: (stream) => {
       stream.peer = 2;
@@ -105,7 +106,9 @@ describe('a stream', () => {
     onEnded: () => undefined,
   };
 
-  /** What a peer that says hello in this way is sent of nodes 1 and 2, itself. */
+  /**
+   * Sends the load reports of nodes 1 and 2 to node 2, which has sent `hello`. Returns the message written.
+   */
   async function sentTo(hello: { readonly acceptsRows?: boolean }): Promise<GossipMessage | undefined> {
     const written: GossipMessage[] = [];
     const call = Object.assign(new EventEmitter(), {
@@ -125,11 +128,11 @@ describe('a stream', () => {
     return written[0];
   }
 
-  test('tells a peer that does not say that it reads rows each report by itself, and nothing about the peer', async () => {
+  test('sends named fields to a peer without row support, and omits the report about that peer', async () => {
     expect((await sentTo({}))?.window).toEqual({ wantsReply: true, reports: [report(1)] });
   });
 
-  test('tells one that says so rows', async () => {
+  test('sends rows to a peer that announces row support', async () => {
     expect((await sentTo({ acceptsRows: true }))?.window).toMatchObject({
       reports: [],
       rows: expect.arrayContaining([86_400]) as number[],

@@ -1,5 +1,5 @@
-// Whom the authority takes in: each id once, whatever is lost or restarted in between; one machine for a
-// token that is for one.
+// Tests how the cluster's certificate authority admits machines. Each node ID is issued only once, even
+// across restarts and data loss, and a single-use token admits only one machine.
 import { X509Certificate } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -39,7 +39,7 @@ beforeEach(() => {
 });
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
-/** The authority of a node that has just been started, knowing what `kept` says. */
+/** Starts an authority, as after an agent restart, with the roster (member list) stored in `rosterDir`. */
 function startAuthority(rosterDir = lib): { authority: Authority; roster: Roster } {
   const roster = new Roster(rosterDir, caPem);
   const peers = {
@@ -73,7 +73,7 @@ const admitMachine = async (
   return admitted.ok ? (admitted.value.id ?? 0) : formatRefusal(admitted.error);
 };
 
-test('machines that ask at once get different ids, and one that asks again its own', async () => {
+test('gives concurrent machines distinct IDs, and a retrying machine the same ID', async () => {
   const { authority, roster } = startAuthority();
   const token = createToken(authority);
   expect(await Promise.all([0, 1, 2, 0].map((machine) => admitMachine(authority, token, machine)))).toEqual([
@@ -84,15 +84,15 @@ test('machines that ask at once get different ids, and one that asks again its o
   expect(await admitMachine(startAuthority().authority, token, 1)).toBe(3);
 });
 
-test('an id whose certificate was lost is not given to anybody else', async () => {
+test('does not reissue an ID whose certificate was lost', async () => {
   const { authority } = startAuthority();
   expect(await admitMachine(authority, createToken(authority), 0)).toBe(2);
-  // the roster is gone, and what was answered is not
+  // The roster is lost, but the authority's record of issued IDs survives.
   const restarted = startAuthority(join(lib, 'nothing-kept')).authority;
   expect(await admitMachine(restarted, createToken(restarted), 1)).toBe(3);
 });
 
-test('a removed node keeps its id to itself, and its machine gets another one', async () => {
+test('retires the ID of a removed node and gives its machine a new ID', async () => {
   const { authority, roster } = startAuthority();
   const token = createToken(authority);
   expect(await admitMachine(authority, token, 0)).toBe(2);
@@ -100,7 +100,7 @@ test('a removed node keeps its id to itself, and its machine gets another one', 
   expect(await admitMachine(authority, token, 0)).toBe(3);
 });
 
-test('a token for one machine is for one, also after a restart', async () => {
+test('admits only one machine with a single-use token, even after a restart', async () => {
   const { authority } = startAuthority();
   const token = createToken(authority, true);
   expect([await admitMachine(authority, token, 0), await admitMachine(authority, token, 0)]).toEqual([2, 2]);
@@ -117,14 +117,14 @@ test.each([
   [{ address: '::1' }, refusalText('invalid-node-endpoint')],
   [{ port: 0 }, refusalText('invalid-node-endpoint')],
   [{ requestPem: 'nonsense' }, refusalText('invalid-signing-request')],
-])('%j is refused, and costs neither an id nor the token', async (overrides, expectedMessage) => {
+])('refuses %j without consuming an ID or the token', async (overrides, expectedMessage) => {
   const { authority } = startAuthority();
   const token = createToken(authority, true);
   expect(await admitMachine(authority, token, 0, overrides)).toMatch(expectedMessage);
   expect(await admitMachine(authority, token, 1)).toBe(2);
 });
 
-test('who comes with a token of a user hosts his tasks and nothing else, also when his certificate is renewed', async () => {
+test('admits only rootless agents with a user token, and keeps that role on renewal', async () => {
   const { authority, roster } = startAuthority();
   const owner = { uid: 1000, gid: 100 };
   const created = authority.tokens.create(1, false, now.getTime(), owner);
@@ -143,7 +143,7 @@ test('who comes with a token of a user hosts his tasks and nothing else, also wh
   expect(roster.nodes[1]?.owner).toBeUndefined();
 });
 
-test('who comes with a token for hosts is one, also when its certificate is renewed', async () => {
+test('admits an untrusted node with an untrusted token, and keeps that role on renewal', async () => {
   const { authority } = startAuthority();
   const created = authority.tokens.create(1, false, now.getTime(), undefined, true);
   const untrustedToken = parseToken(created.ok ? created.value : '')?.id ?? '';
@@ -161,7 +161,7 @@ test('who comes with a token for hosts is one, also when its certificate is rene
   ]);
 });
 
-test('one token brings in no more agents of a user than four, for each has an id for good', async () => {
+test('admits at most four rootless agents per token, because each uses up an ID', async () => {
   const { authority, roster } = startAuthority();
   const created = authority.tokens.create(1, false, now.getTime(), { uid: 1000, gid: 100 });
   const token = parseToken(created.ok ? created.value : '')?.id ?? '';
@@ -173,13 +173,13 @@ test('one token brings in no more agents of a user than four, for each has an id
     });
   for (const id of [2, 3, 4, 5]) {
     expect(await join(0)).toBe(id);
-    roster.remove(authority.createRemoval(id)); // his id is not given out again
+    roster.remove(authority.createRemoval(id)); // removal does not free the ID
   }
   expect(await join(0)).toMatch(refusalText('token-rejected'));
   expect(await admitMachine(authority, createToken(authority), 1)).toBe(6);
 });
 
-test('with all ids given out nobody is taken in', async () => {
+test('refuses new machines once all IDs have been issued', async () => {
   const { authority } = startAuthority();
   writeFileSync(join(lib, 'authority/ids/1.json'), '62');
   const token = createToken(authority);

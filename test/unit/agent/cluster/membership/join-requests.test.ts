@@ -1,4 +1,7 @@
-// Machines that ask to join without a token, over the real port: who is let in as what, and whose clock is set.
+// Tests joining without a token, as netbooted machines do, over a real TLS port. A machine displays an
+// approval code and waits until root approves the code. The tests cover who is admitted under which node ID,
+// and when a machine's clock is set. A remembered machine rejoins without approval by signing a challenge
+// with a key that is normally sealed in its TPM.
 import { generateKeyPairSync, type KeyPairKeyObjectResult } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -79,7 +82,10 @@ afterAll(() => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-/** What root hears, or the node that a machine became. */
+/**
+ * Runs a `krgadm netboot` action as root. Returns the error message, or the approved machine's node ID (0 if
+ * the reply lists no machine).
+ */
 async function act(action: string, approvalCode = '', remember = false): Promise<string | number> {
   const request: PendingJoinsRequest__Output = {
     action,
@@ -92,10 +98,10 @@ async function act(action: string, approvalCode = '', remember = false): Promise
   return result.ok ? (result.value.machines?.[0]?.id ?? 0) : formatRefusal(result.error);
 }
 
-/** A machine that waits, by calls of its own. */
+/** A pending join request that the test drives with direct RPCs. */
 interface JoinAttempt {
   readonly first: ApprovalReply__Output;
-  /** Which node it became. */
+  /** Resolves with the assigned node ID. */
   readonly joined: Promise<number | undefined>;
   readonly prove: (signature: Buffer) => Promise<void>;
   readonly sign: (keyPair: KeyPairKeyObjectResult) => Buffer;
@@ -106,7 +112,10 @@ interface PendingJoin {
   readonly completion: Promise<Result<Config['node']>>;
 }
 
-/** A machine with nothing on its disk asks. All are this one, so they have its card and firmware. */
+/**
+ * Requests to join as a machine with an empty disk. All such machines are really the test machine, so they
+ * share one MAC address and product UUID.
+ */
 async function ask(
   name: string,
   setTime?: (timeMs: number) => void,
@@ -132,7 +141,7 @@ async function ask(
   });
 }
 
-test('who says that he is a node that is there is not let in; when that is gone he is it again', async () => {
+test('refuses a machine that claims to be a live node, and restores its ID once that node is down', async () => {
   const first = await ask('m1');
   expect(await act('approve', first.number)).toBe(2);
   expect(await first.completion).toMatchObject({
@@ -149,7 +158,7 @@ test('who says that he is a node that is there is not let in; when that is gone 
   expect(await again.completion).toMatchObject({ ok: true, value: { id: 2 } });
 });
 
-/** One of many machines asks, each with a product of its own; returns the number on its screen. */
+/** Submits a join request from a machine with the given product UUID, and returns the approval code. */
 async function submitRequest(productUuid: string, name: string, address: string): Promise<string> {
   const { requestPem } = await createSigningRequest();
   const call = { getPeer: () => '10.0.0.7:1', on: jest.fn(), write: jest.fn(), end: jest.fn() };
@@ -162,7 +171,7 @@ async function submitRequest(productUuid: string, name: string, address: string)
   return firstReply.approvalCode;
 }
 
-test('one address that asks without end gets no more ids than the door is open for', async () => {
+test('admits no more machines than a bulk approval allows, despite a flood of requests', async () => {
   const before = agent.peers.members.length;
   await joinRequests.handle({
     action: 'approve',
@@ -181,7 +190,7 @@ test('one address that asks without end gets no more ids than the door is open f
   await act('deny');
 });
 
-test('machines that come back with the addresses of each other are the nodes that they were', async () => {
+test('keeps the IDs of machines that return with swapped addresses', async () => {
   const joinAndApprove = async (product: string, address: string): Promise<string | number> =>
     act('approve', await submitRequest(product, `pc-${product}`, address));
   const [first, second] = [await joinAndApprove('x', '10.0.1.1'), await joinAndApprove('y', '10.0.1.2')];
@@ -195,14 +204,16 @@ test('machines that come back with the addresses of each other are the nodes tha
   );
 });
 
-describe('one that is remembered', () => {
+describe('a remembered machine', () => {
   const [ownKeys, foreignKeys] = [generateKeyPairSync('ed25519'), generateKeyPairSync('ed25519')];
   const publicKey = ownKeys.publicKey.export({ format: 'jwk' }).x ?? '';
   const clients: JoinClient[] = [];
   let id: number;
   afterAll(() => clients.forEach((client) => client.close()));
 
-  /** Asks as that machine, whose name, card and firmware anybody can know. */
+  /**
+   * Requests to join with the remembered machine's name, MAC address and product UUID, which are all public.
+   */
   async function claimIdentity(sealedKey = 'sealed last'): Promise<JoinAttempt> {
     const client = createJoinClient({ host: '127.0.0.1', port }, caPem, () => undefined);
     clients.push(client);
@@ -236,7 +247,7 @@ describe('one that is remembered', () => {
     );
   };
 
-  test('is let in by its key, and nobody by what can be known of it', async () => {
+  test('is admitted by its key, while an impostor with its public details is not', async () => {
     const machine = await claimIdentity('sealed');
     expect(machine.first.sealedKey).toBe('');
     id = Number(await act('approve', machine.first.approvalCode, true));
@@ -252,7 +263,7 @@ describe('one that is remembered', () => {
     await act('deny');
   });
 
-  test('waits until the node that it was is down, and is a stranger once root has taken it back', async () => {
+  test('waits until its previous node is down, and needs approval again once root forgets or denies it', async () => {
     const rejoinEarly = async (): Promise<JoinAttempt> => {
       alive.add(id);
       const machine = await claimIdentity();
@@ -271,7 +282,8 @@ describe('one that is remembered', () => {
     expect(await isWaiting(forgotten)).toBe(true);
     expect(await act('approve', forgotten.first.approvalCode, true)).toBe(id);
 
-    await act('deny', (await claimIdentity()).first.approvalCode); // of somebody who only says that he is it
+    // Denying an unproven claim must not make the cluster forget the real machine.
+    await act('deny', (await claimIdentity()).first.approvalCode);
     expect((await claimIdentity()).first.sealedKey).toBe('sealed last');
     await act('deny', (await rejoinEarly()).first.approvalCode);
     expect((await claimIdentity()).first.sealedKey).toBe('');
@@ -279,7 +291,7 @@ describe('one that is remembered', () => {
   });
 });
 
-test('nothing is told to another cluster, nor to another node of the same', async () => {
+test('sends no request to another cluster or to a node other than the first', async () => {
   expect(await (await ask('m4', undefined, { authority: 'A'.repeat(43) })).completion).toMatchObject({
     error: {
       message: refusal('wrong-cluster', { host: '127.0.0.1', port, source: '--authority' }).message,
@@ -309,7 +321,7 @@ test('nothing is told to another cluster, nor to another node of the same', asyn
   other.close();
 });
 
-test('a clock that is years behind is set by that of the cluster, if it may be', async () => {
+test('sets a clock that is years behind from the cluster, only if permitted', async () => {
   const now = Date.now();
   const setTimes: number[] = [];
   const clock = jest.spyOn(Date, 'now').mockReturnValue(now - 3 * YEAR_MS);
@@ -331,7 +343,7 @@ test('a clock that is years behind is set by that of the cluster, if it may be',
   expect(Math.abs((setTimes[0] ?? 0) - now)).toBeLessThan(60_000);
 });
 
-test('whether machines may ask survives a restart of the agent', async () => {
+test('remembers across agent restarts whether join requests are allowed', async () => {
   const restarted = (): boolean => new JoinRequests(agent, {} as Authority, () => undefined).isAllowed;
   expect(restarted()).toBe(true);
   const waiting = await ask('m3');
@@ -341,9 +353,9 @@ test('whether machines may ask survives a restart of the agent', async () => {
   expect(await (await ask('m3')).completion).toMatchObject({ error: { message: JOIN_DISABLED_MESSAGE } });
 });
 
-test('each has a number of its own, and one address keeps no other out', () => {
+test('gives each waiting request a unique code, and lets no address crowd out the others', () => {
   let counter = 0;
-  const list = new WaitingList<{ address: string }>(() => (counter += 1) % 70); // numbers come up again
+  const list = new WaitingList<{ address: string }>(() => (counter += 1) % 70); // the generator repeats codes
   const paths = Array.from({ length: 59 }, (_, count) => list.add({ address: `a${count}` }));
   expect(new Set(paths.map((place) => place?.number)).size).toBe(59);
   list.add({ address: 'a7' });

@@ -1,4 +1,5 @@
-// The port where machines join, which everybody in the network reaches while a token is good.
+// Tests the connection limits of the join port, which anyone on the network can reach while a join token is
+// valid.
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
@@ -13,7 +14,7 @@ import { JoinTokens } from '../../../../../agent/cluster/membership/join-tokens'
 import type { ClusterContext } from '../../../../../agent/cluster/membership/cluster-context';
 import { callUnary, freePort, methodsOf, openSession } from '../../../../helpers/peer-server';
 
-test('a room has place there; who holds connections without end keeps nobody out and fills no log', async () => {
+test('accepts a classroom of 200 machines, and withstands a connection flood with a single warning', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-join-'));
   const [port, now] = [await freePort(), new Date()];
   const ca = await createAuthority('ours', now);

@@ -1,4 +1,5 @@
-// What the first node reads of what anybody may send to it by multicast DNS.
+// Tests the size filter on the multicast DNS queries that anyone on the network can send to the cluster's
+// first node.
 import { isSmallQuery } from '../../../../../agent/cluster/membership/mdns-announcement';
 
 const [PTR, INTERNET] = [12, 1];
@@ -10,7 +11,7 @@ function mdnsQuery(name: readonly string[], count: number): Buffer {
   return Buffer.from([0, 0, 0, 0, count >> 8, count & 255, 0, 0, 0, 0, 0, 0, ...first, ...repeats]);
 }
 
-test('a question for the service is read, and none that takes long', () => {
+test('accepts a query for the service, and rejects truncated or expensive queries', () => {
   expect(isSmallQuery(mdnsQuery(['_krg', '_tcp', 'local'], 1))).toBe(true);
   const longName = new Array<string>(126).fill('a');
   expect(isSmallQuery(mdnsQuery(longName, 10_000))).toBe(false);

@@ -1,5 +1,5 @@
-// Certificates renew themselves: over real TLS between two nodes, of which the first has the authority, while
-// connections are open.
+// Tests the automatic renewal of node certificates, over real TLS between two nodes with open connections.
+// The first node holds the cluster's certificate authority.
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -50,7 +50,7 @@ function writePair(directory: string, { certPem, keyPem }: KeyedCertificate): vo
     writeFileSync(join(directory, `${name}.pem`), text);
 }
 
-/** A node whose certificate was issued then, as its agent finds it. */
+/** Creates a node whose certificate was issued at `issuedAt`, and loads its identity as an agent would. */
 async function node(id: number, issuedAt: Date): Promise<TestNode> {
   const nodeDir = join(tempDir, `n${id}`);
   writePair(nodeDir, await issue(id, issuedAt));
@@ -97,11 +97,11 @@ test.each([
   [243, false],
   [244, true],
   [400, true],
-])('of a certificate for a year after %i days: %j', (days, isDue) => {
+])('renewal of a one-year certificate is due after %i days: %j', (days, isDue) => {
   expect(isRenewalDue(0, 365 * DAY_MS, days * DAY_MS)).toBe(isDue);
 });
 
-test('the latest pair for this node counts, wherever it came from, and the agent finds it again', async () => {
+test('uses the newest valid key pair of this node from any source, also after a restart', async () => {
   const { config, identity } = await node(3, daysAgo(300));
   let changes = 0;
   identity.on('changed', () => (changes += 1));
@@ -115,16 +115,16 @@ test('the latest pair for this node counts, wherever it came from, and the agent
   expect(
     [earlier, later, otherNode, foreign].map(({ certPem, keyPem }) => identity.install(certPem, keyPem)),
   ).toEqual([false, true, false, false]);
-  expect(identity.install(latest.certPem, otherNode.keyPem)).toBe(false); // not its key
+  expect(identity.install(latest.certPem, otherNode.keyPem)).toBe(false); // the key does not match
   expect(readFileSync(identity.files.cert, 'utf8')).toBe(
     later.certPem.trim() + '\n' + later.keyPem.trim() + '\n',
   );
   expect(new Identity(config).certificate.validTo).toBe(identity.certificate.validTo);
-  writePair(join(tempDir, 'n3'), latest); // by hand
+  writePair(join(tempDir, 'n3'), latest); // as an administrator would, by hand
   expect([identity.reload(), identity.reload(), changes]).toEqual([true, false, 2]);
   expect(identity.files.cert).toBe(config.tls.cert);
   expect(readdirSync(join(tempDir, 'n3/identity')).length).toBeLessThanOrEqual(2);
-}, 30_000); // each pair is fsynced
+}, 30_000); // Slow, because each key pair is fsynced.
 
 describe('two nodes', () => {
   let first: TestNode, second: TestNode, server: PeerListener;
@@ -158,12 +158,12 @@ describe('two nodes', () => {
     for (const { agent } of [first, second]) agent.peers.close();
   });
 
-  test('the one with the authority renews its own, and shows it to whoever connects from then on', async () => {
+  test('the first node renews its own certificate locally', async () => {
     expect(first.journalLines).toEqual([expect.stringMatching(/^certificate of n1 renewed, valid until /)]);
     expect(Date.parse(first.identity.certificate.validTo) - now.getTime()).toBeGreaterThan(364 * DAY_MS);
   });
 
-  test('the other asks for it over the connection that is there, and nothing that is open ends', async () => {
+  test('the second node renews over the existing connection without breaking open streams', async () => {
     const oldPem = second.identity.cert.toString();
     const echo = second.agent.peers.client(1).gossip();
     const echoSeq = (seq: number): Promise<number> => {
@@ -180,7 +180,7 @@ describe('two nodes', () => {
     await renewal.renewIfDue(now.getTime());
     expect(second.journalLines).toEqual([expect.stringMatching(/^certificate of n2 renewed, valid until /)]);
     expect(second.identity.cert.toString()).not.toBe(oldPem);
-    // a copy of the old one is worth nothing when its certificate has expired
+    // The key changes too, so a stolen copy of the old key is worthless once the old certificate expires.
     expect(second.identity.key.toString()).not.toBe(readFileSync(second.config.tls.key, 'utf8'));
     expect([first, second].map(({ roster }) => roster.nodes.find(({ id }) => id === 2)?.certPem)).toEqual([
       second.identity.certificate.toString(),
@@ -192,7 +192,7 @@ describe('two nodes', () => {
       newClient.waitForReady(Date.now() + 5000, (error) => (error === undefined ? resolve() : reject(error))),
     );
     await renewal.renewIfDue(now.getTime());
-    expect(second.journalLines).toHaveLength(1); // once is enough
+    expect(second.journalLines).toHaveLength(1); // no second renewal
     echo.cancel();
   });
 });

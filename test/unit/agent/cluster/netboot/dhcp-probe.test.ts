@@ -1,4 +1,5 @@
-// What others answer to a machine that would boot: read from any bytes that anybody in the network sends.
+// Tests the parser of DHCP offers, with which the netboot service detects other DHCP and PXE servers. Anyone
+// on the network can send arbitrary bytes to this parser.
 import { randomBytes } from 'node:crypto';
 import { discoverMessage, readOffer } from '../../../../../agent/cluster/netboot/dhcp-probe';
 
@@ -15,7 +16,7 @@ function offer({ address = '0.0.0.0', file = '', options = [] as number[] }): Bu
   return Buffer.concat([message, Buffer.of(53, 1, 2, 54, 4, 10, 0, 0, 1, ...options, 255)]);
 }
 
-test('it tells who gives addresses from who says what to boot', () => {
+test('distinguishes address offers from boot file offers', () => {
   const server = '10.0.0.1';
   expect(readOffer(offer({ address: '10.0.0.50' }), '10.0.0.3', isOurTransaction)).toEqual({
     server,
@@ -30,12 +31,12 @@ test('it tells who gives addresses from who says what to boot', () => {
   expect(readOffer(offer({ options: [67, 1, 65] }), '', isOurTransaction)).toEqual(bootOffer);
 });
 
-test('questions, answers to others, and rubbish are no answers', () => {
+test('ignores requests and foreign transactions, and survives malformed packets', () => {
   expect(
     readOffer(discoverMessage(TRANSACTION_ID, '02:00:00:00:00:01', 7), '', isOurTransaction),
   ).toBeUndefined();
   expect(readOffer(offer({}), '', () => false)).toBeUndefined();
-  const fullMessage = offer({ options: [60, 200, 1] }); // says that it is longer than it is
+  const fullMessage = offer({ options: [60, 200, 1] }); // option length exceeds the packet
   for (let size = 0; size <= fullMessage.length; size++)
     readOffer(fullMessage.subarray(0, size), '', isOurTransaction);
   for (let iteration = 0; iteration < 1000; iteration++)

@@ -1,4 +1,5 @@
-// The file server for machines that boot, as anybody in the network can ask it.
+// Tests the HTTP server that serves boot files to netbooting machines. Anyone on the network can send
+// requests to this server.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
@@ -26,7 +27,7 @@ afterAll(() => {
   directory.remove();
 });
 
-/** The whole answer to some lines, as it comes. */
+/** Sends a request with the given request line and headers, and returns the raw response. */
 async function httpRequest(...lines: string[]): Promise<string> {
   const socket = connect(port, '127.0.0.1')
     .setEncoding('latin1')
@@ -38,7 +39,7 @@ async function httpRequest(...lines: string[]): Promise<string> {
   return response;
 }
 
-test('a file, and a piece of it, with the header as GRUB knows it', async () => {
+test('serves whole files and ranges, with headers spelled as GRUB expects', async () => {
   expect(await httpRequest('GET /initrd.img HTTP/1.1')).toMatch(
     /^HTTP\/1.1 200 [^]*\r\nContent-Length: 10\r\n[^]*\r\n\r\n0123456789$/,
   );
@@ -49,7 +50,7 @@ test('a file, and a piece of it, with the header as GRUB knows it', async () => 
   expect(await httpRequest('HEAD /initrd.img HTTP/1.1')).toMatch(/\r\nContent-Length: 10\r\n[^]*\r\n\r\n$/);
 });
 
-test('nothing else, and no question ends it', async () => {
+test('rejects all other requests and keeps running', async () => {
   for (const path of ['/secret', '/../initrd.img', '/%69nitrd.img', '/.', '//etc/passwd', '/vmlinuz', '*'])
     expect(await httpRequest(`GET ${path} HTTP/1.1`)).toMatch(/^HTTP\/1.1 404 /);
   expect(await httpRequest('GET /initrd.img HTTP/1.1', 'Range: bytes=10-')).toMatch(/^HTTP\/1.1 416 /);
@@ -58,7 +59,7 @@ test('nothing else, and no question ends it', async () => {
   expect(await httpRequest('GET /initrd.img HTTP/1.1')).toMatch(/^HTTP\/1.1 200 /);
 });
 
-test('who asks for a thousand files at once has one open', async () => {
+test('serves at most one of a thousand pipelined requests', async () => {
   const request = 'GET /initrd.img HTTP/1.1\r\nHost: a\r\n\r\n';
   const socket = connect(port, '127.0.0.1').on('error', () => undefined);
   let responses = '';
@@ -68,11 +69,11 @@ test('who asks for a thousand files at once has one open', async () => {
   expect(responses.split('HTTP/1.1 200').length - 1).toBeLessThanOrEqual(1);
 });
 
-test('one machine has a few connections, and keeps no other one waiting', async () => {
+test('limits the connections per client address', async () => {
   const idleSockets = Array.from({ length: 12 }, () =>
     connect(port, '127.0.0.1').on('error', () => undefined),
   );
   const closed = idleSockets.map((socket) => once(socket, 'close'));
-  await Promise.all(closed.slice(8)); // the first eight stay
+  await Promise.all(closed.slice(8)); // the first eight stay open
   for (const socket of idleSockets) socket.destroy();
 });

@@ -1,4 +1,4 @@
-// Machines that boot from the network, when the agent that served them is started anew.
+// Tests how the netboot service resumes after an agent restart when a prerequisite is missing.
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -11,9 +11,9 @@ import { refusal } from '../../../../../proto/errors';
 const PORT_REFUSAL = { kind: 'failed', message: 'cannot listen on join port 7701' };
 
 test.each<[string, PendingJoinsReply, string]>([
-  ['they could not ask to join', { refusal: PORT_REFUSAL }, PORT_REFUSAL.message],
-  ['a loss of power has left an empty system', {}, refusal('boot-image-missing').message],
-])('they are given nothing while %s, and it is said why', async (_label, joinReply, problem) => {
+  ['the join port cannot be opened', { refusal: PORT_REFUSAL }, PORT_REFUSAL.message],
+  ['a power loss has left empty image files', {}, refusal('boot-image-missing').message],
+])('serves nothing and logs the reason when %s', async (_label, joinReply, problem) => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-netboot-'));
   writeFileSync(join(directory, 'netboot-interface'), 'eth0');
   mkdirSync(join(directory, 'netboot/boot'), { recursive: true });

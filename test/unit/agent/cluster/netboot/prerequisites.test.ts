@@ -1,4 +1,5 @@
-// Who is in the way of serving machines that boot: by the list of this machine's sockets, and by what others answer.
+// Tests the checks that precede starting the netboot service: port conflicts in the output of `ss`, and the
+// DHCP offers of other servers.
 import { portConflictReason, dhcpProblemReason } from '../../../../../agent/cluster/netboot/prerequisites';
 import { refusalLike } from '../../../../helpers/refusal-matchers';
 
@@ -6,11 +7,11 @@ const networkInterface = { interface: 'eth0', address: '10.0.0.2', mac: '02:00:0
 const dnsmasq = 'users:(("dnsmasq",pid=812,fd=4))';
 
 test.each([
-  ['everywhere', 'udp', '0.0.0.0:67'],
-  ['in both families', 'udp', '*:67'],
-  ['at this address', 'udp', '10.0.0.2:67'],
-  ['at this interface', 'udp', '0.0.0.0%eth0:67'],
-])('whoever has the port %s is named', (_label, protocol, socket) => {
+  ['on all addresses', 'udp', '0.0.0.0:67'],
+  ['for both IPv4 and IPv6', 'udp', '*:67'],
+  ['on this address', 'udp', '10.0.0.2:67'],
+  ['on this interface', 'udp', '0.0.0.0%eth0:67'],
+])('names the process that has bound the port %s', (_label, protocol, socket) => {
   const sockets = `${protocol} UNCONN 0      0    ${socket}    0.0.0.0:*    ${dnsmasq}\n`;
   expect(portConflictReason(sockets, networkInterface, [67])).toEqual(
     refusalLike('netboot-port-in-use', 67, 'dnsmasq (PID 812)'),
@@ -18,7 +19,7 @@ test.each([
   expect(portConflictReason(sockets, networkInterface, [69])).toBeUndefined();
 });
 
-test("who serves other interfaces, as libvirt does, is in nobody's way", () => {
+test('ignores servers on other interfaces, such as those of libvirt', () => {
   const sockets = [
     `udp UNCONN 0 0 0.0.0.0%virbr0:67 0.0.0.0:* ${dnsmasq}`,
     `udp UNCONN 0 0 192.168.122.1:69 0.0.0.0:* ${dnsmasq}`,
@@ -27,7 +28,7 @@ test("who serves other interfaces, as libvirt does, is in nobody's way", () => {
   expect(portConflictReason(sockets, networkInterface, [67, 69, 4011])).toBeUndefined();
 });
 
-test('one has to give addresses, and nobody else may say what to boot', () => {
+test('requires a DHCP server that assigns addresses, and no other boot server', () => {
   const router = { server: '10.0.0.1', givesAddress: true, offersBootFile: false };
   const bootServer = { server: '10.0.0.9', givesAddress: false, offersBootFile: true };
   expect(dhcpProblemReason([router], networkInterface)).toBeUndefined();

@@ -1,5 +1,4 @@
-// The cluster's certificates: whom they are for, who trusts them, and that both ends of a connection can use
-// them.
+// Tests the cluster's X.509 certificates: their names, their validity periods, and their use for mutual TLS.
 import { X509Certificate } from 'node:crypto';
 import { connect, createServer, type TLSSocket } from 'node:tls';
 import type { AddressInfo } from 'node:net';
@@ -28,7 +27,7 @@ test('a node certificate names the node, its address and its authority', () => {
   expect(certificate.ca).toBe(false);
 });
 
-test('a host name as address becomes a second name', async () => {
+test('adds an address that is a host name as a second DNS name', async () => {
   const issued = await issueNodeCertificate(
     authority,
     { nodeId: 4, nodeName: 'n4', address: 'four.example' },
@@ -37,7 +36,7 @@ test('a host name as address becomes a second name', async () => {
   expect(new X509Certificate(issued.certPem).subjectAltName).toBe('DNS:four.example, DNS:n4');
 });
 
-test('the authority lasts ten years, a node certificate one, and both work on a clock that is slow', () => {
+test('issues the CA certificate for ten years and a node certificate for one, both backdated by an hour', () => {
   const validityDays = ({ certPem }: KeyedCertificate): number[] => {
     const { validFrom, validTo } = new X509Certificate(certPem);
     return [Date.parse(validFrom) - now.getTime(), Date.parse(validTo) - now.getTime()].map(
@@ -57,12 +56,12 @@ test.each([
   ['xkrg-node-3', undefined],
   ['', undefined],
   [undefined, undefined],
-])('the id in %j is %j', (name, id) => {
+])('the common name %j yields the node ID %j', (name, id) => {
   expect(trustedNodeIdOf(name)).toBe(id);
 });
 
-// A server that wants certificates and a client, both with certificates; what the server reads from the
-// client's.
+// Performs a mutual TLS handshake with a server that trusts `ca`. Returns the common name in the client's
+// certificate as the server sees it, or 'refused'.
 async function handshake(ca: KeyedCertificate, client: KeyedCertificate): Promise<string> {
   const server = createServer({
     ca: ca.certPem,
@@ -90,14 +89,14 @@ async function handshake(ca: KeyedCertificate, client: KeyedCertificate): Promis
     cert: client.certPem,
     key: client.keyPem,
   });
-  socket.on('error', () => undefined); // the server says what became of it
+  socket.on('error', () => undefined); // the server side reports the outcome
   const name = await peerName;
   socket.destroy();
   server.close();
   return name;
 }
 
-test('two nodes of a cluster meet, and a node of another cluster is refused', async () => {
+test('accepts a node of the same cluster and refuses a node of another cluster', async () => {
   expect(await handshake(authority, node)).toBe('krg-node-3');
   const otherAuthority = await createAuthority('another cluster', now);
   const foreignCertificate = await issueNodeCertificate(

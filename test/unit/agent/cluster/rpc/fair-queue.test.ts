@@ -1,11 +1,11 @@
-// In which order calls begin that came at once.
+// Tests the fair queue, which starts concurrent RPCs one at a time and alternates between callers.
 import { EventEmitter } from 'node:events';
 import { setImmediate as turn } from 'node:timers/promises';
 import type { UntypedServiceImplementation } from '@grpc/grpc-js';
 import { guardHandlers } from '../../../../../agent/cluster/rpc/handlers';
 import { enqueueFairly } from '../../../../../agent/cluster/rpc/fair-queue';
 
-test('one begins in each turn, and who asks for much does not come before others', async () => {
+test('starts one call per event loop iteration, round-robin between callers', async () => {
   const started: string[] = [];
   for (const call of ['a1', 'a2', 'a3', 'b1', 'c1', 'b2'])
     enqueueFairly(call.slice(0, 1), () => void started.push(call));
@@ -16,8 +16,9 @@ test('one begins in each turn, and who asks for much does not come before others
   expect(started).toEqual(['a1', 'b1', 'c1', 'a2', 'b2', 'a3']);
 });
 
-// As when a hundred have asked for the same list: each gets it in bytes of its own.
-test('answers that are ready at once are given one by one', async () => {
+// This happens when a hundred callers have requested the same list: each caller's reply is serialized
+// separately.
+test('delivers simultaneously ready replies one at a time', async () => {
   const ready: (() => void)[] = [];
   const delivered: number[] = [];
   const queueCallback = (_call: unknown, callback: () => void): void => void ready.push(callback);

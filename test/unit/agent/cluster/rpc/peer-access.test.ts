@@ -1,5 +1,9 @@
-// Who may call what on the port of an agent: every call there is, over real TLS, tried by machines that are
-// no nodes and by nodes that speak for others.
+// Tests authorization on an agent's peer port. Every RPC method is called over real TLS, both by machines
+// that are not cluster members and by members that impersonate other nodes.
+//
+// There are three kinds of member: trusted nodes, untrusted nodes (which run migrated processes but may not
+// control other nodes), and rootless agents (which run as one user and migrate only that user's JavaScript
+// tasks). The home node of a process is the node where the process started, and its ID is `pid >> 16`.
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -41,12 +45,13 @@ const now = new Date();
 const SKIP_SERVER_CHECK = { ALPNProtocols: ['h2'], checkServerIdentity: () => undefined };
 const TWO_YEARS_MS = 2 * 366 * 86_400_000;
 const [PERMISSION_DENIED, RESOURCE_EXHAUSTED, UNIMPLEMENTED] = [7, 8, 12];
-const HANGING_PID = 4242; // a process of which nobody says how it ended
+const HANGING_PID = 4242; // calls about this PID never get a reply
 const [UNTRUSTED_NODE, GUEST_PID] = [6, (1 << 16) + 100];
 const METHODS = Object.keys(methodsOf('Peer'));
 /**
- * What a node may not say for another one. All else it asks, or does in the name of a person whom it has
- * judged.
+ * This list and the next two hold the methods that a node may not call on behalf of another node. The caller
+ * must be, respectively, the process tree's home node, the other end of the migration, or the node named in
+ * the request. All remaining methods are queries, or act for a user whom the calling node has authenticated.
  */
 const HOME_ONLY_METHODS = [
   'Describe',
@@ -68,7 +73,7 @@ const HOME_ONLY_METHODS = [
 ];
 const COUNTERPART_ONLY_METHODS = ['Transfer', 'FinishTransfer', 'CheckSourcePages'];
 const SELF_ONLY_METHODS = ['Reserve', 'Steal'];
-/** What is heard from the agent of a user without root. */
+/** The methods that a rootless agent may call. */
 const ROOTLESS_METHODS = [
   'Gossip',
   'Roster',
@@ -84,7 +89,10 @@ const ROOTLESS_METHODS = [
   'Control',
   'AwaitExit',
 ];
-/** What is heard from a host, whatever it is about; and of programs of this home that run there. */
+/**
+ * The methods that an untrusted node may always call. Such a node may also call `GUEST_METHODS`, but only for
+ * processes that this home node has sent to that node.
+ */
 const UNTRUSTED_METHODS = [
   'Gossip',
   'Roster',
@@ -146,7 +154,7 @@ beforeAll(async () => {
   const migrationStubs = {
     incomingMigrations: { expected: () => ({ source: 3 }) },
     postcopyServer: { targetOf: () => 3 },
-  }; // every unit comes from node 3, or goes there
+  }; // Node 3 is the source or target of every migration.
   const recordReached = (path: string): void => void reachedHandlers.push(path);
   const migrate = ({ actor }: { actor: unknown }): object => (
     recordReached('migrations.migrate'),
@@ -186,7 +194,9 @@ afterAll(() => {
 });
 
 /**
- * Says the same in every call, about the unit `pid` and as node `from`: each takes what it has a field for.
+ * Calls every method of a service with one request about the process tree `pid`, claiming to be the node
+ * `from`. Each method's serializer picks the fields that it knows. Returns the status of each method, by
+ * name.
  */
 async function callEveryMethod(
   credentials: SecureContextOptions,
@@ -223,35 +233,35 @@ const deniedMethods = (answers: Readonly<Record<string, RpcStatus['status']>>): 
 test.each<[string, () => Promise<SecureContextOptions>]>([
   ['without a certificate', async () => ({ ca: clusterCa.certPem })],
   [
-    'with one of another cluster',
+    'with a certificate of another cluster',
     async () => tlsOptionsOf(await certificateOf(await createAuthority('theirs', now), 2)),
   ],
   [
-    'with one of another authority of the same name',
+    'with a certificate from another CA of the same name',
     async () => tlsOptionsOf(await certificateOf(await createAuthority('ours', now), 2)),
   ],
   [
-    'with one that has expired',
+    'with an expired certificate',
     async () => tlsOptionsOf(await certificateOf(clusterCa, 2, new Date(now.getTime() - TWO_YEARS_MS))),
   ],
   [
-    'with one that is not valid yet',
+    'with a certificate that is not yet valid',
     async () => tlsOptionsOf(await certificateOf(clusterCa, 2, new Date(now.getTime() + TWO_YEARS_MS))),
   ],
   [
-    'with one that a node has issued',
+    'with a certificate issued by a node',
     async () => tlsOptionsOf(await certificateOf(await certificateOf(clusterCa, 2), 3)),
   ],
-  ['with that of the authority itself, which is no node', async () => tlsOptionsOf(clusterCa)],
-  ['as a node that was removed', async () => tlsOptionsOf(await certificateOf(clusterCa, 4))],
-])('nobody gets an answer to any call %s', async (_label, credentials) => {
+  ['with the CA certificate, which names no node', async () => tlsOptionsOf(clusterCa)],
+  ['with the certificate of a removed node', async () => tlsOptionsOf(await certificateOf(clusterCa, 4))],
+])('answers no call from a client %s', async (_label, credentials) => {
   expect(await callEveryMethod(await credentials(), { pid: 2 << 16, from: 2 })).toEqual(
     withStatus(METHODS, 'closed'),
   );
   expect(reachedHandlers).toEqual([]);
 });
 
-test('who connects and says nothing makes place for others, and keeps no node out', async () => {
+test('evicts idle unauthenticated connections so that nodes can still connect', async () => {
   const idleSockets = Array.from({ length: 80 }, () =>
     connect(port, '127.0.0.1').on('error', () => undefined),
   );
@@ -262,7 +272,7 @@ test('who connects and says nothing makes place for others, and keeps no node ou
   for (const socket of idleSockets) socket.destroy();
 });
 
-test('who connects often throws out his own connections, not one that another machine has begun', async () => {
+test('evicts the connections of a flooding address, not a slow handshake from another address', async () => {
   const slow = connect({ port, host: '127.0.0.1', localAddress: '127.0.0.2' }).on('error', () => undefined);
   await once(slow, 'connect');
   const flood = Array.from({ length: 100 }, () => connect(port, '127.0.0.1').on('error', () => undefined));
@@ -276,7 +286,7 @@ test('who connects often throws out his own connections, not one that another ma
   for (const socket of [secured, ...flood]) socket.destroy();
 });
 
-test('a session that is taken up again lets in nobody: its certificate may have expired since', async () => {
+test('rejects a resumed TLS session, because its certificate may have expired', async () => {
   const second = { port, ...tlsOptionsOf(await certificateOf(clusterCa, 2)), ...SKIP_SERVER_CHECK };
   const first = secure(second);
   const [session] = (await once(first.resume(), 'session')) as [Buffer];
@@ -290,10 +300,10 @@ test('a session that is taken up again lets in nobody: its certificate may have 
 });
 
 test.each<[string, MemberKind]>([
-  ['the agents of a user have', { owner: ALICE }],
-  ['a host has', { isUntrusted: true }],
+  ['the rootless agents of a user', { owner: ALICE }],
+  ['an untrusted node', { isUntrusted: true }],
 ])(
-  '%s no more connections than a user could have on a machine',
+  'applies the per-user connection limit to %s',
   async (_label, kind) => {
     const credentials = {
       port,
@@ -310,7 +320,7 @@ test.each<[string, MemberKind]>([
   30_000,
 );
 
-test('a node speaks for itself, its own units and the moves it has part in', async () => {
+test('lets a node act only for itself, its own process trees and the migrations it takes part in', async () => {
   const second = tlsOptionsOf(await certificateOf(clusterCa, 2));
   const [own, foreign] = [
     await callEveryMethod(second, { pid: (2 << 16) + 100, from: 2 }),
@@ -322,10 +332,10 @@ test('a node speaks for itself, its own units and the moves it has part in', asy
   );
   const thirdNodeTls = tlsOptionsOf(await certificateOf(clusterCa, 3));
   expect(deniedMethods(await callEveryMethod(thirdNodeTls, { pid: (3 << 16) + 100, from: 3 }))).toEqual([]);
-  expect(reachedHandlers.length).toBeGreaterThan(METHODS.length); // the doors that are open do lead somewhere
+  expect(reachedHandlers.length).toBeGreaterThan(METHODS.length); // permitted calls do reach their handlers
 });
 
-test('the agent of a user without root is heard about his own things, in his name', async () => {
+test('restricts a rootless agent to its permitted methods and to the identity of its owner', async () => {
   const rootlessTls = tlsOptionsOf(await certificateOf(clusterCa, 5, now, { owner: ALICE }));
   for (const from of [5, 3]) {
     const answers = await callEveryMethod(rootlessTls, { pid: (from << 16) + 100, from });
@@ -337,19 +347,20 @@ test('the agent of a user without root is heard about his own things, in his nam
   expect(actors).toEqual([
     { ...ALICE, pid: 0 },
     { ...ALICE, pid: 0 },
-  ]); // it said root
+  ]); // the request claimed to be from root
   await callEveryMethod(tlsOptionsOf(await certificateOf(clusterCa, 2)), { pid: 2 << 16, from: 2 });
-  expect(actors.at(-1)).toEqual({ uid: 0, gid: 0, pid: 1 }); // a machine knows its callers
+  // A trusted node authenticates its own users, so the actor in its request is kept.
+  expect(actors.at(-1)).toEqual({ uid: 0, gid: 0, pid: 1 });
 });
 
-test('a host is heard about itself and the programs that it was sent, and has no say in anything else', async () => {
+test('lets an untrusted node make calls only about itself and the processes sent to it', async () => {
   const host = tlsOptionsOf(await certificateOf(clusterCa, UNTRUSTED_NODE, now, { isUntrusted: true }));
   const deniedMethodsFor = async (pid: number): Promise<string[]> =>
     deniedMethods(await callEveryMethod(host, { pid, from: UNTRUSTED_NODE })).sort();
   const refused = (allowed: readonly string[]): string[] =>
     METHODS.filter((name) => !allowed.includes(name)).sort();
   expect(await deniedMethodsFor(GUEST_PID)).toEqual(refused([...UNTRUSTED_METHODS, ...GUEST_METHODS]));
-  // of its own, and of others that run elsewhere
+  // A process whose home is the untrusted node, and a process of node 1 that runs on another node.
   for (const pid of [(UNTRUSTED_NODE << 16) + 100, (1 << 16) + 101])
     expect(await deniedMethodsFor(pid)).toEqual(refused(UNTRUSTED_METHODS));
   expect(deniedMethods(await callEveryMethod(host, { pid: GUEST_PID, from: 2 }))).toContain('Steal');
@@ -372,7 +383,7 @@ test('a host is heard about itself and the programs that it was sent, and has no
   session.destroy();
 });
 
-test('of each call he may have so many open by way of his agents, and those that are given up do not count', async () => {
+test('limits the open calls per method of a rootless agent, and does not count abandoned calls', async () => {
   const credentials = tlsOptionsOf(await certificateOf(clusterCa, 5, now, { owner: ALICE }));
   const [first, second] = [openSession(port, credentials), openSession(port, credentials)];
   const callWithPid = (session: ClientHttp2Session, name: string, pid: number): Promise<RpcStatus> =>
@@ -388,11 +399,12 @@ test('of each call he may have so many open by way of his agents, and those that
   expect(await callWithPid(second, 'Why', 1)).not.toMatchObject({ status: RESOURCE_EXHAUSTED });
   first.destroy();
   expect((await Promise.all(waiting)).map(({ status }) => status)).toEqual(waiting.map(() => 'closed'));
-  while ((await callWithPid(second, 'AwaitExit', 1)).status === RESOURCE_EXHAUSTED); // until the server has heard of it
+  // Retry until the server has noticed the closed connection.
+  while ((await callWithPid(second, 'AwaitExit', 1)).status === RESOURCE_EXHAUSTED);
   second.destroy();
 });
 
-test('a host has so many questions open at a time, over all its connections', async () => {
+test('limits the open calls of an untrusted node across all its connections', async () => {
   const credentials = tlsOptionsOf(
     await certificateOf(clusterCa, UNTRUSTED_NODE, now, { isUntrusted: true }),
   );
@@ -413,8 +425,8 @@ test('a host has so many questions open at a time, over all its connections', as
 test.each<[string, Owner]>([
   ['root', { uid: 0, gid: 1001 }],
   ["root's group", { uid: 1000, gid: 0 }],
-  ['the user that setuid(2) takes for none', { uid: 2 ** 32 - 1, gid: 1001 }],
-])('a certificate for the tasks of %s lets in nobody', async (_label, owner) => {
+  ['UID -1, which setuid(2) treats as no user', { uid: 2 ** 32 - 1, gid: 1001 }],
+])('rejects a rootless agent certificate issued for %s', async (_label, owner) => {
   expect(
     await callEveryMethod(tlsOptionsOf(await certificateOf(clusterCa, 5, now, { owner })), {
       pid: 5 << 16,
@@ -423,7 +435,7 @@ test.each<[string, Owner]>([
   ).toEqual(withStatus(METHODS, 'closed'));
 });
 
-test('a task that it sends has the rights of its user, and it takes those of nobody else', () => {
+test('confines a rootless agent to sending and accepting the tasks of its owner', () => {
   const start = { pid: alias(5, 100), uid: 0, gid: 0, file: 'x.ts' };
   expect(withOwnerIdentity(ALICE, { kind: 'prepare', start })).toEqual({
     kind: 'prepare',
@@ -446,23 +458,23 @@ test('a task that it sends has the rights of its user, and it takes those of nob
 });
 
 test.each<[string, { start?: { pid: number } }, number, boolean]>([
-  ['its home', { start: { pid: (2 << 16) + 100 } }, 2, true],
-  ['the home of a PID from before krg', { start: { pid: alias(2, 100) } }, 2, true],
-  ['another node', { start: { pid: (2 << 16) + 100 } }, 3, false],
-  ['a node that says more of one that has begun', {}, 3, true],
-  ['no node', {}, 0, false],
-])('a task begins on the word of its home: %s', (_label, request, caller, expected) => {
+  ['a start by the home node', { start: { pid: (2 << 16) + 100 } }, 2, true],
+  ['a start by the home node of an aliased PID', { start: { pid: alias(2, 100) } }, 2, true],
+  ['a start by another node', { start: { pid: (2 << 16) + 100 } }, 3, false],
+  ['a later message about a started task', {}, 3, true],
+  ['a caller that is not a node', {}, 0, false],
+])('lets only the home node start a task: %s', (_label, request, caller, expected) => {
   expect(taskDenialReason(request, caller) === undefined).toBe(expected);
 });
 
-test('a host has no task begin', () => {
+test('does not let an untrusted node start a task', () => {
   const start = { pid: (5 << 16) + 100 };
   expect(taskDenialReason({ start }, 5, undefined, { isUntrusted: true })).toBe(
     'node 5 is untrusted and may not send tasks to other nodes',
   );
 });
 
-test('what only the tools of a node may ask is not served to nodes at all', async () => {
+test('does not serve the Local service on the peer port', async () => {
   const second = tlsOptionsOf(await certificateOf(clusterCa, 2));
   expect(await callEveryMethod(second, { pid: 2 << 16, from: 2 }, 'Local')).toEqual(
     withStatus(Object.keys(methodsOf('Local')), UNIMPLEMENTED),
@@ -471,9 +483,9 @@ test('what only the tools of a node may ask is not served to nodes at all', asyn
 });
 
 test.each<[string, MemberKind]>([
-  ['the agent of a user', { owner: ALICE }],
-  ['a host', { isUntrusted: true }],
-])('%s joins no streams at all', async (_label, kind) => {
+  ['a rootless agent', { owner: ALICE }],
+  ['an untrusted node', { isUntrusted: true }],
+])('closes a stream relay opened by %s', async (_label, kind) => {
   const own = await certificateOf(clusterCa, 5, now, kind);
   const tls = {
     ca: Buffer.from(clusterCa.certPem),
@@ -493,7 +505,7 @@ test.each<[string, MemberKind]>([
   expect([allowed, reachedHandlers]).toEqual([[], []]);
 });
 
-test('the streams of a unit are for its home alone', async () => {
+test('relays the streams of a process tree only to its home node', async () => {
   const own = await certificateOf(clusterCa, 2);
   const tls = {
     ca: Buffer.from(clusterCa.certPem),

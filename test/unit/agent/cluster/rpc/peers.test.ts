@@ -1,4 +1,4 @@
-// Calls to a node whose agent was away for a moment: over real TLS, to a server that begins late.
+// Tests RPCs to a node whose agent was briefly down, over real TLS to a server that starts late.
 import { createAuthority, issueNodeCertificate } from '../../../../../agent/cluster/rpc/certificates';
 import type { Config } from '../../../../../agent/platform/config/config';
 import { Peers } from '../../../../../agent/cluster/rpc/peers';
@@ -8,7 +8,7 @@ import { freePort, serveStubAgent } from '../../../../helpers/peer-server';
 import { refusalText } from '../../../../helpers/refusal-matchers';
 import { formatRefusal } from '../../../../../proto/errors';
 
-test('a node that was heard is called at once, however long it could not be reached', async () => {
+test('reaches a node immediately after its reconnection backoff is reset', async () => {
   const [port, authority, now] = [await freePort(), await createAuthority('ours', new Date()), new Date()];
   const tlsFilesOf = async (nodeId: number): Promise<TlsFiles> => {
     const { certPem, keyPem } = await issueNodeCertificate(

@@ -1,4 +1,5 @@
-// Relays between agents: who is let in, and what a silent one hears.
+// Tests the authentication and keepalive of relay sockets. A relay is the TLS connection that carries a
+// migrated process tree's streams and signals between its home node and the node where the tree runs.
 import { once, type EventEmitter } from 'node:events';
 import { connect, type AddressInfo, type Socket } from 'node:net';
 import { createServer as createPlainServer } from 'node:net';
@@ -64,7 +65,7 @@ describe('over TLS', () => {
 
   afterAll(() => listener.close());
 
-  test('a home names the unit, and hears why it is refused before the relay closes', async () => {
+  test('sends the tree reference and delivers the refusal before the relay closes', async () => {
     const relay = RelaySocket.join({ id: 2, address: '127.0.0.1', port }, home, TREE_REF);
     expect(readRefused(await nextEvent(relay, 'frame'))).toEqual({ permanent: true, message: 'no 65602.3' });
     await nextEvent(relay, 'close');
@@ -73,14 +74,14 @@ describe('over TLS', () => {
 
   test.each([
     [
-      'whoever has no certificate of the cluster',
+      'the client has no certificate of the cluster',
       () => RelaySocket.join({ id: 2, address: '127.0.0.1', port }, foreignTls, TREE_REF),
     ],
     [
-      'a node that is not the one that was meant',
+      'the server is not the intended node',
       () => RelaySocket.join({ id: 7, address: '127.0.0.1', port }, home, TREE_REF),
     ],
-  ])('%s is not joined', async (_label, join) => {
+  ])('closes without exchanging frames when %s', async (_label, join) => {
     const frames: ReceivedFrame[] = [];
     const relay = join();
     relay.on('frame', (frame) => frames.push(frame));
@@ -89,7 +90,7 @@ describe('over TLS', () => {
   });
 });
 
-describe('a silent relay', () => {
+describe('an idle relay', () => {
   let server: ReturnType<typeof createPlainServer>, peerSocket: Socket, relay: RelaySocket;
 
   beforeEach(async () => {
@@ -134,7 +135,7 @@ describe('a silent relay', () => {
     await nextEvent(relay, 'close');
   });
 
-  test('stays when it is', async () => {
+  test('stays open when the ping is answered', async () => {
     await expectPing();
     peerSocket.write(encodeFrame(FRAME.pong));
     await nextEvent(relay, 'frame');

@@ -1,8 +1,8 @@
-// How much a user may ask at once.
+// Tests the per-user rate limit on the number of request bytes that an agent accepts.
 import type { ServiceBinding } from '../../../../../agent/cluster/rpc/handlers';
 import { RequestBudget } from '../../../../../agent/cluster/rpc/request-budget';
 
-test('who asks much waits until he may ask more, and nobody else does', () => {
+test('throttles a user until the budget refills, without affecting other users or root', () => {
   const budget = new RequestBudget();
   const largeBytes = 1 << 20;
   const countAllowed = (uid: number, count: number, nowMs: number): number =>
@@ -19,7 +19,7 @@ test('who asks much waits until he may ask more, and nobody else does', () => {
   ]).toEqual([1, 0, 4]);
 });
 
-test('a question that is too much is refused whether it is answered once or by a stream', () => {
+test('refuses a request over the budget for both unary and streaming methods', () => {
   const method = { requestStream: false, requestDeserialize: () => ({}) };
   const offer = {
     service: { Watch: method },

@@ -1,5 +1,6 @@
-// Who belongs to the cluster: certificates and removals that only the authority can have signed, kept and
-// told to others; tokens and the proof of knowing one.
+// Tests the roster (the cluster's member list) and join tokens. The roster consists of certificates and
+// removals signed by the cluster's certificate authority; each node stores a copy and merges the copies of
+// its peers. A joining machine proves knowledge of a token without sending the token's secret.
 import { X509Certificate } from 'node:crypto';
 import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -50,8 +51,8 @@ beforeAll(async () => {
 });
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
-describe('a certificate as an entry', () => {
-  test('says all that peers must know', async () => {
+describe('a member certificate', () => {
+  test('contains the ID, name, address and port of the node', async () => {
     const authority = new X509Certificate(clusterCa.certPem);
     expect(parseMemberCertificate(await certOf(clusterCa, 3), authority)).toMatchObject({
       id: 3,
@@ -61,7 +62,7 @@ describe('a certificate as an entry', () => {
     });
   });
 
-  test('is none when another authority has issued it, without a port, of a strange name, or when it is no certificate', async () => {
+  test('is rejected if it is malformed, or has a foreign issuer, an invalid address or no port', async () => {
     const authority = new X509Certificate(clusterCa.certPem);
     const badAddress = await issueNodeCertificate(
       clusterCa,
@@ -84,7 +85,7 @@ describe('a certificate as an entry', () => {
       expect(parseMemberCertificate(pem, authority)).toBeUndefined();
   });
 
-  test('is for the key of the request, and a request that is none is refused', async () => {
+  test('certifies the key in the signing request, and a malformed request is rejected', async () => {
     const { requestPem, keyPem } = await createSigningRequest();
     expect((await createSigningRequest(keyPem)).keyPem).toBe(keyPem);
     const request = await parseSigningRequest(requestPem);
@@ -107,7 +108,7 @@ describe('a certificate as an entry', () => {
 });
 
 describe('the roster', () => {
-  test('takes members and removals once, tells of changes, and knows them after a restart', async () => {
+  test('adds members and removals idempotently, emits events, and survives a restart', async () => {
     const path = join(directory, 'kept');
     const roster = newRoster(path);
     const events: string[] = [];
@@ -131,7 +132,7 @@ describe('the roster', () => {
     expect(readdirSync(join(path, 'members'))).toEqual(['1.json', '2.json']);
   });
 
-  test('two that know different things agree once they have told each other, and a removed node does not come back', async () => {
+  test('converges after a mutual merge, and never readmits a removed node', async () => {
     const [left, right] = [newRoster(), newRoster()];
     for (const id of [1, 2]) left.addCertificate(await certOf(clusterCa, id));
     right.addCertificate(await certOf(clusterCa, 3));
@@ -148,7 +149,7 @@ describe('the roster', () => {
     expect(left.nodes.map(({ id }) => id)).toEqual([1, 3]);
   });
 
-  test('of two certificates of a node the later counts, whichever is heard last', async () => {
+  test('keeps the newer certificate of a node even if the older one arrives last', async () => {
     const [early, late] = [
       await certOf(clusterCa, 1),
       await certOf(clusterCa, 1, new Date(now.getTime() + HOUR_MS)),
@@ -157,7 +158,7 @@ describe('the roster', () => {
     expect([roster.addCertificate(late), roster.addCertificate(early)]).toEqual([true, false]);
   });
 
-  test('only the authority removes, and only from its own cluster', () => {
+  test('accepts only removals signed by the authority of this cluster', () => {
     const authority = new X509Certificate(clusterCa.certPem);
     const removal = signRemoval(2, authority, clusterCa.keyPem);
     expect(verifyRemoval(removal, authority)).toBe(true);
@@ -169,11 +170,11 @@ describe('the roster', () => {
   });
 });
 
-describe('tokens', () => {
+describe('join tokens', () => {
   const authority = Buffer.alloc(32, 7);
   const claim = { requestPem: 'request', name: 'n2', address: '10.0.0.2', port: 7700 };
 
-  test('are read as they were written, and nothing else is', () => {
+  test('parse back from their text form, and malformed text is rejected', () => {
     const token = newToken(authority);
     expect(parseToken(` ${formatToken(token)}\n`)).toEqual(token);
     for (const text of [
@@ -186,7 +187,7 @@ describe('tokens', () => {
       expect(parseToken(text)).toBeUndefined();
   });
 
-  test('a proof is of one claim, to one server', () => {
+  test('yield proofs that are bound to one claim and one server', () => {
     const { secret } = newToken(authority);
     const [key, server] = [deriveTokenKey(secret), Buffer.alloc(32, 1)];
     const proof = computeProof(key, server, claim);
@@ -197,7 +198,7 @@ describe('tokens', () => {
     expect(verifyProof(proof.subarray(1), key, server, claim)).toBe(false);
   });
 
-  test('expire, are revoked, and are used once where they are for one machine; restarts do not matter', () => {
+  test('expire, can be revoked, and can be single-use, all across restarts', () => {
     const path = join(directory, 'tokens');
     const created = new JoinTokens(path, authority);
     const texts = [created.create(1, false, 0), created.create(1, true, 0), created.create(2, false, 0)].map(
@@ -238,7 +239,7 @@ describe('tokens', () => {
     expect(tokens.use(trusted, 'a', 0)).toBe(true);
   });
 
-  test('the secret is not kept', () => {
+  test('are stored without their secret', () => {
     const path = join(directory, 'secrets');
     const created = new JoinTokens(path, authority).create(1, false, 0);
     const secret = created.ok ? (created.value.split('.')[2] ?? '') : '';
@@ -249,7 +250,7 @@ describe('tokens', () => {
   });
 });
 
-test('the configuration that is written is the defaults, also with every line in force', () => {
+test('writes an initial configuration whose commented-out settings equal the defaults', () => {
   const tls = {
     ca: '/etc/krg/tls/ca.pem',
     cert: '/etc/krg/tls/cert.pem',

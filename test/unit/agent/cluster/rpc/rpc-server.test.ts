@@ -1,5 +1,5 @@
-// Who answers other agents' calls notices by itself that nobody is there any more; the seconds are told to
-// it.
+// Tests how the RPC server for other agents isolates handler errors and detects dead clients. The tests pass
+// the current time to the server, so no real time has to elapse.
 import { once } from 'node:events';
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import type { Readable } from 'node:stream';
@@ -44,7 +44,7 @@ afterEach(() => {
   listener.close();
 });
 
-test('a handler that throws fails its own call, whenever it does', async () => {
+test('fails only the call whose handler throws, whether at the start or on a stream message', async () => {
   onAwait = () => {
     throw new Error('at once');
   };
@@ -59,7 +59,10 @@ test('a handler that throws fails its own call, whenever it does', async () => {
   expect(await callRoster()).toBeDefined();
 });
 
-/** Begins a call that is never answered; resolves when it has come, with how it ends. */
+/**
+ * Starts a call that is never answered. Resolves once the server has received the call, with a promise for
+ * the call's eventual error.
+ */
 async function startPendingCall(): Promise<{ readonly end: Promise<ServiceError | null> }> {
   const arrived = new Promise<void>((resolve) => {
     onAwait = resolve;
@@ -76,12 +79,12 @@ const callRoster = (): Promise<unknown> =>
     client.roster({}, (error, reply) => (error === null ? resolve(reply) : reject(error)));
   });
 
-/** Once a second, as an agent does. */
+/** Runs the check for silent connections once per simulated second, as an agent does. */
 function pollEverySecond(fromMs: number, seconds: number): void {
   for (let second = 0; second <= seconds; second++) rpcServer.closeSilentConnections(fromMs + 1000 * second);
 }
 
-test('a connection with an open call on which nothing comes any more is ended within eight seconds', async () => {
+test('closes a silent connection with an open call within eight seconds', async () => {
   const { end } = await startPendingCall();
   const nowMs = awakeMs();
   pollEverySecond(nowMs, 5);
@@ -91,7 +94,7 @@ test('a connection with an open call on which nothing comes any more is ended wi
   expect((await end)?.code).toBe(status.UNAVAILABLE);
 });
 
-test('one on which something came meanwhile is not', async () => {
+test('keeps a connection that has received data in the meantime', async () => {
   await startPendingCall();
   const nowMs = awakeMs();
   pollEverySecond(nowMs, 6);
@@ -100,7 +103,7 @@ test('one on which something came meanwhile is not', async () => {
   expect(socket.destroyed).toBe(false);
 });
 
-test('one without open calls is left alone for as long as it lasts', async () => {
+test('keeps a connection without open calls indefinitely', async () => {
   await callRoster();
   pollEverySecond(awakeMs(), 3600);
   expect(socket.destroyed).toBe(false);

@@ -1,4 +1,6 @@
-// What machines believe of the agent of a user without root: what it says of itself and of his tasks.
+// Tests the filters on data that a node receives from a rootless agent, which is an agent that runs as an
+// ordinary user (its owner) and migrates only JavaScript tasks. A rootless agent is trusted only about itself
+// and its owner's tasks. The ID of a process's home node is `pid >> 16`.
 import { commonNameOf, memberOf } from '../../../../../agent/cluster/rpc/member-names';
 import {
   filterChange,
@@ -18,7 +20,7 @@ import { sampleEntry, sampleProcess } from '../../../cli/standalone/samples';
 const rootNode = { id: 2, name: 'n2', address: '10.0.0.2', port: 7700 };
 const rootlessNode = { ...rootNode, id: 5, name: 'laptop', owner: { uid: 1000, gid: 1000 } };
 
-test("of processes it lists the tasks whose home it is, which are its user's", () => {
+test('keeps only the own tasks of a rootless agent and attributes them to its owner', () => {
   const reported = [
     { pid: alias(5, 77), home: 5, uid: 501 },
     { pid: (5 << 16) + 9, home: 1, uid: 0 },
@@ -30,7 +32,8 @@ test("of processes it lists the tasks whose home it is, which are its user's", (
     [(5 << 16) + 9, 5, 1000],
   ]);
   expect(filterProcesses(rootNode, reported, [])).toEqual(reported);
-  // who asks where a process of another home is would believe the first answer
+  // A caller that looks for another home node's process would trust the first answer, so an answer about a
+  // different PID must be dropped.
   expect(filterProcesses(rootlessNode, reported, [(6 << 16) + 9])).toEqual([]);
   expect(filterProcesses(rootlessNode, reported, [(5 << 16) + 9])).toHaveLength(1);
 });
@@ -40,7 +43,7 @@ const EMPTY_CHANGE = {
   ...{ entries: [], migrations: [], migrationsChanged: false, viewer: null },
 };
 
-test('whoever watches hears from a member of what runs there or has its home there', () => {
+test('keeps only watch updates about processes that run on the sender or have their home there', () => {
   const processes = [
     { pid: (2 << 16) + 9, node: 3 },
     { pid: (1 << 16) + 9, node: 2 },
@@ -57,7 +60,7 @@ test('whoever watches hears from a member of what runs there or has its home the
     migrations: migrations.slice(0, 1),
   });
   expect(filterChange(rootlessNode, { ...EMPTY_CHANGE, processes, migrations })).toEqual(EMPTY_CHANGE);
-  // what no node could say is not read
+  // An update with impossible values is dropped entirely.
   expect(
     filterChange(rootNode, { ...EMPTY_CHANGE, removedPids: new Array<number>(70_000).fill(1) }),
   ).toBeUndefined();
@@ -66,7 +69,7 @@ test('whoever watches hears from a member of what runs there or has its home the
   ).toBeUndefined();
 });
 
-test('what it remembers stands under its own name, and is of its own tasks', () => {
+test('attributes the history of a rootless agent to that agent, and keeps only its own tasks', () => {
   const span = {
     comm: 'a',
     home: 1,
@@ -90,12 +93,12 @@ test('what it remembers stands under its own name, and is of its own tasks', () 
   expect(filterHistory(rootNode, history)).toMatchObject([{ node: 2, spans }]);
 });
 
-test('what it has written down stands under its own name', () => {
+test('attributes the log entries of a rootless agent to that agent', () => {
   expect(filterLog(rootlessNode, [sampleEntry({ node: 1 })])).toEqual([sampleEntry({ node: 5 })]);
   expect(filterLog(rootNode, [sampleEntry({ node: 1 })])).toEqual([sampleEntry({ node: 1 })]);
 });
 
-test('it takes nobody for dead but itself, and who hears it may object, within reason', () => {
+test('keeps only SWIM rumors about the sender, and plausible rumors that the receiver can refute', () => {
   const update = (nodeId: number, overrides: Partial<MemberUpdate> = {}): MemberUpdate => ({
     nodeId,
     status: 'dead',
@@ -128,10 +131,11 @@ test('it takes nobody for dead but itself, and who hears it may object, within r
   const message = filterMembershipMessage(5, self, { kind: 'rumors', updates });
   const { state } = membershipStep(before, { kind: 'message', from: 5, message }, 1, () => 0.5);
   expect(selfUpdate(state)).toMatchObject({ status: 'alive', generation: 2 });
-  expect(isDegraded(state)).toBe(false); // else nothing would come to it while he likes
+  // A degraded node receives no work, so the sender could otherwise keep this node idle at will.
+  expect(isDegraded(state)).toBe(false);
 });
 
-test('of loads it tells its own', () => {
+test('keeps only the load report of the sender', () => {
   const [ownReport, otherReport] = [{ node: 5 }, { node: 1 }] as never[];
   expect(
     filterLoadReports(5, {
@@ -156,7 +160,7 @@ test.each([
   ['krg-tasks-05-1000-100', undefined],
   [['krg-node-3', 'krg-node-4'], undefined],
   [undefined, undefined],
-])('the member in %j is %j', (name, member) => {
+])('the common name %j identifies the member %j', (name, member) => {
   expect(memberOf(name)).toEqual(member);
   if (member !== undefined) expect(commonNameOf(member)).toBe(name);
 });

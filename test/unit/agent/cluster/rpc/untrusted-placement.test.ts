@@ -1,4 +1,5 @@
-// Which programs go to a machine where others may be root, and which leave one.
+// Tests which processes may migrate to or from an untrusted node, which is a machine where someone else may
+// have root access.
 import {
   untrustedTargetRefusal,
   applyUntrustedRestrictions,
@@ -20,7 +21,7 @@ const nodes = [node(1), node(2), node(3, true), node(4, true)];
 const pidBornOn = (home: number): number => (home << 16) + 100;
 const [trustedNode, untrustedNode] = [nodes[0]!, nodes[2]!];
 
-test("root's programs are moved by themselves to no host, those of users to any", () => {
+test('excludes untrusted nodes from automatic migration only for processes owned by root', () => {
   const sets = { allow: [2, 3], deny: [5] };
   expect(
     applyUntrustedRestrictions(sets, { nodes, self: trustedNode }, { pid: pidBornOn(1), isRootOwned: true }),
@@ -40,7 +41,7 @@ test("root's programs are moved by themselves to no host, those of users to any"
   ).toEqual({});
 });
 
-test('what runs on a host goes nowhere but home, and its own stays', () => {
+test('lets a guest leave an untrusted node only for its home, and keeps local processes in place', () => {
   expect(
     applyUntrustedRestrictions({}, { nodes, self: untrustedNode }, { pid: pidBornOn(1), isRootOwned: false }),
   ).toEqual({
@@ -51,7 +52,7 @@ test('what runs on a host goes nowhere but home, and its own stays', () => {
   ).toEqual({ allow: [3] });
 });
 
-test('whoever wants it hears in a sentence why not', () => {
+test('refuses a forbidden target with the matching refusal code', () => {
   const refusalMessage = (
     self: typeof trustedNode,
     target: typeof trustedNode,

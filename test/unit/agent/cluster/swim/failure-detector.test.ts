@@ -1,5 +1,6 @@
-// One failure detector, event by event: whom it probes and serves, and what it does when it or a connection
-// fails.
+// Tests a single SWIM failure detector, event by event: its own probes, indirect probes for other nodes, and
+// its reaction to connection resets and to its own stalls. A helper is a node that pings a target on another
+// node's behalf (SWIM's ping-req).
 import { DEFAULT_MEMBERSHIP } from '../../../../../agent/cluster/swim/config';
 import type { MemberUpdate } from '../../../../../agent/cluster/swim/messages';
 import { createMemberBase } from '../../../../../agent/cluster/swim/member-table';
@@ -14,7 +15,7 @@ const rumor = (...updates: MemberUpdate[]): { kind: 'rumors'; updates: MemberUpd
 });
 
 describe('probing', () => {
-  test('one member is pinged in each period: by turns the one that is watched, and each other once in a round', () => {
+  test('pings one member per period, alternating between the ring successor and a round-robin of all members', () => {
     const driver = new DetectorDriver(8);
     for (let period = 0; period < 14; period += 1) {
       driver.advance(period === 0 ? 250 : 500);
@@ -27,7 +28,7 @@ describe('probing', () => {
     expect(driver.state.suspicions).toEqual([]);
   });
 
-  test('who does not answer in time is pinged by three others, and suspected when they fail, too', () => {
+  test('asks three helpers to ping a silent member, and suspects the member when they fail too', () => {
     const driver = new DetectorDriver(6);
     driver.advance(250);
     const ping = driver.sent('ping')[0];
@@ -49,12 +50,13 @@ describe('probing', () => {
     expect(driver.changes()[0]?.reason).toContain(
       `node ${silent} did not answer a probe from node 1 or indirect probes through nodes `,
     );
-    // who heard nothing either confirms it
+    // Each nack from a helper counts as a confirmation of the suspicion.
     expect(driver.state.suspicions[0]?.suspectedBy).toEqual([1, ...helpers.map(({ to }) => to)]);
-    expect(isDegraded(driver.state)).toBe(false); // all helpers answered: it is not us
+    // All helpers replied, so this node's own connectivity is fine.
+    expect(isDegraded(driver.state)).toBe(false);
   });
 
-  test('a ping that is not answered soon is sent once more, under the same number', () => {
+  test('retransmits an unanswered ping once, with the same sequence number', () => {
     const driver = new DetectorDriver(6);
     driver.advance(250);
     driver.advance(31);
@@ -64,7 +66,7 @@ describe('probing', () => {
     expect(driver.sent('ping')).toEqual([first, first]);
   });
 
-  test('an answer by way of a helper is an answer', () => {
+  test('accepts an ack that a helper relays', () => {
     const driver = new DetectorDriver(6);
     driver.advance(250);
     driver.advance(250);
@@ -74,7 +76,7 @@ describe('probing', () => {
     expect(driver.changes()).toEqual([]);
   });
 
-  test('each helper that says nothing at all counts against our own health, and makes us slower', () => {
+  test('worsens the local health score for each silent helper, which slows probing', () => {
     const driver = new DetectorDriver(6);
     driver.advance(750);
     expect(driver.state.healthScore).toBe(3);
@@ -87,7 +89,7 @@ describe('probing', () => {
     expect(driver.state.healthScore).toBe(2);
   });
 
-  test('the suspect is told first of all, in a ping of its own', () => {
+  test('puts a suspicion first among the updates sent to the suspect', () => {
     const driver = new DetectorDriver(12);
     driver.receive(3, rumor(...[4, 5, 6, 7, 8, 9, 10, 11, 12].map((id) => anUpdate(id, { generation: 1 }))));
     driver.clearEffects();
@@ -100,8 +102,8 @@ describe('probing', () => {
   });
 });
 
-describe('serving others', () => {
-  test('a ping is answered, whoever sends it', () => {
+describe('serving other nodes', () => {
+  test('acknowledges a ping from any sender', () => {
     const driver = new DetectorDriver(3);
     driver.receive(99, { kind: 'ping', seq: 5, updates: [] });
     expect(driver.sent('ack')).toEqual([
@@ -109,7 +111,7 @@ describe('serving others', () => {
     ]);
   });
 
-  test('a ping on behalf of another is passed on, and so is the answer', () => {
+  test('pings the target of a ping-req and relays the ack', () => {
     const driver = new DetectorDriver(3);
     driver.receive(2, { kind: 'ping-req', seq: 40, target: 3, updates: [] });
     const seq = driver.sent('ping')[0]?.seq ?? 0;
@@ -119,7 +121,7 @@ describe('serving others', () => {
     expect(driver.sent('nack')).toEqual([]);
   });
 
-  test('silence is told once, before the asker gives up; a late answer is passed on all the same', () => {
+  test('sends one nack before the requester times out, and still relays a late ack', () => {
     const driver = new DetectorDriver(3);
     driver.receive(2, { kind: 'ping-req', seq: 40, target: 3, updates: [] });
     const seq = driver.sent('ping')[0]?.seq ?? 0;
@@ -130,7 +132,7 @@ describe('serving others', () => {
     expect(driver.state.relays).toEqual([]);
   });
 
-  test('no more than the bound are served at a time', () => {
+  test('serves at most maxRelays ping-reqs at a time', () => {
     const driver = new DetectorDriver(3, { maxRelays: 4 });
     for (let seq = 0; seq < 20; seq += 1)
       driver.receive(2, { kind: 'ping-req', seq, target: 3, updates: [] });
@@ -138,8 +140,8 @@ describe('serving others', () => {
   });
 });
 
-describe('hints and stalls', () => {
-  test('a reset connection is a suspicion and a probe at once', () => {
+describe('connection resets, stalls and leaving', () => {
+  test('suspects and pings a node immediately when its connection is reset', () => {
     const driver = new DetectorDriver(3);
     driver.send({ kind: 'reset', nodeId: 2 });
     expect(driver.changes()).toMatchObject([
@@ -149,7 +151,7 @@ describe('hints and stalls', () => {
     expect(driver.sent('rumors').map(({ to }) => to)).toContain(3);
   });
 
-  test('after a stall of our own nobody is blamed, and suspects get time to object', () => {
+  test('blames no member after its own stall, and gives suspects time to refute', () => {
     const driver = new DetectorDriver(3);
     driver.advance(250);
     driver.receive(3, rumor(anUpdate(2, { status: 'suspect', by: 3 })));
@@ -163,7 +165,7 @@ describe('hints and stalls', () => {
     );
   });
 
-  test('goodbye is told to all peers at once; after it pings are answered and nothing else is done', () => {
+  test('announces leaving to all peers immediately, and afterwards only acknowledges pings', () => {
     const driver = new DetectorDriver(5);
     driver.send({ kind: 'leave' });
     expect(
@@ -180,7 +182,7 @@ describe('hints and stalls', () => {
   });
 });
 
-describe('a shared base', () => {
+describe('an initial member table shared between detectors', () => {
   const base = createMemberBase(Array.from({ length: 1_000 }, (_, index) => anUpdate(index + 1)));
   const start = (bootEpoch: number): ReturnType<typeof membershipStep> =>
     membershipStep(
@@ -190,13 +192,13 @@ describe('a shared base', () => {
       mulberry32(1),
     );
 
-  test('who is in it as it is says nothing at its start and shares it', () => {
+  test('is used without copying or announcements if the entry for this node is current', () => {
     const { state, effects } = start(1);
     expect(state.table).toBe(base);
     expect(effects).toEqual([]);
   });
 
-  test('who is in it with an earlier life announces itself', () => {
+  test('makes the node announce itself if its entry has an older epoch', () => {
     const { effects } = start(2);
     expect(
       effects
@@ -206,7 +208,7 @@ describe('a shared base', () => {
     ).toEqual(['rumors', 'rumors', 'rumors', 'sync']);
   });
 
-  test('a tick before it is due changes nothing at all', () => {
+  test('is left unchanged, like all other state, by an early tick', () => {
     const { state, nextDueMs } = start(1);
     expect(membershipStep(state, { kind: 'tick' }, nextDueMs - 1, () => 0.5)).toEqual({
       state,

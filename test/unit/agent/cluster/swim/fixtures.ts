@@ -1,5 +1,5 @@
-// Ready-made updates and single detectors for tests of membership. Every function takes what the test is
-// about.
+// Fixtures for the tests of the SWIM failure detector: member updates, and a driver for a single detector.
+// The fixtures have defaults, so a test specifies only the values that matter to that test.
 import fc from 'fast-check';
 import { DEFAULT_MEMBERSHIP, type MembershipConfig } from '../../../../../agent/cluster/swim/config';
 import type {
@@ -13,6 +13,7 @@ import { createMemberBase } from '../../../../../agent/cluster/swim/member-table
 import { membershipStep } from '../../../../../agent/cluster/swim/failure-detector';
 import { createMembership, type MembershipState } from '../../../../../agent/cluster/swim/state';
 
+/** Builds an update in which a node reports itself alive. `update` overrides individual fields. */
 export const anUpdate = (nodeId: number, update: Partial<MemberUpdate> = {}): MemberUpdate => ({
   nodeId,
   status: 'alive',
@@ -25,7 +26,10 @@ export const anUpdate = (nodeId: number, update: Partial<MemberUpdate> = {}): Me
 
 export const statuses: readonly MemberStatus[] = ['alive', 'suspect', 'dead', 'left'];
 
-/** Any update about node 2, from a small space so that equals and near misses come about. */
+/**
+ * Generates random updates about node 2. The value ranges are small, so that equal and nearly equal updates
+ * occur often.
+ */
 export const arbitraryUpdate = fc
   .record({
     status: fc.constantFrom(...statuses),
@@ -35,6 +39,7 @@ export const arbitraryUpdate = fc
   })
   .map((update) => anUpdate(2, update));
 
+/** Freezes a value recursively and returns the value, so that any mutation by the code under test throws. */
 export function deepFreeze<T>(value: T): T {
   if (typeof value === 'object' && value !== null && !Object.isFrozen(value)) {
     Object.freeze(value);
@@ -48,8 +53,8 @@ type Sent<Kind extends MembershipMessage['kind']> = Extract<MembershipMessage, {
 };
 
 /**
- * Node 1 among nodes 2 to `size`, all alive, on a clock that a test moves by hand; its first probe is after
- * 250 ms. Its states are frozen: a step may change none.
+ * Drives the failure detector of node 1 on a manual clock. Nodes 2 to `size` start out alive, and the first
+ * probe is due after 250 ms. Every state is frozen, to verify that a step never mutates its input.
  */
 export class DetectorDriver {
   now = 0;
@@ -73,7 +78,10 @@ export class DetectorDriver {
     this.send({ kind: 'tick' });
   }
 
-  /** One event, `afterMs` later; returns what it made it do, which is also kept in `effects`. */
+  /**
+   * Advances the clock by `afterMs` and delivers one event. Returns the resulting effects, which are also
+   * appended to `effects`.
+   */
   send(event: MembershipEvent, afterMs = 0): readonly MembershipEffect[] {
     this.now += afterMs;
     const step = membershipStep(deepFreeze(this.state), deepFreeze(event), this.now, this.rng);
@@ -86,14 +94,14 @@ export class DetectorDriver {
     return this.send({ kind: 'message', from, message });
   }
 
-  /** Ticks whenever due, for so long. */
+  /** Advances the clock by `ms`, and delivers every tick that becomes due. */
   advance(ms: number): void {
     const end = this.now + ms;
     while (this.state.dueMs <= end) this.send({ kind: 'tick' }, Math.max(0, this.state.dueMs - this.now));
     this.now = end;
   }
 
-  /** What was sent of one kind since the last call of `forget`. */
+  /** Returns the messages of one kind that were sent since the last call of `clearEffects`. */
   sent<Kind extends MembershipMessage['kind']>(kind: Kind): Sent<Kind>[] {
     return this.effects.flatMap((effect) =>
       effect.kind === 'send' && effect.message.kind === kind

@@ -1,4 +1,5 @@
-// The table behaves as a map would, never changes, and shares what has not changed.
+// Tests the member table of the SWIM failure detector. The table is an immutable map from node ID to the
+// latest update, and shares unchanged chunks with the table from which it was derived.
 import fc from 'fast-check';
 import {
   allMembers,
@@ -22,7 +23,7 @@ const updates = fc.array(
   { maxLength: 60 },
 );
 
-test('it holds what a map would hold, in the order the ids came', () => {
+test('holds the same entries as a Map after any sequence of updates', () => {
   fc.assert(
     fc.property(updates, updates, (first, later) => {
       const table = later.reduce<MemberTable>(
@@ -44,7 +45,7 @@ test('it holds what a map would hold, in the order the ids came', () => {
   );
 });
 
-test('nobody is where nobody was put', () => {
+test('finds no member for an unknown ID or position', () => {
   const table = createMemberBase([anUpdate(70)]);
   expect([
     memberAt(table, 1),
@@ -55,7 +56,7 @@ test('nobody is where nobody was put', () => {
   expect([idAt(table, 0), idAt(table, 1)]).toEqual([70, 0]);
 });
 
-test('a difference costs one piece: all others are shared with the base', () => {
+test('copies one chunk for an update and shares all other chunks', () => {
   const base = createMemberBase(Array.from({ length: 10_000 }, (_, index) => anUpdate(index + 1)));
   const table = withMember(base, anUpdate(5_000, { status: 'dead' }));
   expect(table.chunks.filter((piece, index) => piece !== base.chunks[index])).toHaveLength(1);

@@ -1,4 +1,6 @@
-// What one failure detector believes of what it hears, and what it says against it.
+// Tests how a single SWIM failure detector applies the updates that it receives, and how the detector refutes
+// false updates about its own node. An epoch identifies one run of an agent. Within an epoch, a node
+// increments its incarnation number to refute a suspicion.
 import { DEFAULT_MEMBERSHIP } from '../../../../../agent/cluster/swim/config';
 import type { MemberUpdate } from '../../../../../agent/cluster/swim/messages';
 import { isDegraded, selfUpdate, statusOf } from '../../../../../agent/cluster/swim/state';
@@ -9,17 +11,18 @@ const rumor = (...updates: MemberUpdate[]): { kind: 'rumors'; updates: MemberUpd
   updates,
 });
 
-test('a suspicion of ourselves is refuted by a higher incarnation, at once, and counts against our health', () => {
+test('refutes a suspicion of itself immediately with a higher incarnation, and becomes degraded', () => {
   const driver = new DetectorDriver(4);
   driver.receive(2, rumor(anUpdate(1, { status: 'suspect', by: 2 })));
   expect(selfUpdate(driver.state)).toMatchObject({ status: 'alive', generation: 1 });
   expect(driver.sent('rumors')[0]?.updates[0]).toMatchObject({ nodeId: 1, status: 'alive', generation: 1 });
   expect(isDegraded(driver.state)).toBe(true);
-  driver.receive(2, rumor(anUpdate(1, { status: 'dead', by: 2 }))); // of the old incarnation: refuted already
+  // about the old incarnation, so already refuted
+  driver.receive(2, rumor(anUpdate(1, { status: 'dead', by: 2 })));
   expect(selfUpdate(driver.state).generation).toBe(1);
 });
 
-test('who still believes what was refuted long ago is told so directly', () => {
+test('corrects a peer directly if the peer repeats a long-refuted accusation', () => {
   const driver = new DetectorDriver(4);
   driver.receive(2, rumor(anUpdate(1, { status: 'suspect', by: 2 })));
   driver.advance(5_000);
@@ -28,24 +31,24 @@ test('who still believes what was refuted long ago is told so directly', () => {
   driver.receive(3, { kind: 'ping', seq: 1, updates: [anUpdate(1, { status: 'dead', by: 3 })] });
   expect(driver.sent('rumors')).toEqual([{ kind: 'rumors', to: 3, updates: [selfUpdate(driver.state)] }]);
   driver.clearEffects();
-  driver.receive(3, { kind: 'ping', seq: 2, updates: [anUpdate(1)] }); // an old good word does no harm
+  driver.receive(3, { kind: 'ping', seq: 2, updates: [anUpdate(1)] }); // a stale `alive` needs no correction
   expect(driver.sent('rumors')).toEqual([]);
 });
 
-test('a goodbye of our own earlier life, even from a clock that was ahead, does not stick', () => {
+test('refutes a leave message from its previous run, even one with a higher epoch', () => {
   const driver = new DetectorDriver(4);
   driver.receive(2, rumor(anUpdate(1, { status: 'left', bootEpoch: 77, generation: 3 })));
   expect(selfUpdate(driver.state)).toMatchObject({ status: 'alive', bootEpoch: 77, generation: 4 });
   expect(isDegraded(driver.state)).toBe(false);
 });
 
-test('where there is no higher incarnation a new epoch begins', () => {
+test('starts a new epoch when the incarnation number would overflow', () => {
   const driver = new DetectorDriver(4);
   driver.receive(2, rumor(anUpdate(1, { status: 'left', bootEpoch: 77, generation: 2 ** 32 - 1 })));
   expect(selfUpdate(driver.state)).toMatchObject({ status: 'alive', bootEpoch: 78, generation: 0 });
 });
 
-test('a suspect is dead when it has not objected, and alive again when it does, however late', () => {
+test('declares a suspect dead after the timeout, and revives it on a late refutation', () => {
   const driver = new DetectorDriver(3);
   driver.receive(3, rumor(anUpdate(2, { status: 'suspect', by: 3 })));
   driver.advance(1_500);
@@ -62,10 +65,11 @@ test('a suspect is dead when it has not objected, and alive again when it does, 
     previous: 'dead',
     rebooted: false,
   });
-  expect(driver.sent('sync').at(-1)).toMatchObject({ to: 2, wantsReply: true }); // cut off: compare all
+  // The node may have been partitioned, so the detector requests a full state exchange.
+  expect(driver.sent('sync').at(-1)).toMatchObject({ to: 2, wantsReply: true });
 });
 
-test('three who confirm shorten the suspicion to the least', () => {
+test('shortens a suspicion to the minimum after three confirmations', () => {
   const driver = new DetectorDriver(6);
   for (const by of [3, 4, 4, 5, 6]) driver.receive(by, rumor(anUpdate(2, { status: 'suspect', by })));
   expect(driver.state.suspicions[0]).toMatchObject({
@@ -75,7 +79,7 @@ test('three who confirm shorten the suspicion to the least', () => {
   });
 });
 
-test('who is about to be declared dead is asked a last time: the others may have heard its objection', () => {
+test('pings a suspect once more before declaring it dead, in case its refutation was missed', () => {
   const driver = new DetectorDriver(6);
   for (const by of [3, 4, 5, 6]) driver.receive(by, rumor(anUpdate(2, { status: 'suspect', by })));
   driver.advance(1_500 + DEFAULT_MEMBERSHIP.suspicionGraceMs - DEFAULT_MEMBERSHIP.probeTimeoutMs - 1);
@@ -89,7 +93,7 @@ test('who is about to be declared dead is asked a last time: the others may have
   expect(statusOf(driver.state, 2)).toBe('alive');
 });
 
-test('a new boot id means that it was rebooted, a new start alone does not', () => {
+test('reports a reboot for a new boot ID, but not for a new epoch alone', () => {
   const driver = new DetectorDriver(3);
   driver.receive(2, rumor(anUpdate(2, { bootEpoch: 2 })));
   driver.receive(2, rumor(anUpdate(2, { bootEpoch: 3, bootId: 'another' })));
@@ -99,7 +103,7 @@ test('a new boot id means that it was rebooted, a new start alone does not', () 
   ]);
 });
 
-test('who said goodbye is not probed, not suspected, and back with its next start', () => {
+test('neither probes nor suspects a node that has left, until the node restarts', () => {
   const driver = new DetectorDriver(2);
   driver.receive(2, rumor(anUpdate(2, { status: 'left' })));
   driver.clearEffects();
@@ -110,7 +114,7 @@ test('who said goodbye is not probed, not suspected, and back with its next star
   expect(statusOf(driver.state, 2)).toBe('alive');
 });
 
-test('whom a peer believes dead is only suspected when it is told in an exchange of everything', () => {
+test('downgrades dead to suspect in a full state exchange', () => {
   const driver = new DetectorDriver(4);
   driver.receive(2, {
     kind: 'sync',
@@ -121,7 +125,7 @@ test('whom a peer believes dead is only suspected when it is told in an exchange
   expect(driver.sent('sync')).toMatchObject([{ to: 2, wantsReply: false }]);
 });
 
-test('nonsense in a message is passed over', () => {
+test('ignores invalid updates in a message', () => {
   const driver = new DetectorDriver(3);
   driver.receive(
     2,
@@ -138,14 +142,14 @@ test('nonsense in a message is passed over', () => {
   ]);
 });
 
-test('strangers are taken in, unless the configuration is to have the only word', () => {
+test('adds unknown nodes unless acceptUnknownNodes is false', () => {
   const open = new DetectorDriver(2);
   const closed = new DetectorDriver(2, { acceptUnknownNodes: false });
   for (const driver of [open, closed]) driver.receive(2, rumor(anUpdate(9)));
   expect([statusOf(open.state, 9), statusOf(closed.state, 9)]).toEqual(['alive', undefined]);
 });
 
-test('who is taken out of the configuration has left', () => {
+test('marks a node as left when the node is removed from the configuration', () => {
   const driver = new DetectorDriver(3);
   driver.send({ kind: 'known', nodeIds: [1, 2] });
   expect(driver.changes()).toMatchObject([

@@ -1,5 +1,6 @@
-// A few detectors on a network that loses, delays and cuts, and on nodes that stall: the dead are found by
-// all, the living are not buried, and who comes back is seen to come back. All times are virtual.
+// Tests several SWIM failure detectors on a simulated network with packet loss, delays, partitions and
+// stalled nodes. All nodes must detect a crash, no live node may be declared dead without cause, and a
+// returning node must be seen as alive again. All times are virtual.
 import fc from 'fast-check';
 import { DEFAULT_MEMBERSHIP } from '../../../../../agent/cluster/swim/config';
 import { Network } from './network';
@@ -15,7 +16,7 @@ const allStatuses = (network: Network): string[] => [
   ...new Set(network.ids.flatMap((id) => network.statusesOf(id).map(String))),
 ];
 
-test('in peace nobody is suspected, and nothing but pings and acks is sent', () => {
+test('suspects no node in a healthy cluster, and sends only pings, acks and state exchanges', () => {
   const network = settledNetwork({ size: 50 });
   const sentBefore = network.sent.length;
   network.run(30_000);
@@ -25,14 +26,14 @@ test('in peace nobody is suspected, and nothing but pings and acks is sent', () 
     'ping',
     'sync',
   ]);
-  // a ping and an ack for each of two probes a second
+  // Each node runs two probes per second, and each probe is one ping and one ack.
   expect((network.sent.length - sentBefore) / 30 / 50).toBeLessThan(4.2);
 });
 
 test.each([
   [3, 0.01, 10],
   [50, 0.01, 3],
-])('%d nodes, messages lost: who vanishes is dead for all, and nobody else', (size, loss, seeds) => {
+])('declares only the crashed node dead among %d nodes with packet loss', (size, loss, seeds) => {
   for (let seed = 1; seed <= seeds; seed += 1) {
     const network = settledNetwork({ size, seed, loss });
     network.crash(2);
@@ -42,7 +43,7 @@ test.each([
   }
 });
 
-test('somebody misses a node that vanishes within a second, whoever it is: each is watched', () => {
+test('suspects any crashed node within three probe periods, because each node has a ring predecessor', () => {
   for (let seed = 1; seed <= 20; seed += 1) {
     const network = settledNetwork({ size: 50, seed });
     const node = 1 + Math.floor(network.rng() * 50);
@@ -55,7 +56,7 @@ test('somebody misses a node that vanishes within a second, whoever it is: each 
   }
 });
 
-test.each([0, 50, 100])('with a tick every %d ms it is found, too', (tickMs) => {
+test.each([0, 50, 100])('detects a crash with a tick interval of %d ms', (tickMs) => {
   const network = settledNetwork({ size: 10, tickMs });
   network.crash(2);
   network.run(15_000);
@@ -63,7 +64,7 @@ test.each([0, 50, 100])('with a tick every %d ms it is found, too', (tickMs) => 
   expect(network.changesTo('suspect').every(({ nodeId }) => nodeId === 2)).toBe(true);
 });
 
-test('a reset connection is seen by all within 50 ms, and the agent that comes back at once is never dead', () => {
+test('suspects a node within 50 ms of a connection reset, and never declares a quickly restarted agent dead', () => {
   const network = settledNetwork({ size: 10 });
   const crashedAtMs = network.now;
   network.crash(2, true);
@@ -78,7 +79,7 @@ test('a reset connection is seen by all within 50 ms, and the agent that comes b
   expect(network.changesTo('alive', 2).every(({ rebooted }) => !rebooted)).toBe(true);
 });
 
-test('who was dead and rebooted is alive again, and all know that it was rebooted', () => {
+test('revives a dead node after a reboot, and reports the reboot on all nodes', () => {
   const network = settledNetwork({ size: 10 });
   network.crash(2);
   network.run(10_000);
@@ -88,23 +89,20 @@ test('who was dead and rebooted is alive again, and all know that it was reboote
   expect(network.changesTo('alive', 2).filter(({ rebooted }) => rebooted)).toHaveLength(9);
 });
 
-test.each([3, 50])(
-  'of %d nodes, one that stalls for two seconds again and again is never buried, nor are others by it',
-  (size) => {
-    for (let seed = 1; seed <= (size === 3 ? 20 : 2); seed += 1) {
-      const network = settledNetwork({ size, seed });
-      for (let round = 0; round < 10; round += 1) {
-        network.stall(1 + (round % 3), 2_000);
-        network.run(3_000 + 1_000 * network.rng());
-      }
-      expect(network.changesTo('dead')).toEqual([]);
-      network.run(5_000);
-      expect(allStatuses(network)).toEqual(['alive']);
+test.each([3, 50])('declares none of %d nodes dead despite repeated two-second stalls', (size) => {
+  for (let seed = 1; seed <= (size === 3 ? 20 : 2); seed += 1) {
+    const network = settledNetwork({ size, seed });
+    for (let round = 0; round < 10; round += 1) {
+      network.stall(1 + (round % 3), 2_000);
+      network.run(3_000 + 1_000 * network.rng());
     }
-  },
-);
+    expect(network.changesTo('dead')).toEqual([]);
+    network.run(5_000);
+    expect(allStatuses(network)).toEqual(['alive']);
+  }
+});
 
-test('one that stalls for half a minute is buried by the others, buries nobody, and rises', () => {
+test('declares a node dead during a 30 s stall; the node accuses no others and then recovers', () => {
   const network = settledNetwork({ size: 10 });
   network.stall(2, 30_000);
   network.run(30_000);
@@ -116,20 +114,20 @@ test('one that stalls for half a minute is buried by the others, buries nobody, 
   expect(allStatuses(network)).toEqual(['alive']);
 });
 
-test('a cut of one direction between two nodes is got round by the help of others', () => {
+test('bypasses a one-way link failure with indirect probes', () => {
   const network = settledNetwork({ size: 5 });
   network.isPartitioned = (from, to) => from === 1 && to === 2;
   network.run(30_000);
   expect(network.changesTo('suspect')).toEqual([]);
 });
 
-test('of three nodes two whose connection breaks for good object by way of the third', () => {
+test('refutes through the third node when the link between two of three nodes fails permanently', () => {
   for (let seed = 1; seed <= 60; seed += 1) {
     const network = settledNetwork({ size: 3, seed });
     network.isPartitioned = (from, to) => from !== 3 && to !== 3;
     network.run(2_000 + 500 * network.rng());
     network.send(1, { kind: 'reset', nodeId: 2 });
-    network.run(100 * network.rng()); // the other end notices later
+    network.run(100 * network.rng()); // the other end notices the reset later
     network.send(2, { kind: 'reset', nodeId: 1 });
     network.run(5_000);
     expect(network.changesTo('dead')).toEqual([]);
@@ -137,7 +135,7 @@ test('of three nodes two whose connection breaks for good object by way of the t
   }
 });
 
-test('who can hear but not be heard is buried, hears of it, and rises when the cut heals', () => {
+test('declares a node dead that can receive but not send, and revives it when the partition heals', () => {
   const network = settledNetwork({ size: 5 });
   network.isPartitioned = (from) => from === 2;
   network.run(15_000);
@@ -150,7 +148,7 @@ test('who can hear but not be heard is buried, hears of it, and rises when the c
 test.each([
   [3, 1],
   [50, 25],
-])('%d nodes split at %d find each other again', (size, at) => {
+])('reunites %d nodes after a partition behind node %d heals', (size, at) => {
   const network = settledNetwork({ size });
   network.isPartitioned = (from, to) => from <= at !== to <= at;
   network.run(40_000);
@@ -160,7 +158,7 @@ test.each([
   expect(allStatuses(network)).toEqual(['alive']);
 });
 
-test('a network that was down altogether comes back by itself', () => {
+test('recovers automatically from a total network outage', () => {
   const network = settledNetwork({ size: 10 });
   network.isPartitioned = () => true;
   network.run(60_000);
@@ -170,7 +168,7 @@ test('a network that was down altogether comes back by itself', () => {
   expect(allStatuses(network)).toEqual(['alive']);
 });
 
-test('a goodbye is known to all at once, and nobody is ever suspected for it', () => {
+test('spreads a graceful leave to all nodes quickly, without any suspicion', () => {
   const network = settledNetwork({ size: 50 });
   network.send(2, { kind: 'leave' });
   network.schedule(100, () => network.crash(2));
@@ -183,18 +181,22 @@ test('a goodbye is known to all at once, and nobody is ever suspected for it', (
   expect(allStatuses(network)).toEqual(['alive']);
 });
 
-test('who comes late learns all from one peer, also of the dead, and all learn of it', () => {
+test('teaches a late joiner all members, including dead nodes, and announces the joiner to all', () => {
   const network = settledNetwork({ size: 20 });
   network.crash(2);
   network.run(15_000);
-  network.start(21, 1, 'boot-21', 3); // knows of nodes 1 to 3 only, and may ask the dead one first
+  // The new node knows only nodes 1 to 3, and may contact the dead node first.
+  network.start(21, 1, 'boot-21', 3);
   network.run(5_000);
   expect(network.statusesOf(21)).toEqual(['alive']);
   expect(network.statusesOf(2)).toEqual(['dead']);
   expect(network.state(21).table.counts).toEqual({ alive: 20, suspect: 0, dead: 1, left: 0 });
 });
 
-/** What can happen to node n, for so long. */
+/**
+ * The faults that the property test can inject on a node. `forMs` is the duration of a stall, and `epoch` is
+ * the agent's epoch after a restart.
+ */
 const FAULTS: Readonly<
   Record<string, (network: Network, node: number, forMs: number, epoch: number) => void>
 > = {
@@ -221,7 +223,7 @@ const FAULTS: Readonly<
   },
 };
 
-test('whatever happened, once faults end all agree on who is there', () => {
+test('converges on the true membership after any sequence of faults', () => {
   const fault = fc.record({
     kind: fc.constantFrom(...Object.keys(FAULTS)),
     node: fc.integer({ min: 1, max: 5 }),

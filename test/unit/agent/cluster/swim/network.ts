@@ -1,5 +1,6 @@
-// A few failure detectors on one virtual clock, and a network between them that tests can spoil. It knows
-// nothing of what the right answer is: it delivers, delays, loses and stops as it is told.
+// A simulated network of SWIM failure detectors on one virtual clock, into which tests inject faults. The
+// simulator checks nothing itself: it only delivers, delays and drops messages, and stops nodes, as a test
+// directs.
 import { DEFAULT_MEMBERSHIP, type MembershipConfig } from '../../../../../agent/cluster/swim/config';
 import type {
   MemberStatus,
@@ -25,7 +26,7 @@ interface ScheduledEvent {
 interface Node {
   state: MembershipState;
   up: boolean;
-  /** The order of the happening that wakes it next. */
+  /** The `order` of the scheduled event that delivers the node's next tick. */
   wakeOrder: number;
   stalledUntilMs: number;
   inbox: { from: number; message: MembershipMessage }[];
@@ -35,18 +36,22 @@ export interface NetworkOptions {
   readonly size: number;
   readonly seed?: number;
   readonly loss?: number;
-  /** Between half and twice this, in ms. */
+  /** Nominal latency in ms. Each message takes between half and twice this value. */
   readonly delayMs?: number;
-  /** How often the caller ticks, as an agent does; 0: exactly when due. */
+  /** Interval between ticks, as in a real agent. With 0, each tick occurs exactly when due. */
   readonly tickMs?: number;
   readonly config?: Partial<MembershipConfig>;
 }
 
+/**
+ * A simulated cluster of nodes 1 to `size`, all started by the constructor. Runs are deterministic for a
+ * given seed.
+ */
 export class Network {
   now = 0;
   readonly changes: StatusChange[] = [];
   readonly sent: { atMs: number; from: number; to: number; message: MembershipMessage }[] = [];
-  /** Answers whether a message is lost on its way; tests replace it. */
+  /** Returns whether messages from one node to another are dropped. Tests replace this function. */
   isPartitioned: (from: number, to: number) => boolean = () => false;
   readonly rng: () => number;
   private readonly nodes = new Map<number, Node>();
@@ -64,7 +69,10 @@ export class Network {
     return [...this.nodes.keys()];
   }
 
-  /** Starts the agent of a node, or starts it anew; `bootId` changes when the node was rebooted. */
+  /**
+   * Starts or restarts the agent of a node, which initially knows nodes 1 to `knownCount`. Pass a new
+   * `bootId` to simulate a reboot.
+   */
   start(
     id: number,
     bootEpoch = 1,
@@ -78,7 +86,7 @@ export class Network {
     this.wake(id, this.rng() * 50);
   }
 
-  /** The node vanishes without a word. With `reset` its peers see their connections break a moment later. */
+  /** Stops a node without a leave message. With `reset`, the peers see their connections reset 1 ms later. */
   crash(id: number, reset = false): void {
     this.nodeOf(id).up = false;
     if (!reset) return;
@@ -87,7 +95,8 @@ export class Network {
   }
 
   /**
-   * The agent does nothing for so long; what is sent to it waits. Its timers run before it reads, as in Node.
+   * Pauses a node's agent for `ms` and queues its incoming messages. On resuming, the agent runs its timers
+   * before reading the queue, as in Node.js.
    */
   stall(id: number, ms: number): void {
     this.nodeOf(id).stalledUntilMs = this.now + ms;
@@ -115,7 +124,7 @@ export class Network {
       this.wake(id, step.nextDueMs - this.now);
   }
 
-  /** Lets virtual time pass. */
+  /** Advances virtual time by `ms`, and runs all events that become due. */
   run(ms: number): void {
     const end = this.now + ms;
     for (let next = this.next(end); next !== undefined; next = this.next(end)) {
@@ -137,7 +146,7 @@ export class Network {
     return this.nodeOf(id).state;
   }
 
-  /** What each living node but itself believes of `about`, without repetitions. */
+  /** Returns the distinct statuses that the other running nodes assign to `subject`. */
   statusesOf(subject: number): (MemberStatus | undefined)[] {
     const others = this.ids.filter((id) => id !== subject && this.nodeOf(id).up);
     return [...new Set(others.map((id) => this.status(id, subject)))];
@@ -149,7 +158,7 @@ export class Network {
     );
   }
 
-  /** Runs something after so long; returns its number. */
+  /** Schedules `run` after `ms` of virtual time. Returns the event's unique `order` number. */
   schedule(ms: number, run: () => void): number {
     const scheduled = { atMs: this.now + ms, order: (this.lastOrder += 1), run };
     let low = 0;
@@ -160,7 +169,7 @@ export class Network {
       if (other !== undefined && other.atMs > scheduled.atMs) low = middle + 1;
       else high = middle;
     }
-    this.queue.splice(low, 0, scheduled); // latest first, so that the next is popped
+    this.queue.splice(low, 0, scheduled); // sorted latest first, so pop() yields the next event
     return scheduled.order;
   }
 
@@ -173,7 +182,7 @@ export class Network {
       const due = tickMs > 0 ? tickMs : node.state.dueMs - this.now;
       if (due !== Infinity && due > 0) this.wake(id, due);
     });
-    this.nodeOf(id).wakeOrder = order; // an earlier one that is still to come counts no more
+    this.nodeOf(id).wakeOrder = order; // supersedes any wake-up that is still pending
   }
 
   private applyEffect(from: number, effect: MembershipEffect): void {

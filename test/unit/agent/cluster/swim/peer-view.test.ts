@@ -1,4 +1,5 @@
-// Streams: all of a small cluster, a bounded and slowly changing few of a large one.
+// Tests the choice of peers to which a node keeps gossip streams: all nodes in a small cluster, and a
+// bounded, slowly rotating subset in a large cluster.
 import {
   admitPeer,
   createPeerView,
@@ -24,7 +25,7 @@ function settled(candidates: Candidates, view: PeerView = createPeerView(1)): Pe
   return next;
 }
 
-test('below 33 nodes there is a stream to all, and none is replaced', () => {
+test('keeps a permanent stream to every peer in clusters of up to 33 nodes', () => {
   for (const size of [2, 3, 33]) {
     const view = settled(nodes(size));
     expect([...view.streams].sort((left, right) => left - right)).toEqual(
@@ -34,7 +35,7 @@ test('below 33 nodes there is a stream to all, and none is replaced', () => {
   }
 });
 
-test('above that there are as many as wanted, others may open more up to the bound, and then no more', () => {
+test('opens targetStreams streams in a large cluster, and admits incoming streams up to maxStreams', () => {
   let view = settled(nodes(1_000));
   expect(view.streams).toHaveLength(DEFAULT_PEER_VIEW.targetStreams);
   for (let id = 2_000; id < 2_100; id += 1) view = admitPeer(view, id).view;
@@ -43,7 +44,7 @@ test('above that there are as many as wanted, others may open more up to the bou
   expect(admitPeer(view, 2_000)).toEqual({ view, admitted: true });
 });
 
-test('one is replaced every five seconds, and never is one missing or too many', () => {
+test('replaces one stream every five seconds and keeps the count constant', () => {
   let view = settled(nodes(1_000));
   let replaced = 0;
   for (let second = 20; second < 120; second += 1) {
@@ -58,7 +59,7 @@ test('one is replaced every five seconds, and never is one missing or too many',
   expect(replaced).toBeLessThanOrEqual(22);
 });
 
-test('a full view that rotates stays within the bound', () => {
+test('stays within maxStreams while a full view rotates', () => {
   let view = settled(nodes(1_000));
   for (let id = 2_000; id < 2_100; id += 1) view = admitPeer(view, id).view;
   const many = { ...nodes(3_000), isWanted: () => true };
@@ -66,7 +67,7 @@ test('a full view that rotates stays within the bound', () => {
   expect(view.streams).toHaveLength(DEFAULT_PEER_VIEW.maxStreams);
 });
 
-test('streams to the dead are closed, and those that ended are replaced', () => {
+test('closes streams to dead nodes and replaces streams that have ended', () => {
   const view = settled(nodes(100));
   const [first, second] = view.streams;
   const step = reviewPeers(
@@ -80,7 +81,7 @@ test('streams to the dead are closed, and those that ended are replaced', () => 
   expect(step.view.streams).not.toContain(first);
 });
 
-test('where hardly anybody is wanted, the search has an end', () => {
+test('bounds the search when no candidate is eligible', () => {
   let calls = 0;
   const few = nodes(100_000, () => {
     calls += 1;

@@ -1,5 +1,5 @@
-// The order of rumours is the same at every node: total, by start of the agent, incarnation, and then the
-// worse word.
+// Tests the precedence of SWIM updates about one node. Every node must use the same total order: by epoch
+// (the agent's start), then by incarnation number, then by status (alive < suspect < dead < left).
 import fc from 'fast-check';
 import type { MemberUpdate } from '../../../../../agent/cluster/swim/messages';
 import { comparePrecedence, isValidUpdate } from '../../../../../agent/cluster/swim/precedence';
@@ -8,7 +8,7 @@ import { anUpdate, arbitraryUpdate, statuses } from './fixtures';
 const describeUpdate = ({ status, generation, bootEpoch }: MemberUpdate): string =>
   `${bootEpoch}.${generation} ${status}`;
 
-test('of any two rumours one counts more, or both say the same', () => {
+test('is antisymmetric, and ties only for equivalent updates', () => {
   fc.assert(
     fc.property(arbitraryUpdate, arbitraryUpdate, (left, right) => {
       expect(Math.sign(comparePrecedence(left, right))).toBe(-Math.sign(comparePrecedence(right, left)) + 0);
@@ -17,7 +17,7 @@ test('of any two rumours one counts more, or both say the same', () => {
   );
 });
 
-test('what counts more than the middle counts more than the least', () => {
+test('is transitive', () => {
   fc.assert(
     fc.property(arbitraryUpdate, arbitraryUpdate, arbitraryUpdate, (a, b, c) => {
       if (comparePrecedence(a, b) >= 0 && comparePrecedence(b, c) >= 0)
@@ -26,7 +26,7 @@ test('what counts more than the middle counts more than the least', () => {
   );
 });
 
-test('a new start outdoes every incarnation, a new incarnation every word, and a worse word a better one', () => {
+test('orders updates by epoch, then incarnation, then status', () => {
   const ordered = [
     ...statuses.map((status) => anUpdate(2, { status })),
     anUpdate(2, { generation: 1 }),
@@ -46,7 +46,7 @@ test.each<Partial<MemberUpdate>>([
   { bootEpoch: Number.NaN },
   { status: 'gone' as MemberUpdate['status'] },
   { bootId: undefined },
-])('%j is nonsense', (invalid) => {
+])('rejects an update with %j', (invalid) => {
   expect(isValidUpdate({ ...anUpdate(2), ...invalid })).toBe(false);
   expect(isValidUpdate(anUpdate(2))).toBe(true);
 });

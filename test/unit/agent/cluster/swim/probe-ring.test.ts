@@ -1,4 +1,5 @@
-// Who watches whom: everybody is watched by one other, whoever is missing.
+// Tests the probe ring of the SWIM failure detector. Each node regularly probes its successor in the ring, so
+// every live node is monitored by one other node, whichever nodes are missing.
 import { createMemberBase, withMember } from '../../../../../agent/cluster/swim/member-table';
 import { findRingSuccessor } from '../../../../../agent/cluster/swim/probe-ring';
 import { anUpdate } from './fixtures';
@@ -13,7 +14,7 @@ test.each([
   [64, 1],
   [1_000, 1],
   [100, 311],
-])('%i nodes, one of %i numbers: all stand in one circle', (count, stride) => {
+])('links %i nodes with an ID stride of %i into a single ring', (count, stride) => {
   const ids = idsUpTo(count, stride);
   const table = createMemberBase(ids.map((nodeId) => anUpdate(nodeId)));
   const seen: number[] = [];
@@ -21,7 +22,7 @@ test.each([
   expect(new Set(seen).size).toBe(count);
 });
 
-test('who is not believed alive is passed over, and alone there is nobody', () => {
+test('skips nodes that are not alive, and finds no successor for a lone node', () => {
   const table = createMemberBase(idsUpTo(20).map((nodeId) => anUpdate(nodeId)));
   const first = findRingSuccessor(1, table).nodeId;
   const next = findRingSuccessor(first, table).nodeId;
@@ -30,7 +31,7 @@ test('who is not believed alive is passed over, and alone there is nobody', () =
   expect(findRingSuccessor(1, createMemberBase([anUpdate(1)])).nodeId).toBe(0);
 });
 
-test('of forty neighbours that go together none was watched by another', () => {
+test('monitors 40 consecutive node IDs, such as a rack that fails together, only from outside', () => {
   const table = createMemberBase(idsUpTo(1_000).map((nodeId) => anUpdate(nodeId)));
   const rack = idsUpTo(1_000).slice(400, 440);
   expect(rack.filter((id) => rack.includes(findRingSuccessor(id, table).nodeId))).toEqual([]);

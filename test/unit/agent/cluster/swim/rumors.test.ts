@@ -1,4 +1,5 @@
-// The queue of rumours: bounded, the least told first, each told a bounded number of times.
+// Tests the SWIM queue of rumors (membership updates that piggyback on other messages). The queue is bounded,
+// sends the least transmitted rumors first, and transmits each rumor a limited number of times.
 import fc from 'fast-check';
 import { DEFAULT_MEMBERSHIP } from '../../../../../agent/cluster/swim/config';
 import type { MemberUpdate } from '../../../../../agent/cluster/swim/messages';
@@ -11,7 +12,7 @@ const queueOf = (updates: readonly MemberUpdate[]): readonly Rumor[] =>
 const makeUpdates = (count: number): MemberUpdate[] =>
   Array.from({ length: count }, (_, index) => anUpdate(index + 2));
 
-test('every rumour is told exactly as often as the limit says, however many there are', () => {
+test('transmits every rumor exactly as often as the limit specifies, for any queue length', () => {
   fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 20 }),
@@ -33,7 +34,7 @@ test('every rumour is told exactly as often as the limit says, however many ther
   );
 });
 
-test('new ones go first, and the most told are dropped when there are too many', () => {
+test('puts new rumors first, and drops the most transmitted rumor from a full queue', () => {
   const sent = takeRumors(queueOf(makeUpdates(20)), undefined, { count: 1, retransmits: 9 });
   const queue = enqueueRumor(sent.rumors, anUpdate(99), config);
   expect(queue).toHaveLength(20);
@@ -41,7 +42,7 @@ test('new ones go first, and the most told are dropped when there are too many',
   expect(queue.map(({ update }) => update)).not.toContain(sent.updates[0]);
 });
 
-test('a newer rumour about a node replaces the older; suspicions of different nodes stand side by side', () => {
+test('replaces an older rumor about a node, but keeps suspicions raised by different nodes', () => {
   const suspicions = [1, 3, 3].map((by) => anUpdate(2, { status: 'suspect', by }));
   expect(queueOf(suspicions).map(({ update }) => update.by)).toEqual([3, 1]);
   const dead = queueOf([...suspicions, anUpdate(4), anUpdate(2, { status: 'dead' })]);
@@ -51,7 +52,7 @@ test('a newer rumour about a node replaces the older; suspicions of different no
   ]);
 });
 
-test('what concerns the receiver goes first, within the bound, and whether or not it is queued', () => {
+test('sends an update about the receiver first and within the limit, even if it is not queued', () => {
   const urgent = anUpdate(2, { status: 'suspect' });
   const limits = { count: 3, retransmits: 9 };
   expect(

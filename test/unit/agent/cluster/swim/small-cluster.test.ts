@@ -1,12 +1,12 @@
-// Where there are few others: that of each pair one asks and the other is content, and that a node that dies
-// is missed no later for it.
+// Tests the SWIM optimization for small clusters, in which one ping serves both directions of a pair of
+// nodes. The optimization must not delay the detection of a failed node.
 import { DEFAULT_MEMBERSHIP } from '../../../../../agent/cluster/swim/config';
 import { DetectorDriver } from './fixtures';
 import { Network } from './network';
 
 const ROUND_MS = 2 * DEFAULT_MEMBERSHIP.smallClusterProbeIntervalMs;
 
-/** Pings a second that each of so many nodes sends in peace. */
+/** Returns the pings per second that each node sends in a healthy cluster of `size` nodes. */
 function pingsPerSecond(size: number): number {
   const network = new Network({ size });
   network.run(5_000);
@@ -15,15 +15,15 @@ function pingsPerSecond(size: number): number {
   return network.sent.slice(sentBefore).filter(({ message }) => message.kind === 'ping').length / 60 / size;
 }
 
-test('fewer pings go than if both of each pair asked', () => {
-  expect(pingsPerSecond(3)).toBeLessThan(1.9); // both would be 2.5
+test('sends fewer pings than if both nodes of each pair probed', () => {
+  expect(pingsPerSecond(3)).toBeLessThan(1.9); // 2.5 if both nodes probed
 });
 
-test('two nodes ask each other as seldom as each two of three do', () => {
+test('pings no more often per pair with two nodes than with three', () => {
   expect(pingsPerSecond(2)).toBeLessThan(0.95);
 });
 
-test('who is asked by a node that hears it does not ask in turn; who only hears is not content', () => {
+test('skips its own ping only if the ping from the peer confirms that acks arrive', () => {
   const countPings = (answered: boolean): number => {
     const driver = new DetectorDriver(2);
     driver.advance(250);
@@ -42,7 +42,7 @@ test('who is asked by a node that hears it does not ask in turn; who only hears 
   expect(countPings(false)).toBeGreaterThan(4);
 });
 
-test('a ping says whether the last one was answered', () => {
+test('reports in each ping whether the previous ping was acknowledged', () => {
   const driver = new DetectorDriver(2);
   driver.advance(250);
   const [first] = driver.sent('ping');
@@ -52,10 +52,10 @@ test('a ping says whether the last one was answered', () => {
   driver.advance(ROUND_MS);
   expect(driver.sent('ping')[0]?.answered).toBe(true);
   driver.advance(ROUND_MS);
-  expect(driver.sent('ping').at(-1)?.answered).toBeUndefined(); // for this one was not
+  expect(driver.sent('ping').at(-1)?.answered).toBeUndefined(); // The previous ping received no ack.
 });
 
-test('each node asks, or is asked by, each other within a round: who dies is suspected by all in time', () => {
+test('covers every pair in each round, so a crashed node is suspected in time', () => {
   for (let seed = 1; seed <= 20; seed += 1) {
     const network = new Network({ size: 3, seed });
     network.run(5_000 + 37 * seed);
@@ -69,7 +69,7 @@ test('each node asks, or is asked by, each other within a round: who dies is sus
   }
 });
 
-test('a node that hears others and is not heard is found out', () => {
+test('detects a node that can receive but not send', () => {
   const network = new Network({ size: 3 });
   network.run(5_000);
   network.isPartitioned = (from) => from === 2;
@@ -77,7 +77,7 @@ test('a node that hears others and is not heard is found out', () => {
   expect([network.status(1, 2), network.status(3, 2)]).toEqual(['dead', 'dead']);
 });
 
-test('a node that does not hear others and is heard is found out', () => {
+test('detects a node that can send but not receive', () => {
   const network = new Network({ size: 3 });
   network.run(5_000);
   network.isPartitioned = (_, to) => to === 2;

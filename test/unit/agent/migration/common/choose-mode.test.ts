@@ -1,4 +1,5 @@
-// What the agent knows for the choice of a mode: the way, how fast programs write, what CRIU can do here, the
+// Tests the inputs from which the agent chooses a memory transfer mode (copy, pre-copy or post-copy): the
+// bandwidth to the target, the dirty rate of a process, the features of the local CRIU, and the
 // configuration.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -33,7 +34,7 @@ const fakeProcess = (startTicks: number, outerPid = 1): NodeProcess => ({
   schedstat: '',
 });
 
-test('each peer has a bandwidth of its own, a stated one before anything large was sent to it', () => {
+test('estimates the bandwidth per peer, and uses the default until a large transfer has been measured', () => {
   const bandwidth = new Bandwidth();
   bandwidth.record(2, MIB, 1);
   expect(bandwidth.estimateFor(2)).toBe(DEFAULT_BYTES_PER_S);
@@ -41,7 +42,7 @@ test('each peer has a bandwidth of its own, a stated one before anything large w
   expect([bandwidth.estimateFor(2), bandwidth.estimateFor(3)]).toEqual([500 * MIB, DEFAULT_BYTES_PER_S]);
 });
 
-test('how fast a program writes is forgotten after ten minutes, and not believed of another one of its PID', () => {
+test('forgets a dirty rate after ten minutes, and ignores the rate of an earlier process with the same PID', () => {
   let nowMs = 0;
   const rates = new DirtyRates(() => nowMs);
   rates.record(fakeProcess(777), 5);
@@ -50,13 +51,13 @@ test('how fast a program writes is forgotten after ten minutes, and not believed
   expect(rates.estimateFor(fakeProcess(777))).toBeUndefined();
 });
 
-test('memory that no file backs counts as what can follow; of who has ended nothing does', () => {
+test('counts anonymous memory as eligible for post-copy, and counts nothing for an exited process', () => {
   const { lazyBytes } = estimateMemory([fakeProcess(777, process.pid)]);
   expect(lazyBytes).toBeGreaterThan(MIB);
   expect(estimateMemory([fakeProcess(777, 2 ** 22 + 1)])).toEqual({ lazyBytes: 0, eagerBytes: 0 });
 });
 
-test('where the target says that memory cannot follow it is copied', () => {
+test('chooses copy if the target reports that post-copy is unavailable', () => {
   const migration = { mode: 'auto', postcopy: 'auto', postcopy_min_mib: 1, copy_within_ms: 20 };
   const agent = {
     config: { migration },
@@ -79,7 +80,7 @@ test('where the target says that memory cannot follow it is copied', () => {
   expect([chosenMode(''), chosenMode('n2 has no userfaultfd')]).toEqual(['postcopy', 'copy']);
 });
 
-test('[migration] in bytes', () => {
+test('converts the [migration] table to a policy with sizes in bytes', () => {
   const config = parseConfig(
     '[node]\nid = 1\nname = "n1"\naddress = "a"\n[tls]\nca = "/a"\ncert = "/b"\nkey = "/c"\n[migration]\npostcopy_min_mib = 3\n',
     'krg.toml',
@@ -92,7 +93,7 @@ test('[migration] in bytes', () => {
   });
 });
 
-test('the journal names mode and reason', () => {
+test('includes the mode and the reason in the journal line', () => {
   const reply = {
     ...alreadyThereResult(2),
     downtimeMs: 41.2,
@@ -111,32 +112,33 @@ test('the journal names mode and reason', () => {
   ).toMatch(/requested explicitly; n2 has not confirmed the resume yet$/);
 });
 
-describe('what CRIU says', () => {
+describe('CRIU feature probe', () => {
   let directory: string;
   beforeAll(() => {
     directory = mkdtempSync(join(tmpdir(), 'krg-features-'));
   });
   afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
-  // A stand-in for criu that answers as the real one does: by its exit status.
+  // Probes a fake criu that runs the given shell script. Like the real program, the fake replies with its
+  // exit status.
   async function probeFeatures(script: string): Promise<{ has: boolean; notes: string[] }> {
     const command = join(directory, 'criu');
     writeFileSync(command, `#!/bin/sh\n${script}\n`, { mode: 0o755 });
     const notes: string[] = [];
     const features = new CriuFeatures([command], { add: (_kind, text) => notes.push(text) }, ['false']);
-    expect(features.has(DIRTY_TRACKING)).toBe(false); // not asked yet
+    expect(features.has(DIRTY_TRACKING)).toBe(false); // not probed yet
     await features.probe();
     return { has: features.has(DIRTY_TRACKING), notes };
   }
 
-  test('a kernel that tracks what is written is used, and the log says so', async () => {
+  test('enables and logs pre-copy if the kernel tracks dirty pages', async () => {
     expect(await probeFeatures('[ "$*" = "check --feature mem_dirty_track" ]')).toEqual({
       has: true,
       notes: ['pre-copy is available'],
     });
   });
 
-  test.each(['exit 1', 'kill -9 $$'])('%s: no pre-copy', async (script) => {
+  test.each(['exit 1', 'kill -9 $$'])('disables pre-copy if the probe runs "%s"', async (script) => {
     expect(await probeFeatures(script)).toEqual({
       has: false,
       notes: ['pre-copy is unavailable: the kernel has no dirty page tracking'],

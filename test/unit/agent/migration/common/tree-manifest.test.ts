@@ -1,4 +1,4 @@
-// The manifest that goes with the images of a unit.
+// Tests the manifest that accompanies the CRIU images of a migrating process tree.
 import { mkdtempSync, rmSync, truncateSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -22,7 +22,7 @@ const PLAN = {
 } as const;
 const STATE = encodeFrame(FRAME.state, Buffer.from([0, 255, 10]));
 
-test('what goes with the images comes out as if it had been a message: what was not said is there and empty', () => {
+test('reads a manifest back like a protobuf message, with default values for omitted fields', () => {
   writeManifest(
     directory,
     {
@@ -55,13 +55,13 @@ test('what goes with the images comes out as if it had been a message: what was 
   expect(readStreams(directory)).toEqual(STATE);
 });
 
-test('a unit that was never away has no streams; files that are missing or none of these are said', () => {
+test('returns no stream state for a tree that has never migrated, and throws if the manifest is missing', () => {
   const empty = mkdtempSync(join(directory, 'x'));
   expect(readStreams(empty)).toBeUndefined();
   expect(() => readManifest(empty)).toThrow(/ENOENT/);
 });
 
-test('who writes them himself has root do nothing by them', () => {
+test('rejects or neutralizes forged contents that would inject arguments into a program run by root', () => {
   const write = (comm: string, streams: Buffer): void =>
     writeManifest(directory, { processes: [{ pid: 65601, comm }] }, PLAN, streams);
   write('awk\0user=0:0:0:', STATE);
@@ -78,7 +78,7 @@ test('who writes them himself has root do nothing by them', () => {
 test.each([
   ['krg-unit', 17],
   ['krg-memory', 97],
-])('%s is not read when it is large enough to fill the memory of the agent', (name, mebibytes) => {
+])("refuses to read a %s file that is large enough to exhaust the agent's memory", (name, mebibytes) => {
   const sent = mkdtempSync(join(directory, 'large'));
   writeManifest(sent, {}, PLAN, STATE);
   truncateSync(join(sent, name), mebibytes << 20);

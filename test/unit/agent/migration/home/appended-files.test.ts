@@ -1,4 +1,5 @@
-// Files that are cut back for a program whose host has died. That host wrote the images, and may have named any file.
+// Tests which appended files the home node truncates before restarting a job whose remote node has died. The
+// remote node wrote the checkpoint's images and could have named any file.
 import { mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -33,7 +34,7 @@ beforeEach(() => {
 afterEach(() => rmSync(tempDir, { recursive: true }));
 afterAll(() => files.close());
 
-// file_entry with a reg_file_entry, as CRIU writes it: flags, position, name.
+// Encodes a CRIU file_entry that contains a reg_file_entry with the fields flags, position and name.
 function entryOf(name: string): Buffer {
   const file = Writer.create().uint32(16).uint32(APPEND_FLAGS).uint32(24).uint32(4).uint32(50).string(name);
   return Buffer.from(Writer.create().uint32(26).bytes(file.finish()).finish());
@@ -41,7 +42,10 @@ function entryOf(name: string): Buffer {
 
 type Context = Parameters<typeof findAppendedFilesRemote>[0];
 
-/** A home to which the host has said that the program appended to these files. */
+/**
+ * Returns a fake home node, with images in which the remote node claims that the job appended to the files in
+ * `names`.
+ */
 function createContext(
   names: string[],
   reportedFiles: FileIdentity[],
@@ -64,7 +68,7 @@ function createContext(
   return { files, fileServers, remoteTrees, table: { all: () => [] } } as unknown as Context;
 }
 
-/** Which of them are cut back. */
+/** Returns the names of the files that the home node would truncate. */
 async function truncatedFiles(
   ...[names, reportedFiles, fileServer, isExported]: Parameters<typeof createContext>
 ): Promise<string[]> {
@@ -76,7 +80,7 @@ async function truncatedFiles(
   return lengths.map(({ path }) => path.slice(tempDir.length + 1));
 }
 
-test('without files of its home only what is the same file on both nodes', async () => {
+test('truncates only files that are identical on both nodes if the job did not use homefs', async () => {
   const identities = await identifyFiles(
     files,
     (names) => files.follow(names),
@@ -96,23 +100,23 @@ test('without files of its home only what is the same file on both nodes', async
   expect(await truncatedFiles(['log', 'thesis', 'secret/keys'], reportedFiles)).toEqual(['log']);
 });
 
-test('of a host with files of its own nothing, and that is said', async () => {
+test('truncates nothing and warns if the file list came from an untrusted node without homefs', async () => {
   expect(await truncateAppendedFiles(createContext(['log'], []), images)).toEqual([
     expect.stringContaining('may be duplicated'),
   ]);
 });
 
-test('with them all but what is served to no node, whichever way it is named', async () => {
+test('truncates all files served by homefs except hidden files, even if named through a symbolic link', async () => {
   expect(await truncatedFiles(['log', 'secret/keys', 'link/keys'], [], 1)).toEqual(['log']);
 });
 
-test('what came after its home was started is left, for its home served the job no more', async () => {
+test("keeps data appended after the home node's reboot, which the remote job cannot have written", async () => {
   const found = await findAppendedFilesRemote(createContext(['log'], [], 1), 7, images);
   const { ino } = statSync(tempPath('log'));
   expect(truncationArguments(images, found, 5000)).toEqual([`truncate=${ino}:4:5000:${tempPath('log')}`]);
 });
 
-test('of a host only what that was lent', async () => {
+test('truncates only the files that were exported to an untrusted node', async () => {
   const isExported = (path?: string): boolean => path === tempPath('log');
   expect(await truncatedFiles(['log', 'thesis'], [], 1, isExported)).toEqual(['log']);
 });

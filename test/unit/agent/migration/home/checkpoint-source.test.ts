@@ -1,9 +1,11 @@
-// A unit whose host has died is looked after again when a node did not take it: else nobody would try another time.
+// Tests the restart of a process tree from a checkpoint after its remote node has died. If the new target
+// rejects the tree, the home node must resume monitoring the dead node. Otherwise nothing would trigger
+// another attempt.
 import { CheckpointSource } from '../../../../../agent/migration/home/checkpoint-source';
 import type { AgentContext } from '../../../../../agent/context';
 import { planMigration } from '../../../../../agent/migration/protocol/home-record';
 
-test('its host is looked after again when an attempt has failed', async () => {
+test('resumes monitoring the remote node after a failed restart', async () => {
   const resume = jest.fn();
   const agent = { peers: { self: { id: 1 } }, remoteTrees: { get: () => ({ resume }) } };
   const plan = planMigration(1, { node: 2, generation: 1 }, { pid: 65601, target: 3, migrationId: 7 });

@@ -1,4 +1,5 @@
-// What a home believes of what the node says on which a program of its runs.
+// Tests how far a home node trusts the description of a process tree that comes from the node where the tree
+// runs.
 import { readDescription } from '../../../../../agent/migration/home/migration-source';
 import type { TreeDescription__Output } from '../../../../../proto';
 import { refusalLike } from '../../../../helpers/refusal-matchers';
@@ -6,7 +7,8 @@ import { refusalLike } from '../../../../helpers/refusal-matchers';
 const PID = (1 << 16) + 100;
 const TEST_USER = { uid: 1000, gid: 1000, groups: [27], bounding: 7 };
 const LIMITS = { cpus: 1, memoryBytes: 4096, pids: 9 };
-// as root's, without its limits, and with somebody else's files
+// A forged description: the tree claims to belong to root, to have no cgroup limits, and to use the sandbox,
+// and thus the files, of another home node.
 const REPORTED_DESCRIPTION = {
   tree: { pid: PID, generation: 1, migrationId: 0 },
   processes: [{ pid: PID, uid: 0, capabilities: '../../system.slice' }],
@@ -26,7 +28,7 @@ const readFromNode = (source: number, user: typeof TEST_USER | null | undefined)
   });
 };
 
-test('a program that comes from a host has the rights and limits that it has at home, whatever that says', () => {
+test('applies the credentials and limits known at home to a tree that comes from an untrusted node', () => {
   expect(readFromNode(2, TEST_USER)).toMatchObject({ user: null, limits: null, processes: [{ uid: 0 }] });
   expect(readFromNode(3, TEST_USER)).toMatchObject({
     user: TEST_USER,
@@ -37,7 +39,7 @@ test('a program that comes from a host has the rights and limits that it has at 
   });
 });
 
-test("what nobody is at home any more, or is root's there, does not come from a host", () => {
+test('refuses a tree from an untrusted node if the owner at home is unknown or root', () => {
   for (const user of [null, undefined])
     expect(() => readFromNode(3, user)).toThrow(
       expect.objectContaining({ refusal: refusalLike('owner-unknown') }) as Error,

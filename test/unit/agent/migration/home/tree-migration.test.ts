@@ -1,4 +1,5 @@
-// The order in which a home moves a unit, and what it undoes when something fails.
+// Tests the order of the steps in which a home node coordinates the migration of a process tree, and the
+// rollback after each possible failure. See docs/design/migration-protocol.md.
 import { tmpdir } from 'node:os';
 import type { DumpReply__Output, Outcome__Output, TreeDescription__Output } from '../../../../../proto';
 import { refusal } from '../../../../../proto/errors';
@@ -44,21 +45,23 @@ const REMOTE_RECORD: HomeRecord = {
   channels: [],
 };
 
-const STALE_AFTER_MS = 5; // from which on the target's word is too old
-let nowMs = 0; // time stands still, unless a test lets it pass
+const STALE_AFTER_MS = 5; // the age at which the target's vote must be confirmed
+let nowMs = 0; // the fake clock, which only tests advance
 beforeEach(() => jest.spyOn(performance, 'now').mockImplementation(() => nowMs));
 afterEach(() => jest.restoreAllMocks());
 
 interface Faults {
-  /** The call that is refused. */
+  /** The name of the RPC that is refused, or "commit". */
   readonly refusedCall?: string;
   readonly isKilled?: boolean;
-  /** At which failpoint time passes, or an exception is thrown. */
+  /** The failpoint at which the clock advances (`slowAt`) or an exception is thrown (`throwsAt`). */
   readonly slowAt?: string;
   readonly throwsAt?: string;
 }
 
-/** The calls behind the acts of the model that the simulator puts storms on. */
+/**
+ * The calls that implement each step of the protocol model, which the simulator tests under injected faults.
+ */
 const CALLS_BY_ACTION: Readonly<Record<MigrationStep, readonly string[]>> = {
   describe: ['Describe 1'],
   prepare: ['Prepare 3'],
@@ -72,7 +75,7 @@ const CALLS_BY_ACTION: Readonly<Record<MigrationStep, readonly string[]>> = {
   'roll-back': ['Abort 3', 'Thaw 1'],
 };
 
-/** What a home does in a move to node 3, in order, and what came of it. */
+/** Runs a migration to node 3. Returns the home node's actions in order, and the outcome. */
 async function runMigration(
   oldRecord: HomeRecord | undefined,
   faults: Faults = {},
@@ -161,7 +164,7 @@ const FIRST_MIGRATION_CALLS = [
   'Resume 3',
 ];
 
-test('from its home a unit leaves deputies, from elsewhere nothing', async () => {
+test('leaves deputies after a migration from the home node, and discards the source copy after a later migration', async () => {
   expect(await runMigration(undefined)).toEqual({
     actions: [...FIRST_MIGRATION_CALLS, 'deputies', 'join'],
     outcome: 'runs on 3',
@@ -183,39 +186,50 @@ test('from its home a unit leaves deputies, from elsewhere nothing', async () =>
   });
 });
 
-test('the changes that a job makes there count from when it runs nowhere', async () => {
+test("sets a job's file savepoint for the target just before the commit, while no copy runs", async () => {
   const checkpoint = { directory: '', version: 1, survives: true, streams: [], savepoints: [] };
   const { actions } = await runMigration({ ...REMOTE_RECORD, checkpoint });
   expect(actions.slice(4, 8)).toEqual(['Dump 2', 'AwaitPaused 3', 'mark', 'commit']);
 });
 
-test('a target that said long ago that it holds the unit is asked again before the commit', async () => {
+test('confirms a stale vote with the target before the commit', async () => {
   const { actions } = await runMigration(undefined, { slowAt: 'home-restored' });
   expect(actions.slice(4, 7)).toEqual(['AwaitPaused 3', 'StillPaused 3', 'commit']);
 });
 
 test.each<[string, Faults, string]>([
   ['the dump fails', { refusedCall: 'Dump' }, 'no Dump'],
-  ['it cannot be restored', { refusedCall: 'AwaitPaused' }, 'no AwaitPaused'],
-  ['the target has lost it', { refusedCall: 'StillPaused', slowAt: 'home-restored' }, 'no StillPaused'],
-  ['it is killed at home', { isKilled: true }, refusal('killed-during-migration', { pid: PID }).message],
-  ['the home fails', { throwsAt: 'home-dumped' }, 'home-dumped'],
-])('when %s the target gives it up and it goes on where it was', async (_name, faults, reason) => {
+  ['the restore fails', { refusedCall: 'AwaitPaused' }, 'no AwaitPaused'],
+  [
+    'the target has lost the paused copy',
+    { refusedCall: 'StillPaused', slowAt: 'home-restored' },
+    'no StillPaused',
+  ],
+  [
+    'the process is killed on the home node',
+    { isKilled: true },
+    refusal('killed-during-migration', { pid: PID }).message,
+  ],
+  ['the home node throws an error', { throwsAt: 'home-dumped' }, 'home-dumped'],
+])('aborts on the target and resumes on the source when %s', async (_name, faults, reason) => {
   const { actions, outcome } = await runMigration(REMOTE_RECORD, faults);
   expect(actions.slice(-3)).toEqual(['Abort 3', 'Thaw 2', 'resume']);
   expect([actions.includes('commit'), outcome]).toEqual([false, reason]);
   expect((await runMigration(undefined, faults)).actions.slice(-2)).toEqual(['Abort 3', 'Thaw 1']);
 });
 
-test.each(['home-committed', 'home-done'])('nothing undoes a commit: failing at %s', async (throwsAt) => {
-  const { actions, outcome } = await runMigration(undefined, { throwsAt });
-  expect([actions.includes('Abort 3'), actions.includes('Thaw 1'), actions.at(-1), outcome]).toEqual([
-    false,
-    false,
-    'join',
-    'runs on 3',
-  ]);
-});
+test.each(['home-committed', 'home-done'])(
+  'does not roll back after the commit when failpoint %s throws',
+  async (throwsAt) => {
+    const { actions, outcome } = await runMigration(undefined, { throwsAt });
+    expect([actions.includes('Abort 3'), actions.includes('Thaw 1'), actions.at(-1), outcome]).toEqual([
+      false,
+      false,
+      'join',
+      'runs on 3',
+    ]);
+  },
+);
 
 test.each<[MigrationStep | 'nothing', Faults]>([
   ['nothing', {}],
@@ -226,7 +240,7 @@ test.each<[MigrationStep | 'nothing', Faults]>([
   ['recheck-paused', { refusedCall: 'StillPaused' }],
   ['check-home', { isKilled: true }],
   ['commit', { refusedCall: 'commit' }],
-])('the home does what its model does when %s fails', async (failingAction, faults) => {
+])('makes the same calls as the protocol model when %s fails', async (failingAction, faults) => {
   const expected: string[] = [];
   let action: MigrationStep | undefined = 'describe';
   while (action !== undefined) {

@@ -1,4 +1,4 @@
-// When pre-copy goes on, ends, or is given up.
+// Tests the decision after each pre-copy round: run another round, start the final dump, or abandon pre-copy.
 import fc from 'fast-check';
 import { MAX_PRECOPY_MS } from '../../../../../agent/migration/policy/transfer-mode';
 import {
@@ -9,7 +9,7 @@ import {
 } from '../../../../../agent/migration/policy/precopy-rounds';
 
 const MIB = 1 << 20;
-// 10 MiB are little enough
+// At this bandwidth, a round of 10 MiB takes 20 ms and is small enough for the final dump.
 const INPUT = { bandwidthBytesPerS: 500 * MIB, copyWithinMs: 20, elapsedMs: 0 };
 const rounds = (...mebibytes: number[]): Round[] =>
   mebibytes.map((size) => ({ bytes: size * MIB, intervalMs: 1000 }));
@@ -36,18 +36,18 @@ test.each<[Round[], string, string]>([
     'give-up',
     'round 5 sent 500 MiB, and the rounds are not converging: the dirty rate is 500 MiB/s',
   ],
-])('%j: %s', (completed, kind, reason) => {
+])('after the rounds %j decides: %s', (completed, kind, reason) => {
   expect(decideNextRound(completed, INPUT)).toEqual({ kind, reason });
 });
 
-test('it does not take for ever', () => {
+test('abandons pre-copy at the time limit', () => {
   expect(decideNextRound(rounds(1000, 600), { ...INPUT, elapsedMs: MAX_PRECOPY_MS })).toEqual({
     kind: 'give-up',
     reason: 'round 2 sent 600 MiB, and the time limit is reached after 90 s: the dirty rate is 600 MiB/s',
   });
 });
 
-test('how fast it writes is known from the second round on', () => {
+test('computes the dirty rate from the second round on', () => {
   expect([rounds(), rounds(1000), rounds(1000, 50)].map(dirtyRate)).toEqual([undefined, undefined, 50 * MIB]);
   expect(
     dirtyRate([
@@ -61,7 +61,7 @@ const arbitraryRounds = fc.array(fc.record({ bytes: fc.nat(), intervalMs: fc.nat
   maxLength: 2 * MAX_ROUNDS,
 });
 
-test('however a program writes, the rounds end, and the move itself begins only with little or much less than at first', () => {
+test('always ends the rounds, and starts the final dump only after a small round or half the first round', () => {
   fc.assert(
     fc.property(arbitraryRounds, fc.integer({ min: 1 }), (completed, bandwidthBytesPerS) => {
       const next = decideNextRound(completed, { ...INPUT, bandwidthBytesPerS });

@@ -1,4 +1,5 @@
-// Which way a unit moves, and what is said about it.
+// Tests the choice of the memory transfer mode (copy, pre-copy or post-copy), and the explanation that the
+// user sees.
 import fc from 'fast-check';
 import { MIGRATION_MODES, REQUESTED_MODES } from '../../../../../proto';
 import { formatRefusal } from '../../../../../proto/errors';
@@ -121,11 +122,11 @@ test.each<[Partial<ModeInput>, string, string]>([
     'copy',
     'no memory is eligible for postcopy; expected downtime: copy 60 ms',
   ],
-])('%j: %s', (overrides, mode, reason) => {
+])('for %j chooses %s', (overrides, mode, reason) => {
   expect(choiceOf(overrides)).toMatchObject({ mode, reason });
 });
 
-test('what was asked for and is not possible is refused, with what would work', () => {
+test('refuses a requested mode that is unavailable, and suggests the available modes', () => {
   expect(refusalOf({ wanted: 'precopy' })).toMatch(
     refusalText('mode-unavailable', '65601 (awk)', 'precopy', 'Linux 6.7', 'copy or postcopy'),
   );
@@ -152,7 +153,7 @@ const arbitraryInputs = fc.record({
   }),
 });
 
-test('a chosen way is possible, and only a way asked for by name is refused', () => {
+test('chooses only available modes, and refuses only an explicitly requested mode', () => {
   fc.assert(
     fc.property(arbitraryInputs, (input) => {
       const choice = chooseMode(input);
@@ -173,7 +174,7 @@ test('a chosen way is possible, and only a way asked for by name is refused', ()
   );
 });
 
-test('what is asked for is what happens, unless nothing can follow', () => {
+test('uses the requested mode, except post-copy for a tree without eligible memory', () => {
   fc.assert(
     fc.property(arbitraryInputs, fc.constantFrom(...MIGRATION_MODES), (input, wanted) => {
       const choice = chooseMode({ ...input, wanted });
@@ -182,7 +183,7 @@ test('what is asked for is what happens, unless nothing can follow', () => {
   );
 });
 
-test('"never" is kept unless a request or the configured mode says postcopy', () => {
+test('honors postcopy = "never" unless the request or the configured mode is postcopy', () => {
   fc.assert(
     fc.property(arbitraryInputs, (input) => {
       const policy = { ...input.policy, postcopy: 'never' as const };
@@ -197,7 +198,7 @@ test('"never" is kept unless a request or the configured mode says postcopy', ()
   );
 });
 
-test('a unit that is small enough to be held is so whatever it writes, and a smaller one too', () => {
+test('chooses copy for any tree that can be sent within copyWithinMs, regardless of the dirty rate', () => {
   fc.assert(
     fc.property(arbitraryInputs, fc.double({ min: 0, max: 1, noNaN: true }), (input, fraction) => {
       const auto = {
@@ -217,7 +218,7 @@ test('a unit that is small enough to be held is so whatever it writes, and a sma
   );
 });
 
-test('expected gaps are finite, never below the least, and none is shorter than where memory follows', () => {
+test('predicts finite downtimes that are never below the base downtime or that of post-copy', () => {
   fc.assert(
     fc.property(arbitraryInputs, (input) => {
       const downtimes = predictDowntimes(input);
@@ -227,7 +228,7 @@ test('expected gaps are finite, never below the least, and none is shorter than 
   );
 });
 
-test('a reason is one line without an end, and says what each way would cost', () => {
+test('gives a one-line reason without a final period that lists the expected downtimes', () => {
   fc.assert(
     fc.property(arbitraryInputs, (input) => {
       const choice = chooseMode(input);
@@ -239,7 +240,7 @@ test('a reason is one line without an end, and says what each way would cost', (
   );
 });
 
-test('the faster it writes, the less pre-copy pays', () => {
+test('never expects pre-copy to converge at a higher dirty rate if it diverges at a lower rate', () => {
   fc.assert(
     fc.property(fc.nat(), fc.nat(), fc.integer({ min: 1 }), (first, second, bandwidthBytesPerS) => {
       const [slow, fast] = [Math.min(first, second), Math.max(first, second)].map((dirtyBytesPerS) =>

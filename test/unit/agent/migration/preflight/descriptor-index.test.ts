@@ -1,10 +1,11 @@
-// Who else holds a descriptor, asked while the agent goes on reading the processes of its node.
+// Tests the index that finds which processes outside a migrating process tree hold the same pipes and
+// sockets. The agent keeps refreshing its process table while the index is in use.
 import { spawn } from 'node:child_process';
 import { DescriptorIndex } from '../../../../../agent/migration/preflight/descriptor-index';
 import type { NodeProcess } from '../../../../../agent/platform/linux/process-table';
 import { readFdLinks, readStat } from '../../../../../agent/platform/linux/proc/proc';
 
-test('a child that a unit has while it is looked at is nobody outside it', async () => {
+test('does not mistake a child that is forked during the inspection for an outside process', async () => {
   const child = spawn('sleep', ['60'], { stdio: ['pipe', 'ignore', 'ignore'] });
   try {
     const outerPid = child.pid ?? 0;
@@ -21,8 +22,9 @@ test('a child that a unit has while it is looked at is nobody outside it', async
   }
 });
 
-// Else what thousands of programs in a row with one pipe cost would grow with the square of their number.
-test('who holds the ends of a pipe is looked at once for a whole listing', async () => {
+// Without the cache, the cost would be quadratic in the number of processes when thousands of processes share
+// one pipe.
+test("scans the holders of a pipe's ends only once per index", async () => {
   const child = spawn('sleep', ['60'], { stdio: ['pipe', 'ignore', 'ignore'] });
   const exited = new Promise((resolve) => child.on('exit', resolve));
   const outerPid = child.pid ?? 0;

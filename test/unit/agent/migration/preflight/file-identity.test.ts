@@ -1,4 +1,5 @@
-// The same path on two nodes: two directories stand for their roots.
+// Tests the check that a path names the same file on the source and the target of a migration. Two temporary
+// directories represent the root directories of the nodes.
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import {
@@ -42,7 +43,11 @@ afterEach(() => rmSync(tempDir, { recursive: true }));
 const files = new UserFiles(join(__dirname, '../../../../../native/build'));
 afterAll(() => files.close());
 
-// What the second node says of its file; `changes`: what else the first one would have said of its own.
+// Identifies the file on the source and compares the file on the target.
+//
+// @param changes fields that override the identity reported by the source
+// @returns the refusal, a text for a file that root must open for the user, or undefined if the file is
+//   accepted
 async function compareOnTarget(
   use: FileUse,
   path = '/f',
@@ -61,7 +66,7 @@ async function compareOnTarget(
 }
 
 test.each(['mapped', 'read', 'written', 'appended'] as const)(
-  'a shared file that is %s is the same one',
+  'accepts a file that both nodes share and that is %s',
   async (use) => {
     writeFileSync(join(sourceRoot, 'f'), 'text');
     linkSync(join(sourceRoot, 'f'), join(targetRoot, 'f'));
@@ -74,12 +79,15 @@ test.each([
   ['read', undefined],
   ['written', refusalLike('file-differs', 'open file /f ')],
   ['appended', refusalLike('file-differs', 'open file /f ')],
-] as const)('a copy of a file that is %s', async (use, expectedMessage) => {
-  for (const root of [sourceRoot, targetRoot]) writeFileSync(join(root, 'f'), 'text');
-  expect(await compareOnTarget(use)).toEqual(expectedMessage);
-});
+] as const)(
+  'accepts an identical copy only if the file is not modified: %s',
+  async (use, expectedMessage) => {
+    for (const root of [sourceRoot, targetRoot]) writeFileSync(join(root, 'f'), 'text');
+    expect(await compareOnTarget(use)).toEqual(expectedMessage);
+  },
+);
 
-test('on a machine that was cloned a file with the same number is another one, and only read as a copy', async () => {
+test('treats a file with the same inode number on a cloned machine as a copy, acceptable only for reading', async () => {
   writeFileSync(join(sourceRoot, 'f'), 'text');
   linkSync(join(sourceRoot, 'f'), join(targetRoot, 'f'));
   const clone = { fileSystem: 'another-boot 65024' };
@@ -92,16 +100,16 @@ test('on a machine that was cloned a file with the same number is another one, a
   );
 });
 
-test('a file that is closed between two looks is left out, and compared when the unit is frozen', async () => {
+test('omits a file that is closed during the inspection, leaving the check to the frozen tree', async () => {
   const procPath = join(sourceRoot, 'f');
-  writeFileSync(procPath, `${Math.random()}`); // nobody remembers it
+  writeFileSync(procPath, `${Math.random()}`); // unique, so that no cached digest matches
   const closingLookup: FileLookup = (names, withBeginning = false) =>
     withBeginning ? Promise.resolve(names.map(() => undefined)) : files.follow(names);
   const requested = [{ path: '/f', use: 'read' as const, procPath, inode: statSync(procPath).ino }];
   expect(await identifyFiles(files, closingLookup, 'self', requested)).toEqual([]);
 });
 
-test('another content of the same size is noticed, and a change of it too', async () => {
+test('detects different contents of the same size, and notices when the file is replaced', async () => {
   writeFileSync(join(sourceRoot, 'f'), 'text');
   writeFileSync(join(targetRoot, 'f'), 'tent');
   expect(await compareOnTarget('mapped')).toEqual(refusalLike('file-differs', 'the file /f '));
@@ -111,10 +119,10 @@ test('another content of the same size is noticed, and a change of it too', asyn
   expect(await compareOnTarget('mapped')).toBeUndefined();
 });
 
-test('what is missing, of another type, of somebody else or with other permissions is named', async () => {
+test('reports a missing file, or a different type, owner or mode', async () => {
   writeFileSync(join(sourceRoot, 'f'), 'text');
   expect(await compareOnTarget('read')).toEqual(refusalLike('file-missing', 'open file /f '));
-  execFileSync('mkfifo', [join(targetRoot, 'f')]); // nobody waits for its writer
+  execFileSync('mkfifo', [join(targetRoot, 'f')]); // the check must not block on a FIFO
   expect(await compareOnTarget('read')).toEqual(refusalLike('file-type-differs', 'open file /f '));
   rmSync(join(targetRoot, 'f'));
   writeFileSync(join(targetRoot, 'f'), 'text');
@@ -126,10 +134,11 @@ test('what is missing, of another type, of somebody else or with other permissio
   expect(await compareOnTarget('read')).toEqual(refusalLike('file-mode-differs', 'open file /f ', 644, 600));
 });
 
-const EMPTY_CONTENT_DIGEST = `head ${createHash('sha256').digest('hex')}`; // as its user would say
+// the digest for a user who cannot read the file
+const EMPTY_CONTENT_DIGEST = `head ${createHash('sha256').digest('hex')}`;
 const OTHER_USER = { uid: 4711, gid: 4711, groups: [] };
 
-test('what its user may not open root has to open for a program, if nobody else could exchange it', async () => {
+test('has root open a file that the user cannot open, unless another user could replace the file', async () => {
   writeFileSync(join(sourceRoot, 'f'), 'text', { mode: 0o644 });
   linkSync(join(sourceRoot, 'f'), join(targetRoot, 'f'));
   for (const directory of [tempDir, targetRoot]) chmodSync(directory, 0o755);
@@ -143,13 +152,13 @@ test('what its user may not open root has to open for a program, if nobody else 
   chmodSync(targetRoot, 0o777);
   const restrictedMessage = refusalLike('file-access-denied', 'open file /f');
   expect(await compareOnTarget('appended', '/f', {}, OTHER_USER)).toEqual(restrictedMessage);
-  chmodSync(targetRoot, 0o1777); // of root's files in it others exchange none
+  chmodSync(targetRoot, 0o1777); // sticky, so other users cannot replace root's files
   expect(await compareOnTarget('appended', '/f', {}, OTHER_USER)).toBe('for root: appended');
   chownSync(targetRoot, OTHER_USER.uid, OTHER_USER.gid);
   expect(await compareOnTarget('appended', '/f', {}, OTHER_USER)).toEqual(restrictedMessage);
 });
 
-test('what its user may execute and not read keeps a program, and not one that begins there', async () => {
+test('refuses an execute-only file for a migration, but accepts the file for a remote exec', async () => {
   writeFileSync(join(sourceRoot, 'f'), 'text', { mode: 0o711 });
   linkSync(join(sourceRoot, 'f'), join(targetRoot, 'f'));
   for (const directory of [tempDir, targetRoot]) chmodSync(directory, 0o755);
@@ -162,7 +171,7 @@ test('what its user may execute and not read keeps a program, and not one that b
 });
 
 test.each(['cwd', 'directory'] as const)(
-  'a directory (%s) has to be of the same owner and mode',
+  'requires the same owner and mode for a directory (%s)',
   async (use) => {
     const name = use === 'cwd' ? 'working directory /d' : 'open directory /d';
     mkdirSync(join(sourceRoot, 'd'), { mode: 0o700 });
@@ -175,7 +184,7 @@ test.each(['cwd', 'directory'] as const)(
   },
 );
 
-test('in a directory that is closed to its user there a program may stand, and find nothing', async () => {
+test('has root open a working directory only if the user has no permission on the directory itself', async () => {
   for (const root of [sourceRoot, targetRoot]) mkdirSync(join(root, 'd'));
   const setMode = (mode: number): void =>
     [sourceRoot, targetRoot].forEach((root) => {
@@ -185,11 +194,11 @@ test('in a directory that is closed to its user there a program may stand, and f
   setMode(0o750);
   expect(await compareOnTarget('cwd', '/d', {}, OTHER_USER)).toBe('for root: cwd');
   expect(await compareOnTarget('cwd', '/d', {}, { ...OTHER_USER, groups: [0] })).toEqual(restrictedMessage);
-  setMode(0o755); // only the way there is closed
+  setMode(0o755); // now only an ancestor directory denies access
   expect(await compareOnTarget('cwd', '/d', {}, OTHER_USER)).toEqual(restrictedMessage);
 });
 
-test("each file is listed once, with what asks most of it; nameless ones and the kernel's are not", () => {
+test('lists each file once with its most demanding use, and omits unnamed and kernel files', () => {
   const fd = (link: string, flags: number, mode = 0o100644): { pid: number; fd: ProcFd } => ({
     pid: 1,
     fd: {

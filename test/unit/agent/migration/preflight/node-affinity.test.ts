@@ -1,4 +1,5 @@
-// Which node a unit may not run on, and what krgrun's options come to.
+// Tests node sets, the allow and deny lists that restrict where a process may run, and how the options of
+// krgrun change those sets.
 import { checkAffinity } from '../../../../../agent/migration/preflight/node-affinity';
 import type { ClusterNode } from '../../../../../agent/cluster/rpc/member-names';
 import {
@@ -35,7 +36,7 @@ const fakeProcess = (
 });
 const n2 = { id: 2, name: 'n2' };
 
-test('a unit may run where all its members may', () => {
+test('allows a node only if every process of the tree may run there', () => {
   expect(
     checkAffinity({ processes: [fakeProcess(70, {}), fakeProcess(71, { deny: [1] })] }, n2, peers.name),
   ).toBeUndefined();
@@ -53,7 +54,7 @@ test('a unit may run where all its members may', () => {
 const parseRequest = (line: string): ReturnType<typeof parseRunRequest> =>
   parseRunRequest(new Map(line.split(' ').map((part) => part.split('=') as [string, string])));
 
-test('what is typed replaces what is inherited, set by set', () => {
+test('replaces an inherited set only if the command line specifies that set', () => {
   expect(requestedNodeSets(parseRequest('allow=n2,3 deny='), { allow: [1], deny: [1] }, nodes)).toEqual({
     ok: true,
     value: { allow: [2, 3], deny: [1] },
@@ -74,7 +75,7 @@ test('what is typed replaces what is inherited, set by set', () => {
   });
 });
 
-test('a node that is named and may not be: wrong where both were typed, refused where one was inherited', () => {
+test('reports a denied target as bad input if the denial is on the command line, and as not permitted if inherited', () => {
   const [, second] = nodes;
   if (second === undefined) throw new Error('there are three');
   expect(

@@ -1,4 +1,5 @@
-// Which descriptors of a unit become channels, which CRIU carries, and which hinder a move.
+// Tests the classification of a process tree's descriptors before a migration. A descriptor either becomes a
+// channel (a stream that krg relays from the home node), is restored by CRIU, or prevents the migration.
 import {
   planDescriptors,
   type OutsideFacts,
@@ -58,7 +59,7 @@ function outsideFacts(overrides: Partial<OutsideFacts> = {}): OutsideFacts {
   };
 }
 
-test("a socket to the system's log is left to whoever writes there", () => {
+test('accepts a syslog socket unless an outside process also holds the socket', () => {
   const socket = fd(4, 'socket:[5]', { mode: SOCKET, inode: 5 });
   const facts = { unixPeers: new Map([[5, 6]]), packetSockets: new Map([[5, 'a Unix datagram socket']]) };
   const plan = (links: string[]): Refusal | undefined =>
@@ -68,7 +69,7 @@ test("a socket to the system's log is left to whoever writes there", () => {
   expect(plan(['socket:[5]'])).toEqual(refusalLike('external-packet-socket'));
 });
 
-test('a pipe shared with the outside is a channel in the direction it is open', () => {
+test("turns a pipe to an outside process into a channel with the descriptor's direction", () => {
   const openFds = [
     fd(0, 'pipe:[1]', { mode: FIFO, inode: 1 }),
     fd(1, 'pipe:[2]', { mode: FIFO, inode: 2, flags: 1 }),
@@ -81,7 +82,7 @@ test('a pipe shared with the outside is a channel in the direction it is open', 
   ]);
 });
 
-test('a pipe is shared when somebody outside holds the same end, not the other one', () => {
+test('marks a pipe as shared only if an outside process holds the same end', () => {
   const reader = fd(0, 'pipe:[1]', { mode: FIFO });
   const shared = (ends: string[]): boolean | undefined =>
     planDescriptors([reader], outsideFacts({ links: new Set(['pipe:[1]']), pipeEnds: new Set(ends) }))
@@ -90,7 +91,7 @@ test('a pipe is shared when somebody outside holds the same end, not the other o
   expect(shared(['pipe:[1] out', 'pipe:[1] in'])).toBe(true);
 });
 
-test('a terminal is always shared, a socket when somebody outside holds it too', () => {
+test('always marks a terminal as shared, and a socket only if an outside process also holds the socket', () => {
   const terminal = fd(0, '/dev/pts/3', { mode: CHARACTER, rdev: 0x8803 });
   expect(planDescriptors([terminal], outsideFacts()).channels).toMatchObject([{ shared: true }]);
   const socket = fd(1, 'socket:[5]', { mode: SOCKET, inode: 5 });
@@ -106,12 +107,12 @@ test('a terminal is always shared, a socket when somebody outside holds it too',
   ).toMatchObject([{ shared: true }]);
 });
 
-test('a pipe with both ends inside the unit is left to CRIU', () => {
+test('leaves a pipe with both ends inside the tree to CRIU', () => {
   const openFds = [fd(3, 'pipe:[7]', { mode: FIFO }), fd(4, 'pipe:[7]', { mode: FIFO, flags: 1 })];
   expect(planDescriptors(openFds, outsideFacts())).toEqual({ channels: [], reason: undefined });
 });
 
-test('a pipe with one end inside leads outside although nobody is seen there, unless everybody can be seen', () => {
+test('assumes that a pipe with one end inside leads outside, unless all processes are visible', () => {
   const openFds = [fd(1, 'pipe:[9]', { mode: FIFO, flags: 1 })];
   expect(planDescriptors(openFds, outsideFacts()).channels).toMatchObject([
     { kind: 'pipe', direction: 'out', key: 'pipe:[9]' },
@@ -119,7 +120,7 @@ test('a pipe with one end inside leads outside although nobody is seen there, un
   expect(planDescriptors(openFds, outsideFacts({ isComplete: true })).channels).toEqual([]);
 });
 
-test('a terminal held as 0, 1 and 2 is one channel', () => {
+test('uses one channel for a terminal on descriptors 0, 1 and 2', () => {
   const terminal = { mode: CHARACTER, rdev: 0x8803, dev: 0x1a, inode: 6, flags: 2 };
   const plan = planDescriptors(
     [fd(0, '/dev/pts/3', terminal), fd(1, '/dev/pts/3', terminal), fd(2, '/dev/pts/3', terminal)],
@@ -128,7 +129,7 @@ test('a terminal held as 0, 1 and 2 is one channel', () => {
   expect(plan.channels).toMatchObject([{ id: 0, kind: 'tty', direction: 'io', fd: 0, key: 'tty[8803:1a]' }]);
 });
 
-test('a pipe held at both ends by the unit and by others is two channels, inherited under two names', () => {
+test('uses two channels with different restore keys for a shared pipe whose ends the tree both holds', () => {
   const openFds = [fd(3, 'pipe:[7]', { mode: FIFO }), fd(4, 'pipe:[7]', { mode: FIFO, flags: 1 })];
   const plan = planDescriptors(openFds, outsideFacts({ links: new Set(['pipe:[7]']) }));
   expect(plan.channels).toMatchObject([
@@ -137,7 +138,7 @@ test('a pipe held at both ends by the unit and by others is two channels, inheri
   ]);
 });
 
-test('a named pipe is a channel even if all its ends are inside: what is in it stays at home', () => {
+test('uses channels for a FIFO even if all ends are inside the tree, because the data stays at home', () => {
   const openFds = [
     fd(3, '/tmp/fifo', { mode: FIFO }),
     fd(4, '/tmp/fifo', { mode: FIFO, flags: 1 }),
@@ -150,7 +151,7 @@ test('a named pipe is a channel even if all its ends are inside: what is in it s
   ]);
 });
 
-test('two terminals are one too many', () => {
+test('refuses a tree with two external terminals', () => {
   const openFds = [
     fd(0, '/dev/pts/3', { mode: CHARACTER, rdev: 0x8803 }),
     fd(1, '/dev/pts/4', { mode: CHARACTER, rdev: 0x8804 }),
@@ -160,7 +161,7 @@ test('two terminals are one too many', () => {
   );
 });
 
-test('a terminal whose master is inside the unit is left to CRIU', () => {
+test('leaves a terminal whose master is inside the tree to CRIU', () => {
   const openFds = [
     fd(5, '/dev/pts/ptmx', { mode: CHARACTER, ttyIndex: 4 }),
     fd(0, '/dev/pts/4', { mode: CHARACTER }),
@@ -168,14 +169,14 @@ test('a terminal whose master is inside the unit is left to CRIU', () => {
   expect(planDescriptors(openFds, outsideFacts())).toEqual({ channels: [], reason: undefined });
 });
 
-test('a pipe without a name open both ways is the unit’s own, whatever else it has of it', () => {
+test("leaves an unnamed read-write pipe to CRIU, together with the tree's other descriptors for the pipe", () => {
   const both = fd(4, 'pipe:[4]', { mode: FIFO, flags: 2 });
   expect(planDescriptors([both], outsideFacts())).toEqual({ channels: [], reason: undefined });
   const reader = fd(3, 'pipe:[4]', { mode: FIFO });
   expect(planDescriptors([reader, both], outsideFacts())).toEqual({ channels: [], reason: undefined });
 });
 
-test('a named pipe open both ways is one stream both ways, for whoever has it open', () => {
+test('uses one bidirectional channel for all descriptors of a FIFO that is open for reading and writing', () => {
   const openFds = [
     fd(4, '/tmp/fifo', { mode: FIFO, flags: 2 }),
     fd(5, '/tmp/fifo', { mode: FIFO, flags: 1 }),
@@ -183,7 +184,8 @@ test('a named pipe open both ways is one stream both ways, for whoever has it op
   expect(planDescriptors(openFds, outsideFacts()).channels).toMatchObject([
     { kind: 'sock', direction: 'io', fd: 4, shared: false },
   ]);
-  const withOutsideReader = outsideFacts({ pipeEnds: new Set(['/tmp/fifo in']) }); // nothing may be taken from him
+  // The relay must not take data away from this outside reader.
+  const withOutsideReader = outsideFacts({ pipeEnds: new Set(['/tmp/fifo in']) });
   expect(planDescriptors(openFds, withOutsideReader).channels).toMatchObject([
     { kind: 'sock', shared: true },
   ]);
@@ -208,7 +210,7 @@ test.each([
     refusalLike('uses-io-uring', 65602, 'descriptor 9'),
   ],
   [
-    'a terminal that nobody is at',
+    'a hung-up terminal',
     fd(4, '/dev/pts/3 (deleted)', { mode: CHARACTER }),
     outsideFacts(),
     refusalLike('terminal-hung-up', '/dev/pts/3 '),
@@ -220,7 +222,7 @@ test.each([
     refusalLike('device-open', '/dev/kvm'),
   ],
   [
-    'a pipe without a name open both ways, here and elsewhere',
+    'an unnamed read-write pipe shared with an outside process',
     fd(4, 'pipe:[4]', { mode: FIFO, flags: 2 }),
     outsideFacts({ links: new Set(['pipe:[4]']) }),
     refusalLike('shared-read-write-pipe', 'pipe:[4]'),
@@ -255,11 +257,11 @@ test.each([
     outsideFacts(),
     refusalLike('unsupported-kernel-object', 'anon_inode:[new]'),
   ],
-])('%s is a reason not to move', (_name, openFds, facts, expectedMessage) => {
+])('refuses to migrate a tree that has %s', (_name, openFds, facts, expectedMessage) => {
   expect(planDescriptors([openFds], facts).reason).toEqual(expectedMessage);
 });
 
-test('a Unix socket to a process outside is a channel, one to a member is not', () => {
+test('uses a channel for a Unix socket only if the peer is outside the tree', () => {
   const socket = fd(1, 'socket:[5]', { mode: SOCKET, inode: 5 });
   const peer = fd(2, 'socket:[6]', { mode: SOCKET, inode: 6 });
   const peers = new Map([
@@ -279,7 +281,7 @@ const SHARED = {
   ]),
 };
 
-test('an open file shared with others is one channel: writers go on at its end, readers at the place', () => {
+test('uses one channel for an open file shared with outside processes, if written at its end or read', () => {
   const file = (overrides: Partial<ProcFd>, facts: Partial<OutsideFacts> = {}): unknown =>
     planDescriptors(
       [fd(1, '/tmp/out', overrides), fd(5, '/tmp/out', overrides)],
@@ -288,7 +290,7 @@ test('an open file shared with others is one channel: writers go on at its end, 
   expect(file({ flags: 1, pos: 9, size: 9 })).toMatchObject([
     { kind: 'file', direction: 'out', path: '/tmp/out', key: 'file[1f:a]', shared: true },
   ]);
-  // it has written since its size was looked at
+  // The offset exceeds the size because the process has written since the size was read.
   expect(file({ flags: 1, pos: 10, size: 9 })).toMatchObject([{ direction: 'out', shared: true }]);
   expect(file({ flags: 0, pos: 5, size: 9 })).toMatchObject([{ direction: 'in', shared: false }]);
   expect(file({ flags: 2, pos: 0, size: 9 })).toMatchObject([{ direction: 'io', shared: false }]);
@@ -298,7 +300,7 @@ test('an open file shared with others is one channel: writers go on at its end, 
   ]);
 });
 
-test('a file that only the unit has open in this way is left to CRIU', () => {
+test('leaves an open file that is not shared with outside processes to CRIU', () => {
   expect(planDescriptors([fd(2, '/tmp/out', { flags: 1 })], outsideFacts(SHARED))).toEqual({
     channels: [],
     reason: undefined,
@@ -313,13 +315,13 @@ test.each([
     {},
     refusalLike('shared-file-offset', '/tmp/out'),
   ],
-])('%s is a reason not to move', (_name, link, overrides, facts, expectedMessage) => {
+])('refuses to migrate a tree that is %s', (_name, link, overrides, facts, expectedMessage) => {
   expect(planDescriptors([fd(1, link, overrides)], outsideFacts({ ...SHARED, ...facts })).reason).toEqual(
     expectedMessage,
   );
 });
 
-test('a lock stays at home with those who have the same open file, unless it is of another kind', () => {
+test('accepts flock and OFD locks that stay at home with the open file, and refuses other locks', () => {
   const reason = (locks: string[], keptLocks: string[]): unknown =>
     planDescriptors([fd(1, '/tmp/lock', { locks })], outsideFacts({ keptLocks: new Set(keptLocks) })).reason;
   const refusalFor = (kind: string): object =>
@@ -330,7 +332,7 @@ test('a lock stays at home with those who have the same open file, unless it is 
   expect(reason(['LEASE'], ['65602:1'])).toEqual(refusalFor('LEASE'));
 });
 
-test('/dev/null and eventfd are left to CRIU', () => {
+test('leaves /dev/null, eventfd and inotify to CRIU', () => {
   const openFds = [
     fd(0, '/dev/null', { mode: 0o020666 }),
     fd(3, 'anon_inode:[eventfd]', { mode: 0o600 }),
@@ -339,7 +341,7 @@ test('/dev/null and eventfd are left to CRIU', () => {
   expect(planDescriptors(openFds, outsideFacts())).toEqual({ channels: [], reason: undefined });
 });
 
-test('a connection that its home keeps goes along, unless somebody who stays has it as well', () => {
+test('accepts a connection that the home node proxies, unless an outside process also holds the socket', () => {
   const socket = fd(3, 'socket:[5]', { mode: SOCKET, inode: 5 });
   const homeSocketFacts = {
     fixedSockets: new Map([[5, 'a TCP connection from 10.77.0.1:5 to 10.77.0.2:6']]),
@@ -356,7 +358,7 @@ test('a connection that its home keeps goes along, unless somebody who stays has
   );
 });
 
-test('a socket that is nothing yet goes along', () => {
+test('accepts a new, unused socket, and refuses an unknown socket', () => {
   const socket = { mode: SOCKET, inode: 5 };
   expect(
     planDescriptors([fd(3, 'socket:[5]', { ...socket, size: 1 })], outsideFacts()).reason,
@@ -366,7 +368,7 @@ test('a socket that is nothing yet goes along', () => {
   );
 });
 
-describe('a Unix socket on which the unit listens', () => {
+describe('a listening Unix socket', () => {
   const listener = fd(4, 'socket:[5]', { mode: SOCKET, inode: 5 });
   const expectedMessage = refusalLike('socket-not-migratable', 'a Unix socket listening on /tmp/own/s');
   const facts = {
@@ -375,7 +377,7 @@ describe('a Unix socket on which the unit listens', () => {
   };
   const privateFacts = { ...facts, privateListeners: new Map([[5, '/tmp/own/s']]) };
 
-  test('goes along if it is for its members', () => {
+  test('migrates only if the socket is private to the tree', () => {
     expect(planDescriptors([listener], outsideFacts(privateFacts))).toMatchObject({
       reason: undefined,
       channels: [],
@@ -383,7 +385,7 @@ describe('a Unix socket on which the unit listens', () => {
     expect(planDescriptors([listener], outsideFacts(facts)).reason).toEqual(expectedMessage);
   });
 
-  test('stays when somebody outside has it, or talks with a member otherwise', () => {
+  test('is refused if an outside process holds the socket, or has another connection to the tree', () => {
     const both = outsideFacts({ ...privateFacts, links: new Set(['socket:[5]']) });
     expect(planDescriptors([listener], both).reason).toEqual(expectedMessage);
     const pipe = (number: number): ProcessFd => fd(number, 'pipe:[1]', { mode: FIFO });
@@ -395,7 +397,7 @@ describe('a Unix socket on which the unit listens', () => {
   });
 });
 
-test('a file that its user may not open is a stream, unless it is read and written', () => {
+test('relays a file that the user cannot open as a stream, and refuses such a file if both read and written', () => {
   const log = (number: number, flags: number): ProcessFd => fd(number, '/root/log', { inode: 7, flags });
   const restricted = outsideFacts({ restrictedFiles: new Set(['65602:0', '65602:1', '65602:3']) });
   for (const written of [log(1, 1), log(1, 2), log(3, 1)])
@@ -406,7 +408,7 @@ test('a file that its user may not open is a stream, unless it is read and writt
     expect(planDescriptors([both], restricted).reason).toEqual(refusalLike('restricted-read-write-file'));
 });
 
-test('output into a file without a name is a stream, whatever else it is open for', () => {
+test('relays output to a deleted file as an output stream, regardless of the access mode', () => {
   const output = fd(1, '/tmp/x (deleted)', { inode: 7, flags: 2, linkCount: 0 });
   const plan = planDescriptors([output], outsideFacts({ outputFiles: new Set(['65602:1']) }));
   expect(plan.channels).toMatchObject([{ kind: 'pipe', direction: 'out', key: 'file[1f:7]', shared: true }]);

@@ -1,4 +1,5 @@
-// Which sockets a unit listens on for itself: here this process is the unit, and has a real one.
+// Tests the detection of private listeners: Unix sockets on which a process tree listens only for its own
+// processes. The test process acts as the tree and listens on a real socket.
 import { createServer, type Server } from 'node:net';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -31,11 +32,11 @@ const openFds = (): ProcessFd[] =>
     return { pid: process.pid, fd: { link, inode } } as ProcessFd;
   });
 
-/** Without those of tests that ran in this process before. */
+/** Filters out the sockets of earlier tests that ran in the same process. */
 const pathsInTestDir = (paths: ReadonlyMap<number, string>): string[] =>
   [...paths.values()].filter((socketPath) => socketPath.startsWith(directory));
 
-test('those in a private directory that is younger than the unit', async () => {
+test('treats a listener as private only in a private directory that is newer than the tree', async () => {
   expect(pathsInTestDir(findListeners(openFds(), await files.unixSockets(process.pid)))).toEqual([path]);
   const found = async (sinceMs: number): Promise<string[]> => {
     const since = { privateSince: (): Promise<number[]> => Promise.resolve([sinceMs]) };
@@ -45,5 +46,5 @@ test('those in a private directory that is younger than the unit', async () => {
   };
   expect(await found(Date.now())).toEqual([path]);
   expect(await found(Date.now() - 1000 * process.uptime() - 60_000)).toEqual([]);
-  expect(await found(0)).toEqual([]); // others may look into it
+  expect(await found(0)).toEqual([]); // 0 means that other users can access the directory
 });

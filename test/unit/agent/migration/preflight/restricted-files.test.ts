@@ -1,4 +1,5 @@
-// Whether root finds the files of a program, and which its user could not open himself.
+// Tests two checks before a migration: whether root can access the files of a process, and which open files
+// the process's user could not reopen (restricted files).
 import { spawnSync } from 'node:child_process';
 import {
   findRestrictedFiles,
@@ -8,7 +9,7 @@ import type { NodeProcess } from '../../../../../agent/platform/linux/process-ta
 import type { ProcessFd } from '../../../../../agent/platform/native/channel';
 import type { FoundFile } from '../../../../../agent/platform/native/user-files';
 
-test('a program has closed files when root does not find one of them', async () => {
+test('reports a process with a file that root cannot access', async () => {
   const lookedUp: string[] = [];
   const files = (restrictedSuffix: string): Parameters<typeof anyFileDeniedToRoot>[0] => ({
     follow: (names) => {
@@ -26,13 +27,13 @@ test('a program has closed files when root does not find one of them', async () 
   expect(lookedUp).toContain(`/proc/${process.pid}/exe`);
 });
 
-test('a child that has ended has no closed files', async () => {
+test('reports no inaccessible files for a child that has exited', async () => {
   const child = spawnSync('true');
   const files = { follow: (names: readonly string[]) => Promise.resolve(names.map(() => undefined)) };
   expect(await anyFileDeniedToRoot(files, [{ outerPid: child.pid } as NodeProcess])).toBe(false);
 });
 
-test('what root has opened for a user is closed to him if he may not do what it is open for', async () => {
+test('treats a file as restricted if the user lacks the access for which root opened the file', async () => {
   const READ = 0;
   const WRITE = 1;
   const openFd = (fd: number, link: string, flags: number): ProcessFd =>

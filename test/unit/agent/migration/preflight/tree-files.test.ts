@@ -1,8 +1,8 @@
-// The files that a unit needs on the node it moves to.
+// Tests the list of files that a process tree needs on the target node of a migration.
 import type { ProcMap } from '../../../../../agent/platform/linux/proc/proc';
 import { listTreeFiles } from '../../../../../agent/migration/preflight/tree-files';
 
-test("every file once, with the use that asks most; what has no name or is the kernel's is left out", () => {
+test('lists each file once with its most demanding use, and omits unnamed and kernel files', () => {
   const map = (path: string, perms = 'r--p'): ProcMap => ({
     procPath: '',
     perms,

@@ -1,4 +1,6 @@
-// The terminals of a unit: who holds them, who leads their sessions, and which CRIU can carry.
+// Tests the description of a process tree's terminals before a migration: the holders of pty masters, the
+// session leaders, and the cases that CRIU cannot restore. A "channel" is a terminal outside the tree that
+// krg relays from the home node.
 import type { ChannelPlan, ProcessFd } from '../../../../../agent/platform/native/channel';
 import type { NodeProcess } from '../../../../../agent/platform/linux/process-table';
 import { terminalIndex } from '../../../../../agent/platform/linux/terminal';
@@ -17,13 +19,13 @@ function master(pid: number, fd: number, ttyIndex: number): ProcessFd {
 
 const slave: ProcessFd = { pid: 12, fd: { fd: 0, ttyIndex: -1, link: '/dev/pts/3' } as ProcessFd['fd'] };
 
-test('which pseudo-terminal a device number is', () => {
+test('converts a device number to a pty index', () => {
   expect([PTS + 3, 137 << 8, (137 << 8) + 255, (4 << 8) + 1, 0].map(terminalIndex)).toEqual([
     3, 256, 511, -1, -1,
   ]);
 });
 
-test('of a unit with terminals of its own: who holds them, who leads, who has let go', () => {
+test('lists the master holders, session leaders and detached processes of a tree with internal terminals', () => {
   const members = [
     fakeProcess(10, 9, 0),
     fakeProcess(11, 11, PTS + 3),
@@ -56,7 +58,7 @@ test('of a unit with terminals of its own: who holds them, who leads, who has le
   });
 });
 
-test('a leader whose terminal is a channel takes that', () => {
+test('assigns a relayed terminal to the session leader that it controls', () => {
   const channel = { kind: 'tty', key: 'tty[8804:18]' } as ChannelPlan;
   const leader = fakeProcess(11, 11, PTS + 4);
   expect(describeTerminals([leader, fakeProcess(12, 11, PTS + 4)], [], [channel])).toEqual({
@@ -66,22 +68,24 @@ test('a leader whose terminal is a channel takes that', () => {
     detached: [],
   });
   expect(describeTerminals([leader], [], [channel])?.sessionLeaders).toEqual([{ pid: 11, index: -1 }]);
-  expect(describeTerminals([leader, fakeProcess(12, 11, PTS + 4)], [], [])).toBeNull(); // nobody has it open
-  // it is another one
+  // no process has the terminal open
+  expect(describeTerminals([leader, fakeProcess(12, 11, PTS + 4)], [], [])).toBeNull();
+  // The controlling terminal differs from the relayed terminal.
   expect(
     describeTerminals([fakeProcess(11, 11, PTS + 5), fakeProcess(12, 11, PTS + 5)], [], [channel]),
   ).toBeNull();
-  expect(describeTerminals([fakeProcess(12, 9, PTS + 4)], [], [channel])).toBeNull(); // its leader stays at home
+  // the session leader stays at home
+  expect(describeTerminals([fakeProcess(12, 9, PTS + 4)], [], [channel])).toBeNull();
 });
 
-test('numbers too far apart for CRIU are a reason, in one process', () => {
+test('refuses a process whose pty indexes are too far apart for CRIU', () => {
   expect(terminalsReason([master(10, 4, 2), master(10, 5, 33), master(11, 4, 90)], [])).toBeUndefined();
   expect(terminalsReason([master(10, 4, 2), master(10, 5, 34)], [])).toEqual(
     refusalLike('pty-numbers-too-far-apart', 10, '/dev/pts/2', '/dev/pts/34', 31),
   );
 });
 
-test('a leader whose terminal only a later process has the other side of is a reason', () => {
+test('refuses a session leader whose pty master is held only by a process that is restored later', () => {
   const members = [fakeProcess(10, 10, PTS + 3), fakeProcess(11, 10, PTS + 3)];
   expect(terminalsReason([master(11, 4, 3)], members)).toEqual(
     refusalLike('pty-master-in-later-process', 10, '/dev/pts/3', 11),

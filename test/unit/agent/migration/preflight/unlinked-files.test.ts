@@ -1,4 +1,5 @@
-// Removed files that a unit has open or mapped: whether its user may have their contents.
+// Tests the check on deleted files that a process tree has open or mapped. A migration copies the contents of
+// such files, so the tree's user must be allowed to read them.
 import type { FoundFile } from '../../../../../agent/platform/native/user-files';
 import type { ProcFd, ProcMap } from '../../../../../agent/platform/linux/proc/proc';
 import { unreadableUnlinkedFileReason } from '../../../../../agent/migration/preflight/unlinked-files';
@@ -11,7 +12,10 @@ const openFd = (link: string): { pid: number; fd: ProcFd } => ({
   fd: { link, procPath: link } as ProcFd,
 });
 
-/** What is said of a program with these files, of which root has all and nobody else may read `secret`. */
+/**
+ * Returns the refusal for a process with the given open and mapped files. Root owns all the files, and other
+ * users may read every file whose name does not contain "secret".
+ */
 function refusalReason(links: readonly string[], maps: readonly string[] = []): Promise<Refusal | undefined> {
   const follow = (names: readonly string[]): Promise<FoundFile[]> =>
     Promise.resolve(
@@ -23,12 +27,12 @@ function refusalReason(links: readonly string[], maps: readonly string[] = []): 
   return unreadableUnlinkedFileReason({ follow }, USER, links.map(openFd), mapped);
 }
 
-test('a removed file that its user may not read keeps a program, also if it only runs it', async () => {
+test('refuses a deleted file that the user cannot read, even if the file is only mapped', async () => {
   const message = refusalLike('deleted-file-unreadable', '/tmp/secret');
   expect(await refusalReason(['/tmp/secret (deleted)'])).toEqual(message);
   expect(await refusalReason([], ['/usr/bin/python (deleted)', '/tmp/secret (deleted)'])).toEqual(message);
 });
 
-test('what he may read, what has its name, and memory without files keep nobody', async () => {
+test('accepts a readable deleted file, an unreadable file that still has a name, and a memfd', async () => {
   expect(await refusalReason(['/tmp/x (deleted)', '/tmp/secret', '/memfd:secret (deleted)'])).toBeUndefined();
 });

@@ -1,4 +1,5 @@
-// Silence counts only while whoever hears it is awake.
+// Tests that the timeouts of the migration protocol count only the time during which the measuring agent was
+// running. A stalled agent must not declare its peers dead on waking up.
 import {
   STALL_THRESHOLD_MS,
   tickAwakeTime,
@@ -39,7 +40,10 @@ const atRemote = (): ProtocolStep => {
   );
 };
 
-/** Ticks when they are due until `untilMs`, nobody ever answering; what was given up, and when. */
+/**
+ * Runs the protocol's ticks until `untilMs` without any reply from the peer. Returns the last step, and the
+ * time at which the node gave up on the peer, if it did.
+ */
 function runTicks(
   initial: ProtocolStep,
   fromMs: number,
@@ -55,27 +59,27 @@ function runTicks(
   return { step, endedMs: undefined };
 }
 
-test('what passes between two looks counts, but for a time nobody looked', () => {
+test('counts the time between ticks, except for a stall', () => {
   expect(afterTicks([1_000, 2_000, 2_000 + STALL_THRESHOLD_MS]).ms).toBe(2_000 + STALL_THRESHOLD_MS);
   expect(afterTicks([1_000, 90_000, 91_000]).ms).toBe(2_000);
 });
 
-test('of late looks in a row each counts for something, and a clock that goes back for nothing', () => {
+test('counts the threshold for each consecutive late tick, and nothing when the clock goes backward', () => {
   expect(afterTicks([1_000, 90_000, 180_000, 270_000]).ms).toBe(1_000 + 2 * STALL_THRESHOLD_MS);
   expect(afterTicks([1_000, 500, 600]).ms).toBe(1_100);
 });
 
 describe.each([
   ['home', atHome, DEFAULT_PROTOCOL.remoteTimeoutMs],
-  ['host', atRemote, DEFAULT_PROTOCOL.homeTimeoutMs],
-] as const)('a %s that hears nothing', (_, start, timeoutMs) => {
-  test('gives the other up when the time is over', () => {
+  ['remote', atRemote, DEFAULT_PROTOCOL.homeTimeoutMs],
+] as const)('a %s node that receives no replies', (_, start, timeoutMs) => {
+  test('gives up on the peer after the timeout', () => {
     const { endedMs = 0 } = runTicks(start(), 0, 10 * timeoutMs);
     expect(endedMs).toBeGreaterThan(timeoutMs);
     expect(endedMs).toBeLessThan(1.5 * timeoutMs);
   });
 
-  test('because it stood still does not give the other up when it wakes, and does when it goes on being silent', () => {
+  test('does not give up on waking from a stall, but does if the silence continues', () => {
     const before = runTicks(start(), 0, timeoutMs - 10_000);
     expect(before.endedMs).toBeUndefined();
     const wokenMs = 10 * timeoutMs;
@@ -84,7 +88,7 @@ describe.each([
     expect(runTicks(after.step, wokenMs + 4_000, 20 * timeoutMs).endedMs).toBeLessThan(wokenMs + timeoutMs);
   });
 
-  test('and is given a CPU every twenty seconds only gives it up all the same', () => {
+  test('still gives up if the agent runs only every 20 seconds', () => {
     expect(runTicks(start(), 0, 20 * timeoutMs, 20_000).endedMs).toBeGreaterThan(timeoutMs);
   });
 });

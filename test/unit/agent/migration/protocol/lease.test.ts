@@ -1,13 +1,15 @@
-// When the home may begin a program again whose host has a lease. In s, for reading.
+// Tests when a home node may restart a job from a checkpoint if the job's remote node holds a lease. The
+// table gives the seconds since the last renewal, since the agent's last reply, and since the machine became
+// unreachable.
 import { mayRestart } from '../../../../../agent/migration/protocol/lease';
 
 test.each<[string, number, number, number, boolean]>([
-  ['its last answer may still be good there', 25, 25, 25, false],
-  ['it stands still there by now, and the machine is gone', 27, 27, 27, true],
-  ['the machine is there, and its agent may come back', 27, 27, 0, false],
-  ['its agent did not come back', 61, 61, 0, true],
-  ['it was heard of lately by another way', 27, 3, 3, false],
-])('%s', (_title, renewedS, silentS, unreachableS, expected) => {
+  ['the last renewal may still be valid', 25, 25, 25, false],
+  ['the lease has expired and the machine is unreachable', 27, 27, 27, true],
+  ['the machine is reachable and the agent may return', 27, 27, 0, false],
+  ['the agent has not returned within the timeout', 61, 61, 0, true],
+  ['the node has recently replied to another request', 27, 3, 3, false],
+])('decides whether to restart when %s', (_title, renewedS, silentS, unreachableS, expected) => {
   const now = 1_000_000;
   const view = {
     leaseRenewedMs: now - 1000 * renewedS,

@@ -1,4 +1,5 @@
-// Which words each role of a hand-off listens to.
+// Tests which messages the source, the target and the home node accept in the migration protocol. See
+// docs/design/migration-protocol.md.
 import {
   sourceCleanupKind,
   locate,
@@ -33,7 +34,7 @@ const ref = (
 });
 
 describe('the source', () => {
-  test('thaws for the attempt that froze it, and for no other', () => {
+  test('thaws a tree only for the attempt that froze the tree', () => {
     expect(acceptsThaw(frozen, ref(3, 40))).toBe(true);
     expect(acceptsThaw(frozen, ref(3, 39))).toBe(false);
     expect(acceptsThaw(frozen, ref(2, 40))).toBe(false);
@@ -41,14 +42,14 @@ describe('the source', () => {
     expect(acceptsThaw(undefined, ref(3, 40))).toBe(false);
   });
 
-  test('discards a body of that incarnation, never an original', () => {
+  test('discards a guest of the matching generation, but never an original', () => {
     expect(acceptsDiscard(frozen, 3)).toBe(true);
     expect(acceptsDiscard(frozen, 2)).toBe(false);
     expect(acceptsDiscard({ ...frozen, isOriginal: true }, 3)).toBe(false);
     expect(acceptsDiscard({ ...frozen, isInDoubt: false }, 3)).toBe(false);
   });
 
-  test('freezes only the incarnation that runs here, and not twice', () => {
+  test('dumps only the generation that runs on this node, and not twice', () => {
     expect(decideDump(3, undefined, ref(3, 41))).toBe('dump');
     expect(decideDump(3, frozen, ref(3, 41))).toBe('busy');
     expect(decideDump(5, undefined, ref(3, 39))).toBe('not-found');
@@ -57,19 +58,19 @@ describe('the source', () => {
 });
 
 describe('the target', () => {
-  test('takes a unit, and takes it anew when its home has begun anew', () => {
+  test('accepts a Prepare, and replaces the pending copy when the home node starts a new attempt', () => {
     expect(decidePrepare(undefined, ref(4, 40))).toBe('take');
     expect(decidePrepare(pending, ref(4, 41))).toBe('replace');
     expect(decidePrepare(pending, ref(5, 39))).toBe('replace');
   });
 
-  test('gives up nothing for an announcement that the network held up: what is here may be committed already', () => {
+  test('ignores a delayed Prepare, because the pending copy may already be committed', () => {
     expect(decidePrepare(pending, ref(4, 39))).toBe('stale');
     expect(decidePrepare(pending, ref(4, 40))).toBe('stale');
     expect(decidePrepare(pending, ref(3, 41))).toBe('stale');
   });
 
-  test('listens to what is meant for this attempt', () => {
+  test('accepts only messages for the pending attempt', () => {
     expect(matchesPending(pending, ref(4, 40))).toBe(true);
     expect(matchesPending(pending, ref(4, 0))).toBe(true);
     expect(matchesPending(pending, ref(4, 41))).toBe(false);
@@ -77,14 +78,14 @@ describe('the target', () => {
     expect(matchesPending({ ...pending, isRolledBack: true }, ref(4, 40))).toBe(false);
   });
 
-  test('lets run what is held, and says again of what runs that it does', () => {
+  test('resumes a paused copy, and acknowledges a repeated Resume for a running copy', () => {
     expect(decideResume(undefined, pending, ref(4, 0))).toBe('resume');
     expect(decideResume(4, undefined, ref(4, 40))).toBe('runs');
     expect(decideResume(undefined, { ...pending, isPaused: false }, ref(4, 40))).toBe('not-paused');
     expect(decideResume(3, undefined, ref(4, 40))).toBe('not-paused');
   });
 
-  test('says to a home that joins what it has', () => {
+  test('reports the state of its copy when the home node connects the relay', () => {
     expect(decideJoin(3, 'runs', ref(3, 0))).toBe('frozen');
     expect(decideJoin(3, 'resume', ref(4, 0))).toBe('join');
     expect(decideJoin(undefined, 'runs', ref(4, 0))).toBe('join');
@@ -92,15 +93,15 @@ describe('the target', () => {
   });
 });
 
-describe('the home', () => {
+describe('the home node', () => {
   const record = { node: 2, generation: 3 };
 
-  test('knows where a unit is', () => {
+  test('reports the location of a tree', () => {
     expect(locate(record, true)).toEqual({ node: 2, generation: 3, migrating: true });
     expect(locate(undefined, false)).toEqual({ node: 0, generation: 0, migrating: false });
   });
 
-  test('plans a first move from itself and an onward one from where the unit is', () => {
+  test('plans a first migration from the home node, and a later migration from the current node', () => {
     expect(planMigration(1, undefined, { pid: 7, target: 2, migrationId: 40 })).toEqual({
       source: 1,
       target: 2,
@@ -115,7 +116,7 @@ describe('the home', () => {
     });
   });
 
-  test('commits only onto the record the move began with', () => {
+  test('commits only if the record is unchanged since the migration started', () => {
     const first = planMigration(1, undefined, { pid: 7, target: 2, migrationId: 40 });
     const onward = planMigration(1, record, { pid: 7, target: 4, migrationId: 41 });
     expect([mayCommit(undefined, first), mayCommit(record, first)]).toEqual([true, false]);
@@ -128,7 +129,7 @@ describe('the home', () => {
     expect([sourceCleanupKind(first), sourceCleanupKind(onward)]).toEqual(['deputies', 'discard']);
   });
 
-  test('numbers attempts upwards, also after a restart within the same second', () => {
+  test('generates increasing migration IDs, even after a restart within the same second', () => {
     const now = Date.UTC(2026, 0, 1);
     const numbers = [nextMigrationId(0, now, 0.5)];
     for (let count = 0; count < 3000; count++) numbers.push(nextMigrationId(numbers.at(-1) ?? 0, now, 0));
@@ -138,7 +139,7 @@ describe('the home', () => {
     expect(Number.isSafeInteger(nextMigrationId(0, Date.UTC(2200, 0, 1), 0.99))).toBe(true);
   });
 
-  test('tells the source before, unless that is where the unit is', () => {
+  test('finds the previous source, unless the tree now runs on that node', () => {
     expect(previousSourceNode(4, [1, 2, 4])).toBe(2);
     expect(previousSourceNode(1, [1])).toBeUndefined();
     expect(previousSourceNode(2, [2, 2])).toBeUndefined();

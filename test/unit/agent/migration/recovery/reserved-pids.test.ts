@@ -1,4 +1,5 @@
-// Whom a node that was started asks for programs of before.
+// Tests which peers a newly started agent queries for processes that migrated away before the start. The PIDs
+// of such processes must not be reused.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -6,7 +7,7 @@ import { awakeMs } from '../../../../../agent/platform/daemon/awake-clock';
 import { ReservedPids } from '../../../../../agent/migration/recovery/reserved-pids';
 import type { AgentContext } from '../../../../../agent/context';
 
-/** What nodes have told of their guests; 4 has not been heard. */
+/** The number of guests that each node has reported. Node 4 has not reported. */
 const GUEST_COUNTS = new Map([
   [2, 0],
   [3, 1],
@@ -16,7 +17,10 @@ let libDir: string;
 beforeEach(() => void (libDir = mkdtempSync(join(tmpdir(), 'krg-held-'))));
 afterEach(() => rmSync(libDir, { recursive: true }));
 
-/** Who is asked, and does not answer, before the agent serves and when it has heard of the others. */
+/**
+ * Starts an agent whose peers never reply. Returns the nodes queried before the agent serves requests
+ * (`first`), and after the guest counts have arrived (`later`).
+ */
 async function startAgent(lib: string): Promise<{ first: number[]; later: number[] }> {
   const queriedNodes: number[] = [];
   const call = (id: number): Promise<unknown> => {
@@ -34,15 +38,15 @@ async function startAgent(lib: string): Promise<{ first: number[]; later: number
   return { first, later: queriedNodes };
 }
 
-test('the first agent of a disk asks only who tells of guests', async () => {
+test('queries only nodes that report guests on the first ever start', async () => {
   expect(await startAgent(libDir)).toEqual({ first: [], later: [3] });
 });
 
-test('the next asks all, but not again who has told that no program of others runs there', async () => {
+test('queries all nodes on a later start, and does not retry a node that reports no guests', async () => {
   await startAgent(libDir);
   expect(await startAgent(libDir)).toEqual({ first: [2, 3, 4], later: [3, 4] });
 });
 
-test('one that cannot note its start asks all', async () => {
+test('queries all nodes if the start cannot be recorded', async () => {
   expect((await startAgent(join(libDir, 'missing'))).first).toEqual([2, 3, 4]);
 });

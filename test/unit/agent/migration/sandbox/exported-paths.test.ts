@@ -1,4 +1,5 @@
-// What a host is lent, by name: the same as test/integration/exported-files.test.ts tries by number.
+// Tests which paths an export list opens to an untrusted node. These tests match by name;
+// test/integration/exported-files.test.ts checks the same rules by inode number.
 import { isExported } from '../../../../../agent/migration/sandbox/exported-paths';
 
 test.each<[string, readonly string[], boolean]>([
@@ -8,6 +9,9 @@ test.each<[string, readonly string[], boolean]>([
   ['/home/anna/.bashrc', ['/home/anna'], false],
   ['/home/anna/.bashrc', ['/home/anna', '/home/anna/.bashrc'], true],
   ['/home/anna/thesis', ['/home', '/'], false],
-])('whether a host can write to %s that was lent %p: %p', (path, exportedPaths, expected) => {
-  expect(isExported(path, exportedPaths, '/home/anna')).toBe(expected);
-});
+])(
+  'decides whether an untrusted node can write to %s with the exports %p: %p',
+  (path, exportedPaths, expected) => {
+    expect(isExported(path, exportedPaths, '/home/anna')).toBe(expected);
+  },
+);

@@ -1,11 +1,12 @@
-// How a home has changes of files by way of one of its servers marked, and undone when a host dies.
+// Tests how a home node sets savepoints in the undo log of a homefs file server, and rolls back file changes
+// after a remote node dies.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { FileServers } from '../../../../../agent/migration/sandbox/file-servers';
 import { FRAME } from '../../../../../agent/platform/native/frames';
 import { scratchDirectory } from '../../../../helpers/scratch';
 
-// A server that says which mark was the highest.
+// A fake file server that replies with the highest savepoint that it has seen.
 const mockLink = {
   highestSavepoint: 0n,
   rollbackMs: 0,
@@ -15,7 +16,7 @@ const mockLink = {
     if (mark > mockLink.highestSavepoint) mockLink.highestSavepoint = mark;
   },
   until: async (isLast: (frame: object) => boolean) => {
-    await Promise.resolve(); // it is sent first
+    await Promise.resolve(); // let the caller send the request first
     const payload = Buffer.alloc(8);
     payload.writeBigUInt64LE(mockLink.highestSavepoint);
     return isLast({ type: FRAME.savepoint, payload }) ? undefined : Promise.reject(new Error('no answer'));
@@ -49,7 +50,7 @@ async function adoptServers(): Promise<FileServers> {
   return servers;
 }
 
-test('a mark is later than all that the server has had, whatever the clock says', async () => {
+test('sets a savepoint above all earlier savepoints of the server, regardless of the clock', async () => {
   const futureSavepoint = BigInt(Date.now()) + 1_000_000n;
   mockLink.highestSavepoint = futureSavepoint;
   const [savepoint] = await (await adoptServers()).setSavepoint(1, 7);
@@ -57,7 +58,7 @@ test('a mark is later than all that the server has had, whatever the clock says'
   expect(mockLink.highestSavepoint).toBe(futureSavepoint + 1n);
 });
 
-test('a server may take long to put back what was in large files', async () => {
+test('waits for a slow rollback of large files', async () => {
   const servers = await adoptServers();
   mockLink.rollbackMs = 30_000;
   await expect(servers.rollBack(1, { savepoint: 1, pid: 7 })).resolves.toBe(0);

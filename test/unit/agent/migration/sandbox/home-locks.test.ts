@@ -1,9 +1,10 @@
-// Locks of a program that goes from one host to the next, by the word of the one that it leaves.
+// Tests the transfer of file locks when a process migrates between two remote nodes. The home node holds the
+// locks, and the source node supplies the list of processes.
 import { HomeLocks } from '../../../../../agent/migration/sandbox/home-locks';
 
 const [PID, OTHER_PID] = [65_601, 65_602];
 
-test('they go where that program goes, whomever else its host names', async () => {
+test('passes the locks to the server of the migrating tree, even if the source names other processes', async () => {
   const lookedUpPids: number[] = [];
   const servers = {
     serverOf: async () => ({ id: 'its own' }),

@@ -1,9 +1,10 @@
-// How often its home is asked for the locks of a unit while that is frozen.
+// Tests how often the source node queries the home node for the file locks of a frozen process tree. Each
+// query adds to the downtime.
 import type { NodeProcess } from '../../../../../agent/platform/linux/process-table';
 import { HomeLockQuery, createBlockingLockFinder } from '../../../../../agent/migration/source/file-locks';
 import type { AgentContext } from '../../../../../agent/context';
 
-test('on its way home a frozen unit waits for one answer about its locks', async () => {
+test('queries the home node only once for the locks of a tree that is returning home', async () => {
   const call = jest.fn(() => Promise.resolve({ ok: true, value: { locks: [] } }));
   const record = { home: 1, sandbox: { id: 'room', hasFiles: true } };
   const agent = {

@@ -1,4 +1,4 @@
-// When a unit cannot be gathered for a freeze, and what is said then.
+// Tests the errors and the waiting when the processes of a tree cannot be moved into the freezer cgroup.
 import type { NodeProcess } from '../../../../../agent/platform/linux/process-table';
 import { readStat } from '../../../../../agent/platform/linux/proc/proc';
 import { freezeTree } from '../../../../../agent/migration/source/freeze-tree';
@@ -8,7 +8,7 @@ import { refusalLike } from '../../../../helpers/refusal-matchers';
 
 const OWN_START_TICKS = readStat(process.pid)?.startTicks ?? 0;
 
-/** `members`: what is found of it at each look. */
+/** Tries to freeze a tree. `members` returns the tree's processes at each scan. */
 function freeze(startTicks: number, members: () => readonly NodeProcess[]): Promise<void> {
   const root = { pid: 65_602, outerPid: process.pid, stat: { startTicks } } as NodeProcess;
   const table = { refreshChanged: () => undefined, treeOf: members };
@@ -20,14 +20,16 @@ function freeze(startTicks: number, members: () => readonly NodeProcess[]): Prom
   return freezeTree(agent, { update: () => undefined } as unknown as FrozenTrees, tree, root);
 }
 
-test('a program that was killed meanwhile has ended, and does not fork too fast', async () => {
-  const reusedPidFreeze = freeze(OWN_START_TICKS - 1, () => [{ outerPid: process.pid } as NodeProcess]); // by now it has its PID
+test('reports a killed process as exited, not as forking too fast', async () => {
+  // another process has reused the PID
+  const reusedPidFreeze = freeze(OWN_START_TICKS - 1, () => [{ outerPid: process.pid } as NodeProcess]);
   await expect(reusedPidFreeze).rejects.toMatchObject({ refusal: refusalLike('process-exited', 65602) });
 });
 
-test('a child that waits for a CPU to end on is waited for', async () => {
+test('waits for an exiting child that needs CPU time to finish', async () => {
   const exitAtMs = performance.now() + 500;
   const exitingProcesses = [{ outerPid: process.pid } as NodeProcess];
   const frozen = freeze(OWN_START_TICKS, () => (performance.now() < exitAtMs ? exitingProcesses : []));
-  await expect(frozen).rejects.toThrow(/ENOENT.*\/nowhere/); // which is frozen next
+  // the next step, which freezes the nonexistent cgroup
+  await expect(frozen).rejects.toThrow(/ENOENT.*\/nowhere/);
 });

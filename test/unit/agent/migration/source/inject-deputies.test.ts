@@ -1,4 +1,5 @@
-// Which channels, names and memory the deputies of a unit get.
+// Tests the injection of deputies, the relay programs that replace the processes of a migrated tree on the
+// home node: their channels, their names, and the processes that hold their memory during post-copy.
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -15,7 +16,7 @@ import { NativeSockets } from '../../../../../agent/platform/native/native-socke
 import type { AgentContext } from '../../../../../agent/context';
 import type { ChannelPlan } from '../../../../../agent/platform/native/channel';
 
-test('each deputy keeps the channels of its own descriptors and looks like the original in ps', () => {
+test('gives each deputy the channels of its own descriptors, and the name and arguments of the original', () => {
   const channel = (id: number, pid: number): ChannelPlan => ({
     id,
     pid,
@@ -72,12 +73,12 @@ test('each deputy keeps the channels of its own descriptors and looks like the o
   ]);
 });
 
-test('who holds the memory of a member is known to the next agent', async () => {
+test('records the memory holder of a process so that a restarted agent finds the holder', async () => {
   const scratch = mkdtempSync(join(tmpdir(), 'krg-inject-'));
   const original = spawn('sleep', ['60']);
   const outerPid = original.pid ?? 0;
   try {
-    // what it injects into is no original any more, and its holder is this test
+    // The fake injector kills the original, and reports the test process as the memory holder.
     writeFileSync(join(scratch, 'injector'), `#!/bin/sh\nkill -9 $2; echo ${process.pid}\n`, { mode: 0o755 });
     const cgroups = {
       path: (name: string) => join(scratch, name),

@@ -1,4 +1,4 @@
-// What the source makes ready on the word of another node that a unit is about to be dumped.
+// Tests how the source node starts CRIU in advance when another node announces the dump of a process tree.
 import type { FrozenTrees } from '../../../../../agent/migration/source/frozen-trees';
 import { OutgoingMigrations } from '../../../../../agent/migration/source/outgoing-migrations';
 import type { SourceOutcome } from '../../../../../agent/migration/source/source-outcome';
@@ -9,8 +9,8 @@ import { localRange } from '../../../../../proto';
 const ROOT = localRange(2).low;
 const CHILD = ROOT + 1;
 
-test('CRIU is started for the root of a body, and for none of the processes it has started', () => {
-  const startsCriu = jest.fn(() => true); // asked right before CRIU is started; with true it is not
+test('starts CRIU for the root process of a guest tree, but not for a descendant', () => {
+  const startsCriu = jest.fn(() => true); // called just before CRIU starts; true prevents the start
   const agent = {
     guests: { get: (pid: number) => (pid === ROOT ? {} : undefined) },
     failpoints: { isOverridden: startsCriu },

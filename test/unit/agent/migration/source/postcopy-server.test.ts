@@ -1,4 +1,5 @@
-// Memory that is kept for a program on another node: who has it when, and when it ends.
+// Tests the memory that a source node retains for post-copy while the process already runs on the target:
+// which component owns the memory at each stage, and when the memory is released.
 import { EventEmitter } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -55,7 +56,7 @@ beforeEach(() => {
 
 afterAll(() => rmSync(scratch, { recursive: true }));
 
-test('a krg-pages that does not start is tried again three times before the memory is given up', async () => {
+test('retries a krg-pages that fails to start three times before releasing the memory', async () => {
   const attemptsFile = join(scratch, 'tries');
   writeFileSync(
     join(scratch, 'krg-pages'),
@@ -111,13 +112,13 @@ function freezeGuest(): FrozenTree {
   });
 }
 
-test('while a unit is frozen its memory is there for the target, though nobody has said that it was committed', () => {
+test('serves the memory of a frozen tree even before the source has learned of the commit', () => {
   freezeGuest();
   expect([postcopyServer.isNeeded(PID, 3), postcopyServer.isNeeded(PID, 1)]).toEqual([true, false]);
   expect([postcopyServer.isServing, postcopyServer.targetOf(PID)]).toEqual([true, TARGET]);
 });
 
-test('the data connection of a frozen unit ends when the memory that was taken over is across, and not before', async () => {
+test('closes the data connection only when the post-copy transfer is complete', async () => {
   const end = jest.fn();
   const pages = Object.assign(new EventEmitter(), { completion: undefined as object | undefined, end });
   const tree = freezeGuest();

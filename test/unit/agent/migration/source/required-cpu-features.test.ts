@@ -1,4 +1,5 @@
-// When a program that has come to a newer CPU may use more instructions than before.
+// Tests which CPU features a process tree requires of its next node. A tree that has migrated to a newer CPU
+// may start to use newer instructions when it executes a program or loads code.
 import {
   spawnsPrograms,
   encodeCodeMappings,
@@ -26,7 +27,7 @@ const fakeTree = (
 const arrivalRecord = { cpuFeatures: ['avx2'], codeAddresses: code };
 const nodeFeatures = ['avx2', 'avx512f'];
 
-test('code is what can be executed and comes from files', () => {
+test('counts only executable file mappings as code', () => {
   expect(code).toEqual([0x55d0c0a28 * 2 ** 18 + 0xd8, 0x7f0000000 * 2 ** 18 + 0x200]);
   expect(
     encodeCodeMappings(parseMaps('7ffffffff000-7ffffffff000 r-xp 0 fe:00 1 /x', 1)).every(
@@ -36,21 +37,21 @@ test('code is what can be executed and comes from files', () => {
 });
 
 test.each([
-  ['begun here', fakeTree(code, FORKED_ONLY), undefined, nodeFeatures],
+  ['started on this node', fakeTree(code, FORKED_ONLY), undefined, nodeFeatures],
   [
-    'as it came, with less code and a child',
+    'has only unmapped code and forked since its arrival',
     fakeTree(code.slice(1), FORKED_ONLY, FORKED_ONLY),
     arrivalRecord,
     ['avx2'],
   ],
-  ['a member has executed something', fakeTree(code, FORKED_ONLY, 0), arrivalRecord, nodeFeatures],
-  ['with new code', fakeTree([...code, 1], FORKED_ONLY), arrivalRecord, nodeFeatures],
-  ['come from an agent that did not say', fakeTree(code, FORKED_ONLY), {}, nodeFeatures],
-])('%s', (_label, facts, before, expected) => {
+  ['has executed a program', fakeTree(code, FORKED_ONLY, 0), arrivalRecord, nodeFeatures],
+  ['has mapped new code', fakeTree([...code, 1], FORKED_ONLY), arrivalRecord, nodeFeatures],
+  ['arrived without a list of features', fakeTree(code, FORKED_ONLY), {}, nodeFeatures],
+])('computes the required features of a tree that %s', (_label, facts, before, expected) => {
   expect(requiredCpuFeatures(facts, before, nodeFeatures)).toEqual(expected);
 });
 
-test('what begins programs goes by itself only where those could come home from', () => {
+test('detects trees that spawn programs, and the nodes from which those programs could not return home', () => {
   const fakeProcess = (comm: string, flags: number): never => ({ stat: { comm, flags } }) as never;
   expect(spawnsPrograms([fakeProcess('sim', 0), fakeProcess('sim', FORKED_ONLY)])).toBe(false);
   expect(spawnsPrograms([fakeProcess('sim', 0), fakeProcess('gzip', 0)])).toBe(true);
@@ -59,7 +60,7 @@ test('what begins programs goes by itself only where those could come home from'
   const featuresOf = (node: number): readonly string[] => features[node] ?? [];
   const nodes = [1, 2, 3, 4].map((id) => ({ id }));
   expect(findOneWayNodes(1, nodes, 1, featuresOf)).toEqual([2]);
-  expect(findOneWayNodes(1, nodes, 2, featuresOf)).toEqual([]); // it is there
+  expect(findOneWayNodes(1, nodes, 2, featuresOf)).toEqual([]); // the tree is already on node 2
   expect(findOneWayNodes(2, nodes, 2, featuresOf)).toEqual([]);
-  expect(findOneWayNodes(4, nodes, 4, featuresOf)).toEqual([]); // it has not told
+  expect(findOneWayNodes(4, nodes, 4, featuresOf)).toEqual([]); // home node 4 has not reported its features
 });

@@ -1,4 +1,5 @@
-// Names of sockets that a unit gets back when it goes on: without them nobody finds it.
+// Tests that the renamed Unix socket files of a process tree get their names back after a rollback. Clients
+// cannot find the sockets otherwise.
 import type { FrozenTree } from '../../../../../agent/migration/source/frozen-trees';
 import { settleSocketFiles } from '../../../../../agent/migration/source/socket-files';
 import { readStat } from '../../../../../agent/platform/linux/proc/proc';
@@ -10,7 +11,10 @@ function fakeTree(startTicks: number): FrozenTree {
   return { record: { pid: 1, sockets: ['/tmp/a'], processes } } as unknown as FrozenTree;
 }
 
-/** An agent whose files answer after so many failures; `asked` counts. */
+/**
+ * Returns a fake agent whose `changeSockets` call fails `failures` times and then succeeds, with counters for
+ * calls and warnings.
+ */
 function createContext(failures: number): {
   agent: Context;
   callCount: () => number;
@@ -23,13 +27,13 @@ function createContext(failures: number): {
   return { agent, callCount: () => callCount, warningCount: () => warningCount };
 }
 
-test('a socket gets its name back although nobody answers at first', async () => {
+test('retries restoring the name of a socket after failures', async () => {
   const { agent, callCount, warningCount } = createContext(2);
   await settleSocketFiles(agent, fakeTree(readStat(process.pid)?.startTicks ?? 0), 'restore');
   expect([callCount(), warningCount()]).toEqual([3, 0]);
 });
 
-test('sockets of a unit that was killed are left alone', async () => {
+test('stops retrying if the tree was killed', async () => {
   const { agent, callCount, warningCount } = createContext(2);
   await settleSocketFiles(agent, fakeTree(1), 'restore');
   expect([callCount(), warningCount()]).toEqual([1, 1]);

@@ -1,4 +1,4 @@
-// How much may be on its way to a node at once.
+// Tests the limit on the total memory of concurrent migrations to one node.
 import { IncomingMemory } from '../../../../../agent/migration/target/incoming-memory';
 import type { Refusal } from '../../../../../proto/errors';
 import { refusalLike } from '../../../../helpers/refusal-matchers';
@@ -6,14 +6,14 @@ import { refusalLike } from '../../../../helpers/refusal-matchers';
 const MIB = 1 << 20;
 const MAX_BYTES = 1000 * MIB;
 
-test('one alone may always come, the next ones as long as there is room', () => {
+test('always admits a single migration, and further migrations only within the limit', () => {
   const inFlight = new IncomingMemory();
   const claim = (pid: number, mib: number, postcopyMib = 0): Refusal | undefined =>
     inFlight.claim({ pid, rssBytes: mib * MIB }, MAX_BYTES, postcopyMib * MIB);
   expect(claim(1, 5000)).toBeUndefined();
   expect(claim(2, 1)).toEqual(refusalLike('incoming-memory-limit', '4.9 GiB', '1.0 MiB', '1000 MiB'));
   inFlight.release(1);
-  // asked again it counts once
+  // A repeated claim for the same PID counts once.
   expect([claim(2, 600), claim(3, 400), claim(2, 600)]).toEqual([undefined, undefined, undefined]);
   expect(claim(4, 1)).toBeDefined();
   inFlight.release(3);

@@ -1,11 +1,12 @@
-// A body that an earlier agent left held: what becomes of it, by whatever is said of it, or happens.
+// Tests how the target node handles a paused guest (restored, but not yet allowed to run) that an earlier
+// agent left behind: resume, abort, failure of the shim, and polling the home node.
 import { EventEmitter } from 'node:events';
 import type { GuestRecord } from '../../../../../agent/platform/daemon/record-store';
 import { IncomingMigrations } from '../../../../../agent/migration/target/incoming-migrations';
 import { FRAME } from '../../../../../agent/platform/native/frames';
 import type { NativeLink } from '../../../../../agent/platform/native/native-link';
 
-const PID = (2 << 16) + 100; // its home is node 2
+const PID = (2 << 16) + 100; // the home node is node 2
 const RECORD = {
   pid: PID,
   generation: 3,
@@ -16,7 +17,10 @@ const RECORD = {
 const REF = { pid: PID, generation: 3, migrationId: 7 };
 const IN_DOUBT_POLL_MS = 2000;
 
-/** A shim that holds its body, lets it run, and ends when it is told to abort. */
+/**
+ * A fake shim (the parent process of a guest). The fake acknowledges every request and closes the link on an
+ * abort.
+ */
 class FakeShim extends EventEmitter {
   closed = false;
   readonly receivedFrames: number[] = [];
@@ -36,7 +40,7 @@ class FakeShim extends EventEmitter {
 
 let shim: FakeShim, incoming: IncomingMigrations;
 let resumedPids: number[], arrived: [number, boolean][], journalLines: string[];
-let homeReply: object | undefined; // of the home, when it is asked where the unit is
+let homeReply: object | undefined; // the home node's reply to Locate; undefined means no reply
 
 beforeEach(async () => {
   jest.useFakeTimers({ doNotFake: ['nextTick', 'setImmediate', 'queueMicrotask'] });
@@ -74,7 +78,7 @@ afterEach(() => jest.useRealTimers());
 
 const isExpected = (): boolean => incoming.expected(PID) !== undefined;
 
-test('it runs when its home says so; said twice it does no harm, and an abort comes too late', async () => {
+test('resumes the guest on request, tolerates a repeated request, and ignores a later abort', async () => {
   expect(await incoming.resume({ ...REF, generation: 2 })).toMatchObject({
     kind: 'not-found',
     code: 'not-paused-on-target',
@@ -85,7 +89,7 @@ test('it runs when its home says so; said twice it does no harm, and an abort co
   expect([isExpected(), shim.closed]).toEqual([false, false]);
 });
 
-test('it is undone once, however often that is said, and cannot run any more', async () => {
+test('rolls back once despite repeated aborts, and then refuses to resume', async () => {
   await Promise.all([incoming.abort(REF), incoming.abort(REF), incoming.resume(REF)]);
   expect(await incoming.resume(REF)).toMatchObject({ kind: 'not-found', code: 'not-paused-on-target' });
   expect(await incoming.stillPaused(REF)).toMatchObject({ kind: 'failed', code: 'restored-copy-lost' });
@@ -93,9 +97,9 @@ test('it is undone once, however often that is said, and cannot run any more', a
 });
 
 test.each([
-  ['ends', () => shim.close()],
-  ['says that CRIU failed', () => shim.emit('frame', { type: FRAME.failed })],
-])('it is undone when its shim %s', async (_label, killShim) => {
+  ['exits', () => shim.close()],
+  ['reports that CRIU failed', () => shim.emit('frame', { type: FRAME.failed })],
+])('rolls back when the shim %s', async (_label, killShim) => {
   expect(await incoming.stillPaused(REF)).toBeUndefined();
   killShim();
   await jest.advanceTimersByTimeAsync(IN_DOUBT_POLL_MS);
@@ -103,7 +107,7 @@ test.each([
   expect([arrived, isExpected()]).toEqual([[[PID, false]], false]);
 });
 
-test('in doubt its home is asked, and it stays held until that answers', async () => {
+test('polls the home node while in doubt, and keeps the guest paused until the reply', async () => {
   await jest.advanceTimersByTimeAsync(3 * IN_DOUBT_POLL_MS);
   expect(isExpected()).toBe(true);
   expect([incoming.problemOf(PID + 1), incoming.hidesProcess(PID + 1)]).toEqual([
@@ -115,7 +119,7 @@ test('in doubt its home is asked, and it stays held until that answers', async (
   expect([resumedPids, isExpected()]).toEqual([[PID], false]);
 });
 
-test('a home that has decided otherwise has it undone', async () => {
+test('rolls back if the home node reports that the migration was not committed', async () => {
   homeReply = { node: 2, generation: 2, migrating: false };
   await jest.advanceTimersByTimeAsync(IN_DOUBT_POLL_MS);
   expect([resumedPids, arrived, isExpected()]).toEqual([[], [[PID, false]], false]);

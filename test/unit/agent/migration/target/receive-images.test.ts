@@ -1,4 +1,5 @@
-// What becomes of a held unit whose memory stops coming.
+// Tests how the target node handles a paused process tree when the transfer of the tree's memory is
+// interrupted.
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { fetchLazyMemory } from '../../../../../agent/migration/target/receive-images';
@@ -6,7 +7,7 @@ import { encodeFrame, FRAME } from '../../../../../agent/platform/native/frames'
 import { NativeLink } from '../../../../../agent/platform/native/native-link';
 import { PagesLink } from '../../../../../agent/platform/native/pages-link';
 
-// A krg-pages that says what a test wants.
+// The abstract socket of a fake krg-pages, whose frames the tests send.
 const PATH = `\0${`arrival-${process.pid}`.padEnd(107, '.')}`;
 
 const POSTCOPY_PLAN = { mode: 'copy', lazy: [{ pid: 65602, ranges: [] }] } as const;
@@ -41,7 +42,7 @@ async function sendFrame(type: number): Promise<void> {
 
 const fill = (): Promise<void> => fetchLazyMemory(pages, POSTCOPY_PLAN);
 
-test('a held unit is given up when the connection for its memory stays broken', async () => {
+test('fails if the memory connection stays broken for 10 s', async () => {
   await sendFrame(FRAME.disconnected);
   jest.useFakeTimers({ doNotFake: ['nextTick', 'setImmediate', 'queueMicrotask'] });
   const filled = expect(fill()).rejects.toThrow(
@@ -53,7 +54,7 @@ test('a held unit is given up when the connection for its memory stays broken', 
   await filled;
 });
 
-test('one that is made again is waited for, and what ends the waiting is the last page', async () => {
+test('continues after a reconnection, and waits for the last page', async () => {
   await sendFrame(FRAME.disconnected);
   const filled = fill();
   await sendFrame(FRAME.connected);
@@ -61,7 +62,7 @@ test('one that is made again is waited for, and what ends the waiting is the las
   await expect(filled).resolves.toBeUndefined();
 });
 
-test('so is one whose krg-pages dies', async () => {
+test('fails if krg-pages dies', async () => {
   const filled = expect(fill()).rejects.toThrow('krg-pages exited');
   worker.destroy();
   await filled;

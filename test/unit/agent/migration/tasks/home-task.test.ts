@@ -1,8 +1,9 @@
-// What a task at home tells its krgrun, and who waits for whom.
+// Tests backpressure between a task (a JavaScript program that migrates without CRIU) and the krgrun process
+// that receives the task's output on the home node.
 import { HomeTask } from '../../../../../agent/migration/tasks/home-task';
 import type { MessageHandler, TaskMessage } from '../../../../../agent/migration/tasks/task-messages';
 
-test('who writes to stderr waits for its reader, and progress that nobody reads is not kept', async () => {
+test('pauses a task that writes to stderr while krgrun is slow, and does not queue progress reports', async () => {
   const commands: TaskMessage[] = [];
   let sendFromTask: MessageHandler = () => undefined;
   const receive = (command: TaskMessage): void => {
@@ -25,7 +26,7 @@ test('who writes to stderr waits for its reader, and progress that nobody reads 
     freeBytes,
   });
   expect(await task.start(1)).toBeUndefined();
-  sendFromTask({ kind: 'ready' }); // which the task's own process can say without an end
+  sendFromTask({ kind: 'ready' }); // the task's process can repeat this message endlessly
   sendFromTask({ kind: 'log', data: Buffer.from('a') });
   sendFromTask({ kind: 'progress', value: 0.5 });
   while (commands.at(-1)?.kind !== 'hold') await new Promise((resolve) => setImmediate(resolve));

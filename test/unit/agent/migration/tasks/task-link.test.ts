@@ -1,4 +1,5 @@
-// The link of a task to its home, where both are on one node: what the task or its user says may be impossible.
+// Tests the link between a task (a JavaScript program that migrates without CRIU) and its home node when both
+// are on the same node. Invalid data from the task or its user must not crash the agent.
 import { openTaskLink } from '../../../../../agent/migration/tasks/task-link';
 
 const throwInvalid = (): never => {
@@ -7,8 +8,8 @@ const throwInvalid = (): never => {
 
 test.each([
   ['cannot be started', throwInvalid, () => true],
-  ['says what cannot be', () => true, throwInvalid],
-])('a task that %s loses its link, and its agent lives', async (_label, onCommand, onMessage) => {
+  ['sends an invalid message', () => true, throwInvalid],
+])('closes the link without crashing the agent if the task %s', async (_label, onCommand, onMessage) => {
   const close = jest.fn();
   const host = {
     accept: (send: (message: object) => void) => {

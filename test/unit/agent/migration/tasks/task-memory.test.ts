@@ -1,4 +1,5 @@
-// What the tasks of one user may have in an agent's memory.
+// Tests the per-user quota on the agent's memory that buffers the data of tasks (JavaScript programs that
+// migrate without CRIU).
 import { appendChunk } from '../../../../../agent/migration/tasks/chunk-buffer';
 import { TaskMemoryQuota } from '../../../../../agent/migration/tasks/task-memory';
 import { ChunkReader } from '../../../../../agent/migration/tasks/task-messages';
@@ -7,7 +8,7 @@ import type { TaskChunk__Output } from '../../../../../proto';
 const chunk = (bytes: number, more: boolean): TaskChunk__Output =>
   ({ kind: 'state', data: Buffer.alloc(bytes), more, start: null }) as TaskChunk__Output;
 
-test('a user has one share for all his calls, and others have theirs', () => {
+test('shares one quota among all calls of a user, separately from other users', () => {
   const memory = new TaskMemoryQuota();
   const fullQuota = memory.freeBytesFor(1000);
   memory.add({ uid: 1000, bufferedBytes: fullQuota - 100 });
@@ -27,12 +28,13 @@ test('a user has one share for all his calls, and others have theirs', () => {
   reader.push(chunk(60, true));
   expect(() => reader.push(chunk(41, true))).toThrow(/^the user's tasks exceed the limit of \d+ MiB/);
   reader.push(chunk(1, false));
-  expect([reader.bufferedBytes, onMessage.mock.calls.length]).toEqual([0, 1]); // nobody keeps what he has sent
+  // the rejected message is discarded
+  expect([reader.bufferedBytes, onMessage.mock.calls.length]).toEqual([0, 1]);
   memory.remove(holder);
   expect(memory.freeBytesFor(1000)).toBe(100);
 });
 
-test('what comes in single bytes, or in none, takes no more memory than its bytes', () => {
+test('merges single-byte and empty chunks to limit the memory overhead', () => {
   const chunks: Buffer[] = [];
   for (let count = 0; count < 100_000; count++) {
     appendChunk(chunks, Buffer.from([count]));

@@ -1,4 +1,5 @@
-// When the output of a task is delivered, and whether a lost task may begin again.
+// Tests when the output of a task (a JavaScript program that migrates without CRIU) is delivered, and whether
+// a task may restart after its node has failed.
 import { TaskOutput } from '../../../../../agent/migration/tasks/task-output';
 import { whyNotRestartable } from '../../../../../agent/migration/policy/task-loss';
 
@@ -12,21 +13,21 @@ const createOutput = (isBuffered: boolean): { output: TaskOutput; delivered: () 
   };
 };
 
-test('held output is delivered as far as a state lies behind it, in whatever order both come', () => {
+test('delivers buffered output up to the offset of the latest state, in either order of arrival', () => {
   const { output, delivered } = createOutput(true);
-  output.whenReceived(4, () => output.release(4)); // the state is here before what was written before it
+  output.whenReceived(4, () => output.release(4)); // the state arrives before the output that it covers
   output.append(Buffer.from('ab'));
   expect(delivered()).toBe('');
   output.append(Buffer.from('cdef'));
   expect(delivered()).toBe('abcd');
   expect(output.bufferedBytes).toBe(2);
-  output.whenReceived(5, () => output.release(5)); // and here after it
+  output.whenReceived(5, () => output.release(5)); // the state arrives after the output that it covers
   expect(delivered()).toBe('abcde');
   output.release();
   expect(delivered()).toBe('abcdef');
 });
 
-test('a state that lies behind output that never comes is forgotten for the next one', () => {
+test('replaces a state that is still waiting for output with the next state', () => {
   const { output } = createOutput(true);
   const [first, second] = [jest.fn(), jest.fn()];
   output.whenReceived(1e15, first);
@@ -36,14 +37,14 @@ test('a state that lies behind output that never comes is forgotten for the next
   expect([first, second].map(({ mock }) => mock.calls.length)).toEqual([0, 1]);
 });
 
-test('output that nothing is kept of is delivered at once, and counted behind the last state', () => {
+test('delivers unbuffered output immediately, and counts the bytes delivered after the last state', () => {
   const { output, delivered } = createOutput(false);
   output.append(Buffer.from('abc'));
   expect(delivered()).toBe('abc');
   expect([output.bufferedBytes, output.deliveredAfter(1), output.deliveredAfter(3)]).toEqual([0, 2, 0]);
 });
 
-test('a lost task begins again unless it would write something twice, or never gets any further', () => {
+test('restarts a lost task unless output would be duplicated, or the task is lost repeatedly without progress', () => {
   expect(whyNotRestartable({ deliveredSinceCheckpoint: 0, losses: 0 })).toBeUndefined();
   expect(whyNotRestartable({ deliveredSinceCheckpoint: 1, losses: 0 })).toContain('--checkpoint-every');
   expect(whyNotRestartable({ deliveredSinceCheckpoint: 0, losses: 5 })).toContain('lost 5 times');

@@ -1,4 +1,5 @@
-// Tasks as the scheduler and the tools see them.
+// Tests how tasks (JavaScript programs that migrate without CRIU) appear to the scheduler and in process
+// listings.
 import type { RunningTask } from '../../../../../agent/migration/tasks/hosted-task';
 import { guestTaskRow, taskSample } from '../../../../../agent/migration/tasks/task-sample';
 import type { TaskStart__Output } from '../../../../../proto';
@@ -22,7 +23,7 @@ const task: RunningTask = {
 };
 const clocks = { costMs: 40, nowMs: 3900, unixMs: 90_000 };
 
-test('its age and what it has used are those of its whole life', () => {
+test("reports the age and CPU time of a task's whole life, across migrations", () => {
   const sample = taskSample(task, { cpus: 0.9, runnable: 1.4 }, clocks);
   expect(sample).toMatchObject({
     pid: 65_700,
@@ -43,7 +44,7 @@ test('its age and what it has used are those of its whole life', () => {
   ).toBeUndefined();
 });
 
-test('one that does not come to a checkpoint is left alone, and it is said why', () => {
+test('marks a task that does not reach a checkpoint as not migratable, with the reason', () => {
   expect(taskSample({ ...task, overdueSinceMs: 3000 }, { cpus: 1, runnable: 1 }, clocks).migratable).toBe(
     true,
   );
@@ -53,7 +54,7 @@ test('one that does not come to a checkpoint is left alone, and it is said why',
   });
 });
 
-test('its host shows it as krgrun does at home', () => {
+test('lists a task on the remote node with the command line of its krgrun at home', () => {
   expect(guestTaskRow(task, 2)).toMatchObject({
     pid: 65_700,
     node: 2,

@@ -1,4 +1,5 @@
-// States of a task told whole or as changes.
+// Tests how the state of a task (a JavaScript program that migrates without CRIU) is sent, either in full or
+// as a delta.
 import { TaskState } from '../../../../../agent/migration/tasks/task-state';
 import { computeDelta } from '../../../../../task/delta';
 import { deriveKey, seal } from '../../../../../task/signed-checkpoint';
@@ -25,7 +26,7 @@ beforeEach(() => {
   state.update(Buffer.from(precopied));
 });
 
-test('a node that has the state before is told what has changed, any other the whole', () => {
+test('sends a delta to a node that has the previous state, and the full state to other nodes', () => {
   const sent = state.materialize();
   const delta = deltaBetween(precopied, latest);
   expect(state.update(delta)).toBe(true);
@@ -34,7 +35,7 @@ test('a node that has the state before is told what has changed, any other the w
   expect(state.payloadAfter(sent)?.equals(latest)).toBe(true);
 });
 
-test('a change of a state that is not here is not taken, and the newest stays', () => {
+test('rejects a delta against an unknown state, and keeps the current state', () => {
   expect(state.update(deltaBetween(latest, precopied))).toBe(false);
   expect(state.materialize()?.equals(precopied)).toBe(true);
 });

@@ -1,4 +1,5 @@
-// The limits of a program's cgroups are changed at home while it is away.
+// Tests that changes to a process's cgroup limits on the home node reach the remote node where the process
+// runs.
 import type { CgroupLimits } from '../../../../../agent/platform/linux/cgroup-limits';
 import { RemoteTree } from '../../../../../agent/migration/trees/remote-tree';
 import { LimitSync } from '../../../../../agent/migration/trees/limit-sync';
@@ -6,7 +7,10 @@ import type { HomeRecord } from '../../../../../agent/platform/daemon/record-sto
 
 const [PID, REMOTE_NODE] = [65_602, 2];
 
-/** What the host is told at each look, while the cgroups at home allow this. */
+/**
+ * Polls once for each entry of `limitsPerPoll`, the current limits on the home node. Returns the updates sent
+ * to the remote node.
+ */
 async function sentLimits(
   limitsPerPoll: readonly (CgroupLimits | undefined)[],
   isReached = true,
@@ -36,7 +40,7 @@ async function sentLimits(
   return sent;
 }
 
-test('its host is told what is new, once, and when there is no limit any more', async () => {
+test('sends each change once, including the removal of all limits', async () => {
   const half = { cpus: 0.5, memoryBytes: 1 << 30 };
   expect(await sentLimits([{ cpus: 2 }, half, half, undefined, undefined])).toEqual([
     [REMOTE_NODE, half],
@@ -44,6 +48,6 @@ test('its host is told what is new, once, and when there is no limit any more', 
   ]);
 });
 
-test('a host that could not be told is told at the next look', async () => {
+test('retries a failed update at the next poll', async () => {
   expect(await sentLimits([{ cpus: 1 }, { cpus: 1 }], false)).toHaveLength(2);
 });

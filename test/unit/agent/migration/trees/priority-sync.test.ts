@@ -1,5 +1,5 @@
-// A program that has just left and gets another priority at home before anybody has looked at its deputy:
-// here a real process stands for that one.
+// Tests that a change to the priority of a deputy (the stand-in for a migrated process on its home node)
+// reaches the remote node, even if the change precedes the first poll. A real process acts as the deputy.
 import { spawn } from 'node:child_process';
 import { setPriority } from 'node:os';
 import type { RootAgentContext } from '../../../../../agent/root-context';
@@ -9,7 +9,7 @@ import type { HomeRecord } from '../../../../../agent/platform/daemon/record-sto
 
 const REMOTE_NODE = 2;
 
-test('a priority given before the first look is told, once', async () => {
+test('sends a priority that was set before the first poll exactly once', async () => {
   const deputy = spawn('sleep', ['60']);
   const pid = deputy.pid ?? 0;
   try {

@@ -1,4 +1,5 @@
-// When the home takes a member of a unit that is away for ended.
+// Tests when the home node considers a process of a remote tree to have exited, or to be lost with its node.
+// A deputy is the relay that replaces a migrated process on the home node.
 import { spawn } from 'node:child_process';
 import { EventEmitter } from 'node:events';
 import { copyFileSync, mkdtempSync, rmSync } from 'node:fs';
@@ -13,7 +14,7 @@ import { NativeLink } from '../../../../../agent/platform/native/native-link';
 import type { NativeSockets } from '../../../../../agent/platform/native/native-sockets';
 import { RemoteTree } from '../../../../../agent/migration/trees/remote-tree';
 
-test('a deputy that does not listen yet, or whose link breaks, is waited for as long as its process is there', async () => {
+test('waits for a deputy that is not listening yet or has a broken link, as long as the process exists', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-test-'));
   const program = join(directory, 'krg-deputy');
   copyFileSync('/bin/sleep', program);
@@ -58,14 +59,18 @@ test('a deputy that does not listen yet, or whose link breaks, is waited for as 
 });
 
 test.each([
-  ['is lost with its host after remote_timeout_s', {}, 61_000],
+  ['is declared lost after remote_timeout_s', {}, 61_000],
   [
-    'is not begun again before a host without a lease has it stand still',
+    'is not restarted until a node without a lease has frozen the tree',
     { checkpoint: { survives: true } },
     121_000,
   ],
-  ['is begun again when its lease is over', { checkpoint: { survives: true }, leasedGeneration: 2 }, 27_000],
-])('one that does not answer %s', (_label, recordFields, atMs) => {
+  [
+    'is restarted when the lease has expired',
+    { checkpoint: { survives: true }, leasedGeneration: 2 },
+    27_000,
+  ],
+])('a tree on an unresponsive node %s', (_label, recordFields, atMs) => {
   const record = { pid: 7, generation: 2, pids: [], channels: [], ...recordFields } as unknown as HomeRecord;
   const relay = Object.assign(new EventEmitter(), { isMachineReachable: false, close: () => undefined });
   const tree = new RemoteTree(

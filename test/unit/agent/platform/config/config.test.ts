@@ -1,4 +1,5 @@
-// The agent's configuration: what it accepts, what it fills in, and the sentence for everything it refuses.
+// Tests the agent's configuration parser: accepted values, defaults, and the error message for each invalid
+// input.
 import { parseConfig, renderConfig, type Config } from '../../../../../agent/platform/config/config';
 import { defaults } from '../../../../../agent/platform/config/defaults';
 import { type RefusalCode } from '../../../../../proto/errors';
@@ -20,7 +21,7 @@ function errorMessageOf(toml: string): string {
   return result.error.message;
 }
 
-test('what is left out has its default', () => {
+test('uses defaults for omitted keys', () => {
   expect(parseOrThrow(NODE + TLS)).toEqual({
     node: { id: 1, name: 'n1', address: '10.77.0.1', port: 7700 },
     tls: { ca: '/tls/ca.pem', cert: '/tls/cert.pem', key: '/tls/key.pem' },
@@ -49,7 +50,7 @@ test('what is left out has its default', () => {
   });
 });
 
-test('what is given is taken', () => {
+test('uses the given values', () => {
   const config = parseOrThrow(
     `${NODE}port = 1\n${TLS}${PEER}port = 2\n[paths]\nstate = "/s"\nlib = "/l"\n[criu]\ncommand = "/c"\n[balance]\nenabled = false\ninterval_ms = 100\nspeed = 0.5\npolicy = "mosix"\ninteractive = "no"\ninteractive_factor = 2\nmax_guests = 4\n[limits]\nremote_timeout_s = 5\n[sandbox]\nhidden = ["/a", "~/b"]\n[migration]\nmode = "copy"\npostcopy = "never"\npostcopy_min_mib = 64\n`,
   );
@@ -82,7 +83,7 @@ test('what is given is taken', () => {
   });
 });
 
-test('what is rendered is read back as it was', () => {
+test('parses a rendered configuration back to the same values', () => {
   const config = parseOrThrow(NODE + TLS + PEER);
   expect(parseOrThrow(renderConfig(config))).toEqual(config);
 });
@@ -204,8 +205,8 @@ test.each<[string, RefusalCode, string]>([
     'config-syntax-error',
     'krg.toml: line 5, column 1: invalid TOML: trying to redefine an already defined table or value.',
   ],
-])('%j is refused', (toml, code, expected) => {
-  // key-lines.test.ts has the lines
+])('rejects %j', (toml, code, expected) => {
+  // Strip the line numbers, which key-lines.test.ts checks.
   const message = errorMessageOf(toml).replace(/^krg.toml: line \d+: /, 'krg.toml: ');
   expect(message.slice(0, expected.length)).toBe(expected);
   expect(parseConfig(toml, 'krg.toml')).toMatchObject({ error: { code } });

@@ -1,4 +1,5 @@
-// The lines of keys, what can change while the agent runs, and that every default has its reason.
+// Tests the line numbers of keys in krg.toml, the keys that can be reloaded while the agent runs, and that
+// every default has a documented reason.
 import { parseConfig, type Config } from '../../../../../agent/platform/config/config';
 import {
   applyReloadable,
@@ -50,7 +51,7 @@ test.each([
   ['peers[1].balance[0]', 13],
   ['a', undefined],
   ['migration.mode', undefined],
-])('%s stands on line %s', (key, line) => {
+])('finds %s on line %s', (key, line) => {
   expect(lineOf(key, keyLines(TOML))).toBe(line);
 });
 
@@ -68,14 +69,14 @@ test.each<[string, RefusalCode, string]>([
     'config-duplicate-peer',
     'line 14: peers[1].id is 2, which another node already uses.',
   ],
-])('an error names the line: %#', (toml, code, expected) => {
+])('includes the line number in an error: case %#', (toml, code, expected) => {
   expect(parseConfig(toml, 'krg.toml')).toMatchObject({
     ok: false,
     error: refusalLike(code, `krg.toml: ${expected}`),
   });
 });
 
-test('every default has a reason', () => {
+test('has a documented reason for every default', () => {
   const config = parseOrThrow(`${NODE}${TLS}[metrics]\n`);
   const requiredKeys = ['node.id', 'node.name', 'node.address', 'tls.ca', 'tls.cert', 'tls.key'];
   expect(
@@ -85,7 +86,7 @@ test('every default has a reason', () => {
   ).toEqual([]);
 });
 
-test('what can change while the agent runs changes in place, the rest is said to wait', () => {
+test('applies reloadable keys in place, and reports that the other keys need a restart', () => {
   const running = parseOrThrow(`${NODE}${TLS}[balance]\nspeed = 2\n`);
   const { balance } = running;
   const changes = changesBetween(
@@ -101,7 +102,7 @@ test('what can change while the agent runs changes in place, the rest is said to
       .sort(),
   ).toEqual(['balance.enabled', 'balance.speed', 'migration.mode']);
   applyReloadable(running, changes);
-  expect(running.balance).toBe(balance); // who has it sees it
+  expect(running.balance).toBe(balance); // existing references see the change
   expect([
     balance.enabled,
     'speed' in balance,

@@ -1,4 +1,4 @@
-// Memory in saves is packed where that is worth it, and comes back as it was.
+// Tests the compression of memory images in checkpoints.
 import { randomBytes } from 'node:crypto';
 import {
   linkSync,
@@ -39,7 +39,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(tempDir, { recursive: true, force: true }));
 
-test('what gets smaller is packed, and a copy has all as it was', async () => {
+test('compresses only large, compressible memory images, and restores all files in a copy', async () => {
   await compressMemory(checkpointDir);
   const names = ['pages-1.img.zst', 'pages-2.img', 'pages-3.img', 'pagemap-7.img', '1/pages-1.img.zst'];
   const found = [
@@ -57,13 +57,13 @@ test('what gets smaller is packed, and a copy has all as it was', async () => {
   expect(readdirSync(tempDir)).toEqual(['v1']);
 });
 
-test('what an earlier save has in common with it stays as that has it', async () => {
+test('does not compress an image that is hard-linked to an earlier checkpoint', async () => {
   linkSync(join(checkpointDir, 'pages-1.img'), join(tempDir, 'earlier'));
   await compressMemory(checkpointDir);
   expect(readdirSync(checkpointDir)).toContain('pages-1.img');
 });
 
-test('packed memory that is damaged is told, and nothing is left of the copy', async () => {
+test('reports a corrupt compressed image, and removes the partial copy', async () => {
   await compressMemory(checkpointDir);
   writeFileSync(join(checkpointDir, 'pages-1.img.zst'), 'damaged');
   await expect(makeDecompressedCopy(checkpointDir)).rejects.toThrow(

@@ -1,4 +1,5 @@
-// The requests that CRIU gets for a dump and a restore, its answers, and its errors as sentences.
+// Tests the dump and restore requests sent to CRIU, the decoding of CRIU's responses, and the extraction of
+// errors from CRIU's log.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -14,7 +15,7 @@ import { decodeCriuResponse } from '../../../../../agent/platform/criu/rpc';
 import { bytesIn, fieldsOf, numberIn } from '../../../../../agent/platform/criu/image-format';
 import { refusalLike } from '../../../../helpers/refusal-matchers';
 
-test('a failure is explained by the first error line, without time stamp and source position', () => {
+test('extracts the first relevant error line, without the timestamp and source position', () => {
   const log = [
     '(00.000001) Version: 4.2.1',
     "(00.012345) Error (criu/sockets.c:156): sockets: Can't get 1:16 opt: Operation not supported",
@@ -30,7 +31,7 @@ test('a failure is explained by the first error line, without time stamp and sou
   expect(firstError('(00.000001) all is well')).toBeUndefined();
 });
 
-test('a CRIU that did not answer once is asked again after a minute, one that did is not', () => {
+test('retries a failed CRIU version query only after a minute', () => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-test-'));
   const [program, response] = [join(directory, 'criu'), join(directory, 'answer')];
   writeFileSync(program, `#!/bin/sh\ncat ${response}\n`, { mode: 0o755 });
@@ -67,7 +68,7 @@ function stringFields(message: Buffer, fieldNumber: number): string[] {
     .map(({ value }) => String(value));
 }
 
-test('dump names every channel as external, once, and never lets CRIU thaw or place anything', () => {
+test('declares each channel as external once in a dump, and never lets CRIU thaw the tree or manage cgroups', () => {
   const channels = [
     { kind: 'pipe', key: 'pipe:[1]' },
     { kind: 'tty', key: 'tty[8803:1a]' },
@@ -90,7 +91,7 @@ test('dump names every channel as external, once, and never lets CRIU thaw or pl
   expect(numberIn(options, FIELD.fileLocks)).toBeUndefined();
 });
 
-test('CRIU is told of file locks at the dump, and takes those that are in the images', () => {
+test('enables file locks for a dump that has locks, and for every restore', () => {
   expect(
     numberIn(
       optionsOf(
@@ -104,7 +105,7 @@ test('CRIU is told of file locks at the dump, and takes those that are in the im
   ).toBe(1);
 });
 
-test('restore inherits each channel under the name CRIU gave it, sockets under their other name, and asks before anything runs', () => {
+test("passes each channel to a restore under CRIU's name for it, and requests notifications before the tree runs", () => {
   const request = restoreRequest({
     directory: '/i',
     inherit: [
@@ -129,7 +130,7 @@ test('restore inherits each channel under the name CRIU gave it, sockets under t
   ]);
 });
 
-test('no directory is given by its descriptor: -1 as ten bytes', () => {
+test('encodes the unused directory descriptor as -1 in ten bytes', () => {
   expect(
     optionsOf(restoreRequest({ directory: '/i', inherit: [], isLazy: false }))
       .subarray(0, 11)
@@ -142,7 +143,7 @@ test.each([
   ['08011001', true],
   ['08011000', false],
   ['08011000420474657874', false],
-])('an answer %s: %s', (hex, success) => {
+])('decodes the response %s with success = %s', (hex, success) => {
   const response = Buffer.from(hex, 'hex');
   if (hex.endsWith('18')) expect(() => decodeCriuResponse(response)).toThrow();
   else expect(decodeCriuResponse(response)).toEqual({ type: 1, success });
@@ -155,11 +156,11 @@ test.each([
   ['3.17.1', '4.0', true],
   ['4.2.1', '4.2.1', false],
   ['4.2.1', '', false],
-])('criu %s is older than %s: %s', (localVersion, remoteVersion, expected) => {
+])('decides whether CRIU %s is older than %s: %s', (localVersion, remoteVersion, expected) => {
   expect(isOlderVersion(localVersion, remoteVersion)).toBe(expected);
 });
 
-test('a deleted file travels when it is small and has no other name', () => {
+test('accepts a deleted file only if the file is small and has no other link', () => {
   const holder = { pid: 70, fd: 3 };
   expect(deletedFileReason('/f', 4096, 0, holder)).toBeUndefined();
   expect(deletedFileReason('/f', 300 << 20, 0, holder)).toEqual(

@@ -1,10 +1,10 @@
-// What CRIU and the kernel can do together, as CRIU says.
+// Tests the probe for the features that CRIU supports on the running kernel.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { CriuFeatures, DIRTY_TRACKING } from '../../../../../agent/platform/criu/features';
 
-test('a CRIU that was too slow once is asked again', async () => {
+test('retries a probe that timed out', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-features-'));
   const program = join(directory, 'criu');
   writeFileSync(program, '#!/bin/sh\n[ -e "$0.was" ] || { : > "$0.was"; exec sleep 60; }\n', { mode: 0o755 });

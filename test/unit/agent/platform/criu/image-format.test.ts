@@ -1,10 +1,10 @@
-// Reading protobuf fields of images by their numbers.
+// Tests reading and changing the protobuf fields of CRIU images by field number.
 import { Writer } from 'protobufjs/minimal';
 import { bytesIn, fieldsOf, numberIn, withFields } from '../../../../../agent/platform/criu/image-format';
 
-// Numbers of every length a varint can have, each followed by a field that must be found again.
+// The numbers cover varints of different lengths. The parser must still find the fields after each varint.
 test.each([0, 127, 2 ** 31, 2 ** 32 - 1, 2 ** 35, 2 ** 42, 2 ** 49, 2 ** 52])(
-  'a message with the number %d is read field by field',
+  'parses every field of a message that contains the number %d',
   (number) => {
     const message = Buffer.from(
       Writer.create()
@@ -26,7 +26,7 @@ test.each([0, 127, 2 ** 31, 2 ** 32 - 1, 2 ** 35, 2 ** 42, 2 ** 49, 2 ** 52])(
   },
 );
 
-test('a negative number, which takes ten bytes, does not hide what follows', () => {
+test('finds the field after a negative number, which takes ten bytes', () => {
   const message = Buffer.from(
     Writer.create()
       .uint32(7 << 3)

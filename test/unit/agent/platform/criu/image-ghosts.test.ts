@@ -1,4 +1,5 @@
-// Removed files and directories in images: under which names CRIU makes them anew, and whose they are.
+// Tests the image edits for ghost files, CRIU's term for deleted files and directories that are still open.
+// The edits determine the name and the owner with which CRIU recreates each ghost.
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -45,7 +46,11 @@ const fileEntry = (id: number, name: string): Buffer => {
   );
 };
 
-/** Images of files with these names, all but the first ghosts; `owner`: uid, gid, mode of each ghost. */
+/**
+ * Writes images for files with the given names. All files except the first are ghosts.
+ *
+ * @param owner the UID, GID and mode of each ghost
+ */
 function writeImages(readNames: readonly string[], owner: readonly [number, number, number]): void {
   const ghosts = readNames.slice(1).map((_name, index) => index + 2);
   writeFileSync(
@@ -66,7 +71,7 @@ const readNames = (): string[] =>
   );
 const readGhost = (id: string): Buffer => readFileSync(join(directory, `ghost-file-${id}.img`));
 
-test('each ghost gets a name that nobody could know, where nobody can exchange it', async () => {
+test('gives each ghost an unpredictable name in a directory where other users cannot replace it', async () => {
   writeImages(['/home/a/kept', '/home/a/dir', '/dev/shm/x', '/tmp/a/b'], [0, 0, 0o040777]);
   expect(await renameGhosts(directory, null)).toBeUndefined();
   const first = readNames();
@@ -77,10 +82,10 @@ test('each ghost gets a name that nobody could know, where nobody can exchange i
     expect.stringMatching(/^\/tmp\/krg-[0-9a-f]{16}-18$/),
   ]);
   await renameGhosts(directory, null);
-  expect(readNames()[1]).not.toBe(first[1]); // images can be restored again
+  expect(readNames()[1]).not.toBe(first[1]); // the same images can be restored again
 });
 
-test("what a user's CRIU makes anew is the user's, with the same contents", async () => {
+test('makes the user the owner of a ghost for an unprivileged restore, and keeps the contents', async () => {
   writeImages(['/usr/bin/kept', '/usr/bin/replaced'], [0, 0, 0o100755]);
   expect(await renameGhosts(directory, USER)).toBeUndefined();
   const head = readGhost('10').subarray(12, 12 + readGhost('10').readUInt32LE(8));
@@ -94,17 +99,20 @@ test("what a user's CRIU makes anew is the user's, with the same contents", asyn
 });
 
 test.each([
-  ['his own', [1000, 27, 0o100000], true],
-  ["root's", [0, 0, 0o100600], false],
-  ['of one of his groups', [0, 27, 0o100640], true],
-  ['closed to one of his groups alone', [0, 27, 0o100604], false],
-  ["a directory of root's, which is empty", [0, 0, 0o040700], true],
-] as const)('contents are given to whom they are readable: %s', async (_label, owner, isReadable) => {
-  writeImages(['/x', '/root/secret'], owner);
-  const refusal = await renameGhosts(directory, USER);
-  expect(refusal).toEqual(isReadable ? undefined : refusalLike('deleted-file-unreadable', '/root/secret'));
-});
+  ['owned by the user', [1000, 27, 0o100000], true],
+  ['owned by root', [0, 0, 0o100600], false],
+  ['readable by a group of the user', [0, 27, 0o100640], true],
+  ['readable by all except a group of the user', [0, 27, 0o100604], false],
+  ['a directory of root, which is always empty', [0, 0, 0o040700], true],
+] as const)(
+  'gives a ghost to the user only if the user may read it: %s',
+  async (_label, owner, isReadable) => {
+    writeImages(['/x', '/root/secret'], owner);
+    const refusal = await renameGhosts(directory, USER);
+    expect(refusal).toEqual(isReadable ? undefined : refusalLike('deleted-file-unreadable', '/root/secret'));
+  },
+);
 
-test('without ghosts nothing is looked at', async () => {
+test('reads no images if there are no ghosts', async () => {
   expect(await renameGhosts(directory, USER)).toBeUndefined();
 });

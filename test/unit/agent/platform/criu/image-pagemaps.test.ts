@@ -1,11 +1,12 @@
-// Lazy pages in the pagemaps of images made ordinary ones.
+// Tests clearing the lazy flag in CRIU's pagemap images, so that a restore loads those pages from the images.
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { clearLazyFlags, withEagerPages } from '../../../../../agent/platform/criu/image-pagemaps';
 import { entriesOf, imageOf, numberIn } from '../../../../../agent/platform/criu/image-format';
 
-// A head (pages_id), then entries: vaddr, compat_nr_pages, flags, nr_pages.
+// A pagemap image has a head entry (pages_id), followed by entries with the fields vaddr, compat_nr_pages,
+// flags and nr_pages.
 const HEADER = Buffer.from([1, 2, 3, 4, 5, 6, 7, 8]);
 const ENTRY = (flags: number, pages: number): number[] => [
   0x08,
@@ -31,7 +32,7 @@ const pagemap = (...messages: number[][]): Buffer =>
 const flagsOf = (image: Buffer): (number | undefined)[] =>
   entriesOf(image).map(({ message }) => numberIn(message, 4));
 
-test('lazy pages become ordinary ones and nothing else changes', () => {
+test('clears the lazy flag and changes nothing else', () => {
   const before = pagemap([0x08, 1], ENTRY(6, 3), ENTRY(4, 2), ENTRY(1, 1));
   const after = withEagerPages(before);
   expect(flagsOf(after)).toEqual([undefined, 4, 4, 1]);
@@ -41,12 +42,12 @@ test('lazy pages become ordinary ones and nothing else changes', () => {
   );
 });
 
-test('an image without lazy pages stays the same one', () => {
+test('returns the same buffer for an image without lazy pages', () => {
   const image = pagemap([0x08, 1], ENTRY(4, 2));
   expect(withEagerPages(image)).toBe(image);
 });
 
-test('all pagemaps of a directory are made eager, and no other file is touched', () => {
+test('clears the flags in all pagemaps of a directory, and changes no other file', () => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-pagemaps-'));
   try {
     for (const name of ['pagemap-7.img', 'pagemap-shmem-1.img', 'pages-1.img'])

@@ -1,4 +1,4 @@
-// Images in which pipes and named pipes that lead outside are changed.
+// Tests the edits to CRIU's images for pipes and FIFOs that lead outside the migrating process tree.
 import {
   namedPipes,
   withoutContents,
@@ -6,8 +6,8 @@ import {
 } from '../../../../../agent/platform/criu/image-pipes';
 import { bytesIn, entriesOf, imageOf, numberIn } from '../../../../../agent/platform/criu/image-format';
 
-// Parts of files.img: a pipe (id, pipe_id, flags), a file (id, flags, name, mode), a named pipe (id, pipe_id,
-// regf_id).
+// The helpers build entries of files.img: a pipe (id, pipe_id, flags), a regular file (id, flags, name, mode)
+// and a FIFO (id, pipe_id, regf_id).
 const HEADER = Buffer.from([1, 2, 3, 4, 5, 6, 7, 8]);
 const nestedField = (field: number, body: number[]): number[] => [
   ...(field < 16 ? [(field << 3) | 2] : [(((field << 3) | 2) & 0x7f) | 0x80, field >> 4]),
@@ -24,7 +24,7 @@ const filesImage = (...messages: number[][]): Buffer =>
     messages.map((message) => ({ message: Buffer.from(message), raw: Buffer.alloc(0) })),
   );
 
-test('only the writing end of the pipe in question gets another number', () => {
+test('renumbers only the write end of the given pipe', () => {
   const before = filesImage(PIPE_ENTRY(7, 0), PIPE_ENTRY(7, 1), PIPE_ENTRY(8, 1));
   const after = withRenamedPipes(before, [
     { kind: 'pipe', key: 'pipe:[7]', restoreKey: 'pipe:[7]' },
@@ -36,7 +36,7 @@ test('only the writing end of the pipe in question gets another number', () => {
   expect(withRenamedPipes(before, [])).toEqual(before);
 });
 
-test('pipes that are open both ways are marked, and no others', () => {
+test('marks only the pipes that are open for both reading and writing', () => {
   const O_NOATIME = [0x80, 0x80, 0x10];
   const flags = (...entry: number[]): number[] =>
     entriesOf(withRenamedPipes(filesImage(nestedField(18, [0x08, 9, 0x10, 7, 0x18, ...entry])), [])).map(
@@ -45,7 +45,7 @@ test('pipes that are open both ways are marked, and no others', () => {
   expect([flags(2), flags(1), flags(...O_NOATIME)]).toEqual([[0o1000002], [1], [0]]);
 });
 
-test('a named pipe loses its mode, its writing end gets another name, and files stay to the byte', () => {
+test('drops the mode of a FIFO, renames its write end, and leaves regular files byte for byte', () => {
   const before = filesImage(
     FILE_ENTRY(1, 0, 'file[1:a]'),
     FILE_ENTRY(2, 1, 'file[1:a]'),
@@ -66,7 +66,7 @@ test('a named pipe loses its mode, its writing end gets another name, and files 
   expect(namedPipes(before, new Set(['file[1:a]']))).toEqual(new Set([10]));
 });
 
-test('a file that is a stream there is open for one thing only, and may be opened by a link', () => {
+test('makes a read-write file that is relayed as a stream write-only, and clears O_NOFOLLOW', () => {
   const NOFOLLOW = [0x82, 0x80, 0x08]; // O_RDWR | O_NOFOLLOW
   const file = nestedField(3, [0x08, 1, 0x10, ...NOFOLLOW, ...nestedField(6, [...Buffer.from('file[1:a]')])]);
   const after = withRenamedPipes(filesImage(file), [
@@ -75,7 +75,7 @@ test('a file that is a stream there is open for one thing only, and may be opene
   expect(entriesOf(after).map(({ message }) => numberIn(bytesIn(message, 3) ?? HEADER, 2))).toEqual([1]);
 });
 
-test('what is in a named pipe outside is dropped, what is in others stays', () => {
+test('drops the buffered data of an external FIFO, and keeps the data of other FIFOs', () => {
   const entry = (id: number, text: string): { message: Buffer; raw: Buffer } => ({
     message: Buffer.from([0x08, id, 0x10, text.length, 0x18, 5]),
     raw: Buffer.from(text),

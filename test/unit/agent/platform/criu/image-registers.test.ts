@@ -1,4 +1,4 @@
-// Registers changed in a core image.
+// Tests changing the registers in a CRIU core image.
 import { Writer } from 'protobufjs/minimal';
 import { imageOf } from '../../../../../agent/platform/criu/image-format';
 import { withRegisters } from '../../../../../agent/platform/criu/image-registers';
@@ -27,7 +27,7 @@ function coreImage(ax: bigint, ip: bigint): Buffer {
   ]);
 }
 
-test('only the registers asked for change in a core image, and all 64 bits of them count', () => {
+test('changes only the requested registers, and preserves all 64 bits', () => {
   const changed = withRegisters(coreImage(EINTR, 1n << 46n), (registers) =>
     registers.ax === EINTR && registers.origAx === 7n ? { ax: 7n, ip: registers.ip - 2n } : undefined,
   );

@@ -1,4 +1,5 @@
-// Open files that root opens for a user's program: what CRIU and root are told of them.
+// Tests the image edits for files that root opens on a user's behalf during a restore, and the resulting
+// arguments for CRIU and for the process that opens the files.
 import { Writer } from 'protobufjs/minimal';
 import {
   inheritFdEntries,
@@ -13,7 +14,7 @@ const EMPTY = Buffer.alloc(0);
 const ROOT_OWNED = { uid: 0, gid: 0, mode: 0, sizeBytes: 0 };
 const [APPENDED, WORKING_DIRECTORY] = [0o102001, 0];
 
-/** An entry of files.img: id, flags and offset of a regular file, and its name. */
+/** Builds an entry of files.img for a regular file. */
 function fileEntry(
   id: number,
   flags: number,
@@ -32,7 +33,7 @@ function fileEntry(
   return { message: Buffer.from(message.finish()), raw: EMPTY };
 }
 
-test('each open file is handed over as it was open; one that was removed under the same name is not', () => {
+test('passes each file with its original flags and offset, but not a deleted file with the same name', () => {
   const image = imageOf(HEADER, [
     fileEntry(1, APPENDED, 7, '/root/log'),
     fileEntry(2, 2, 0, '/root/log'),

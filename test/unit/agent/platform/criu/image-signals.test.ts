@@ -1,4 +1,5 @@
-// What waits in core images, and which thread's call it ends.
+// Tests reading pending signals from CRIU's core images, and determining which thread's system call a signal
+// interrupts.
 import { constants } from 'node:os';
 import { Writer } from 'protobufjs/minimal';
 import {
@@ -27,7 +28,7 @@ function varint(number: number, value: number): Uint8Array {
 const queue = (number: number, signals: readonly number[]): Uint8Array =>
   field(number, ...signals.map((signal) => field(1, field(1, Buffer.from([signal, 0, 0, 0, 9, 9, 9, 9])))));
 
-test('signals that wait are counted one by one, those of the thread first; other fields do not matter', () => {
+test("lists every pending signal, starting with the thread's signals, and ignores other fields", () => {
   const comm = field(6, Buffer.from('victim'));
   const core = Buffer.concat([
     varint(1, 1),
@@ -39,7 +40,7 @@ test('signals that wait are counted one by one, those of the thread first; other
   const coreInState = (state: number): Buffer =>
     Buffer.from(field(3, varint(1, state), queue(10, [10, constants.signals.SIGCONT])));
   expect([isStopped(coreInState(1)), pendingSignals(coreInState(1))]).toEqual([false, [10, 18]]);
-  // the stop that CRIU restores wipes out a SIGCONT
+  // When CRIU restores the stopped state, the stop discards a pending SIGCONT.
   expect([isStopped(coreInState(3)), pendingSignals(coreInState(3))]).toEqual([true, [10]]);
 });
 
@@ -50,7 +51,8 @@ interface SignalState {
   readonly savedMask?: number;
 }
 
-// SIGTERM has a handler, SIGUSR1 one with SA_RESTART, SIGCHLD is ignored.
+// Builds the main thread of a process in which SIGTERM has a handler, SIGUSR1 has a handler with SA_RESTART,
+// and SIGCHLD is ignored.
 function leaderImage({
   shared = [],
   threadSignals = [],
@@ -75,21 +77,24 @@ function leaderImage({
 }
 
 test.each<[string, SignalState, string]>([
-  ['nothing', {}, 'none'],
+  ['no signal', {}, 'none'],
   ['a handled signal', { shared: [15] }, 'ends'],
-  ['one of its own', { threadSignals: [15] }, 'ends'],
-  ['one whose handler restarts', { shared: [10] }, 'restarts'],
-  ['the lower number first', { shared: [15, 10] }, 'restarts'],
-  ['one that is ignored, one without a handler', { shared: [17, 28] }, 'none'],
-  ['one that nobody handles', { shared: [19] }, 'none'],
-  ['one that is blocked', { shared: [15], blocked: 1n << 14n }, 'none'],
-  ['one that only the call lets through, and will', { shared: [15], savedMask: 1 << 14 }, 'none'],
-])('what waits for a process does to the call of its only thread: %s', (_name, signalState, expected) => {
-  const image = leaderImage(signalState);
-  expect(interruptionOf(image, image)).toBe(expected);
-});
+  ['a signal for the thread', { threadSignals: [15] }, 'ends'],
+  ['a signal with SA_RESTART', { shared: [10] }, 'restarts'],
+  ['two signals, of which the lower number wins', { shared: [15, 10] }, 'restarts'],
+  ['an ignored signal and a signal without a handler', { shared: [17, 28] }, 'none'],
+  ['a signal that cannot be caught', { shared: [19] }, 'none'],
+  ['a blocked signal', { shared: [15], blocked: 1n << 14n }, 'none'],
+  ['a signal that only the restarted call will unblock', { shared: [15], savedMask: 1 << 14 }, 'none'],
+])(
+  'determines how pending signals interrupt the call of a single thread: %s',
+  (_name, signalState, expected) => {
+    const image = leaderImage(signalState);
+    expect(interruptionOf(image, image)).toBe(expected);
+  },
+);
 
-test('another thread is interrupted by its own signals, and by what the first thread blocks', () => {
+test('interrupts another thread with its own signals, and with process signals that the main thread blocks', () => {
   const otherThreadImage = (threadSignals: number[]): ThreadImage => ({
     core: Buffer.from(field(5, queue(9, threadSignals))),
     blocked: 0n,

@@ -1,4 +1,5 @@
-// Settings of Unix sockets as the shim is told them.
+// Tests the handling of Unix sockets in CRIU's images: the options that the shim (the parent of the restored
+// tree) must apply, and the edits before a restore.
 import { Writer } from 'protobufjs/minimal';
 import {
   settingsOfSockets,
@@ -23,7 +24,7 @@ function image(...entries: Uint8Array[]): Buffer {
   return Buffer.concat([Buffer.alloc(8), ...parts]);
 }
 
-test('flags, time limits, and the buffers that the program has set itself, halved', () => {
+test('extracts flags, timeouts, and half of each buffer size that the program has set', () => {
   const options = message([
     [1, 60000],
     [2, 212992],
@@ -32,7 +33,7 @@ test('flags, time limits, and the buffers that the program has set itself, halve
     [5, 7],
     [6, 500000],
     [11, 1],
-    [25, 1], // the size of the sending buffer was set
+    [25, 1], // the program has set the send buffer size
   ]);
   const socket = message([
     [2, 4711],
@@ -49,7 +50,7 @@ test('flags, time limits, and the buffers that the program has set itself, halve
   ]);
 });
 
-test('a connection that a server has accepted loses its name, the server keeps it', () => {
+test('clears the name of an accepted connection, and keeps the name of the listener', () => {
   const name = Buffer.from('/tmp/server');
   const socket = (state: number, type: number, socketName: Uint8Array): Uint8Array =>
     message([
@@ -61,7 +62,7 @@ test('a connection that a server has accepted loses its name, the server keeps i
   expect(withoutAcceptedNames(after)).toBe(after);
 });
 
-test('a connection to a service is made without its other end, and stays closed for writing', () => {
+test('restores a connection to a service as unconnected, and preserves a shutdown for writing', () => {
   const socket = (inode: number, state: number, peer: number, shutdownModes: number[]): Uint8Array =>
     message([
       [16, message([[2, inode], [4, state], [8, peer], ...shutdownModes.map((shutdownMode): [number, number] => [12, shutdownMode])])],

@@ -1,13 +1,15 @@
-// Timers in images: absolute ones made relative, and those that went off during the dump.
+// Tests the edits to timers in CRIU's images: making absolute timers relative, and rearming timers that
+// expired during the dump.
 import { Writer } from 'protobufjs/minimal';
 import { imageOf } from '../../../../../agent/platform/criu/image-format';
 import { withDueTimers, withRelativeTimers } from '../../../../../agent/platform/criu/image-timers';
 
 const HEADER = Buffer.from([1, 2, 3, 4, 5, 6, 7, 8]);
-const TIMER = 12; // of file_entry
+const TIMER = 12; // the timerfd field of file_entry
 const OTHER = 2;
 
-// A file of type 17 whose message `kind` has 1, `flags` and 3 in its fields 4, 6 and 7.
+// Builds a file_entry of type 17 (timerfd). The nested message in field `kind` has the values 1, `flags` and
+// 3 in fields 4, 6 and 7.
 function fileEntry(kind: number, flags: number): { message: Buffer; raw: Buffer } {
   const entry = Writer.create()
     .uint32(0x08)
@@ -18,7 +20,7 @@ function fileEntry(kind: number, flags: number): { message: Buffer; raw: Buffer 
   return { message: Buffer.from(entry.ldelim().finish()), raw: Buffer.alloc(0) };
 }
 
-test('absolute timers become relative, those cancelled with the date stay', () => {
+test('makes absolute timers relative, except those with TFD_TIMER_CANCEL_ON_SET', () => {
   expect(
     withRelativeTimers(
       imageOf(HEADER, [fileEntry(TIMER, 1), fileEntry(OTHER, 1), fileEntry(TIMER, 0), fileEntry(TIMER, 3)]),
@@ -28,7 +30,7 @@ test('absolute timers become relative, those cancelled with the date stay', () =
   );
 });
 
-// A message with these numbers in its fields, or messages where there are several in one.
+// Encodes a protobuf message from pairs of field number and value. A Buffer value becomes a nested message.
 function message(fields: readonly (readonly [number, number | Buffer])[]): Buffer {
   const writer = Writer.create();
   for (const [number, value] of fields)
@@ -51,7 +53,7 @@ const core = (...timers: readonly Buffer[]): Buffer =>
     },
   ]);
 
-test('what went off after the signals were looked at goes off at once, and nothing else', () => {
+test('rearms only the timers that expired after CRIU read the pending signals', () => {
   const [SIGUSR1, SIGALRM] = [10, 14];
   const lateSignals = 1n << BigInt(SIGALRM - 1);
   const before = core(

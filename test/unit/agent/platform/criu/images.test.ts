@@ -1,4 +1,4 @@
-// Sessions, terminals, file locks and waiting signals in images.
+// Tests the handling of sessions, terminal sizes and regular files in CRIU's images.
 import { Writer } from 'protobufjs/minimal';
 import {
   sizesOfTerminals,
@@ -7,8 +7,8 @@ import {
   withoutSizes,
 } from '../../../../../agent/platform/criu/images';
 
-// Two entries as CRIU writes them: id, type, locked, sid, pgrp, rdev (two-byte varints for the larger
-// numbers).
+// Builds a terminal entry in CRIU's encoding, with the fields id, type, locked, sid, pgrp and rdev. The
+// larger numbers are multibyte varints.
 const ENTRY = (sid: number): number[] => [
   0x08,
   1,
@@ -33,7 +33,7 @@ function image(...sids: number[]): Buffer {
   return Buffer.from([1, 2, 3, 4, 5, 6, 7, 8, ...entries]);
 }
 
-test('a session whose leader is no member is forgotten together with its group; everything else stays to the byte', () => {
+test('clears the session and process group if the leader is outside the tree, and preserves all other bytes', () => {
   const changed = withoutForeignSessions(image(1234), new Set([77]));
   expect([...changed.subarray(12)]).toEqual([
     0x08, 1, 0x10, 3, 0x18, 0, 0x30, 0, 0x38, 0, 0x40, 0x80, 0x90, 0x02,
@@ -42,7 +42,7 @@ test('a session whose leader is no member is forgotten together with its group; 
   expect([...changed.subarray(0, 8)]).toEqual([1, 2, 3, 4, 5, 6, 7, 8]);
 });
 
-test('a session led by a member stays, entry by entry', () => {
+test('keeps each session whose leader is in the tree', () => {
   expect(withoutForeignSessions(image(1234), new Set([1234]))).toEqual(image(1234));
   const mixed = withoutForeignSessions(image(1234, 999), new Set([1234]));
   expect(mixed.subarray(0, image(1234).length)).toEqual(image(1234));
@@ -56,7 +56,7 @@ function field(number: number, ...parts: Uint8Array[]): Uint8Array {
     .finish();
 }
 
-test('sizes of terminals, by index; what is no pty, or was hung up, has none', () => {
+test('reads window sizes by pty index, and skips terminals that are not ptys or were hung up', () => {
   const numbers = (...values: number[]): Uint8Array =>
     values
       .reduce((writer, value, index) => writer.uint32((index + 1) << 3).uint32(value), Writer.create())
@@ -76,7 +76,7 @@ test('sizes of terminals, by index; what is no pty, or was hung up, has none', (
   ]);
 });
 
-// reg_file_entry in a file_entry, as CRIU writes it: flags, name, size, ext.
+// Builds an image with one CRIU file_entry, whose reg_file_entry has the fields flags, name, size and ext.
 function regularFile(flags: number, name: string, size: number, isExternal: boolean): Buffer {
   const file = Writer.create().uint32(16).uint32(flags).uint32(50).string(name).uint32(64).uint32(size);
   if (isExternal) file.uint32(72).bool(true);
@@ -84,7 +84,7 @@ function regularFile(flags: number, name: string, size: number, isExternal: bool
   return Buffer.concat([Buffer.alloc(8), Buffer.of(entry.length, 0, 0, 0), entry]);
 }
 
-test('a file that was left out of the images is opened by its path, as if it had not been', () => {
+test('turns a file that was dumped as external into an ordinary file with a path', () => {
   const names = new Map([['file[2a:7]', '/home/lock']]);
   expect(withNamedFiles(regularFile(2, 'file[2a:7]', 5, true), names)).toEqual(
     regularFile(2, '/home/lock', 5, false),
@@ -93,7 +93,7 @@ test('a file that was left out of the images is opened by its path, as if it had
   expect(withNamedFiles(other, names)).toBe(other);
 });
 
-test('the size of a file counts where it may be a copy that is only read', () => {
+test('keeps the recorded size only for a read-only file that may be a copy', () => {
   const [read, written] = [regularFile(0, '/a', 5, false), regularFile(1, '/a', 5, false)];
   expect(withoutSizes(read, false)).toBe(read);
   expect(withoutSizes(read, true).length).toBe(read.length - 2);

@@ -1,4 +1,5 @@
-// What a kernel is set to forbid is a sentence before anything is frozen.
+// Tests that kernel settings and limits that would break a migration cause a refusal before any process is
+// frozen.
 import {
   descriptorLimitReason,
   postcopyUnavailableReason,
@@ -12,7 +13,7 @@ test.each([
   [2, undefined, 'ptrace-root-only'],
   [3, 'ptrace-disabled', 'ptrace-disabled'],
 ] as const)(
-  'with ptrace_scope %i programs of root: %s, those of users: %s',
+  'with ptrace_scope %i, the refusal is %s for root and %s for users',
   (scope, rootReason, userReason) => {
     const expected = (code: typeof userReason): object | undefined => code && refusalLike(code, scope);
     expect([ptraceRefusalReason(false, scope), ptraceRefusalReason(true, scope)]).toEqual(
@@ -21,7 +22,7 @@ test.each([
   },
 );
 
-test('memory of a user’s program cannot follow where a userfaultfd is for root alone', () => {
+test("reports post-copy as unavailable for a user's process if only root can create a userfaultfd", () => {
   expect([
     postcopyUnavailableReason('n2', false, false),
     postcopyUnavailableReason('n2', true, true),
@@ -36,7 +37,7 @@ test.each([
   [19_936, 20_000, true],
   [19_937, 20_000, false],
   [19_990, 1_048_576, true],
-])('descriptor %i below a limit of %i: %s', (highestFd, fdLimit, isAllowed) => {
+])('decides whether descriptor %i is far enough below a limit of %i: %s', (highestFd, fdLimit, isAllowed) => {
   expect(descriptorLimitReason(highestFd, fdLimit)).toEqual(
     isAllowed ? undefined : refusalLike('descriptor-number-too-high', highestFd, fdLimit),
   );

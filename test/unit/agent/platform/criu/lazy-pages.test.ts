@@ -1,4 +1,5 @@
-// Lines as /proc/PID/maps and smaps have them.
+// Tests the selection of lazy ranges, the mappings that krg transfers itself instead of through CRIU's
+// images. The input has the format of /proc/PID/maps and /proc/PID/smaps.
 import {
   expectedRanges,
   pickLazyRanges,
@@ -12,7 +13,7 @@ const BASE_ADDRESS = 0x7f0000000000;
 
 test.each<[string, string, boolean]>([
   ['private memory of 1 MiB', mapsLine(BASE_ADDRESS, MIB, 'rw-p', 0), true],
-  ['a page less', mapsLine(BASE_ADDRESS, MIB - 4096, 'rw-p', 0), false],
+  ['private memory one page below 1 MiB', mapsLine(BASE_ADDRESS, MIB - 4096, 'rw-p', 0), false],
   ['reserved, not accessible', mapsLine(BASE_ADDRESS, 64 * MIB, '---p', 0), true],
   ['the heap', mapsLine(BASE_ADDRESS, MIB, 'rw-p', 0, '[heap]'), true],
   ['memory with an odd name', mapsLine(BASE_ADDRESS, MIB, 'rw-p', 0, '[anon: v8 code [x]]'), true],
@@ -23,13 +24,13 @@ test.each<[string, string, boolean]>([
   ['a file', mapsLine(BASE_ADDRESS, MIB, 'r--p', 77, '/usr/lib/a b.so'), false],
   ['huge pages', mapsLine(BASE_ADDRESS, 2 * MIB, 'rw-p', 4711, '/anon_hugepage (deleted)'), false],
   ['vvar', mapsLine(BASE_ADDRESS, MIB, 'r--p', 0, '[vvar]'), false],
-])('%s', (_label, text, isLazy) => {
+])('decides whether a mapping is lazy: %s', (_label, text, isLazy) => {
   expect(pickLazyRanges(`${text}\n`)).toEqual(
     isLazy ? [{ start: BASE_ADDRESS, end: Number.parseInt(text.split(/[- ]/)[1] ?? '', 16) }] : [],
   );
 });
 
-test('flags of smaps: what is locked or of huge pages stays in the images', () => {
+test('leaves locked memory and huge pages in the images, according to the smaps flags', () => {
   const mapping = (start: number, flags: string): string =>
     `${mapsLine(start, MIB, 'rw-p', 0)}\nSize:               1024 kB\nRss:                   8 kB\nVmFlags: ${flags} \n`;
   const text =
@@ -40,7 +41,7 @@ test('flags of smaps: what is locked or of huge pages stays in the images', () =
   expect(pickLazyRanges(text).map(({ start }) => (start - BASE_ADDRESS) / MIB)).toEqual([0, 3]);
 });
 
-test('the lists for krg-skip.so and krg-pages', () => {
+test('formats the ranges for krg-skip.so and krg-pages', () => {
   const members = [
     { pid: 65601, ranges: [{ start: BASE_ADDRESS, end: BASE_ADDRESS + MIB }] },
     {

@@ -1,4 +1,5 @@
-// Where images of memory that was sent ahead lie, and how each finds the one before it.
+// Tests the directory layout of the images from pre-copy rounds, and the `parent` links that chain the
+// rounds.
 import {
   existsSync,
   mkdirSync,
@@ -28,7 +29,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(join(imageDir, '..'), { recursive: true, force: true }));
 
-test('each round links to the one before it, and the final images to the last', () => {
+test('links each round to the previous round, and the final images to the last round', () => {
   for (const round of [1, 2, 3])
     writeFileSync(join(createRoundDirectory(imageDir, round), 'which'), String(round));
   expect(createFinalDirectory(imageDir, 3)).toBe(imageDir);
@@ -41,23 +42,23 @@ test('each round links to the one before it, and the final images to the last', 
   expect(readlinkSync(join(imageDir, '2/parent'))).toBe(previousRound(2));
 });
 
-test('rounds that were in vain go, and with them the link', () => {
+test('removes unused rounds together with the parent link', () => {
   createRoundDirectory(imageDir, 1);
   createRoundDirectory(imageDir, 2);
   createFinalDirectory(imageDir, 2);
   expect(readdirSync(createFinalDirectory(imageDir, 0))).toEqual([]);
 });
 
-test('a round that is sent again begins anew', () => {
+test('starts with an empty directory when a round is sent again', () => {
   writeFileSync(join(createRoundDirectory(imageDir, 1), 'pages-1.img'), 'x');
   expect(readdirSync(createRoundDirectory(imageDir, 1))).toEqual([]);
 });
 
-test.each([0, 100, -1, 1.5])('there is no round %d', (round) => {
+test.each([0, 100, -1, 1.5])('rejects the round number %d', (round) => {
   expect(() => createRoundDirectory(imageDir, round)).toThrow(`invalid pre-copy round ${round}`);
 });
 
-test('at the source only the contents of pages go once they are sent, and everything when it was in vain', () => {
+test('truncates only the sent pages on the source, and removes all rounds when pre-copy is abandoned', () => {
   mkdirSync(roundDirectory(imageDir, 1), { recursive: true });
   for (const name of ['pages-1.img', 'pages-shmem.img', 'pagemap-7.img'])
     writeFileSync(join(imageDir, '1', name), 'x');

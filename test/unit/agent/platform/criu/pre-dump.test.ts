@@ -1,4 +1,5 @@
-// Sending memory ahead: CRIU's command lines and what it says it did.
+// Tests the requests for CRIU's pre-dump, which copies memory while the processes run, and the parsing of
+// CRIU's statistics.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,8 +13,9 @@ import {
 } from '../../../../../agent/platform/criu/pre-dump';
 import { bytesIn, numberIn } from '../../../../../agent/platform/criu/image-format';
 
-// stats-dump of `criu dump --leave-running` 4.2.1 for a program with 32 MiB of random words, on a kernel
-// without soft-dirty: almost all pages scanned are written, none is left to a parent.
+// The stats-dump image of `criu dump --leave-running` (CRIU 4.2.1) for a program with 32 MiB of random data,
+// on a kernel without soft-dirty tracking. Almost all scanned pages were written, and no page was left to a
+// parent image.
 const RECORDED_STATS = Buffer.from(
   '4059105506330957270000000a2508c6011094' +
     '8c0e18c89c0d20c0c00c28ab403000389d404000480050095809603268' +
@@ -21,15 +23,15 @@ const RECORDED_STATS = Buffer.from(
   'hex',
 );
 
-test("CRIU's statistics are read", () => {
+test("reads the dumped size from CRIU's statistics", () => {
   expect(dumpedBytesOf(RECORDED_STATS)).toBe((8221 + 12) * 4096);
 });
 
-test('what is no statistics of a dump says nothing', () => {
+test('returns undefined for an image without dump statistics', () => {
   expect(dumpedBytesOf(RECORDED_STATS.subarray(0, 8))).toBeUndefined();
   expect(
     dumpedBytesOf(Buffer.concat([RECORDED_STATS.subarray(0, 8), Buffer.from([2, 0, 0, 0, 0x12, 0])])),
-  ).toBeUndefined(); // of a restore
+  ).toBeUndefined(); // the statistics of a restore
 });
 
 // Field numbers of criu_opts in CRIU's images/rpc.proto.
@@ -47,7 +49,7 @@ const optionsOf = (request: Buffer): Buffer => bytesIn(request, 2) ?? Buffer.all
 const stringOption = (request: Buffer, field: number): string | undefined =>
   bytesIn(optionsOf(request), field)?.toString();
 
-test('a round tracks, reads late, stops nobody for long, and knows the round before it', () => {
+test('requests dirty tracking, reading after the detach, a short timeout, and the previous round as parent', () => {
   const first = preDumpRequest({ pid: 7, directory: '/i/1', freezeCgroup: '/c', previous: undefined });
   expect(numberIn(first, 1)).toBe(13); // SINGLE_PRE_DUMP
   expect(
@@ -66,7 +68,7 @@ test('a round tracks, reads late, stops nobody for long, and knows the round bef
   ).toBe('../1');
 });
 
-test('the dump after the rounds tracks and builds on the last of them; one without rounds does neither', () => {
+test('enables tracking and a parent image in the final dump only after pre-copy rounds', () => {
   const options = { pid: 7, directory: '/i', freezeCgroup: '/c', channels: [], hasFileLocks: false };
   const incremental = dumpRequest({ ...options, parent: '3' });
   expect([
@@ -79,7 +81,7 @@ test('the dump after the rounds tracks and builds on the last of them; one witho
   ]).toEqual([undefined, undefined]);
 });
 
-test("CRIU has let go when it opens the image of a process's memory, not that of shared memory", () => {
+test("detects CRIU's detach by the pagemap of a process, and not by a pagemap of shared memory", () => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-predump-'));
   try {
     expect([hasReleasedProcesses(directory), preDumpLog(directory), readDumpedBytes(directory)]).toEqual([

@@ -1,4 +1,4 @@
-// How system calls that a dump interrupted go on for the rest of their time.
+// Tests how system calls that a CRIU dump interrupted are restarted with their remaining timeout.
 import type { Interruption } from '../../../../../agent/platform/criu/image-signals';
 import {
   registersToResumeSyscall,
@@ -30,7 +30,7 @@ const frozenThread = (threadState: Partial<FrozenThread> = {}): FrozenThread => 
 
 test.each<[string, Registers, FrozenThread, Partial<Registers>]>([
   [
-    'poll without a time out',
+    'poll without a timeout',
     interruptedRegisters(7n, { dx: INFINITE_TIMEOUT }),
     frozenThread({ asleepMs: 5000 }),
     { ax: 7n, ip: 998n, dx: INFINITE_TIMEOUT },
@@ -42,7 +42,7 @@ test.each<[string, Registers, FrozenThread, Partial<Registers>]>([
     { ax: 7n, ip: 998n, dx: 2001n },
   ],
   [
-    'poll whose time is up',
+    'poll with an expired timeout',
     interruptedRegisters(7n, { dx: 3000n }),
     frozenThread({ asleepMs: 3001 }),
     { ax: 7n, ip: 998n, dx: 0n },
@@ -55,19 +55,19 @@ test.each<[string, Registers, FrozenThread, Partial<Registers>]>([
   ],
   ['sigwaitinfo', interruptedRegisters(128n), frozenThread(), { ax: 128n, ip: 998n }],
   [
-    'nanosleep that wants the rest',
+    'nanosleep with a remainder argument',
     interruptedRegisters(35n, { si: 77n }),
     frozenThread({ sleepMs: 9000 }),
     { ax: 35n, ip: 998n, di: 77n },
   ],
   [
-    'clock_nanosleep that wants the rest',
+    'clock_nanosleep with a remainder argument',
     interruptedRegisters(230n, { dx: 66n, r10: 77n }),
     frozenThread({ sleepMs: 9000 }),
     { ax: 230n, ip: 998n, dx: 77n },
   ],
   [
-    'a sleep that does not',
+    'a sleep without a remainder argument',
     interruptedRegisters(230n, { dx: 66n }),
     frozenThread({ sleepMs: 9000, asleepMs: 4000 }),
     { ax: 7n, ip: 998n, di: 0n, si: 0n, dx: 5000n },
@@ -84,11 +84,11 @@ test.each<[string, Registers, FrozenThread, Partial<Registers>]>([
     frozenThread({ sleepMs: 1e10 }),
     { ax: 230n, ip: 998n },
   ],
-])('%s goes on for what is left', (_name, registers, threadState, changes) => {
+])('restarts %s with the remaining time', (_name, registers, threadState, changes) => {
   expect(registersToResumeSyscall(registers, threadState, 'none')).toEqual(changes);
 });
 
-// set back by CRIU to before the call at 998
+// Returns the registers of a thread that CRIU has rewound to the syscall instruction at address 998.
 const rewoundRegisters = (origAx: bigint): Registers => ({
   ...interruptedRegisters(origAx),
   ax: origAx,
@@ -96,51 +96,60 @@ const rewoundRegisters = (origAx: bigint): Registers => ({
 });
 
 test.each<[string, Registers, FrozenThread]>([
-  ['one whose time out is in memory', interruptedRegisters(220n, { r10: 55n }), frozenThread()],
-  ['one that nobody restarts', interruptedRegisters(202n), frozenThread()],
+  ['a call whose timeout is in memory', interruptedRegisters(220n, { r10: 55n }), frozenThread()],
+  ['a call that krg does not restart', interruptedRegisters(202n), frozenThread()],
   [
-    'one that was frozen before, when nobody looked',
+    'restart_syscall for an unknown original call',
     interruptedRegisters(219n),
     frozenThread({ sleepMs: 9000 }),
   ],
-  ['one that had its result', { ...interruptedRegisters(7n), ax: 1n }, frozenThread()],
-  ['one that CRIU sets back', rewoundRegisters(34n), frozenThread({ ip: 1000n })],
-])('%s is left alone', (_name, registers, threadState) => {
+  ['a call that has completed', { ...interruptedRegisters(7n), ax: 1n }, frozenThread()],
+  ['a call that CRIU rewinds', rewoundRegisters(34n), frozenThread({ ip: 1000n })],
+])('leaves the registers unchanged for %s', (_name, registers, threadState) => {
   expect(registersToResumeSyscall(registers, threadState, 'none')).toBeUndefined();
 });
 
 test.each<[string, Registers, Interruption, boolean]>([
   ['pause', rewoundRegisters(34n), 'ends', true],
-  ['pause, restarting', rewoundRegisters(34n), 'restarts', true],
+  ['pause, with SA_RESTART', rewoundRegisters(34n), 'restarts', true],
   ['read', rewoundRegisters(0n), 'ends', true],
-  ['read, restarting', rewoundRegisters(0n), 'restarts', false],
+  ['read, with SA_RESTART', rewoundRegisters(0n), 'restarts', false],
   ['a read that has found the end of its file', { ...rewoundRegisters(0n), ip: 1000n }, 'ends', false],
   ['a handler entered from read', { ...rewoundRegisters(0n), ip: 5000n }, 'ends', false],
   ['fork', rewoundRegisters(57n), 'ends', false],
-])('a handler ends a call that CRIU set back: %s', (_name, registers, interruption, isInterrupted) => {
-  const changes = registersToResumeSyscall(registers, frozenThread({ ip: 1000n }), interruption);
-  expect(changes).toEqual(isInterrupted ? { ax: EINTR, ip: 1000n } : undefined);
-});
+])(
+  'decides whether a signal handler makes a rewound call return EINTR: %s',
+  (_name, registers, interruption, isInterrupted) => {
+    const changes = registersToResumeSyscall(registers, frozenThread({ ip: 1000n }), interruption);
+    expect(changes).toEqual(isInterrupted ? { ax: EINTR, ip: 1000n } : undefined);
+  },
+);
 
-test.each<Interruption>(['restarts', 'ends'])('a handler leaves poll with EINTR: %s', (interruption) => {
-  expect(
-    registersToResumeSyscall(interruptedRegisters(7n, { dx: 3000n }), frozenThread(), interruption),
-  ).toBeUndefined();
-});
+test.each<Interruption>(['restarts', 'ends'])(
+  'leaves poll returning EINTR if a signal handler is due: %s',
+  (interruption) => {
+    expect(
+      registersToResumeSyscall(interruptedRegisters(7n, { dx: 3000n }), frozenThread(), interruption),
+    ).toBeUndefined();
+  },
+);
 
 test.each<[string, { number: number; args: bigint[] } | undefined, boolean]>([
   ['nanosleep', { number: 35, args: [] }, true],
   ['clock_nanosleep', { number: 230, args: [] }, true],
   ['poll', { number: 7, args: [] }, true],
   ['restart_syscall', { number: 219, args: [] }, true],
-  ['futex with a time out', { number: 202, args: [1n, 128n, 2n, 0x7ffn] }, true],
-  ['futex without', { number: 202, args: [1n, 128n, 2n, 0n] }, false],
+  ['futex with a timeout', { number: 202, args: [1n, 128n, 2n, 0x7ffn] }, true],
+  ['futex without a timeout', { number: 202, args: [1n, 128n, 2n, 0n] }, false],
   ['read', { number: 0, args: [0n] }, false],
   ['epoll_wait', { number: 232, args: [] }, false],
   ['no call', undefined, false],
-])('CRIU in a main thread that is in %s ends the call early: %s', (_name, call, expected) => {
-  expect(wouldFailWithEintr(call)).toBe(expected);
-});
+])(
+  "predicts whether a dump makes the main thread's call (%s) fail with EINTR: %s",
+  (_name, call, expected) => {
+    expect(wouldFailWithEintr(call)).toBe(expected);
+  },
+);
 
 test.each<[string, { number: number; args: bigint[] }, FrozenThread, ReturnType<typeof syscallToReissue>]>([
   [
@@ -150,36 +159,31 @@ test.each<[string, { number: number; args: bigint[] }, FrozenThread, ReturnType<
     { number: 7n, args: [1n, 2n, 2000n, 9n] },
   ],
   [
-    'epoll_wait for ever',
+    'epoll_wait without a timeout',
     { number: 232, args: [4n, 5n, 1n, INFINITE_TIMEOUT] },
     frozenThread({ asleepMs: 1000 }),
     { number: 232n, args: [4n, 5n, 1n, INFINITE_TIMEOUT] },
   ],
   [
-    'nanosleep that wants the rest',
+    'nanosleep with a remainder argument',
     { number: 35, args: [66n, 77n] },
     frozenThread({ sleepMs: 9000 }),
     { number: 35n, args: [77n, 77n, 0n, 0n] },
   ],
   [
-    'a sleep that does not',
+    'a sleep without a remainder argument',
     { number: 35, args: [66n, 0n, 3n, 4n] },
     frozenThread({ sleepMs: 9000, asleepMs: 4000 }),
     { number: 7n, args: [0n, 0n, 5000n, 4n] },
   ],
   [
-    'futex until a point in time',
+    'futex with an absolute deadline',
     { number: 202, args: [1n, 393n, 0n, 55n] },
     frozenThread(),
     { number: 202n, args: [1n, 393n, 0n, 55n] },
   ],
-  ['futex with a time out', { number: 202, args: [1n, 128n, 0n, 55n] }, frozenThread(), undefined],
-  [
-    'a call that was begun again once already',
-    { number: 219, args: [1n, 2n, 3n, 4n] },
-    frozenThread(),
-    undefined,
-  ],
-])('after a dump that was in vain: %s', (_name, call, threadState, expected) => {
+  ['futex with a timeout', { number: 202, args: [1n, 128n, 0n, 55n] }, frozenThread(), undefined],
+  ['a call that was already restarted', { number: 219, args: [1n, 2n, 3n, 4n] }, frozenThread(), undefined],
+])('chooses the call to reissue after a rolled-back dump: %s', (_name, call, threadState, expected) => {
   expect(syscallToReissue(call, threadState)).toEqual(expected);
 });

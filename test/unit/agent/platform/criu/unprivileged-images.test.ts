@@ -1,4 +1,5 @@
-// What CRIU's images of threads say that only root can give, or take away.
+// Tests the preparation of CRIU's images for a restore without root privileges. Only root can apply or remove
+// some of the thread attributes in the images.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -15,7 +16,8 @@ import {
 } from '../../../../../agent/platform/criu/unprivileged-images';
 import { bytesIn, entriesOf, fieldsOf, imageOf } from '../../../../../agent/platform/criu/image-format';
 
-// thread_core_entry with nice, policy and priority, and creds with the halves of two sets.
+// Builds a core image. The thread_core_entry has a nice value, a scheduling policy and a priority, and the
+// creds contain 32-bit halves of two capability sets.
 function core(nice: number, policy: number, oomScore = 0): Buffer {
   const creds = Writer.create().uint32(80).uint32(1).uint32(96).uint32(0xfeffffff).uint32(96).uint32(0x1ff);
   const thread = Writer.create().uint32(24).sint32(nice).uint32(32).uint32(policy).uint32(40).uint32(7);
@@ -26,15 +28,16 @@ function core(nice: number, policy: number, oomScore = 0): Buffer {
   ]);
 }
 
-test('a rank that a user can give is not told, any other with all that belongs to it', () => {
+test('reports all scheduling attributes if any of them requires root, and nothing otherwise', () => {
   expect(privilegedSchedulingIn(core(0, 0))).toBeUndefined();
   expect(privilegedSchedulingIn(core(19, 5, 200))).toBeUndefined(); // SCHED_IDLE
   expect(privilegedSchedulingIn(core(-5, 0))).toBe('-5:0:7:0');
-  expect(privilegedSchedulingIn(core(0, 0x40000001))).toBe('0:1073741825:7:0'); // SCHED_FIFO, not for its children
+  // SCHED_FIFO with SCHED_RESET_ON_FORK
+  expect(privilegedSchedulingIn(core(0, 0x40000001))).toBe('0:1073741825:7:0');
   expect(privilegedSchedulingIn(core(3, 3, -500))).toBe('3:3:7:-500');
 });
 
-test('groups that its user has left are not given back', () => {
+test('removes supplementary groups that the user has left', () => {
   const creds = Writer.create().uint32(8).uint32(7).uint32(112).uint32(50).uint32(112).uint32(60).finish();
   const thread = Writer.create().uint32(82).bytes(creds).finish();
   const message = Buffer.from(Writer.create().uint32(42).bytes(thread).finish());
@@ -48,7 +51,7 @@ test('groups that its user has left are not given back', () => {
   ]);
 });
 
-test('its bounding set becomes the whole one, and nothing else changes', () => {
+test('sets the full bounding set and changes nothing else', () => {
   const [entry] = entriesOf(withFullBoundingSet(core(0, 0)));
   const creds = bytesIn(bytesIn(entry?.message ?? Buffer.alloc(0), 5) ?? Buffer.alloc(0), 10);
   expect(fieldsOf(creds ?? Buffer.alloc(0)).map(({ number, value }) => [number, value])).toEqual([
@@ -58,7 +61,7 @@ test('its bounding set becomes the whole one, and nothing else changes', () => {
   ]);
 });
 
-test('images become those of their user, who can exchange none that root reads or removes', () => {
+test("gives the image files to the user, but keeps the directories root's so that no file can be replaced", () => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-images-'));
   try {
     mkdirSync(join(directory, '1'));
@@ -78,7 +81,7 @@ test('images become those of their user, who can exchange none that root reads o
   }
 });
 
-test('when root reads what CRIU has written its user can exchange nothing, wherever he stands', async () => {
+test('prevents the user from replacing collected images, even from a working directory inside the dump', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-images-'));
   const [dumpDir, images] = [join(directory, 'place'), join(directory, 'images')];
   try {

@@ -1,4 +1,4 @@
-// What the library does to CRIU that dumps with it.
+// Tests the effect of the preloaded library krg-skip.so on a CRIU that dumps a process.
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
@@ -6,8 +6,8 @@ import { readStat } from '../../../../../agent/platform/linux/proc/proc';
 
 const LD_PRELOAD = join(__dirname, '../../../../../native/build/krg-skip.so');
 
-test('a program that was continued meanwhile is not stopped again', async () => {
-  // one that CRIU traces keeps its SIGCONT as one that blocks it does
+test('does not stop a process again that has received SIGCONT in the meantime', async () => {
+  // A blocked SIGCONT stays pending, just like a SIGCONT for a process that CRIU traces.
   const program = spawn('perl', [
     '-MPOSIX',
     '-e',

@@ -1,4 +1,5 @@
-// The number of an agent's run grows at each start, whatever the clock does.
+// Tests the epoch, the number that identifies a run of the agent. The epoch must increase at every start,
+// regardless of the clock.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -7,7 +8,7 @@ import { nextEpoch } from '../../../../../agent/platform/daemon/epoch';
 const directory = mkdtempSync(join(tmpdir(), 'krg-epoch-'));
 afterAll(() => rmSync(directory, { recursive: true }));
 
-test('the number of a run follows the clock, and goes on growing when that is set back or stands still', () => {
+test('follows the clock, and still increases if the clock stops or goes backward', () => {
   expect(nextEpoch(directory, 1000.7)).toBe(1000);
   expect(nextEpoch(directory, 1000.9)).toBe(1001);
   expect(nextEpoch(directory, 5)).toBe(1002);

@@ -1,4 +1,4 @@
-// Failpoints: files that make an agent fail, wait or start another program at a named point.
+// Tests failpoints: files that make an agent fail, pause or run a different command at a named step.
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -16,18 +16,18 @@ afterEach(() => {
   rmSync(runDir, { recursive: true, force: true });
 });
 
-test('a point without a file does nothing', async () => {
+test('does nothing at a failpoint without a file', async () => {
   await expect(new Failpoints(runDir, true).trigger('home-committed')).resolves.toBeUndefined();
 });
 
-test('a point that shall fail throws its name', async () => {
+test('throws an error with the name of a failpoint that is set to fail', async () => {
   const failpoints = new Failpoints(runDir, true);
   writeFileSync(file('target-paused'), 'fail\n');
   await expect(failpoints.trigger('target-paused')).rejects.toThrow('failpoint target-paused');
   await expect(failpoints.trigger('target-resuming')).resolves.toBeUndefined();
 });
 
-test('a point that shall pause says that it was reached, and goes on when its file goes', async () => {
+test('reports reaching a failpoint that is set to pause, and continues when the file is removed', async () => {
   const failpoints = new Failpoints(runDir, true);
   writeFileSync(file('source-sent'), 'pause');
   let passed = false;
@@ -39,7 +39,7 @@ test('a point that shall pause says that it was reached, and goes on when its fi
   expect(existsSync(file('source-sent.reached'))).toBe(false);
 });
 
-test('without the switch nothing is armed, whatever files there are', async () => {
+test('ignores all files if failpoints are disabled', async () => {
   const failpoints = new Failpoints(runDir, true);
   writeFileSync(file('home-done'), 'fail');
   writeFileSync(file('criu-dump'), 'CRIU_FAULT=1');
@@ -49,7 +49,7 @@ test('without the switch nothing is armed, whatever files there are', async () =
   expect(disabled.command('criu-dump', '/criu')).toEqual(['/criu']);
 });
 
-test('a program gets the environment of its file, or is another one', () => {
+test('adds the environment from the file to a command, or replaces the command', () => {
   const failpoints = new Failpoints(runDir, true);
   expect(failpoints.command('criu-restore', '/criu')).toEqual(['/criu']);
   writeFileSync(file('criu-restore'), 'CRIU_FAULT=5 A=b\n');

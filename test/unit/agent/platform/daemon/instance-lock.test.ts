@@ -1,4 +1,5 @@
-// Who keeps a second agent from starting, and who cannot keep the first from it.
+// Tests the lock that prevents a second agent from starting. Other users must not be able to take the lock
+// and block the first agent.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, statSync } from 'node:fs';
@@ -6,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { acquireInstanceLock } from '../../../../../agent/platform/daemon/instance-lock';
 
-test("a run directory is one agent's until that ends, and no other user can hold it", async () => {
+test('locks a run directory until the holder exits, with a lock file that other users cannot open', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-test-'));
   const file = join(directory, 'krgd.lock');
   const lockHolder = spawn('flock', [file, '-c', 'echo; read -r line'], {

@@ -1,7 +1,7 @@
-// The mutex by key: one at a time for a PID, in order.
+// Tests the mutex that serializes operations per key, such as a PID.
 import { KeyedMutex } from '../../../../../agent/platform/daemon/keyed-mutex';
 
-test('one at a time for a PID, in the order they came, whether the earlier ones end well or not; other PIDs do not wait', async () => {
+test('runs the operations of one key in order, even after a failure, without blocking other keys', async () => {
   const keyedMutex = new KeyedMutex();
   const order: string[] = [];
   let failFirst: () => void = () => undefined;

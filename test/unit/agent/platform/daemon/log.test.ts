@@ -1,7 +1,8 @@
-// The journal of an agent: a window that nobody can fill with one kind of entry.
+// Tests the agent's journal, a bounded list of recent events that one kind of entry must not be able to
+// flood.
 import { Journal, type Logger } from '../../../../../agent/platform/daemon/log';
 
-test('who is refused again and again drives nothing else out of it', () => {
+test('does not let repeated refusals evict other entries', () => {
   const journal = new Journal(1, { info: () => undefined } as unknown as Logger);
   journal.add('node', 'n3 was removed from the cluster');
   for (let count = 0; count < 5000; count += 1) journal.add('refused', `refused ${count}`);

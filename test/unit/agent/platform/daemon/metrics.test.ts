@@ -1,12 +1,12 @@
-// The text that Prometheus reads, what is counted of moves, and that the alerts ask for metrics that there
-// are.
+// Tests the Prometheus text format, the migration metrics, and that the alert rules use only documented
+// metrics.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Histogram, renderMetrics } from '../../../../../agent/platform/daemon/prometheus-text';
 import { alreadyThereResult } from '../../../../../agent/migration/trees/migration-metrics';
 import { MigrationMetrics } from '../../../../../agent/migration/trees/migration-metrics';
 
-test("labels are escaped, numbers are Prometheus' own, a histogram is cumulative", () => {
+test('escapes labels, formats numbers for Prometheus, and makes histograms cumulative', () => {
   const histogram = new Histogram([0.1, 1]);
   for (const value of [0.1, 0.5, 3]) histogram.observe(value);
   expect(
@@ -37,7 +37,7 @@ test("labels are escaped, numbers are Prometheus' own, a histogram is cumulative
   );
 });
 
-test('moves are counted by what came of them; who was there already did not move', () => {
+test('counts migrations by result, and does not count a process that was already on the target', () => {
   const migrationMetrics = new MigrationMetrics();
   migrationMetrics.record({ ok: true, value: alreadyThereResult(1) });
   migrationMetrics.record({ ok: true, value: { ...alreadyThereResult(2), downtimeMs: 40, totalMs: 300 } });
@@ -52,7 +52,7 @@ test('moves are counted by what came of them; who was there already did not move
   expect(text).toContain('krg_downtime_seconds_sum 0.04\n');
 });
 
-test('every metric that an alert asks for is documented', () => {
+test('documents every metric that an alert uses', () => {
   const read = (path: string): string => readFileSync(join(__dirname, '../../../../..', path), 'utf8');
   const alertMetrics =
     read('systemd/krg-alerts.yml')

@@ -1,8 +1,9 @@
-// Many who ask the same at once share an answer that is of after their question.
+// Tests request coalescing. Concurrent identical requests share one result, whose computation starts no
+// earlier than the requests.
 import { setImmediate as turn } from 'node:timers/promises';
 import { RequestCoalescer } from '../../../../../agent/platform/daemon/request-coalescer';
 
-test('a hundred questions take two answers, the second of after all but the first', async () => {
+test('serves 100 requests with two runs, of which the second starts after the last request', async () => {
   const coalescer = new RequestCoalescer<number>();
   let startedCount = 0;
   let state = 'old';
@@ -20,10 +21,10 @@ test('a hundred questions take two answers, the second of after all but the firs
   expect(await first).toBe(1);
   expect(new Set(await Promise.all(laterRequests))).toEqual(new Set([2]));
   expect(observedStates).toEqual(['old', 'new']);
-  expect(await request()).toBe(3); // nothing is kept
+  expect(await request()).toBe(3); // results are not cached
 });
 
-test('one that fails, fails for those who shared it alone; another question is another matter', async () => {
+test('fails only the requests that shared the failed run, and keeps different keys separate', async () => {
   const coalescer = new RequestCoalescer<string>();
   const fail = (): Promise<string> => Promise.reject(new Error('no'));
   const requests = [

@@ -1,4 +1,4 @@
-// Steps that lie end to end.
+// Tests the timer that measures the consecutive steps of a migration.
 import { msBefore, StepTimer } from '../../../../../agent/platform/daemon/step-timer';
 
 const clock =
@@ -6,7 +6,7 @@ const clock =
   (): number =>
     timesMs.shift() ?? NaN;
 
-test('each step begins where the one before it ended', () => {
+test('starts each step at the end of the previous step', () => {
   const stepTimer = new StepTimer(1, clock(100, 103, 110, 130));
   stepTimer.end('freeze');
   stepTimer.end('dump');
@@ -18,7 +18,7 @@ test('each step begins where the one before it ended', () => {
   ]);
 });
 
-test("what another node measured is taken over, and the way to it is nobody's step", () => {
+test('includes the steps measured by another node, and charges the network time to no step', () => {
   const stepTimer = new StepTimer(1, clock(100, 105, 106));
   stepTimer.addRemoteSteps([{ name: 'restore', node: 2, ms: 3, overlapMs: 0 }]);
   stepTimer.end('commit');
@@ -31,21 +31,15 @@ test("what another node measured is taken over, and the way to it is nobody's st
 test.each([
   [10, 4, 4],
   [4, 10, 4],
-])(
-  'of two that begin together and take %d and %d ms, %d pass beside each other',
-  (firstMs, secondMs, overlapMs) => {
-    const stepTimer = new StepTimer(1, clock(100, 110, 112));
-    stepTimer.endConcurrent(
-      { name: 'go', node: 2, ms: firstMs },
-      { name: 'deputies', node: 1, ms: secondMs },
-    );
-    stepTimer.end('join');
-    expect(stepTimer.steps.map(({ overlapMs }) => overlapMs)).toEqual([0, overlapMs, 0]);
-    expect(stepTimer.steps[2]?.ms).toBe(2);
-  },
-);
+])('for concurrent steps of %d and %d ms, records an overlap of %d ms', (firstMs, secondMs, overlapMs) => {
+  const stepTimer = new StepTimer(1, clock(100, 110, 112));
+  stepTimer.endConcurrent({ name: 'go', node: 2, ms: firstMs }, { name: 'deputies', node: 1, ms: secondMs });
+  stepTimer.end('join');
+  expect(stepTimer.steps.map(({ overlapMs }) => overlapMs)).toEqual([0, overlapMs, 0]);
+  expect(stepTimer.steps[2]?.ms).toBe(2);
+});
 
-test('what came before the freeze is not counted as frozen', () => {
+test('sums the time before the freeze, which does not count as downtime', () => {
   const [firstRound, secondRound, freeze] = [
     { name: 'round 1', node: 1, ms: 300, overlapMs: 0 },
     { name: 'round 2', node: 1, ms: 40, overlapMs: 10 },

@@ -1,30 +1,31 @@
-// When loops tick: in step with each other, and never twice for one moment.
+// Tests the scheduling of the agent's periodic loops. The loops tick in phase with each other, and never
+// twice for the same deadline.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { NODE_FLAGS } from '../../../../../agent/platform/config/node-flags';
 import { createLogger } from '../../../../../agent/platform/daemon/log';
 import { every, msUntilNextTick } from '../../../../../agent/platform/daemon/ticker';
 
-test('loops of different periods tick at the same moments', () => {
+test('aligns the ticks of loops with different intervals', () => {
   const phases = [1000, 500, 250].map(
     (intervalMs) => (10_010 + msUntilNextTick(10_010, intervalMs, 250)) % intervalMs,
   );
   expect(phases).toEqual([250, 250, 0]);
 });
 
-test('a timer that fires early or late does not make it tick twice, nor drift', () => {
+test('neither ticks twice nor drifts if a timer fires early or late', () => {
   expect(msUntilNextTick(10_249.5, 1000, 250)).toBe(1000.5);
   expect(msUntilNextTick(10_250, 1000, 250)).toBe(1000);
   expect(msUntilNextTick(10_310, 1000, 250)).toBe(940);
   expect(msUntilNextTick(100, 1000, 250)).toBe(1150);
 });
 
-describe('loops', () => {
+describe('periodic loops', () => {
   const log = createLogger('n1');
   beforeEach(() => void jest.useFakeTimers({ doNotFake: ['nextTick', 'queueMicrotask', 'setImmediate'] }));
   afterEach(() => void jest.useRealTimers());
 
-  test('all that are due tick by one timer, until they are stopped', async () => {
+  test('share one timer until they are stopped', async () => {
     const ticks = new Map<number, number>();
     const stops = [1000, 500].map((intervalMs) =>
       every(intervalMs, log, () => void ticks.set(intervalMs, (ticks.get(intervalMs) ?? 0) + 1)),
@@ -37,7 +38,7 @@ describe('loops', () => {
     expect(jest.getTimerCount()).toBe(0);
   });
 
-  test('one that is not needed ticks once a second, and is back at its pace when it is', async () => {
+  test('tick once per second while not needed, and at the normal interval when needed again', async () => {
     let [ticks, isNeeded] = [0, false];
     const stop = every(
       100,
@@ -54,7 +55,7 @@ describe('loops', () => {
   });
 });
 
-test('krgd runs as agents in a lab do', () => {
+test('starts krgd with the same Node.js flags as the agents in a lab', () => {
   const [line = ''] = readFileSync(join(__dirname, '../../../../../bin/krgd'), 'utf8').split('\n');
   expect(line).toBe(`#!/usr/bin/env -S node ${NODE_FLAGS.join(' ')}`);
 });

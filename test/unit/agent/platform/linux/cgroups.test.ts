@@ -1,5 +1,6 @@
-// Limits of cgroups at home, as their programs have them together on another node. A folder stands for the hierarchy,
-// where the kernel would hand out no controllers.
+// Tests that processes that share a cgroup limit on their home node also share the limit on a remote node. A
+// temporary directory imitates the cgroup hierarchy, because the real hierarchy may have no controllers
+// enabled.
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -33,7 +34,7 @@ function writeHomeLimit(path: string, file: string, text: string): string {
 
 const readMemoryMax = (path: string): string => readFileSync(join(path, 'memory.max'), 'latin1');
 
-test('programs of one slice are together below its limits, and those of a service in it below both', () => {
+test('nests guests under the shared limits of their slice and their service', () => {
   const slice = writeHomeLimit('user.slice', 'memory.max', '4000\n');
   const service = writeHomeLimit('user.slice/job.service', 'memory.max', '1000\n');
   const cgroups = new Cgroups();
@@ -52,10 +53,11 @@ test('programs of one slice are together below its limits, and those of a servic
   expect([second, dirname(first ?? '')]).toEqual([first, third]);
   expect([readMemoryMax(first ?? ''), readMemoryMax(third ?? '')]).toEqual(['1000', '4000']);
   expect(cgroups.childNames('guests').sort()).toEqual(guests.map(([name]) => name.replace('guests/', '')));
-  expect(new Cgroups().path(`${SECOND}/none`)).toBe(cgroups.path(`${SECOND}/none`)); // after a restart
+  // as after an agent restart
+  expect(new Cgroups().path(`${SECOND}/none`)).toBe(cgroups.path(`${SECOND}/none`));
 });
 
-test('who comes to others is not killed for what he brings, nor they; one that does not arrive leaves them their limits', () => {
+test('raises a shared memory limit for an incoming guest, and restores the limit if the guest does not arrive', () => {
   const slice = writeHomeLimit('user.slice', 'memory.max', '1000\n');
   const cgroups = new Cgroups();
   const limits = cgroups.limitsAt(slice) ?? {};
@@ -67,14 +69,14 @@ test('who comes to others is not killed for what he brings, nor they; one that d
   expect(readMemoryMax(sharedCgroup)).toBe('1200');
   cgroups.enableAccounting(THIRD, limits, 5000);
   cgroups.removeWithChildren(THIRD);
-  expect(readMemoryMax(sharedCgroup)).toBe('1300'); // one is still to come
+  expect(readMemoryMax(sharedCgroup)).toBe('1300'); // the second guest is still expected
   cgroups.applyLimits(FIRST, limits);
   expect(readMemoryMax(sharedCgroup)).toBe('1200');
   cgroups.removeWithChildren(SECOND);
   expect(readMemoryMax(sharedCgroup)).toBe('1000');
 });
 
-test('a limit that is lifted at home is lifted for all', () => {
+test('removes the shared limit when the limit is removed on the home node', () => {
   const slice = writeHomeLimit('user.slice', 'memory.max', '1000\n');
   const cgroups = new Cgroups();
   const limits = cgroups.limitsAt(slice) ?? {};

@@ -1,7 +1,7 @@
-// What the agent hears of the helper programs that it starts.
+// Tests the errors that the agent reports when a helper program fails to start.
 import { startDaemon } from '../../../../../agent/platform/linux/child-process';
 
-test('a helper that does not come up is an error with its own words, or its status', async () => {
+test('reports the stderr output of a failed helper, or else its exit status', async () => {
   await expect(startDaemon('krg-x', ['/bin/sh', '-c', 'exit 0'])).resolves.toBeUndefined();
   await expect(startDaemon('krg-x', ['/bin/sh', '-c', 'echo no room >&2; exit 1'])).rejects.toThrow(
     /^no room$/,

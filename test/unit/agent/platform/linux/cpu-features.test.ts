@@ -1,7 +1,8 @@
-// Equal CPUs with other mitigations are equal; what a program may have chosen counts.
+// Tests the filter for CPU flags. Only features that a program may use affect migration, so CPUs that differ
+// only in mitigations count as equal.
 import { userVisibleFeatures } from '../../../../../agent/platform/linux/cpu-features';
 
-test('instructions count, what concerns the kernel does not', () => {
+test('keeps instruction set flags and drops flags that concern only the kernel', () => {
   expect(
     userVisibleFeatures([
       'fpu',

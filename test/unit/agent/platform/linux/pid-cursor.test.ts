@@ -1,4 +1,4 @@
-// How the next PID of the kernel is kept within the range of this node.
+// Tests how the agent keeps the PID cursor (the kernel's `ns_last_pid`) within the PID range of its node.
 import fc from 'fast-check';
 import {
   decideCursor,
@@ -21,11 +21,11 @@ test.each([
   [high, low],
   [high + 1, low],
   [4_000_000, low],
-])('a cursor at %d is set to %p', (cursor, set) => {
+])('resets a cursor at %d to %p', (cursor, set) => {
   expect(decideCursor(undefined, sampleAt(cursor), range).newCursor).toBe(set);
 });
 
-test('nobody forks: the next look is in a second; the faster PIDs go, the sooner', () => {
+test('polls once per second when idle, and sooner when PIDs are allocated faster', () => {
   expect(decideCursor(sampleAt(low + 5), sampleAt(low + 5, 1000), range).waitMs).toBe(1000);
   expect(decideCursor(sampleAt(low), sampleAt(low + 1000, 1000), range).waitMs).toBe(1000);
   expect(decideCursor(sampleAt(low), sampleAt(low + 10_000, 1000), range).waitMs).toBeCloseTo(
@@ -38,28 +38,29 @@ test('nobody forks: the next look is in a second; the faster PIDs go, the sooner
   });
 });
 
-test('a storm that becomes at most four times as fast between two looks never leaves the range', () => {
+test('stays within the range if the fork rate at most quadruples between polls', () => {
   fc.assert(
     fc.property(
       fc.array(fc.double({ min: 0.25, max: 3.9, noNaN: true }), { minLength: 1, maxLength: 60 }),
       fc.double({ min: 0.1, max: 16, noNaN: true }),
       (factors, initialRate) => {
         let previous = { cursor: low, atMs: 0 };
-        let pidsPerMs = initialRate; // PIDs a millisecond
+        let pidsPerMs = initialRate;
         let { waitMs } = decideCursor(undefined, previous, range);
         for (const factor of factors) {
-          if (waitMs === 5) return; // sooner than that nobody looks, so nothing is promised
+          if (waitMs === 5) return; // no guarantee at the minimum poll interval
           const current = {
             cursor: Math.floor(previous.cursor + pidsPerMs * waitMs),
             atMs: previous.atMs + waitMs,
           };
           expect(current.cursor).toBeLessThanOrEqual(high);
-          // PIDs are whole: a little less than what went
+          // PIDs are integers, so the observed rate is slightly below the true rate.
           const observedPidsPerMs = (current.cursor - previous.cursor) / waitMs;
           const decision = decideCursor(previous, current, range);
           previous = { cursor: decision.newCursor ?? current.cursor, atMs: current.atMs };
           waitMs = decision.waitMs;
-          // No faster than four times what was seen, nor than the idle look stands.
+          // Limit the rate to four times the observed rate, and to the rate that the idle poll interval can
+          // tolerate.
           pidsPerMs = Math.min(
             observedPidsPerMs * factor,
             waitMs === 1000 ? (high - previous.cursor) / 1000 : Infinity,
@@ -70,7 +71,7 @@ test('a storm that becomes at most four times as fast between two looks never le
   );
 });
 
-test('the longest part without PIDs that are held elsewhere is used, unless hardly any is left', () => {
+test('uses the largest subrange without reserved PIDs, unless that subrange is too small', () => {
   const smallRange = { low: 100, high: 199 };
   expect(largestFreeRange(smallRange, [])).toEqual(smallRange);
   expect(largestFreeRange(smallRange, [120, 7, 500])).toEqual({ low: 121, high: 199 });
@@ -92,7 +93,7 @@ test('the longest part without PIDs that are held elsewhere is used, unless hard
   );
 });
 
-test("pid_max is the fence where it is the node's own, and else left alone", () => {
+test('sets pid_max to the end of the range only if pid_max is per namespace', () => {
   expect(['6.14.0', '6.18.44-x', '7.0', '6.13.9', '5.10'].map(hasPerNamespacePidMax)).toEqual([
     true,
     true,

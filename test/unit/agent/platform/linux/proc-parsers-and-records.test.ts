@@ -1,4 +1,4 @@
-// Parsers of small files of /proc, names of terminals, and durable records.
+// Tests the parsers for small /proc files, the terminal helpers, and the durable record store.
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,7 +12,7 @@ import { isNonCanonical, terminalName } from '../../../../../agent/platform/linu
 const STAT =
   '65602 (a (b) c) S 65601 65602 65601 34819 65602 4194304 107 0 0 0 150 50 0 0 20 -5 3 0 777 1000 25 18446744073709551615';
 
-test('a number of meminfo is found by its whole name, and 0 without it', () => {
+test('finds a meminfo value by its exact name, and returns 0 for an unknown name', () => {
   const text =
     'MemTotal:       24684084 kB\nMemFree:         123 kB\nSwapMemFree:  7 kB\nHugepagesize:       2048 kB\n';
   expect(
@@ -20,7 +20,7 @@ test('a number of meminfo is found by its whole name, and 0 without it', () => {
   ).toEqual([24_684_084, 123, 2048, 0, 0]);
 });
 
-test('a name with parentheses and spaces does not shift the fields of stat', () => {
+test('parses stat correctly if the name contains parentheses and spaces', () => {
   expect(parseStat(STAT)).toEqual({
     pid: 65602,
     comm: 'a (b) c',
@@ -39,7 +39,7 @@ test('a name with parentheses and spaces does not shift the fields of stat', () 
   });
 });
 
-test('a mapping without a name does not swallow the next one', () => {
+test('does not merge an unnamed mapping with the next line', () => {
   const text =
     '7f00-7f01 rw-p 00000000 00:00 0 \n7f01-7f02 rw-s 00000000 00:01 12                         /dev/zero (deleted)\n7f02-7f03 rw-p 00000000 00:00 0\n7f03-7f04 r-xp 00001000 fe:00 77  /usr/bin/a b\n';
   expect(parseMaps(text, 9).map(({ perms, inode, path }) => [perms, inode, path])).toEqual([
@@ -53,7 +53,7 @@ test('a mapping without a name does not swallow the next one', () => {
   );
 });
 
-test('state letters are those of ps', () => {
+test('formats state letters and terminal names like ps', () => {
   const process: NodeProcess = {
     pid: 1,
     outerPid: 1,
@@ -70,13 +70,13 @@ test('state letters are those of ps', () => {
   expect(terminalName(1025)).toBe('tty1');
 });
 
-test('a terminal is read by keys where its lines are not edited', () => {
+test('detects a terminal in noncanonical mode', () => {
   const settings = (local: string): string => `24:80:0:0:0065000005000000bf000000${local}8a00000003`;
   expect(isNonCanonical(settings('3b'))).toBe(false); // stty sane
   expect(isNonCanonical(settings('31'))).toBe(true); // stty -icanon
 });
 
-test('records survive, half-written ones are ignored, removed ones are gone', () => {
+test('persists records, ignores partial writes, and removes records', () => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-records-'));
   try {
     const recordStore = new RecordStore<{ pid: number }>(directory, 'power');

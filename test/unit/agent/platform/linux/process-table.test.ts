@@ -1,5 +1,5 @@
-// What the table remembers of a process that has not run, and when it looks again. With real processes of the
-// test's own.
+// Tests the agent's process table with real child processes: when the table reuses the cached entry of a
+// process, when the table rereads /proc, and how processes are classified.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { copyFileSync, existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -15,7 +15,7 @@ afterEach(() => {
   children = [];
 });
 
-/** A process that sleeps, waited for until it does. */
+/** Starts a shell command and waits until the process sleeps. */
 async function spawnSleeper(...argv: string[]): Promise<ChildProcess & { pid: number }> {
   const child = spawn('sh', ['-c', argv.length > 0 ? argv.join(' ') : 'echo; read line; read line'], {
     stdio: ['pipe', 'pipe', 'inherit'],
@@ -36,13 +36,13 @@ function refreshAndFind(table: ProcessTable, pid: number): NodeProcess | undefin
   return table.byOuterPid(pid);
 }
 
-test('a process that sleeps stays the same object; one that has run is read again', async () => {
+test('keeps the same entry for a sleeping process, and rereads a process that has run', async () => {
   const table = new ProcessTable('/krg', 1);
   const { pid, stdin } = await spawnSleeper();
   const first = refreshAndFind(table, pid);
   expect(first?.stat.comm).toBe('sh');
   expect(refreshAndFind(table, pid)).toBe(first);
-  stdin?.write('\n'); // it runs, and sleeps again
+  stdin?.write('\n'); // the shell runs and then sleeps again
   while (refreshAndFind(table, pid) === first) await new Promise((resolve) => setImmediate(resolve));
   await waitUntilAsleep(pid);
   const second = refreshAndFind(table, pid);
@@ -50,7 +50,7 @@ test('a process that sleeps stays the same object; one that has run is read agai
   expect(refreshAndFind(table, pid)).toBe(second);
 });
 
-test('whoever is shown is always read anew', async () => {
+test('rereads even a sleeping process in a full refresh', async () => {
   const table = new ProcessTable('/krg', 1);
   const { pid } = await spawnSleeper();
   const first = refreshAndFind(table, pid);
@@ -58,14 +58,14 @@ test('whoever is shown is always read anew', async () => {
   expect(table.byOuterPid(pid)).not.toBe(first);
 });
 
-test('one that runs every second is not read again where nobody asks: the agent itself', () => {
+test("does not reread the agent's own process in an incremental refresh, although the agent always runs", () => {
   const table = new ProcessTable('/krg', 1);
   const self = refreshAndFind(table, process.pid);
   expect(self?.stat.pid).toBe(process.pid);
   expect(refreshAndFind(table, process.pid)).toBe(self);
 });
 
-test('who ends and who is born between two looks is seen, whether anybody else was born or not', async () => {
+test('detects an exit without any new process, and detects a new process', async () => {
   const table = new ProcessTable('/krg', 1);
   const { pid } = await spawnSleeper();
   expect(refreshAndFind(table, pid)).toBeDefined();
@@ -77,7 +77,7 @@ test('who ends and who is born between two looks is seen, whether anybody else w
   expect(refreshAndFind(table, newProcess.pid)).toBeDefined();
 });
 
-test('what is to be forgotten is looked at again, although nobody was born', async () => {
+test('rereads an invalidated process although no process has started', async () => {
   const table = new ProcessTable('/krg', 1);
   const { pid } = await spawnSleeper();
   refreshAndFind(table, pid);
@@ -87,7 +87,7 @@ test('what is to be forgotten is looked at again, although nobody was born', asy
   expect(table.byOuterPid(pid)).not.toBe(before);
 });
 
-test('a sleeping child of a process that ends is found below another one', async () => {
+test('updates the parent of a sleeping child whose parent exits', async () => {
   const table = new ProcessTable('/krg', 1);
   const parent = await spawnSleeper('sleep 1000 & echo $!; read line');
   table.refreshChanged();
@@ -105,7 +105,7 @@ test('a sleeping child of a process that ends is found below another one', async
   }
 });
 
-test('no program of a user is taken for one of krg’s, whatever it is called', async () => {
+test("does not classify a user's program as a krg helper, whatever its name or arguments", async () => {
   const table = new ProcessTable('/krg', 1);
   const directory = mkdtempSync(join(tmpdir(), 'krg-table-'));
   copyFileSync('/bin/sh', join(directory, 'krg-deputy'));
@@ -119,7 +119,7 @@ test('no program of a user is taken for one of krg’s, whatever it is called', 
   rmSync(directory, { recursive: true });
 });
 
-test('every program of krg’s is its own, but what people run and deputies', async () => {
+test('classifies every krg program as a helper, except deputies and the commands that users run', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-table-'));
   const table = new ProcessTable(directory, 1);
   const names = readdirSync(join(__dirname, '../../../../../native'), { withFileTypes: true })
@@ -142,7 +142,7 @@ test('every program of krg’s is its own, but what people run and deputies', as
   });
 });
 
-test('helpers of a CRIU that krg has started are its own, down to where only a user goes', async () => {
+test('classifies the descendants of a CRIU started by krg as helpers, up to a depth limit', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-table-'));
   copyFileSync('/bin/sh', join(directory, 'krg-criu-worker'));
   copyFileSync('/usr/bin/perl', join(directory, 'criu'));
@@ -167,7 +167,7 @@ test('helpers of a CRIU that krg has started are its own, down to where only a u
   expect([kinds[0], kinds[5], kinds[30]]).toEqual(['krg', 'krg', 'local']);
 });
 
-test('a process that has ended is gone, and so is what was kept open of it', async () => {
+test('closes the schedstat file of a process that has exited', async () => {
   const activity = new SchedstatReader();
   const { pid } = await spawnSleeper();
   expect(activity.read(pid)).toMatch(/^\d+ \d+ \d+/);
@@ -179,7 +179,7 @@ test('a process that has ended is gone, and so is what was kept open of it', asy
   expect(activity.size).toBe(0);
 });
 
-test('files of processes that nobody asks for any more are closed', async () => {
+test('closes the schedstat files of processes that are no longer tracked', async () => {
   const activity = new SchedstatReader();
   const { pid } = await spawnSleeper();
   activity.read(pid);
@@ -187,7 +187,7 @@ test('files of processes that nobody asks for any more are closed', async () => 
   expect(activity.size).toBe(0);
 });
 
-test('of two processes with one PID in the cluster the one in the guest namespace is meant', async () => {
+test('prefers the process in the guest namespace if two processes have the same cluster PID', async () => {
   const table = new ProcessTable('/krg', 1);
   const asUser = process.getuid?.() === 0 ? '' : '--map-root-user';
   const outer = await spawnSleeper(
@@ -201,7 +201,7 @@ test('of two processes with one PID in the cluster the one in the guest namespac
   expect(table.byPid(1)).toMatchObject({ kind: 'guest', outerPid: first?.outerPid });
 });
 
-test('who becomes another user soon after it began is shown as that one, without a new name', async () => {
+test('detects a UID change soon after a process starts, even without a name change', async () => {
   const table = new ProcessTable('/krg', 1);
   const { pid, stdin, stdout } = await spawnSleeper(
     `exec python3 -c 'import os; print(flush=True); input(); os.getuid() or os.setuid(65534); print(os.getuid(), flush=True); input()'`,

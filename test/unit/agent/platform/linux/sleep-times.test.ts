@@ -1,4 +1,4 @@
-// For how long threads have slept, by when they last had a CPU.
+// Tests the estimate of how long a thread has slept, based on when the thread last ran on a CPU.
 import { SleepTimes } from '../../../../../agent/platform/linux/sleep-times';
 
 const recordPoll = (
@@ -13,7 +13,7 @@ const recordPoll = (
   sleepTimes.endRound();
 };
 
-test('a thread has slept since the first look after which it was given no CPU', () => {
+test('counts the sleep from the first poll after which the thread has not run', () => {
   const sleepTimes = new SleepTimes();
   recordPoll(sleepTimes, 0, { tid: 5, runs: 1 });
   recordPoll(sleepTimes, 1000, { tid: 5, runs: 2 });
@@ -21,7 +21,7 @@ test('a thread has slept since the first look after which it was given no CPU', 
   expect(sleepTimes.asleepMs(5, 3, 2500)).toBe(1500);
 });
 
-test('what is not certain counts as nothing: a thread that woke up since, one not seen before, one that was gone', () => {
+test('counts no uncertain time for a thread that has woken up, is new, or was missing from a poll', () => {
   const sleepTimes = new SleepTimes();
   recordPoll(sleepTimes, 0, { tid: 5, runs: 1 });
   expect(sleepTimes.asleepMs(5, 3, 2500)).toBe(0);
@@ -31,7 +31,7 @@ test('what is not certain counts as nothing: a thread that woke up since, one no
   expect(sleepTimes.asleepMs(5, 2, 2500)).toBe(500);
 });
 
-test('a call that a thread goes on with is known while its arguments are the same, until the thread has ended', () => {
+test('remembers the call behind restart_syscall while the arguments match and the thread exists', () => {
   const sleepTimes = new SleepTimes();
   const sleep = { call: { number: 230, args: [1n, 0n, 66n] }, startMs: 300 };
   const restartCall = { number: 219, args: [1n, 0n, 66n] };

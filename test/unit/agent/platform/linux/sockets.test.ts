@@ -1,4 +1,4 @@
-// Sockets of the kernel as people read them.
+// Tests the parsing of the kernel's socket information into readable descriptions.
 import {
   formatAddress,
   parseInternetSocket,
@@ -6,14 +6,14 @@ import {
   parseUnixSockets,
 } from '../../../../../agent/platform/linux/sockets';
 
-test('addresses of /proc/net are turned round and written as people write them', () => {
+test('converts the addresses in /proc/net to conventional byte order and notation', () => {
   expect(formatAddress('01004D0A:1F90')).toBe('10.77.0.1:8080');
   expect(formatAddress('00000000000000000000000001000000:0050')).toBe(
     '[0000:0000:0000:0000:0000:0000:0000:0001]:80',
   );
 });
 
-test('a socket is described by what it does', () => {
+test('describes a socket by protocol, state and addresses', () => {
   const fields = ['tcp', '2', '10.77.0.1:80', '[::1]:5000'];
   expect(parseInternetSocket(fields)).toEqual({
     local: '10.77.0.1:80',
@@ -30,7 +30,7 @@ test('a socket is described by what it does', () => {
   );
 });
 
-test('Unix sockets have the names that they were given', () => {
+test('decodes the names and states of Unix sockets', () => {
   const hex = (name: string): string => Buffer.from(name).toString('hex');
   const records = [
     '7 8 1 0 0 ',
@@ -54,6 +54,6 @@ test.each([
   ['10.0.0.1:6010', false],
   ['127.0.0.1:5432', false],
   ['/run/postgresql/.s.PGSQL.5432', false],
-])('what leads to %s shows something on a screen: %s', (peer, expected) => {
+])('decides whether %s is a display server: %s', (peer, expected) => {
   expect(isDisplayServer(peer)).toBe(expected);
 });

@@ -1,4 +1,4 @@
-// Whether a number is the same user on two machines.
+// Tests the check that a UID belongs to the same user on two machines.
 import { homeDirectory, userMismatchReason } from '../../../../../agent/platform/linux/user-names';
 import { parsePasswd } from '../../../../../cli/format/name-resolver';
 import { refusalLike } from '../../../../helpers/refusal-matchers';
@@ -7,7 +7,7 @@ const names = parsePasswd(
   'root:x:0:0::/root:/bin/sh\nbob:x:1000:1000::/home/bob:\nadmin:x:1000:1000::/:\n\n+::::::\n',
 );
 
-test('a number is who has it in passwd first', () => {
+test('maps a UID to its first name in passwd', () => {
   expect([...names].sort()).toEqual([
     [0, 'root'],
     [1000, 'bob'],
@@ -20,11 +20,11 @@ test.each([
   [1000, '-', refusalLike('uid-mismatch', 1000, 'bob', 'unassigned')],
   [1001, 'alice', undefined],
   [1000, '', undefined],
-])('%d, who is "%s" at home', (uid, nameAtHome, reason) => {
+])('checks UID %d, which is named "%s" on the home node', (uid, nameAtHome, reason) => {
   expect(userMismatchReason(uid, nameAtHome, names)).toEqual(reason);
 });
 
-test('the home directory of a user is where this machine says, and of nobody nowhere', async () => {
+test('returns the local home directory of a user, and undefined for an unknown UID', async () => {
   expect(await homeDirectory(0)).toBe('/root');
   expect(await homeDirectory(4_000_000_000)).toBeUndefined();
 });

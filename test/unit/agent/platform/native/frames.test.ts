@@ -1,4 +1,6 @@
-// Frames of krg's native programs: cut, passed on, addressed, and wait statuses in words.
+// Tests the frames that the agent exchanges with krg's C programs: reassembly, forwarding, routing, and the
+// formatting of wait statuses. The deputy (on the home node) and the shim (on the remote node) relay the
+// streams and signals of a migrated process.
 import {
   describeStatus,
   encodeFrame,
@@ -11,7 +13,7 @@ import {
   type ReceivedFrame,
 } from '../../../../../agent/platform/native/frames';
 
-test('frames come out whole however the bytes are cut', () => {
+test('reassembles frames however the byte stream is split', () => {
   const bytes = Buffer.concat([
     encodeFrame(FRAME.data, Buffer.from('abc')),
     encodeFrame(FRAME.link),
@@ -30,7 +32,7 @@ test('frames come out whole however the bytes are cut', () => {
   }
 });
 
-test('a frame goes on as it came, and its front says whom it is for, wherever it was cut', () => {
+test('preserves the raw bytes and the routing prefix of a frame at any split point', () => {
   const payload = Buffer.from([7, 0, 1, 0, 0, 0, 0, 0, 0, 0, 9, 9, 9]);
   const bytes = encodeFrame(FRAME.data, payload);
   for (let splitAt = 1; splitAt < bytes.length; splitAt++) {
@@ -42,7 +44,7 @@ test('a frame goes on as it came, and its front says whom it is for, wherever it
   }
 });
 
-test('an impossible length is an error, not a wait for gigabytes', () => {
+test('throws on an invalid length instead of waiting for gigabytes', () => {
   const bad = encodeFrame(FRAME.data);
   bad.writeUInt32LE(0x7fffffff, 0);
   expect(() => new FrameReader().push(bad)).toThrow(/invalid length/);
@@ -50,7 +52,7 @@ test('an impossible length is an error, not a wait for gigabytes', () => {
   expect(() => new FrameReader().push(bad)).toThrow(/invalid length/);
 });
 
-test('a frame of a shim finds its deputy by channel or PID; agents keep their own frames', () => {
+test("routes a shim's frame to a deputy by channel or PID, and does not forward frames for the agent", () => {
   const channel = Buffer.from([7, 0, 0, 0]);
   const pid = Buffer.from([0x42, 0, 1, 0, 0, 0, 0, 0]);
   expect(routeOf({ type: FRAME.data, payload: channel })).toEqual({ channel: 7 });
@@ -60,7 +62,7 @@ test('a frame of a shim finds its deputy by channel or PID; agents keep their ow
   expect(isEndToEnd({ type: FRAME.state, payload: channel })).toBe(false);
 });
 
-test('wait statuses read as people say them', () => {
+test('decodes and describes wait statuses', () => {
   const payload = Buffer.alloc(8);
   payload.writeUInt32LE(65602, 0);
   payload.writeUInt32LE(3 << 8, 4);
@@ -70,7 +72,7 @@ test('wait statuses read as people say them', () => {
   expect(describeStatus(11 | 0x80)).toBe('signal 11');
 });
 
-test('a deputy speaks of its own process and its own channels, whatever its user has it say', () => {
+test("accepts only frames about a deputy's own process and channels, because the user controls the deputy", () => {
   const isAccepted = (type: number, ...payload: number[]): boolean => {
     const [frame] = new FrameReader().push(encodeFrame(type, Buffer.from(payload)));
     return isAllowedFromDeputy(frame as ReceivedFrame, 0x10042, (channel) => channel === 7);
@@ -97,7 +99,7 @@ test('a deputy speaks of its own process and its own channels, whatever its user
       isAccepted(FRAME.hello, ...payloadBytes),
     ),
   ).toEqual([true, true, false, false, false]);
-  // what the home's agent says of a deputy that is stopped, and what only a shim does
+  // Only the home node's agent (for a stopped deputy) or a shim may send these frames.
   for (const type of [FRAME.stop, FRAME.deputies, FRAME.exit, FRAME.stopped, FRAME.offset, FRAME.demand])
     expect(isAccepted(type, 0x42, 0, 1, 0, 0, 0, 0, 0)).toBe(false);
 });

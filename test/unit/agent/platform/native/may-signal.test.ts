@@ -1,4 +1,5 @@
-// Whom the kernel would let signal a process: who does not know says no.
+// Tests the check whether the kernel would allow a caller to signal a process. The check fails closed if
+// krg-procctl gives no complete answer.
 import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { checkSignalPermission } from '../../../../../agent/platform/native/may-signal';
@@ -9,11 +10,11 @@ const scratch = scratchDirectory();
 afterAll(() => scratch.remove());
 
 test.each([
-  ['0 and 3 (it has ended)', '0\n3\n', undefined],
+  ['0 and 3 (ESRCH: the process has exited)', '0\n3\n', undefined],
   ['1', '0\n1\n', refusalLike('process-not-permitted', 11)],
   ['nothing', '', refusalLike('unexpected-error', 'permissions of user', 1234)],
-  ['too little', '0\n', refusalLike('unexpected-error', 'permissions of user', 1234)],
-])('krg-procctl says %s', async (_label, output, expected) => {
+  ['too few results', '0\n', refusalLike('unexpected-error', 'permissions of user', 1234)],
+])('handles krg-procctl printing %s', async (_label, output, expected) => {
   const program = join(scratch.path, 'krg-procctl');
   writeFileSync(program, `#!/bin/sh\nprintf '${output.replaceAll('\n', '\\n')}'\n`);
   chmodSync(program, 0o755);

@@ -1,4 +1,5 @@
-// The socket to a native program: drains, frames awaited, and ends.
+// Tests the socket connection between the agent and one of krg's C programs: backpressure, waiting for
+// frames, and closing.
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { encodeFrame, FRAME } from '../../../../../agent/platform/native/frames';
@@ -27,7 +28,7 @@ afterEach(() => {
   server.close();
 });
 
-test('a link whose other side has gone never asks to wait for a drain that will not come', async () => {
+test('never signals backpressure on a closed link, where no drain event would follow', async () => {
   const link = await openLink();
   accepted[0]?.end();
   await once(link as never, 'close');
@@ -35,7 +36,7 @@ test('a link whose other side has gone never asks to wait for a drain that will 
   for (let count = 0; count < 100; count++) expect(link.send(FRAME.data, Buffer.alloc(65536))).toBe(true);
 }, 5000);
 
-test('a slow other side makes send say so, and drain follows once it reads', async () => {
+test('signals backpressure for a slow peer, and emits drain when the peer reads', async () => {
   const link = await openLink();
   let canSend = true;
   for (let count = 0; canSend && count < 200; count++) canSend = link.send(FRAME.data, Buffer.alloc(65536));
@@ -45,7 +46,7 @@ test('a slow other side makes send say so, and drain follows once it reads', asy
   link.close();
 });
 
-test('until shows every frame in order and rejects when the link closes first', async () => {
+test('passes every frame to until() in order, and rejects a wait if the link closes first', async () => {
   const link = await openLink();
   const frameTypes: number[] = [];
   const waiting = link.until((frame) => {

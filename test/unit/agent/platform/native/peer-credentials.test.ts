@@ -1,4 +1,4 @@
-// How many connections a user may have, and which users a namespace knows.
+// Tests the per-user limit on connections to the agent, and the ID maps for a caller's user namespace.
 import {
   ConnectionCounter,
   MAX_CONNECTIONS_PER_USER,
@@ -6,7 +6,7 @@ import {
 } from '../../../../../agent/platform/native/peer-credentials';
 import { buildIdMap } from '../../../../../agent/api/procfs/user-namespace';
 
-test('a user has so many connections, some more are told so, the rest are closed; each that leaves makes room', () => {
+test('accepts connections up to the limit, rejects a few more with a message, drops the rest, and frees released slots', () => {
   const callers = new ConnectionCounter();
   const decisions = Array.from({ length: MAX_CONNECTIONS_PER_USER + 17 }, () => callers.acquire({ uid: 7 }));
   expect(decisions.slice(0, MAX_CONNECTIONS_PER_USER).every((decision) => decision === 'accept')).toBe(true);
@@ -21,29 +21,26 @@ test('a user has so many connections, some more are told so, the rest are closed
   expect(ConnectionCounter.limitMessage({ uid: 7 })).toMatch(/^user 7 has 64 connections/);
 });
 
-describe('the users of a namespace', () => {
+describe('user namespace ID maps', () => {
   const ranges = (id: number): number[][] =>
     (buildIdMap(id) ?? '')
       .trim()
       .split('\n')
       .map((line) => line.split(' ').map(Number));
 
-  test.each([1, 1000, 65_534, 2 ** 31 - 3])(
-    '%d is itself, and all other numbers are there and nobody’s',
-    (id) => {
-      let next = 0;
-      for (const [inside = -1, outside = -1, count = 0] of ranges(id)) {
-        expect(inside).toBe(next);
-        next += count;
-        if (count === 1 && inside === id) expect(outside).toBe(id);
-        else expect(outside).toBe(2 ** 31 + inside);
-        expect(outside + count - 1).toBeLessThan(2 ** 32 - 1);
-      }
-      expect(next).toBe(2 ** 31 - 1);
-    },
-  );
+  test.each([1, 1000, 65_534, 2 ** 31 - 3])('map %d to itself, and every other ID to an unused ID', (id) => {
+    let next = 0;
+    for (const [inside = -1, outside = -1, count = 0] of ranges(id)) {
+      expect(inside).toBe(next);
+      next += count;
+      if (count === 1 && inside === id) expect(outside).toBe(id);
+      else expect(outside).toBe(2 ** 31 + inside);
+      expect(outside + count - 1).toBeLessThan(2 ** 32 - 1);
+    }
+    expect(next).toBe(2 ** 31 - 1);
+  });
 
-  test('a number among those of nobody has none', () => {
+  test('are not built for an ID that is too large', () => {
     expect(buildIdMap(2 ** 31 - 1)).toBeUndefined();
     expect(buildIdMap(4_000_000_000)).toBeUndefined();
   });

@@ -1,4 +1,5 @@
-// What is told of the arguments of processes, when somebody lets whoever reads them wait, and of very long ones.
+// Tests reading the arguments of processes when a user makes the read block, and when arguments are very
+// long.
 import {
   ProcMemoryReader,
   argumentBytesLimit,
@@ -6,7 +7,7 @@ import {
 
 const hex = (text: string): string => `=${Buffer.from(text).toString('hex')}`;
 
-test('a user who lets the reader wait is not asked about again, and others are told of', async () => {
+test('stops reading the processes of a user who blocks the read, and still reads those of other users', async () => {
   const calls: string[][] = [];
   const reader = new ProcMemoryReader((args) => {
     calls.push([...args].slice(2));
@@ -23,6 +24,6 @@ test('a user who lets the reader wait is not asked about again, and others are t
   expect(calls).toEqual([['1', '2', '3'], ['1'], ['2', '3'], ['1']]);
 });
 
-test('one message has room for the arguments of all', () => {
+test('limits the argument bytes per process so that all processes fit in one message', () => {
   expect([1, 2000, 100_000].map(argumentBytesLimit)).toEqual([4096, 2097, 128]);
 });

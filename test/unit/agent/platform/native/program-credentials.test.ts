@@ -1,4 +1,5 @@
-// The rights of a program that is born elsewhere: the kernel's word against its own.
+// Tests the credentials of a program that is launched on another node by remote exec. The values that the
+// kernel reports override the values that the calling process claims.
 import { withKernelCredentials } from '../../../../../agent/platform/native/program-credentials';
 import type { ProcessSnapshot } from '../../../../../agent/platform/linux/proc/process-snapshot';
 import { refusalLike } from '../../../../helpers/refusal-matchers';
@@ -38,7 +39,7 @@ const strings = (result: ReturnType<typeof withKernelCredentials>): string[] =>
 const encodeProgram = (...claimed: string[]): Buffer =>
   Buffer.from(claimed.map((string) => `${string}\0`).join(''), 'latin1');
 
-test('a user’s program has the rights that the kernel says, whatever it says itself', () => {
+test("gives a user's program the credentials that the kernel reports, regardless of the claims", () => {
   const claimed = encodeProgram(
     'arg=sh',
     'env=A=users=0:0:0',
@@ -78,7 +79,7 @@ test('a user’s program has the rights that the kernel says, whatever it says i
   ]);
 });
 
-test.each([USER, ROOT])('nobody says which files are opened elsewhere: user $uid', (caller) => {
+test.each([USER, ROOT])('drops claims about files to open on the other node, for user $uid', (caller) => {
   const claimed = encodeProgram('arg=sh', 'open=5:2:0:/etc/shadow', 'as=6:0:2', 'dup=7:5', 'leads=none');
   expect(
     strings(withKernelCredentials(claimed, kernelState(), caller)).filter((string) =>
@@ -87,7 +88,7 @@ test.each([USER, ROOT])('nobody says which files are opened elsewhere: user $uid
   ).toEqual([]);
 });
 
-test('root’s program says more of itself, but not which user it is', () => {
+test("accepts root's claims about limits, priority and directory, but not about the user", () => {
   const claimed = encodeProgram(
     'arg=sh',
     'users=5:5:5',
@@ -104,15 +105,11 @@ test('root’s program says more of itself, but not which user it is', () => {
 });
 
 test.each([
-  ['it has become a setuid program', { Uid: '1000\t0\t0\t0' }, refusalLike('mixed-credentials')],
-  ['it has become a setgid program', { Gid: '100\t42\t42\t42' }, refusalLike('mixed-credentials')],
-  ['it has become another user’s', { Uid: '0\t0\t0\t0' }, refusalLike('mixed-credentials')],
-  [
-    'it has become a program with capabilities',
-    { CapPrm: '0000000000002000' },
-    refusalLike('extra-linux-capabilities'),
-  ],
-])('who made the connection does not speak for it when %s', (_label, changes, expected) => {
+  ['a setuid program', { Uid: '1000\t0\t0\t0' }, refusalLike('mixed-credentials')],
+  ['a setgid program', { Gid: '100\t42\t42\t42' }, refusalLike('mixed-credentials')],
+  ['a process of another user', { Uid: '0\t0\t0\t0' }, refusalLike('mixed-credentials')],
+  ['a program with capabilities', { CapPrm: '0000000000002000' }, refusalLike('extra-linux-capabilities')],
+])('refuses the launch if the process that connected has since become %s', (_label, changes, expected) => {
   expect(
     withKernelCredentials(encodeProgram('arg=sh', 'leads=none'), kernelState(changes), USER),
   ).toMatchObject({
@@ -121,7 +118,7 @@ test.each([
   });
 });
 
-test('who sits at a machine has a capability of systemd’s, and begins programs elsewhere all the same', () => {
+test('accepts CAP_WAKE_ALARM, which systemd gives to local login sessions', () => {
   const wakeAlarm = '0000000800000000';
   expect(
     strings(
@@ -136,7 +133,7 @@ test('who sits at a machine has a capability of systemd’s, and begins programs
   );
 });
 
-test('securebits are believed of nobody who could not set them', () => {
+test('accepts claimed securebits only from a process that could have set them', () => {
   expect(
     withKernelCredentials(encodeProgram('arg=sh', 'secure=4:0', 'leads=none'), kernelState(), USER),
   ).toMatchObject({

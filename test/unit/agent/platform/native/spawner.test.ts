@@ -1,4 +1,5 @@
-// Programs that krg-spawn starts for the agent are as those that a fork of it would start.
+// Tests that programs started through krg-spawn behave like programs that the agent forks itself. krg-spawn
+// is a small helper that avoids the cost of forking Node.js.
 import { once } from 'node:events';
 import fs, { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,8 +15,8 @@ const SPAWN_METHODS: readonly (readonly [string, StartProgram])[] = [
   ['a fork', startByFork],
 ];
 
-describe.each(SPAWN_METHODS)('by %s', (_name, start) => {
-  test('a program has its words, its variables and the streams that were wanted', async () => {
+describe.each(SPAWN_METHODS)('started by %s', (_name, start) => {
+  test('a program gets its arguments, its environment and the requested streams', async () => {
     const script = 'read -r line; echo "$line $1 $ADDED $PATH"; echo wrong >&2; readlink /proc/self/fd/2 >&2';
     const { stdin, stdout, stderr, ended } = await start('sh', ['-c', script, 'sh', 'ä b'], {
       streams: ['stdin', 'stdout', 'stderr'],
@@ -27,7 +28,7 @@ describe.each(SPAWN_METHODS)('by %s', (_name, start) => {
     expect(await ended).toEqual({ code: 0, signal: null });
   });
 
-  test('what was not wanted leads nowhere, and what it wrote before it ended is there', async () => {
+  test('a program gets /dev/null for other streams, and its output is readable after the exit', async () => {
     const { stdout, ended } = await start('sh', ['-c', 'readlink /proc/self/fd/0 /proc/self/fd/2; exit 7'], {
       streams: ['stdout'],
     });
@@ -35,18 +36,18 @@ describe.each(SPAWN_METHODS)('by %s', (_name, start) => {
     expect(await ended).toEqual({ code: 7, signal: null });
   });
 
-  test('it is ended by a signal, and its end is told', async () => {
+  test('a program can be killed, and the signal is reported', async () => {
     const { kill, ended } = await start('sleep', ['60'], {});
     kill('SIGTERM');
     expect(await ended).toEqual({ code: null, signal: 'SIGTERM' });
     kill('SIGTERM');
   });
 
-  test('one that does not exist is an error with its code', async () => {
+  test('a missing program fails with ENOENT', async () => {
     await expect(start('/nowhere', [], { streams: ['stdout'] })).rejects.toMatchObject({ code: 'ENOENT' });
   });
 
-  test('a session of its own, and no signal blocked or ignored', async () => {
+  test('a program gets its own session, with no signal blocked or ignored', async () => {
     const { stdout } = await start('cat', ['/proc/self/stat', '/proc/self/status'], {
       streams: ['stdout'],
       ownSession: true,
@@ -58,7 +59,7 @@ describe.each(SPAWN_METHODS)('by %s', (_name, start) => {
   });
 });
 
-test('many at once are told apart, and nothing of them is left in krg-spawn', async () => {
+test('keeps concurrent programs separate, and leaks no descriptors in krg-spawn', async () => {
   const numbers = Array.from({ length: 100 }, (_, index) => String(index));
   const output = await Promise.all(
     numbers.map(async (number) => {
@@ -68,42 +69,46 @@ test('many at once are told apart, and nothing of them is left in krg-spawn', as
   );
   expect(output).toEqual(numbers.map((number) => `${number}\n`));
   const { stdout } = await spawner.start('sh', ['-c', 'ls /proc/$PPID/fd | wc -l'], { streams: ['stdout'] });
-  // Its own, and for a moment both ends of this one's pipe: a leak would be one more for each of the hundred.
+  // krg-spawn has its own descriptors, and briefly both ends of this program's pipe. A leak would add one
+  // descriptor for each of the 100 programs.
   expect(Number(await text(stdout))).toBeLessThan(20);
 });
 
 test.each([
   ['long', Array.from({ length: 12 }, () => 'x'.repeat(100_000))],
   ['many', Array.from({ length: 70_000 }, () => 'x')],
-])('a command line that is too %s for krg-spawn disturbs nobody', async (_label, args) => {
-  const { stdout, ended } = await spawner.start('sh', ['-c', 'echo $PPID; sleep 0.5; exit 3'], {
-    streams: ['stdout'],
-  });
-  const [spawnerPid] = (await once(stdout, 'data')) as [Buffer];
-  const large = await spawner.start('sh', ['-c', 'echo $#', 'sh', ...args], { streams: ['stdout'] });
-  expect(await text(large.stdout)).toBe(`${args.length}\n`);
-  expect(await ended).toEqual({ code: 3, signal: null });
-  expect(readFileSync(`/proc/${Number(spawnerPid)}/comm`, 'latin1')).toBe('krg-spawn\n');
-});
+])(
+  'starts a program whose arguments are too %s for krg-spawn without affecting other programs',
+  async (_label, args) => {
+    const { stdout, ended } = await spawner.start('sh', ['-c', 'echo $PPID; sleep 0.5; exit 3'], {
+      streams: ['stdout'],
+    });
+    const [spawnerPid] = (await once(stdout, 'data')) as [Buffer];
+    const large = await spawner.start('sh', ['-c', 'echo $#', 'sh', ...args], { streams: ['stdout'] });
+    expect(await text(large.stdout)).toBe(`${args.length}\n`);
+    expect(await ended).toEqual({ code: 3, signal: null });
+    expect(readFileSync(`/proc/${Number(spawnerPid)}/comm`, 'latin1')).toBe('krg-spawn\n');
+  },
+);
 
-test('one that cannot begin keeps no other from it', async () => {
+test('times out a start that hangs, and uses a new krg-spawn for the next program', async () => {
   const timedSpawner = new Spawner(join(__dirname, '../../../../../native/build'), 300);
   const { stdout } = await timedSpawner.start('sh', ['-c', 'echo $PPID'], { streams: ['stdout'] });
   const spawnerPid = Number(await text(stdout));
-  process.kill(spawnerPid, 'SIGSTOP'); // as while a program comes from a disk that does not answer
+  process.kill(spawnerPid, 'SIGSTOP'); // like an exec from an unresponsive disk
   await expect(timedSpawner.start('true', [], {})).rejects.toMatchObject({ code: 'ETIMEDOUT' });
   const next = await timedSpawner.start('sh', ['-c', 'echo $PPID'], { streams: ['stdout'] });
   expect(Number(await text(next.stdout))).not.toBe(spawnerPid);
   timedSpawner.close();
 });
 
-test('a word with a NUL in it is no two words', async () => {
+test('rejects an argument that contains a NUL instead of splitting the argument', async () => {
   await expect(
     spawner.start('env', ['a\0LD_PRELOAD=x'], { environment: { ADDED: 'one' } }),
   ).rejects.toMatchObject({ code: 'ERR_INVALID_ARG_VALUE' });
 });
 
-test('what cannot be read for want of descriptors is an error, and no silence', async () => {
+test('reports an error instead of empty output if the agent runs out of descriptors', async () => {
   const open = jest.spyOn(fs, 'openSync').mockImplementation(() => {
     throw Object.assign(new Error('EMFILE: too many open files'), { code: 'EMFILE' });
   });
@@ -116,7 +121,7 @@ test('what cannot be read for want of descriptors is an error, and no silence', 
   }
 });
 
-test('krg-spawn is killed: what runs goes on until its end is told, and the next program starts', async () => {
+test('lets a running program finish if krg-spawn is killed, and still starts the next program', async () => {
   const { stdout, ended } = await spawner.start('sh', ['-c', 'echo $PPID; sleep 0.5; echo end'], {
     streams: ['stdout'],
   });

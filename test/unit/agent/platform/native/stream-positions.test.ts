@@ -1,4 +1,5 @@
-// Where streams stood when a program was saved, out of what its shim says.
+// Tests extracting the stream positions at a checkpoint from the STATE frames of the shim, the process that
+// relays the streams of a migrated process on the remote node.
 import { encodeFrame, FRAME, STATE_CONTINUES } from '../../../../../agent/platform/native/frames';
 import { encodeSaved, readStreamPositions } from '../../../../../agent/platform/native/stream-positions';
 
@@ -6,14 +7,17 @@ const u16 = (value: number): Buffer => Buffer.from(Uint16Array.of(value).buffer)
 const u32 = (value: number): Buffer => Buffer.from(Uint32Array.of(value).buffer);
 const u64 = (value: number): Buffer => Buffer.from(BigUint64Array.of(BigInt(value)).buffer);
 
-/** One entry of STATE: what was received and is not read, and what was written and is not acknowledged. */
+/**
+ * Builds one entry of a STATE frame, with the input that was received but not read, and the output that was
+ * written but not acknowledged.
+ */
 const entry = (channel: number, received: number, unread: string, tempDir: number, unsent: string): Buffer =>
   Buffer.concat([
     ...[u16(channel), Buffer.of(0), u64(received), u32(unread.length), Buffer.from(unread)],
     ...[u64(tempDir), u32(unsent.length), Buffer.from(unsent)],
   ]);
 
-test('a stream stands behind what was given and said, however many entries tell it', () => {
+test('computes the position after all received input and written output, across several entries', () => {
   const first = [u32(STATE_CONTINUES), u16(1), entry(0, 10, 'abc', 0, '')];
   const last = [u16(1), u32(65_601), u32(4), u16(2), entry(0, 14, 'defg', 0, ''), entry(3, 0, '', 100, 'xy')];
   const states = [first, last].map((parts) => encodeFrame(FRAME.state, Buffer.concat(parts)));
@@ -23,7 +27,7 @@ test('a stream stands behind what was given and said, however many entries tell 
   ]);
 });
 
-test('deputies hear it in their own form', () => {
+test('encodes the positions in the format that deputies expect', () => {
   const said = encodeSaved('restarted', 7, [{ channel: 3, inputBytes: 1, outputBytes: 2 }]);
   expect(said).toEqual(Buffer.concat([Buffer.of(2), u32(7), u16(3), u64(1), u64(2)]));
 });

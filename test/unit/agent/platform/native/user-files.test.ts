@@ -1,4 +1,5 @@
-// What krg-user-files tells of files that belong to users, and that it waits for nobody.
+// Tests krg-user-files, the helper that inspects users' files and processes for the agent. A user must not be
+// able to block or deceive the helper.
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -27,12 +28,12 @@ beforeEach(() => {
 afterEach(() => rmSync(directory, { recursive: true }));
 afterAll(() => files.close());
 
-test('words of other nodes bring no question of their own', async () => {
+test('rejects an argument with a NUL, with which another node could inject a request', async () => {
   const injected = '0.11=1\0\0boot-id\0';
   await expect(files.run(['options', `${process.pid}:0`, injected])).rejects.toThrow('contains a NUL byte');
 });
 
-test('a name is looked up with the rights of its user, below the directory that stands for /', async () => {
+test("looks up a path with the user's credentials, confined to the given root directory", async () => {
   mkdirSync(join(directory, 'private'), { mode: 0o700 });
   writeFileSync(join(directory, 'private/file'), 'x');
   writeFileSync(join(directory, 'tool'), '#!/bin/sh\n', { mode: 0o755 });
@@ -45,17 +46,18 @@ test('a name is looked up with the rights of its user, below the directory that 
   expect((await files.find(null, directory, ['/private/file']))[0]).toMatchObject({ sizeBytes: 1 });
 });
 
-test('nobody waits for the writer of a FIFO', async () => {
+test('does not block on a FIFO without a writer', async () => {
   execFileSync('mkfifo', [join(directory, 'fifo')]);
   const [fifo] = await files.find(null, '/', [join(directory, 'fifo')], true);
   expect(fifo?.head).toHaveLength(0);
 });
 
-test('which descriptors are one open file, of thousands at once', async () => {
+test('finds the descriptors that share an open file description, among thousands', async () => {
   const path = join(directory, 'file');
   writeFileSync(path, '');
   const opened = Array.from({ length: 2000 }, () => openSync(path, 'r'));
-  const reopened = openSync(`/proc/self/fd/${opened[7] ?? 0}`, 'r'); // another open file of the same name
+  // the same file, but a new open file description
+  const reopened = openSync(`/proc/self/fd/${opened[7] ?? 0}`, 'r');
   const descriptors = [...opened, reopened, opened[7], opened[1999]].map((fd) => `${process.pid} ${fd ?? 0}`);
   const [first = []] = await files.compare([descriptors.join(' ')]);
   expect(first.slice(-3)).toEqual([2000, 7, 1999]);
@@ -63,7 +65,7 @@ test('which descriptors are one open file, of thousands at once', async () => {
   for (const fd of [...opened, reopened]) closeSync(fd);
 });
 
-test('what is no terminal has no settings, and a time is read where it stands', async () => {
+test('reads terminal settings only from a terminal, and reads a timespec from process memory', async () => {
   const script = `
 import ctypes, os, pty, time
 master, slave = pty.openpty()
@@ -85,7 +87,7 @@ time.sleep(60)`;
   child.kill();
 });
 
-test('nobody says by the name of his socket what another one is', async () => {
+test('does not let a crafted socket name forge the entry of another socket', async () => {
   const script = `
 import socket, time
 one, other = socket.socketpair()

@@ -1,4 +1,5 @@
-// An hour of a node, within bounds.
+// Tests a node's bounded history of the last hour: the load at five-second intervals, and a span for each
+// period in which a process was busy.
 import {
   sliceHistory,
   LoadHistory,
@@ -13,7 +14,7 @@ const activeProcess = (pid: number, overrides: Partial<ActiveProcess> = {}): Act
   ...overrides,
 });
 
-/** One sample a second, with what computes then. */
+/** Records one sample per second from `fromS` up to but excluding `toS`, with the given busy processes. */
 function recordSamples(
   history: LoadHistory,
   fromS: number,
@@ -25,7 +26,7 @@ function recordSamples(
     history.record(load, () => activeProcesses, START_MS + 1000 * second);
 }
 
-test('an hour of load, each sample the mean of five seconds', () => {
+test('keeps one hour of load as five-second averages', () => {
   const history = new LoadHistory();
   recordSamples(history, 0, 5000, 1);
   recordSamples(history, 5000, 5010, 3);
@@ -33,10 +34,11 @@ test('an hour of load, each sample the mean of five seconds', () => {
   expect(loadCenti).toHaveLength(720);
   expect(intervalMs).toBe(5000);
   expect(Number(startMs) + 719 * 5000).toBe(START_MS + 5_005_000);
-  expect(loadCenti.slice(-3)).toEqual([100, 140, 300]); // the first second of a sample belongs to the one before
+  // The value 140 averages four seconds at load 1 with the first second at load 3.
+  expect(loadCenti.slice(-3)).toEqual([100, 140, 300]);
 });
 
-test('a gap repeats what was before it, and a clock that was put back begins anew', () => {
+test('fills a gap with the previous value, and restarts when the clock is set back', () => {
   const history = new LoadHistory();
   recordSamples(history, 0, 10, 1);
   recordSamples(history, 60, 61, 2);
@@ -46,7 +48,7 @@ test('a gap repeats what was before it, and a clock that was put back begins ane
   expect(history.query(1, ALL_QUERY)).toMatchObject({ startMs: START_MS + 30_000, loadCenti: [500] });
 });
 
-test('who computed when, and how much; who goes on has no end', () => {
+test('records when and how much each process was busy, and leaves ongoing spans open', () => {
   const history = new LoadHistory();
   recordSamples(history, 0, 60, 1, [activeProcess(7), activeProcess(8, { demand: 2 })]);
   recordSamples(history, 60, 100, 1, [activeProcess(8, { demand: 4, rssBytes: 5000 })]);
@@ -64,14 +66,14 @@ test('who computed when, and how much; who goes on has no end', () => {
   expect(laterWindow).toMatchObject({ startMs: START_MS + 70_000, loadCenti: [100, 100, 100] });
 });
 
-test('a number that another program has got is another span', () => {
+test('starts a new span when another program reuses a PID', () => {
   const history = new LoadHistory();
   recordSamples(history, 0, 20, 1, [activeProcess(7)]);
   recordSamples(history, 20, 40, 1, [activeProcess(7, { comm: 'make' })]);
   expect(history.query(1, ALL_QUERY).spans?.map(({ comm }) => comm)).toEqual(['awk', 'make']);
 });
 
-test('whatever a user starts, it stays within its bounds, and keeps what computed most', () => {
+test('stays bounded under any workload and keeps the spans with the most CPU use', () => {
   const history = new LoadHistory();
   recordSamples(history, 0, 600, 1, [activeProcess(1, { comm: 'long'.repeat(1000) })]);
   for (let round = 0; round < 20; round++) {
@@ -85,7 +87,7 @@ test('whatever a user starts, it stays within its bounds, and keeps what compute
   expect(spans.find(({ pid }) => pid === 1)?.comm).toHaveLength(64);
 });
 
-test('what has ended more than an hour ago is forgotten', () => {
+test('forgets spans that ended more than an hour ago', () => {
   const history = new LoadHistory();
   recordSamples(history, 0, 20, 1, [activeProcess(7)]);
   recordSamples(history, 20, 3700, 1);

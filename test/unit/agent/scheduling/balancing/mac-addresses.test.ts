@@ -1,4 +1,5 @@
-// The network cards of machines that are off, over a restart of the agent.
+// Tests the store of the nodes' MAC addresses, which lets a restarted agent send Wake-on-LAN packets to
+// machines that are powered off.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { formatMac, MacAddressStore } from '../../../../../agent/scheduling/balancing/mac-addresses';
@@ -8,7 +9,7 @@ const MAC = '52:54:00:12:34:56';
 const directory = scratchDirectory();
 afterAll(() => directory.remove());
 
-test('what was told is known to the next agent, and what is not told any more stays', () => {
+test('keeps addresses across restarts and when no longer reported, and tolerates a corrupt file', () => {
   const file = join(directory.path, 'network-cards.json');
   new MacAddressStore(file).persist(new Map([[2, MAC]]));
   const restarted = new MacAddressStore(file);
@@ -27,7 +28,7 @@ test('what was told is known to the next agent, and what is not told any more st
   expect(new MacAddressStore(file).get(2)).toBe('');
 });
 
-test('a card has six bytes, whatever others tell', () => {
+test('rejects a MAC address that is not six bytes long', () => {
   expect(formatMac(Buffer.from('525400123456', 'hex'))).toBe(MAC);
   expect([0, 5, 7, 5000].map((size) => formatMac(Buffer.alloc(size)))).toEqual(['', '', '', '']);
 });

@@ -1,4 +1,5 @@
-// What a node says of itself besides its load: its speed, and whether somebody sits there.
+// Tests the measurements that a node provides to the scheduler besides its load: CPU speed, the presence of
+// an interactive user, and process I/O.
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -10,7 +11,7 @@ import {
 import { loginTerminals, UserPresence, readSession } from '../../../../../agent/platform/linux/user-presence';
 import { readIoBytes } from '../../../../../agent/platform/linux/proc/threads';
 
-test('a node is measured once for each kind of CPU, by its best round', () => {
+test('benchmarks each CPU model once and uses the fastest round', () => {
   const stateDir = mkdtempSync(join(tmpdir(), 'krg-calibration-'));
   let rounds = 0;
   const measure = (): number => [50, 24, 30][rounds++ % 3] ?? 0;
@@ -29,7 +30,7 @@ test('a node is measured once for each kind of CPU, by its best round', () => {
   }
 });
 
-test('a kernel that counts CPU time coarsely makes no node infinitely fast, nor one that is remembered as such', () => {
+test('never yields an infinite speed from coarse CPU time accounting or from a stored result', () => {
   const stateDir = mkdtempSync(join(tmpdir(), 'krg-calibration-'));
   let rounds = 0;
   const measureCoarsely = (): number => (rounds++ % 3 === 0 ? 3 * REFERENCE_ROUND_MS : 0);
@@ -44,17 +45,17 @@ test('a kernel that counts CPU time coarsely makes no node infinitely fast, nor 
   }
 });
 
-test('this machine has a speed', () => {
+test('measures a positive speed on this machine', () => {
   const stateDir = mkdtempSync(join(tmpdir(), 'krg-calibration-'));
   try {
     expect(calibrate(stateDir).speed).toBeGreaterThan(0);
   } finally {
     rmSync(stateDir, { recursive: true });
   }
-  expect(speedFromRoundMs(1e9)).toBe(0.01); // never 0, which would divide by nothing
+  expect(speedFromRoundMs(1e9)).toBe(0.01); // never 0, because the speed is used as a divisor
 });
 
-test('of utmp only logins count', () => {
+test('counts only login records in utmp', () => {
   const utmpRecord = (type: number, line: string): Buffer => {
     const bytes = Buffer.alloc(384);
     bytes.writeInt16LE(type, 0);
@@ -75,7 +76,7 @@ test('of utmp only logins count', () => {
   expect(loginTerminals(Buffer.alloc(0))).toEqual([]);
 });
 
-test('of sessions a screen that is in use counts, a locked or idle one does not', () => {
+test('counts an active desktop session, but not a locked, idle or greeter session', () => {
   const graphicalSession = 'UID=1000\nACTIVE=1\nTYPE=wayland\nCLASS=user\nSEAT=seat0\n';
   expect(readSession(graphicalSession)).toEqual({ terminal: '', isActiveDesktop: true });
   expect(readSession(`${graphicalSession}LOCKED_HINT=1\n`).isActiveDesktop).toBe(false);
@@ -87,12 +88,12 @@ test('of sessions a screen that is in use counts, a locked or idle one does not'
   });
 });
 
-test('the configuration has the last word on people', () => {
+test('lets the configuration override the detection of an interactive user', () => {
   expect(new UserPresence('yes').isPresent(0)).toBe(true);
   expect(new UserPresence('no').isPresent(0)).toBe(false);
 });
 
-test('bytes read and written are counted, of processes that live', () => {
+test('reads the I/O byte count of a live process, and none for a missing process', () => {
   expect(readIoBytes(process.pid)).toBeGreaterThan(0);
   expect(readIoBytes(2 ** 22 + 1)).toBeUndefined();
 });

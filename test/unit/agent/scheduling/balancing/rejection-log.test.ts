@@ -1,4 +1,4 @@
-// What is kept and told of nodes that had no room.
+// Tests how the scheduler stores and logs rejections by target nodes that had no capacity for a process.
 import { RejectionLog } from '../../../../../agent/scheduling/balancing/reservation-rpc';
 
 const journalLines: string[] = [];
@@ -7,7 +7,7 @@ const createLog = (): RejectionLog => {
   return new RejectionLog({ add: (kind, text) => void journalLines.push(`${kind} ${text}`) });
 };
 
-test('it is told once while it stays the same but for its figures, and kept as it was last', () => {
+test('logs a repeated rejection once if only its numbers change, and stores the latest', () => {
   const rejections = createLog();
   rejections.logAndStore(7, { node: 'n2', reason: 'n2 has 2.0 runnable by now', timeMs: 0 });
   rejections.logAndStore(7, { node: 'n2', reason: 'n2 has 3.1 runnable by now', timeMs: 500 });
@@ -25,7 +25,7 @@ test('it is told once while it stays the same but for its figures, and kept as i
   ]);
 });
 
-test('why a move was not made is kept and not told again', () => {
+test('stores the reason for a failed migration without logging it again', () => {
   const rejections = createLog();
   rejections.store(7, {
     node: 'n2',
@@ -39,7 +39,7 @@ test('why a move was not made is kept and not told again', () => {
   ]);
 });
 
-test('of one that is gone nothing is kept, nor of more than some hundreds', () => {
+test('forgets a process on request, and keeps only a few hundred processes', () => {
   const rejections = createLog();
   for (let pid = 1; pid <= 600; pid += 1)
     rejections.logAndStore(pid, { node: 'n2', reason: 'no', timeMs: pid });

@@ -1,5 +1,5 @@
-// Settings made by hand outlive the agent and the machine, and no file of theirs keeps an agent from
-// starting.
+// Tests the storage of scheduler settings made with `krgadm scheduler`. The settings survive agent restarts
+// and reboots, and a bad settings file never prevents the agent from starting.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -21,7 +21,7 @@ function loadSettings(fixedOptions = {}): SchedulerSettings {
   return new SchedulerSettings(config as Config, () => ({ speed: 1, reason: 'measured' }), fixedOptions);
 }
 
-test('what was set is there again', () => {
+test('restores saved settings after a restart', () => {
   const first = loadSettings();
   const changed = first.validate([
     { name: 'policy', value: 'none' },
@@ -41,7 +41,7 @@ test('what was set is there again', () => {
   ]).toEqual(['none', 2, false, 2.5, []]);
 });
 
-test('what this version does not know or take is left out and named, the rest holds', () => {
+test('drops and reports unknown or invalid stored settings, and keeps the rest', () => {
   loadSettings();
   writeFileSync(
     join(directory, 'scheduler/1.json'),
@@ -60,7 +60,7 @@ test('what this version does not know or take is left out and named, the rest ho
   expect(droppedNames).toEqual(['policy', 'reserve', 'gone', 'reservation-ms']);
 });
 
-test('what is fixed on a node stays, whatever is set', () => {
+test('does not let a setting override an option that is fixed on the node', () => {
   const settings = loadSettings({ pull: false });
   const changed = settings.validate([
     { name: 'pull', value: 'on' },
@@ -71,7 +71,7 @@ test('what is fixed on a node stays, whatever is set', () => {
   expect([settings.policy.pull, settings.policy.migrationAttempts]).toEqual([false, 2]);
 });
 
-test('a file that cannot be read is as none', () => {
+test('falls back to the defaults when the file is corrupt', () => {
   loadSettings();
   writeFileSync(join(directory, 'scheduler/1.json'), '{');
   const { policyName, droppedNames } = loadSettings();

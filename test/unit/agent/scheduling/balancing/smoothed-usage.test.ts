@@ -1,10 +1,12 @@
-// What a process wants and gets, as whoever watches is told.
+// Tests the smoothing of a process's CPU demand (runnable threads) and CPU use for monitoring clients.
 import { SmoothedUsage } from '../../../../../agent/scheduling/balancing/smoothed-usage';
 import type { Usage } from '../../../../../scheduler/load/samples';
 
 const PID = 77;
 
-/** What is told of a process after each of these seconds; undefined: it does next to nothing. */
+/**
+ * Returns the smoothed usage of one process after each sample, or undefined while the process counts as idle.
+ */
 function smoothSamples(samples: readonly Usage[], periodMs = 1000): (Usage | undefined)[] {
   const smoother = new SmoothedUsage();
   smoother.record(new Map(), 0);
@@ -17,7 +19,7 @@ function smoothSamples(samples: readonly Usage[], periodMs = 1000): (Usage | und
 const usageSample = (runnable: number, cpus = runnable): Usage => ({ runnable, cpus });
 const repeat = (usage: Usage, times: number): Usage[] => Array.from({ length: times }, () => usage);
 
-test('one of four loops on a CPU wants a whole one within seconds, and gets a quarter', () => {
+test('converges within seconds to demand 1 and use 0.25 for one of four busy loops on a CPU', () => {
   const [first, second, ...later] = smoothSamples([
     usageSample(0.4, 0.1),
     ...repeat(usageSample(1, 0.25), 5),
@@ -28,7 +30,7 @@ test('one of four loops on a CPU wants a whole one within seconds, and gets a qu
   expect(later.at(-1)?.cpus).toBeCloseTo(0.25, 1);
 });
 
-test.each([1000, 250])('a short burst is nothing to speak of, with a sample every %i ms', (periodMs) => {
+test.each([1000, 250])('ignores a short burst when sampling every %i ms', (periodMs) => {
   const burst = usageSample(60 / periodMs);
   expect(smoothSamples([burst, ...repeat(usageSample(0), 3)], periodMs)).toEqual([
     undefined,
@@ -38,7 +40,7 @@ test.each([1000, 250])('a short burst is nothing to speak of, with a sample ever
   ]);
 });
 
-test('who computes a little now and then neither comes nor goes all the time', () => {
+test('does not flap when a process is intermittently busy', () => {
   const samples = smoothSamples(
     Array.from({ length: 60 }, (_, second) => usageSample(second % 2 === 0 ? 0.1 : 0.02)),
   );
@@ -48,7 +50,7 @@ test('who computes a little now and then neither comes nor goes all the time', (
   expect(changes.length).toBeLessThanOrEqual(1);
 });
 
-test('who has stopped is forgotten within seconds, and who has ended at once', () => {
+test('forgets an idle process within seconds, and an exited process immediately', () => {
   const samples = smoothSamples([...repeat(usageSample(1), 10), ...repeat(usageSample(0), 15)]);
   expect(samples[11]).toBeDefined();
   expect(samples.at(-1)).toBeUndefined();

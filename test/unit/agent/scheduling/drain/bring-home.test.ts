@@ -1,10 +1,14 @@
-// Processes that are fetched home while something else is done to them.
+// Tests how a node brings its migrated processes back home when those migrations are refused, for example
+// because another migration is in progress.
 import type { DrainEvent, Refusal } from '../../../../../proto';
 import { bringHome } from '../../../../../agent/scheduling/drain/bring-home';
 
 const PID = 65601;
 
-/** What is reported of one process whose moves end as `answers` say, one after the other. */
+/**
+ * Returns the events reported for one process whose successive migration attempts end with `outcomes`. An
+ * undefined outcome means success.
+ */
 async function reportsFor(outcomes: readonly (Refusal | undefined)[]): Promise<DrainEvent[]> {
   const remaining = [...outcomes];
   const reports: DrainEvent[] = [];
@@ -20,7 +24,7 @@ async function reportsFor(outcomes: readonly (Refusal | undefined)[]): Promise<D
   return reports;
 }
 
-test('a process that is being moved is waited for, however often that is said', async () => {
+test('keeps retrying while the process is busy with another migration', async () => {
   const busy: Refusal = { kind: 'busy', message: `${PID} is being moved already` };
   expect(await reportsFor([busy, busy, busy, undefined])).toEqual([
     { treeCount: 1 },
@@ -28,7 +32,7 @@ test('a process that is being moved is waited for, however often that is said', 
   ]);
 });
 
-test('what cannot come is told with its reason, after three tries', async () => {
+test('reports the reason after three refused attempts', async () => {
   const refusal: Refusal = { kind: 'cannot-move', message: 'no' };
   expect(await reportsFor([refusal, refusal, refusal, undefined])).toEqual([
     { treeCount: 1 },

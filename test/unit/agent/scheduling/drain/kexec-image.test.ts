@@ -1,10 +1,10 @@
-// What a node says that is told to start another image.
+// Tests how a node validates a request to boot a new system image with kexec (`krgadm netboot update`).
 import { checkBootImage } from '../../../../../agent/scheduling/drain/kexec-image';
 import { refusalLike } from '../../../../helpers/refusal-matchers';
 
 const CHECKSUM = 'a'.repeat(64);
 
-test('one with a disk starts none, and nobody has words of his own run by naming one', () => {
+test('refuses on a node that is not diskless, and rejects command injection in the image specification', () => {
   expect(checkBootImage(`10.0.0.1:69 0.1.0-3e2832ee3c42 ${CHECKSUM}`, 'n2')).toEqual(
     refusalLike('not-booted-from-image', 'n2'),
   );

@@ -1,4 +1,5 @@
-// A host whose root is somebody else, while nodes are emptied or the cluster ends: it keeps neither waiting.
+// Tests that an untrusted node, where someone else may have root access, cannot block a drain (the migration
+// of all processes off a node) or the shutdown of the cluster.
 import { Duplex } from 'node:stream';
 import { ok } from '../../../../../proto/errors';
 import type { DrainEvent, DrainRequest__Output } from '../../../../../proto';
@@ -7,7 +8,7 @@ import type { ClusterContext } from '../../../../../agent/cluster/membership/clu
 import { PowerControl } from '../../../../../agent/scheduling/drain/power';
 import { refusalLike } from '../../../../helpers/refusal-matchers';
 
-// Nothing is ended: what would come before that never does.
+// These mocks prevent a real shutdown: the delay that precedes the shutdown never ends.
 jest.mock('node:timers/promises', () => ({ setTimeout: () => new Promise(() => undefined) }));
 jest.mock('../../../../../agent/scheduling/drain/shutdown', () => ({
   POWER_ACTIONS: ['poweroff'],
@@ -17,13 +18,16 @@ jest.mock('../../../../../agent/scheduling/drain/shutdown', () => ({
 const UNTRUSTED_NODE = { id: 2, name: 'n2', isUntrusted: true };
 type Stream = Duplex & { cancel: () => void };
 
-/** Ends with an error when it is cancelled, as a call does. */
+/** Creates a stream that fails with an error when cancelled, like a gRPC call. */
 function newStream(): Stream {
   const stream = new Duplex({ objectMode: true, read: () => undefined, write: (_chunk, _, done) => done() });
   return Object.assign(stream, { cancel: () => stream.destroy(new Error('cancelled')) });
 }
 
-/** What root's tool hears when the host answers with these events and then falls silent. */
+/**
+ * Requests a drain of the untrusted node, which replies with `events` and then stays silent. Returns the
+ * array that collects the events sent to the administrator's CLI.
+ */
 function drainEvents(request: object, events: readonly (DrainEvent | 'end')[]): readonly DrainEvent[] {
   const [clientStream, remoteStream, received] = [newStream(), newStream(), [] as DrainEvent[]];
   clientStream.write = (event: DrainEvent) => received.push(event) > 0;
@@ -41,7 +45,7 @@ function drainEvents(request: object, events: readonly (DrainEvent | 'end')[]): 
 beforeEach(() => jest.useFakeTimers({ doNotFake: ['nextTick'] }));
 afterEach(() => jest.useRealTimers());
 
-test('one that never says that it is empty is not awaited for ever; one that is stays so', async () => {
+test('times out if an untrusted node never finishes draining, but not after it has finished', async () => {
   const silent = drainEvents({ cordon: true }, [{ nodeName: 'n2' }]);
   const drained = drainEvents({ cordon: true }, [{ done: true }]);
   await jest.advanceTimersByTimeAsync(3_600_000);
@@ -51,7 +55,7 @@ test('one that never says that it is empty is not awaited for ever; one that is 
   expect(drained).toEqual([{ done: true }]);
 });
 
-test('when all processes go home the others go on without its answer', async () => {
+test('continues without the reply of an untrusted node when all processes are brought home', async () => {
   const refusal = { kind: 'busy', message: 'no' };
   const silent = drainEvents({ allGoHome: true }, []);
   await jest.advanceTimersByTimeAsync(3_600_000);
@@ -62,8 +66,18 @@ test('when all processes go home the others go on without its answer', async () 
 });
 
 test.each([
-  ['a host that will not end is left as it is', true, { unreachable: ['n2'] }, ['ask 2', 'ask 3', 'end 3']],
-  ['a node that will not end keeps the others up', false, { refusal: { message: 'no' } }, ['ask 2', 'ask 3']],
+  [
+    'skips an untrusted node that refuses to shut down',
+    true,
+    { unreachable: ['n2'] },
+    ['ask 2', 'ask 3', 'end 3'],
+  ],
+  [
+    'aborts the cluster shutdown when a trusted node refuses',
+    false,
+    { refusal: { message: 'no' } },
+    ['ask 2', 'ask 3'],
+  ],
 ])('%s', async (_label, isUntrusted, expectedReply, expectedCalls) => {
   const calls: string[] = [];
   const otherNodes = [

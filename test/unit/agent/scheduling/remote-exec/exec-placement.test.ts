@@ -1,4 +1,5 @@
-// Which programs have DISTANT_FORK, by the cgroup they are in, and where they may begin.
+// Tests the placement of programs at execve. The DISTANT_FORK capability, which is encoded in the name of a
+// process's cgroup, allows the scheduler to start the process's next program on another node.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ExecPlacement, grantsDistantFork } from '../../../../../agent/scheduling/remote-exec/exec-placement';
@@ -12,7 +13,7 @@ const cgroup = (changes: readonly SetChange[], locked = false): string => {
   return encodeSets(65_601, sets.ok ? sets.value : defaultSets(), locked, 7);
 };
 
-test("a cgroup gives DISTANT_FORK to its owner or to the owner's children, unless they are locked", () => {
+test('detects DISTANT_FORK in the effective or inheritable set of a cgroup, unless it is locked', () => {
   expect(grantsDistantFork(cgroup([]))).toBe(false);
   expect(grantsDistantFork(cgroup([{ setName: 'effective', spec: '+DISTANT_FORK' }]))).toBe(true);
   expect(grantsDistantFork(cgroup([{ setName: 'inheritableEffective', spec: '+DISTANT_FORK' }]))).toBe(true);
@@ -22,7 +23,11 @@ test("a cgroup gives DISTANT_FORK to its owner or to the owner's children, unles
   expect(grantsDistantFork('somebody-elses')).toBe(false);
 });
 
-/** How a place is looked for when one of these is executed next, after others of its name computed for `workMs`. */
+/**
+ * Simulates an execve of a program whose previous run used `workMs` of CPU time, and returns a label for the
+ * placement method used. A long-running program is restricted to nodes with compatible CPU features, so that
+ * the program can later migrate back to its home node.
+ */
 async function placementStrategy(workMs: number): Promise<string> {
   const scratch = scratchDirectory();
   const record = cgroup([{ setName: 'effective', spec: '+DISTANT_FORK' }]);
@@ -59,7 +64,7 @@ async function placementStrategy(workMs: number): Promise<string> {
   }
 }
 
-test('what ends soon begins on any CPU, what may want to come home only where it could', async () => {
+test('places a short-lived program on any CPU, and a long-lived one only where it can migrate home from', async () => {
   expect(await placementStrategy(5000)).toBe('any CPU');
   expect(await placementStrategy(600_000)).toBe('CPUs it could come home from');
 });

@@ -1,4 +1,6 @@
-// What a program that is born on another node takes along: descriptors, files, interpreters.
+// Tests how remote exec (starting a program on another node) describes a program's file descriptors,
+// arguments, executable and interpreters. A channel is a pipe, socket or terminal that is relayed between the
+// home node and the program.
 import { chmodSync, mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -54,7 +56,7 @@ function channel(overrides: Partial<ChannelPlan>): ChannelPlan {
   };
 }
 
-test('ends of channels, each descriptor by its direction; both ends of one pipe are two', () => {
+test('maps descriptors to channels by direction, so the two ends of a pipe use two channels', () => {
   const channels = [
     channel({}),
     channel({ id: 1, direction: 'out' }),
@@ -73,7 +75,7 @@ test('ends of channels, each descriptor by its direction; both ends of one pipe 
   });
 });
 
-test('of home, for a program that sees other files: streams, one for each open file', () => {
+test('relays each open file as a stream when the target cannot see the files of the home node', () => {
   const openFds = [
     fd(0, '/home/list', { pos: 7 }),
     fd(1, '/home/log', { flags: 0o2001 }),
@@ -105,7 +107,7 @@ test('of home, for a program that sees other files: streams, one for each open f
   });
 });
 
-test('files by name and offset, also those shared with others; one open file is opened once', () => {
+test('reopens files by path and offset, even shared files, and opens duplicated descriptors once', () => {
   const openFds = [
     fd(0, '/dev/null', { mode: DEVICE }),
     fd(1, '/tmp/a log', { flags: 0o2001, pos: 12 }),
@@ -126,14 +128,14 @@ test.each([
   ['anon_inode:[eventfd]', { mode: 0o600 }],
   ['pipe:[5]', { mode: PIPE }],
   ['/dev/ptmx', { mode: DEVICE }],
-])('%s cannot be opened by name', (link, overrides) => {
+])('refuses %s, which cannot be reopened by path', (link, overrides) => {
   expect(encodeDescriptors([fd(4, link, overrides)], [], new Map())).toMatchObject({
     ok: false,
     error: refusalLike('launch-descriptor-without-path', link, 4),
   });
 });
 
-test('a program is read as far as the home must know it, and carried whole', () => {
+test('parses only the program fields that the home node needs, and forwards the full text', () => {
   const text = Buffer.from(
     'arg=/opt/bin/a-rather-long-name\0arg=PATH=/x\0env=A=\nB\0env=PATH=/one:/two\0cwd=/work\0nice=3\0',
   );
@@ -158,7 +160,7 @@ test('a program is read as far as the home must know it, and carried whole', () 
   expect(parseProgram(Buffer.alloc(0))).toBeUndefined();
 });
 
-describe('the files that a command begins with', () => {
+describe('resolving the executables of a command', () => {
   const directory = realpathSync(mkdtempSync(join(tmpdir(), 'krg-unit-')));
   const file = (name: string, text: string, mode = 0o755): string => {
     writeFileSync(join(directory, name), text);
@@ -180,7 +182,7 @@ describe('the files that a command begins with', () => {
       cwd: directory,
     });
 
-  test('a program in PATH or by name, through links, and what interprets it', async () => {
+  test('finds a program by PATH or by path, and follows symlinks and interpreters', async () => {
     const shell = file('shell', '\x7fELF');
     const script = file('script', `#!${shell} -e\n`);
     const env = file('env', '\x7fELF');
@@ -188,12 +190,12 @@ describe('the files that a command begins with', () => {
     symlinkSync(script, join(directory, 'link'));
     expect(await filesOfCommand('shell')).toEqual([shell]);
     expect(await filesOfCommand('./link')).toEqual([script, shell]);
-    // by the file, not by what it is called
+    // An explicit `file` takes precedence over argv[0].
     expect(await Promise.all(['shell', './link', 'none'].map(named))).toEqual([[shell], [script, shell], []]);
     expect(await filesOfCommand('second')).toEqual([second, env, script, shell]);
   });
 
-  test('none of what cannot be executed, and no end of interpreters that interpret each other', async () => {
+  test('finds nothing for a non-executable command, and terminates on an interpreter loop', async () => {
     file('plain', 'text', 0o644);
     mkdirSync(join(directory, 'folder'));
     const loop = file('loop', `#!${directory}/loop\n`);

@@ -1,7 +1,8 @@
-// What the programs of one user may have in the agent's memory before they begin elsewhere.
+// Tests the per-user quota on the agent's memory that krgrun requests may occupy before their programs start
+// on another node.
 import { LaunchQuota } from '../../../../../agent/scheduling/remote-exec/launch-quota';
 
-test('a user has one share for all his krgruns, and it is free again when they are gone', () => {
+test('shares one quota among all krgrun clients of a user, and frees it when they disconnect', () => {
   const quota = new LaunchQuota();
   const releases: (() => void)[] = [];
   const client = { onceClosed: (callback: () => void) => void releases.push(callback) };

@@ -1,4 +1,5 @@
-// Moves of krgruns that wait for them, or of what has taken their place.
+// Tests the fallback of remote exec in which the agent migrates the waiting krgrun process itself and then
+// signals the outcome. By that time, the process may have executed a different program.
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -6,7 +7,7 @@ import { join } from 'node:path';
 import { readStat } from '../../../../../agent/platform/linux/proc/proc';
 import { PreExecMigrations } from '../../../../../agent/scheduling/remote-exec/pre-exec-migrations';
 
-test('another program in the place of a krgrun is moved in the name of its user, and gets no signal', async () => {
+test('migrates with the permissions of the caller, and does not signal a program that has replaced krgrun', async () => {
   const state = mkdtempSync(join(tmpdir(), 'krg-moves-'));
   const program = spawn('sleep', ['100']);
   const { pid = 0 } = program;

@@ -1,4 +1,5 @@
-// The connection to a krgrun, or to whoever says that he is one.
+// Tests the agent's end of a connection from krgrun, the command that launches a program on another node. The
+// client is untrusted, because any local program can connect.
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { RunClient } from '../../../../../agent/scheduling/remote-exec/run-client';
@@ -18,7 +19,7 @@ afterEach(() => {
   listener.close();
 });
 
-test('lines and bytes come out whole however they were cut', async () => {
+test('reassembles lines and binary data regardless of chunk boundaries', async () => {
   const program = Buffer.alloc(100_000, 'a\n');
   krgrun.write('run a');
   setImmediate(() => krgrun.write('=1\n'));
@@ -30,7 +31,7 @@ test('lines and bytes come out whole however they were cut', async () => {
 });
 
 test.each([false, true])(
-  'who says much without a line is cut off (bytes may follow it: %s)',
+  'disconnects a client that sends an overlong line (binary data may follow: %s)',
   async (bytesMayFollow) => {
     krgrun.write(Buffer.alloc(1 << 20, 97));
     expect(await client.readLine(TIMEOUT_MS, bytesMayFollow)).toBeUndefined();

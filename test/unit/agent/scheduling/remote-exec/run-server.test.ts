@@ -1,5 +1,6 @@
-// A program that may not run at home begins elsewhere, also when the scheduler names no node: it goes by news
-// of the last two seconds.
+// Tests how the agent chooses a node for a krgrun request. A program whose node set excludes the home node
+// must start elsewhere even if the scheduler proposes no node, which can happen because the scheduler uses
+// only load reports from the last two seconds.
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { connect, createServer, type AddressInfo } from 'node:net';
@@ -32,8 +33,9 @@ const balancer = {
 afterAll(() => rmSync(state, { recursive: true }));
 
 /**
- * What a krgrun on n1 is answered, and where it is moved to before it begins: it has a child, so that it
- * cannot be born there.
+ * Sends a krgrun request to node n1, and returns the reply and the nodes to which krgrun was migrated. The
+ * fake krgrun has a child process, which rules out remote exec and forces a migration before the program
+ * starts.
  */
 async function sendRunRequest(
   line: string,
@@ -83,7 +85,7 @@ async function sendRunRequest(
   const krgrun = connect((listener.address() as AddressInfo).port, '127.0.0.1');
   krgrun.write(`${line}\n`);
   const reply = await text(krgrun);
-  await closed; // only then it is moved
+  await closed; // the migration starts only after the connection closes
   listener.close();
   return { reply, targets };
 }
@@ -92,21 +94,21 @@ test.each([
   ['allow=2,3,4', 'n2'],
   ['deny=1', 'n2'],
   ['deny=1,2', 'n3'],
-])('krgrun with %s begins on %s though the scheduler knows of none', async (sets, target) => {
+])('starts krgrun with %s on %s although the scheduler proposes no node', async (sets, target) => {
   expect(await sendRunRequest(`run pid=${PID} placement=auto ${sets}`)).toEqual({
     reply: 'wait\n',
     targets: [target],
   });
 });
 
-test('where none of them takes it, it is refused', async () => {
+test('refuses when no allowed node accepts the program', async () => {
   expect(await sendRunRequest(`run pid=${PID} placement=auto allow=4,5`)).toEqual({
     reply: expect.stringMatching(/^no \d+ .*\[no-allowed-node-available\]/),
     targets: [],
   });
 });
 
-test('the least burdened node has the least load for its CPUs and their speed', () => {
+test('finds the least loaded node relative to CPU count and speed', () => {
   expect([1, 2, 4].map((minId) => findLeastLoadedNode(balancer as never, (id) => id >= minId))).toEqual([
     1,
     2,
@@ -119,7 +121,7 @@ const MUST_LEAVE = { ...MAY_STAY, mayRunHere: false };
 
 test.each([
   ['home', MAY_STAY, 'user'],
-  ['home', MUST_LEAVE, 'user'], // who is told that it contradicts itself
+  ['home', MUST_LEAVE, 'user'], // the user then gets an error about the contradiction
   ['node', MUST_LEAVE, 'user'],
   ['distant', MUST_LEAVE, 'reserved'],
   ['auto', MAY_STAY, 'auto'],
@@ -131,6 +133,9 @@ test.each([
   ['auto', { ...MAY_STAY, isInJob: true }, 'nobody'],
   ['best', { ...MAY_STAY, isInJob: true }, 'best'],
   ['auto', { ...MUST_LEAVE, isInGuest: true, isLauncher: true }, 'best'],
-] as const)('with the wish %s, %j, its place is said by: %s', (request, situation, decider) => {
-  expect(choosePlacementSource(request, situation)).toBe(decider);
-});
+] as const)(
+  'for the placement %s in the situation %j, the node is chosen by: %s',
+  (request, situation, decider) => {
+    expect(choosePlacementSource(request, situation)).toBe(decider);
+  },
+);

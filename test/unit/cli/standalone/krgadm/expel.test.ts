@@ -1,4 +1,5 @@
-// krgadm nodes expel: what it prints and how it ends, against an agent with canned events.
+// Tests the output and exit status of `krgadm nodes expel`, which drains a node by migrating its processes
+// away. A fake agent (krgd) sends canned progress events.
 import type { DrainEvent, DrainRequest__Output } from '../../../../../proto';
 import { krgadm } from '../../../../../cli/standalone/krgadm/krgadm';
 import { runTool } from '../captured-terminal';
@@ -30,7 +31,7 @@ beforeEach(() => {
 
 const MIGRATED = { pid: 65602, comm: 'awk', target: 'beta' };
 
-test('says what went where and that the node is empty', async () => {
+test('reports the target of each process and that the node is drained', async () => {
   events = [{ nodeName: 'alpha' }, { treeCount: 1 }, MIGRATED];
   expect(await runTool(krgadm, ['nodes', 'expel'])).toEqual({
     status: 0,
@@ -40,7 +41,7 @@ test('says what went where and that the node is empty', async () => {
   expect(lastRequest).toMatchObject({ node: '', all: false });
 });
 
-test('what cannot move stays with its reason, which is no failure', async () => {
+test('reports why a non-migratable process stays, and still succeeds', async () => {
   events = [
     { nodeName: 'alpha' },
     { treeCount: 1 },
@@ -54,7 +55,7 @@ test('what cannot move stays with its reason, which is no failure', async () => 
   expect(lastRequest).toMatchObject({ node: 'alpha', all: true });
 });
 
-test('what could move and stays makes it fail', async () => {
+test('fails when a migratable process stays on the node', async () => {
   events = [
     { nodeName: 'alpha' },
     { treeCount: 2 },
@@ -67,7 +68,7 @@ test('what could move and stays makes it fail', async () => {
   });
 });
 
-test('what a program or another node calls itself draws nothing on the terminal', async () => {
+test('replaces control characters in process names, node names and reasons', async () => {
   const escapeSequence = '\u001b[2J';
   events = [
     { nodeName: `alpha${escapeSequence}` },
@@ -82,7 +83,7 @@ test('what a program or another node calls itself draws nothing on the terminal'
   });
 });
 
-test('a refusal is said as it stands', async () => {
+test('prints a refusal from the agent verbatim', async () => {
   events = [{ refusal: { kind: 'busy', message: 'alpha is being emptied already' } }];
   expect(await runTool(krgadm, ['nodes', 'expel'])).toEqual({
     status: 1,
@@ -91,7 +92,7 @@ test('a refusal is said as it stands', async () => {
   });
 });
 
-test('an interrupt is passed on, and the end of what is under way awaited', async () => {
+test('forwards SIGINT to the agent and waits for the migrations in progress', async () => {
   events = [{ nodeName: 'alpha' }, { treeCount: 2 }, MIGRATED];
   waitsForStop = true;
   afterEvents = () => process.emit('SIGINT');

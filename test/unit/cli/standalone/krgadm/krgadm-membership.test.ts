@@ -1,5 +1,5 @@
-// The words that change who belongs to the cluster, against an agent with canned answers: Kerrighed's
-// grammar, texts and exit statuses.
+// Tests the krgadm commands that change cluster membership (`nodes add`, `nodes del` and `token`) against a
+// fake agent (krgd). The `nodes` commands keep the syntax, output and exit statuses of Kerrighed's krgadm.
 import { krgadm } from '../../../../../cli/standalone/krgadm/krgadm';
 import {
   selectAwaitedNodes,
@@ -73,7 +73,7 @@ test.each([
   [{ total: '1' }, [3, 2]],
   [{ total: '3' }, []],
   [{ all: true }, [3, 2]],
-])('%j chooses %j to be removed by node 1', (selection, ids) => {
+])('%j selects the nodes %j for removal when run on node 1', (selection, ids) => {
   const chosen = selectNodesToRemove(selection, FOUR_NODES, 1, false);
   expect(chosen.ok && chosen.value.map(({ id }) => id)).toEqual(ids);
 });
@@ -83,14 +83,14 @@ test.each<[object, RefusalCode, string]>([
   [{ nodes: '1-2' }, 'remove-first-node', 'Unable to suppress current node.'],
   [{ count: '3' }, 'too-few-nodes-to-remove', 'Not enough nodes to remove. Aborting.'],
   [{ total: '9' }, 'too-few-nodes-to-remove', 'Not enough nodes to remove. Aborting.'],
-])('%j chooses nobody', (selection, code, message) => {
+])('rejects the selection %j', (selection, code, message) => {
   expect(selectNodesToRemove(selection, FOUR_NODES, 1, false)).toMatchObject({
     ok: false,
     error: refusalLike(code, message),
   });
 });
 
-test('with force a node that is down can be removed; alone there is nobody', () => {
+test('selects a dead node with --force, and fails when no other node exists', () => {
   expect(selectNodesToRemove({ nodes: '4' }, FOUR_NODES, 1, true)).toMatchObject({ ok: true });
   expect(selectNodesToRemove({ all: true }, [node(1)], 1, false)).toMatchObject({
     ok: false,
@@ -98,7 +98,7 @@ test('with force a node that is down can be removed; alone there is nobody', () 
   });
 });
 
-test('one option, and only one', () => {
+test('requires exactly one valid selection option', () => {
   expect(validateSelection({ nodes: '1', all: true })).toEqual(
     refusalLike(
       'conflicting-node-selection',
@@ -110,7 +110,7 @@ test('one option, and only one', () => {
   expect(validateSelection({ count: '2' })).toBeUndefined();
 });
 
-test('who is waited for may be unknown yet', () => {
+test('can wait for nodes that are not members yet, and rejects invalid node lists', () => {
   expect(selectAwaitedNodes({ nodes: '7,2-3' }, FOUR_NODES)).toEqual({ ok: true, value: { ids: [2, 3, 7] } });
   expect(selectAwaitedNodes({ count: '2' }, FOUR_NODES)).toEqual({ ok: true, value: { online: 5 } });
   expect(selectAwaitedNodes({ total: '2' }, FOUR_NODES)).toEqual({ ok: true, value: { online: 2 } });
@@ -121,7 +121,7 @@ test('who is waited for may be unknown yet', () => {
     });
 });
 
-test('del empties a node, has it removed, and says so in the old words', async () => {
+test('nodes del drains and removes a node, and prints Kerrighed-compatible output', async () => {
   expect(await runTool(krgadm, ['nodes', 'del', '-n', '3'])).toEqual({
     status: 0,
     out: '7 (vi) migrated to n1\nRemoving nodes [3]... done\n',
@@ -130,7 +130,7 @@ test('del empties a node, has it removed, and says so in the old words', async (
   expect([drainRequests, removed]).toEqual([[{ node: 'n3', leave: true }], [3]]);
 });
 
-test('a node that something cannot leave stays, unless it is forced', async () => {
+test('nodes del keeps a node that cannot be drained, unless --force is given', async () => {
   hasStuckProcess = true;
   const result = await runTool(krgadm, ['nodes', 'del', '-n', '3']);
   expect(result).toMatchObject({
@@ -145,7 +145,7 @@ test('a node that something cannot leave stays, unless it is forced', async () =
   expect(removed).toEqual([3]);
 });
 
-test('where the authority is not, nothing is emptied', async () => {
+test('nodes del drains nothing when the certificate authority is on another node', async () => {
   isAuthorityRemote = true;
   expect(await runTool(krgadm, ['nodes', 'del', '-a'])).toMatchObject({
     status: 1,
@@ -155,7 +155,7 @@ test('where the authority is not, nothing is emptied', async () => {
   expect(drainRequests).toEqual([]);
 });
 
-test('add says what it has waited for', async () => {
+test('nodes add and cluster wait_start report what they waited for', async () => {
   expect(await runTool(krgadm, ['nodes', 'add', '-n', '1-2'])).toMatchObject({
     status: 0,
     out: 'Waiting for nodes to join...    1:1   2:1    done\nAdding nodes [1,2]... done\n',
@@ -174,7 +174,7 @@ test('add says what it has waited for', async () => {
   });
 });
 
-test('tokens are made, listed and revoked, by id or as they were printed', async () => {
+test('creates, lists and revokes tokens, and rejects invalid arguments', async () => {
   expect((await runTool(krgadm, ['token', 'create', '--once'])).out).toBe(
     'krgadm join n1:7701 --token krg1.24.true\n',
   );

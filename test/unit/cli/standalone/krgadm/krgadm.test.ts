@@ -1,4 +1,5 @@
-// krgadm nodes and krgadm cluster: what they print and refuse.
+// Tests the output and argument errors of `krgadm nodes`, `krgadm cluster` and `krgadm log` against a fake
+// agent (krgd).
 import { krgadm } from '../../../../../cli/standalone/krgadm/krgadm';
 import type { NodeList } from '../../../../../proto';
 import { runTool } from '../captured-terminal';
@@ -76,17 +77,17 @@ test.each([[['nodes', 'status']], [['nodes']]])('%j prints one line for each nod
   });
 });
 
-test('prints only the listed nodes, by id, range and name', async () => {
+test('prints only the nodes selected by ID, range or name', async () => {
   expect((await runTool(krgadm, ['nodes', 'status', '-n', '1-2'])).out).toBe('1:online\n2:online\n');
   expect((await runTool(krgadm, ['nodes', '--nodes', 'gamma'])).out).toBe('10:unreachable\n');
 });
 
-test('refuses nodes that do not exist and lists that are none', async () => {
+test('rejects unknown nodes and malformed node lists', async () => {
   expect(await runTool(krgadm, ['nodes', 'status', '-n', '7'])).toMatchObject({ status: 1, out: '' });
   expect(await runTool(krgadm, ['nodes', 'status', '-n', '1,,2'])).toMatchObject({ status: 2, out: '' });
 });
 
-test('prints everything known about the nodes as a table', async () => {
+test('prints the status and hardware inventory of all nodes with --long', async () => {
   const { status, out, err } = await runTool(krgadm, ['nodes', 'status', '--long']);
   expect({ status, err }).toEqual({
     status: 0,
@@ -113,14 +114,11 @@ test('prints everything known about the nodes as a table', async () => {
   );
 });
 
-test.each([[['cluster', 'status']], [['cluster']]])(
-  '%j says on how many nodes the cluster is up',
-  async (argv) => {
-    expect(await runTool(krgadm, argv)).toEqual({ status: 0, out: 'status: up on 2 nodes\n', err: '' });
-  },
-);
+test.each([[['cluster', 'status']], [['cluster']]])('%j prints the number of online nodes', async (argv) => {
+  expect(await runTool(krgadm, argv)).toEqual({ status: 0, out: 'status: up on 2 nodes\n', err: '' });
+});
 
-test('a cluster without an agent here is down, which is an answer and no error', async () => {
+test('without a local agent, cluster status reports "down" and succeeds, but cluster start fails', async () => {
   process.env['KRG_SOCKET'] = '/nonexistent/krgd.sock';
   try {
     expect(await runTool(krgadm, ['cluster', 'status'])).toEqual({
@@ -140,12 +138,12 @@ test('a cluster without an agent here is down, which is an answer and no error',
   }
 });
 
-test('an agent that fails is an error', async () => {
+test('cluster status exits 1 when the agent returns an error', async () => {
   nodes = { code: 13, details: 'broken' };
   expect(await runTool(krgadm, ['cluster', 'status'])).toMatchObject({ status: 1, out: 'status: error\n' });
 });
 
-test('switches balancing on and off; processes stay where they are', async () => {
+test('switches load balancing on and off, and migrates no process with --stay', async () => {
   expect(await runTool(krgadm, ['cluster', 'start'])).toEqual({
     status: 0,
     out: 'Starting cluster... done\n',
@@ -159,7 +157,7 @@ test('switches balancing on and off; processes stay where they are', async () =>
   expect(balanceRequests).toEqual([true, false]);
 });
 
-test('names the nodes that could not be told and exits 1', async () => {
+test('reports the unreachable nodes and exits 1', async () => {
   unreachable = ['gamma'];
   expect(await runTool(krgadm, ['cluster', 'stop', '--stay'])).toEqual({
     status: 1,
@@ -168,7 +166,7 @@ test('names the nodes that could not be told and exits 1', async () => {
   });
 });
 
-test('prints the logs of all nodes in order of time, fit for a terminal', async () => {
+test('prints the logs of all nodes in time order, with control characters replaced', async () => {
   const { status, out } = await runTool(krgadm, ['log']);
   expect(status).toBe(0);
   expect(out.replace(/^\S+ \S+ /gm, '')).toBe(
@@ -177,7 +175,7 @@ test('prints the logs of all nodes in order of time, fit for a terminal', async 
   expect(out).toMatch(/^\d{4}-\d\d-\d\d \d\d:\d\d:01\.000 alpha/);
 });
 
-test('prints only the newest entries when asked to', async () => {
+test('prints only the newest log entries with -n', async () => {
   expect((await runTool(krgadm, ['log', '-n', '1'])).out).toMatch(/^\S+ \S+ beta migration [^\n]*\n$/);
 });
 
@@ -203,13 +201,13 @@ test.each([
     /^krgadm: --nodes is for nodes status, add, del, wake, not for expel;/,
   ],
   [['token', 'revoke', '--once'], /^krgadm: --once is for token create, not for revoke;/],
-])('refuses %j with one sentence', async (argv, message) => {
+])('rejects %j with a usage error', async (argv, message) => {
   const { status, out, err } = await runTool(krgadm, argv);
   expect({ status, out }).toEqual({ status: 2, out: '' });
   expect(err).toMatch(message);
 });
 
-test('prints its help without arguments and succeeds', async () => {
+test('prints the help and exits 0 when run without arguments', async () => {
   const { status, out } = await runTool(krgadm, []);
   expect(status).toBe(0);
   expect(out).toMatch(/^Usage: krgadm/);

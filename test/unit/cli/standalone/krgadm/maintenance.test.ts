@@ -1,5 +1,6 @@
-// krgadm nodes reboot and cluster upgrade against an agent with canned answers: what an interrupt and another
-// administrator change.
+// Tests `krgadm nodes reboot` and the rolling update of all nodes against a fake agent (krgd). Covers
+// interrupts, a drain that another administrator has started, and nodes that fail. A node is drained before
+// it reboots, and its guests (processes that started on other nodes) migrate back afterwards.
 import type { DrainEvent } from '../../../../../proto';
 import { withAgent } from '../../../../../cli/standalone/connection';
 import { krgadm } from '../../../../../cli/standalone/krgadm/krgadm';
@@ -48,7 +49,7 @@ beforeEach(() => {
 });
 afterAll(() => agent.stop());
 
-test('a machine that somebody else looks after is not rebooted, --force or not', async () => {
+test('does not reboot a node that is already being drained, even with --force', async () => {
   event = { refusal: { kind: 'busy', message: 'n2 is being emptied already' } };
   expect(await runTool(krgadm, ['nodes', 'reboot', '--force', 'n2'])).toEqual({
     status: 1,
@@ -58,7 +59,7 @@ test('a machine that somebody else looks after is not rebooted, --force or not',
   expect(actions).toEqual([]);
 });
 
-test('an interrupt while a machine boots says what becomes of its guests', async () => {
+test('reports that the guests stay on their new nodes when interrupted during the reboot', async () => {
   interruptAt = 'boot';
   expect(await runTool(krgadm, ['nodes', 'reboot', 'n2'])).toEqual({
     status: 1,
@@ -67,7 +68,7 @@ test('an interrupt while a machine boots says what becomes of its guests', async
   });
 });
 
-test('an interrupt while guests come back names those that do not', async () => {
+test('lists the guests that have not returned when interrupted while migrating guests back', async () => {
   interruptAt = 'return';
   expect(await runTool(krgadm, ['nodes', 'reboot', 'n2'])).toEqual({
     status: 1,
@@ -77,10 +78,10 @@ test('an interrupt while guests come back names those that do not', async () => 
 });
 
 test.each<[string, string[], string[], string]>([
-  ['one that refuses', ['2'], [], 'done: n3, n4; failed: n2'],
-  ['one that does not come back', [], ['3'], 'done: n2, n4; failed: n3'],
+  ['a node that refuses', ['2'], [], 'done: n3, n4; failed: n2'],
+  ['a node that does not come back', [], ['3'], 'done: n2, n4; failed: n3'],
   ['an image that does not boot', [], ['2', '3', '4'], 'done: none; failed: n2, n3; not started: n4'],
-])('an update of all machines and %s', async (_label, refusingNodes, lostNodes, summary) => {
+])('summarizes a rolling update with %s', async (_label, refusingNodes, lostNodes, summary) => {
   const booted = new Set<string>();
   const node = (id: number): object => {
     const isLost = booted.has(String(id)) && lostNodes.includes(String(id));

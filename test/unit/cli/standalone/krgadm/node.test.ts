@@ -1,4 +1,5 @@
-// mosctl and krgadm node: what they ask of the agent and what they make of its answers.
+// Tests the openMosix-compatible `mosctl` command and its alias `krgadm node` against a fake agent (krgd):
+// the requests that the commands send and the output that they print.
 import { krgadm } from '../../../../../cli/standalone/krgadm/krgadm';
 import { mosctl } from '../../../../../cli/standalone/krgadm/node';
 import type { DrainRequest__Output, SchedulerRequest__Output } from '../../../../../proto';
@@ -65,7 +66,7 @@ test.each([
   [['getmem', '1'], '6.0G free of 8.0G\n'],
   [['getspeed'], '1.50\n'],
   [['status'], 'node2 is online\nstay is on: what stay does?\n'],
-])('%j says %j, under both names', async (argv, out) => {
+])('%j prints %j, as both mosctl and krgadm node', async (argv, out) => {
   expect(await runTool(mosctl, argv)).toEqual({ status: 0, out, err: '' });
   expect(await runTool(krgadm, ['node', ...argv])).toEqual({ status: 0, out, err: '' });
 });
@@ -93,7 +94,7 @@ test.each([
   ],
   [['setspeed'], 2, '', expect.stringMatching(refusalText('speed-required')) as string],
   [['getyard'], 2, '', expect.stringContaining("'getyard' is invalid") as string],
-])('%j ends with %d', async (argv, status, out, err) => {
+])('%j exits with status %d and changes nothing', async (argv, status, out, err) => {
   expect(await runTool(mosctl, argv)).toEqual({ status, out, err });
   expect(requests).toEqual([]);
 });
@@ -103,7 +104,7 @@ test.each([
   [['noquiet', 'node1'], '1', 'quiet', 'off'],
   [['setspeed', '2.5', '1'], '1', 'speed', '2.5'],
   [['setspeed', 'default'], '2', 'speed', 'default'],
-])('%j sets one thing at one node', async (argv, node, name, value) => {
+])('%j changes one setting on one node', async (argv, node, name, value) => {
   expect(await runTool(mosctl, argv)).toEqual({ status: 0, out: '', err: '' });
   expect(requests).toEqual([{ node, settings: [{ name, value }] }]);
 });
@@ -121,14 +122,17 @@ test.each([
     { guestsOnly: false, bringHome: true },
     'node1 still has remote processes: 1 process returned, 1 still remote\n',
   ],
-])('%s first sets %s, and says who moved and who did not', async (verb, name, request, summary) => {
-  expect(await runTool(mosctl, [verb, '1'])).toEqual({
-    status: 1,
-    out: `7 (vi) not migrated: it uses a device\n1/2 8 (awk) migrated to node2\n${summary}`,
-    err: '',
-  });
-  expect(requests).toMatchObject([
-    { node: '1', settings: [{ name, value: 'on' }] },
-    { node: '1', all: false, leavingCluster: false, ...request },
-  ]);
-});
+])(
+  '%s first sets %s, then reports which processes migrated and which stayed',
+  async (verb, name, request, summary) => {
+    expect(await runTool(mosctl, [verb, '1'])).toEqual({
+      status: 1,
+      out: `7 (vi) not migrated: it uses a device\n1/2 8 (awk) migrated to node2\n${summary}`,
+      err: '',
+    });
+    expect(requests).toMatchObject([
+      { node: '1', settings: [{ name, value: 'on' }] },
+      { node: '1', all: false, leavingCluster: false, ...request },
+    ]);
+  },
+);

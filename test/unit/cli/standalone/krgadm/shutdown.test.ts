@@ -1,5 +1,6 @@
-// krgadm cluster stop, poweroff and reboot against an agent with canned events: who is asked what, in which
-// order, and how it ends.
+// Tests `krgadm cluster start`, `stop`, `poweroff` and `reboot` against a fake agent (krgd): the order of the
+// requests, the output and the exit status. Before the cluster stops, every migrated process is sent back to
+// its home node, where the process started.
 import type { DrainEvent, NodeStatus } from '../../../../../proto';
 import { krgadm } from '../../../../../cli/standalone/krgadm/krgadm';
 import { runTool } from '../captured-terminal';
@@ -44,16 +45,16 @@ afterAll(() => agent.stop());
 test.each([
   ['poweroff', 'Shutting down'],
   ['reboot', 'Rebooting'],
-])('%s ends the nodes while they take nobody in', async (verb, progressText) => {
+])('%s drains every online node before sending the power request', async (verb, progressText) => {
   expect(await runTool(krgadm, ['cluster', verb])).toEqual({
     status: 0,
     out: `65602 (awk) migrated to n1\n${progressText} cluster... done\n`,
     err: '',
   });
-  expect(actions.slice(0, 3)).toEqual(['1 home', '2 home', verb]); // n3 is down
+  expect(actions.slice(0, 3)).toEqual(['1 home', '2 home', verb]); // n3 is dead, so it is not drained.
 });
 
-test('who hosts tasks only is left alone, with a word', async () => {
+test('skips and reports a node that runs only JavaScript tasks', async () => {
   extraNodes = [{ id: 4, name: 'laptop', state: 'online', admission: 'tasks' }];
   expect(await runTool(krgadm, ['cluster', 'reboot'])).toMatchObject({
     status: 0,
@@ -63,7 +64,7 @@ test('who hosts tasks only is left alone, with a word', async () => {
   extraNodes = [];
 });
 
-test('what cannot come home keeps the cluster up, unless it is forced', async () => {
+test('keeps the cluster running when a process cannot return home, unless --force is given', async () => {
   events = [RETURNED_HOME, STUCK];
   expect(await runTool(krgadm, ['cluster', 'poweroff'])).toEqual({
     status: 1,
@@ -82,7 +83,7 @@ test('what cannot come home keeps the cluster up, unless it is forced', async ()
   expect(actions).toContain('poweroff');
 });
 
-test('an interrupt takes it back', async () => {
+test('cancels the reboot on SIGINT', async () => {
   shouldInterrupt = true;
   expect(await runTool(krgadm, ['cluster', 'reboot'])).toEqual({
     status: 1,
@@ -92,7 +93,7 @@ test('an interrupt takes it back', async () => {
   expect(actions).not.toContain('reboot');
 });
 
-test('stop switches automatic migration off when all are home, and says who is not', async () => {
+test('stop sends processes home, then disables automatic migration, and reports processes that stay remote', async () => {
   expect(await runTool(krgadm, ['cluster', 'stop'])).toEqual({
     status: 0,
     out: '65602 (awk) migrated to n1\nStopping cluster... done\n',
@@ -106,7 +107,7 @@ test('stop switches automatic migration off when all are home, and says who is n
   });
 });
 
-test('start waits for nodes, if it is told to', async () => {
+test('start waits for nodes when -n or -a is given', async () => {
   expect(await runTool(krgadm, ['cluster', 'start', '-n', '1-2'])).toEqual({
     status: 0,
     out: 'Waiting for nodes to join...    1:1   2:1    done\nStarting cluster... done\n',
@@ -124,7 +125,7 @@ test('start waits for nodes, if it is told to', async () => {
     expect(await runTool(krgadm, ['cluster', 'start', ...invalidArgs])).toMatchObject({ status: 2, out: '' });
 });
 
-test('without an agent here nothing is ended, and it is said', async () => {
+test('fails with "cluster not running" when the local agent is not running', async () => {
   process.env['KRG_SOCKET'] = '/nonexistent/krgd.sock';
   try {
     for (const verb of ['poweroff', 'reboot', 'stop', 'start']) {

@@ -1,4 +1,5 @@
-// The pictures that mosmon draws.
+// Tests the frames that mosmon, the terminal load monitor, renders: a bar chart with one bar per node. A
+// guest is a process that started on another node.
 import fc from 'fast-check';
 import { renderFrame } from '../../../../../cli/standalone/mosmon/frame';
 import type { Tone } from '../../../../../cli/standalone/mosmon/line';
@@ -17,7 +18,7 @@ const NODES = [
 const frame = (view: Partial<View>, rows: number, columns: number, nodes = NODES): string[] =>
   renderLines(stateOf(nodes, view), rows, columns);
 
-test('draws the load of a standard processor, own processes below and guests above, a bar for each online node', () => {
+test('draws one bar of normalized load per online node, with guests stacked above local processes', () => {
   expect(frame({}, 14, 60)).toEqual([
     'LOAD  runnable threads per standard processor',
     '       |',
@@ -36,7 +37,7 @@ test('draws the load of a standard processor, own processes below and guests abo
   ]);
 });
 
-test('ends bars in eighths of a line where the terminal can show them', () => {
+test('uses eighth-height block characters when the terminal supports them', () => {
   const lines = frame({ smooth: true }, 14, 60, [sampleNode({ load: 2.5 })]);
   expect(lines.slice(2, 5)).toEqual(['  3.00 |     2.50', '       |   ▄▄▄▄▄▄▄▄', '       |   ████████']);
   expect(frame({ smooth: true }, 14, 60).slice(3, 7)).toEqual([
@@ -47,7 +48,7 @@ test('ends bars in eighths of a line where the terminal can show them', () => {
   ]);
 });
 
-test('draws memory as used and free, with totals and dead nodes', () => {
+test('draws used and free memory, with totals and dead nodes', () => {
   expect(frame({ metric: 'memory', dead: true, totals: true }, 12, 64)).toEqual([
     'MEMORY  used (solid) of total (+)',
     '       |  2.0G/8.0G     2.0G/8.0G     7.0G/8.0G',
@@ -64,7 +65,7 @@ test('draws memory as used and free, with totals and dead nodes', () => {
   ]);
 });
 
-test('raw memory counts caches, and says so when an agent does not tell', () => {
+test('counts caches as used in the raw memory view, and shows "?" for a missing value', () => {
   const nodes = [sampleNode({ memUnusedBytes: 2 ** 30 }), sampleNode({ id: 2, memUnusedBytes: 0 })];
   const lines = frame({ metric: 'raw' }, 12, 60, nodes);
   expect(lines[0]).toBe('RAW MEMORY  used including caches (solid) of total (+)');
@@ -72,14 +73,14 @@ test('raw memory counts caches, and says so when an agent does not tell', () => 
   expect(lines[8]).toBe('       |   ########         ?');
 });
 
-test('writes the number of processors beside the speed, and the utilization in percent', () => {
+test('shows the CPU count beside the speed, and the utilization in percent', () => {
   expect(frame({ metric: 'speed' }, 12, 60).join('\n')).toContain('1.50x4');
   const lines = frame({ metric: 'utilization' }, 14, 60);
   expect(lines[2]).toBe('  100% |');
   expect(lines.join('\n')).toMatch(/ 50%\n.* {4}########/); // 2 of 4 CPUs
 });
 
-test('a logarithmic load shows one node at a hundred times the load of another, with the value of its axis', () => {
+test('fits loads that differ a hundredfold on a logarithmic scale, and labels the baseline', () => {
   const lines = frame({ logarithmic: true }, 20, 60, [
     sampleNode({ load: 0.5 }),
     sampleNode({ id: 2, load: 50 }),
@@ -98,7 +99,7 @@ const manyNodes = (count: number): typeof NODES =>
     sampleNode({ id: index + 1, name: `n${index + 1}`, load: index % 5 }),
   );
 
-test('labels many nodes with numbers from top to bottom', () => {
+test('labels many nodes with vertically written IDs', () => {
   expect(frame({}, 24, 80, manyNodes(63)).slice(-3, -1)).toEqual([
     '                 111111111122222222223333333333444444444455555555556666',
     '        123456789012345678901234567890123456789012345678901234567890123',
@@ -108,13 +109,13 @@ test('labels many nodes with numbers from top to bottom', () => {
 test.each<[View['labels'], number, string]>([
   ['auto', 12, '          n1   n2   n3   n4   n5   n6   n7   n8   n9  n10   n11   n12'],
   ['wide', 12, '          1     2     3     4     5     6     7     8     9    10    11    12'],
-])('labels %s: %d nodes side by side', (labels, count, expected) => {
+])('writes labels horizontally in mode %s with %d nodes', (labels, count, expected) => {
   expect(frame({ labels }, 24, 80, manyNodes(count)).at(-2)?.replace(/ +/g, ' ')).toBe(
     expected.replace(/ +/g, ' '),
   );
 });
 
-test('200 nodes at 80x24: 72 at a time where numbers are written downwards, 18 side by side, and where one is', () => {
+test('shows as many of 200 nodes as the label mode allows at 80x24, and the visible range', () => {
   const tight = frame({}, 24, 80, manyNodes(200));
   expect(tight[0]).toMatch(/^LOAD .* 1-72 of 200$/);
   expect(tight.slice(-3, -1).map((line) => line.slice(-5))).toEqual(['66777', '89012']);
@@ -127,7 +128,7 @@ test('200 nodes at 80x24: 72 at a time where numbers are written downwards, 18 s
   expect(frame({ labels: 'wide', selected: 199 }, 24, 80, manyNodes(200))[0]).toMatch(/ 182-199 of 200$/);
 });
 
-test('what is scrolled to is drawn on the same scale', () => {
+test('keeps the same scale when scrolled', () => {
   const nodes = manyNodes(200).map((node) => ({ ...node, load: node.id === 1 ? 40 : 1 }));
   expect(frame({ first: 100 }, 24, 80, nodes).slice(1, 3)).toEqual(['       |', ' 40.00 |']);
 });
@@ -136,14 +137,14 @@ test('200 nodes fit on a screen that is wide enough', () => {
   expect(frame({}, 24, 208, manyNodes(200))[0]).toBe('LOAD  runnable threads per standard processor');
 });
 
-test('scrolls no further than to the last node', () => {
+test('does not scroll past the last node', () => {
   expect(frame({ first: 1000 }, 24, 28, manyNodes(63)).slice(-3, -1)).toEqual([
     '        44444455555555556666',
     '        45678901234567890123',
   ]);
 });
 
-test('a small terminal of 40x10 shows bars, labels, the last event and keys', () => {
+test('shows bars, labels, the last event and key hints on a 40x10 terminal', () => {
   const state = withLogEntries(
     stateOf(NODES),
     [sampleEntry({ kind: 'node', text: 'node4 is gone' })],
@@ -163,7 +164,7 @@ test('a small terminal of 40x10 shows bars, labels, the last event and keys', ()
   ]);
 });
 
-test('a move is a line below the bars and marks on the axis, which go after three seconds', () => {
+test('shows a migration as an event line, and as axis markers for three seconds', () => {
   const migration = { pid: 65602, comm: 'awk', source: 1, target: 3, downtimeMs: 48.4, reason: 'balancing' };
   const state = withLogEntries(
     stateOf(NODES),
@@ -189,7 +190,7 @@ test('a move is a line below the bars and marks on the axis, which go after thre
   );
 });
 
-test('shows states it has never heard of as they are called', () => {
+test('shows an unknown node state by its name', () => {
   const lines = frame({}, 16, 60, [
     ...NODES.slice(0, 3),
     sampleNode({ id: 5, state: 'suspect' }),
@@ -223,11 +224,11 @@ test.each<[Partial<View>, Partial<(typeof NODES)[number]>, Tone]>([
   [{}, { load: 2, guestLoad: 2 }, 'guest'],
   [{ metric: 'memory' }, { memFreeBytes: 2 ** 28 }, 'heavy'],
   [{ metric: 'utilization' }, { usedCpus: 1 }, 'busy'],
-])('colours: %j of %j is %s', (view, node, tone) => {
+])('colors the bar in view %j of node %j as %s', (view, node, tone) => {
   expect(tonesOf(view, node)).toContain(tone);
 });
 
-test('says in one line what is known of the selected node, whose label is under the cursor', () => {
+test('shows a one-line summary of the selected node and highlights its label', () => {
   const lines = frame({ selected: 2 }, 16, 80);
   expect(lines.at(-2)).toBe('node2 (2) online, load 0.50, 4x1.50, memory 2.0G/8.0G, guests 0, remote 0');
   const cursor = renderFrame(stateOf(NODES, { selected: 2 }), { rows: 16, columns: 80 }, NOW_MS)
@@ -236,7 +237,7 @@ test('says in one line what is known of the selected node, whose label is under 
   expect(cursor.map(({ text }) => text.trim())).toEqual(['node2', lines.at(-2)]);
 });
 
-test('says that the agent is gone, and how old the figures are', () => {
+test('reports an unreachable agent and the age of the metrics', () => {
   const lines = renderLines(
     stateOf(NODES, {}, { agentError: 'cannot reach\x1b the agent' }),
     12,
@@ -247,7 +248,7 @@ test('says that the agent is gone, and how old the figures are', () => {
   expect(lines.at(-1)).toBe('agent unreachable, retrying (cannot reach? the agent)');
 });
 
-test('says so when there is nothing to draw', () => {
+test('shows a message when there is nothing to draw or the terminal is too small', () => {
   expect(frame({}, 10, 60, []).join('\n')).toContain('no nodes yet');
   expect(frame({}, 10, 60, NODES.slice(3)).join('\n')).toContain(
     'no node is online; press d to show dead nodes',
@@ -255,7 +256,7 @@ test('says so when there is nothing to draw', () => {
   expect(frame({}, 7, 60)[0]).toBe('mosmon needs 24x8');
 });
 
-test('explains the keys, all of them at 80x24, and scrolls where they do not fit', () => {
+test('shows the whole help at 80x24, and scrolls the help on a smaller terminal', () => {
   const fullHelp = frame({ help: true }, 24, 80);
   expect(fullHelp).toContain('  q           quit; Ctrl-Z suspends');
   expect(fullHelp.filter((line) => line !== '').at(-1)).toBe('any other key closes the help');
@@ -266,7 +267,7 @@ test('explains the keys, all of them at 80x24, and scrolls where they do not fit
   ]);
 });
 
-test('always fills the window exactly and never leaves it', () => {
+test('renders exactly the terminal height, with no overlong lines or control characters', () => {
   const node = fc.record({
     id: fc.integer({ min: 1, max: 200 }),
     name: fc.string({ maxLength: 20 }),

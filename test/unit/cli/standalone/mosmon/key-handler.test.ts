@@ -1,11 +1,12 @@
-// The keys of mosmon.
+// Tests how mosmon, the terminal load monitor, handles keys in the bar chart, the help, the node detail view
+// and the migration prompt.
 import { handleKey, type KeyResult } from '../../../../../cli/standalone/mosmon/key-handler';
 import { withProcesses, type Size, type State } from '../../../../../cli/standalone/mosmon/state';
 import { INITIAL_VIEW } from '../../../../../cli/standalone/mosmon/view';
 import { renderLines as untrimmed, stateOf } from './mosmon-frames';
 import { sampleNode, sampleProcess } from '../samples';
 
-// The cursor is a bar from edge to edge; these tests are about what is written on it.
+// The cursor line is padded to the full width. These tests compare only the text, so trim the padding.
 const trimmedLines = (state: State, rows: number, columns: number): string[] =>
   untrimmed(state, rows, columns).map((text) => text.trimEnd());
 
@@ -16,7 +17,7 @@ function pressKeys(state: State, ...keys: readonly string[]): KeyResult {
   return keys.reduce<KeyResult>((before, key) => handleKey(before.state, key, SIZE), { state });
 }
 
-test('keys change the view', () => {
+test('changes the view for known keys and ignores unknown keys', () => {
   const { state } = pressKeys(stateOf(NODES), 'r', 't', 'd', 'V', '?', 'x', 'toString', '__proto__');
   expect(state.view).toEqual({ ...INITIAL_VIEW, metric: 'raw', totals: true, dead: true, labels: 'tight' });
   const metrics = ['l', 'L', 'm', 'r', 's', 'u'].map((key) => pressKeys(stateOf(NODES), key).state.view);
@@ -44,7 +45,7 @@ test.each([
   ['suspend', { kind: 'suspend' }],
   ['redraw', { kind: 'redraw' }],
   ['l', undefined],
-])('the effect of %s', (key, effect) => {
+])('returns the expected effect for the key %s', (key, effect) => {
   expect(pressKeys(stateOf(NODES), key).effect).toEqual(effect);
 });
 
@@ -54,7 +55,7 @@ const viewportAfter = (...keys: readonly string[]): string => {
 };
 const repeatKey = (count: number, key: string): string[] => Array.from({ length: count }, () => key);
 
-test('arrows select a node and scroll when the next one is not on the screen', () => {
+test('selects a node with left and right, and scrolls to keep the node visible', () => {
   expect(viewportAfter('right')).toBe('1-72 1');
   expect(viewportAfter(...repeatKey(72, 'right'))).toBe('1-72 72');
   expect(viewportAfter(...repeatKey(73, ']'))).toBe('2-73 73');
@@ -65,7 +66,7 @@ test('arrows select a node and scroll when the next one is not on the screen', (
   expect(viewportAfter('right', 'escape')).toBe('1-72 0');
 });
 
-test('up, down and their larger sisters scroll by a screen, with what is selected', () => {
+test('scrolls with up, down, Page Up, Page Down, Home and End, and moves the selection along', () => {
   expect(viewportAfter('down')).toBe('73-144 0');
   expect(viewportAfter('pagedown', 'pagedown', 'pagedown', 'pageup')).toBe('57-128 0');
   expect(viewportAfter('end')).toBe('129-200 0');
@@ -73,13 +74,13 @@ test('up, down and their larger sisters scroll by a screen, with what is selecte
   expect(viewportAfter('right', 'down')).toBe('73-144 73');
 });
 
-test('dead nodes are not in the way of the arrows until they are shown', () => {
+test('skips dead nodes with the arrow keys unless dead nodes are shown', () => {
   const nodes = [sampleNode(), sampleNode({ id: 2, state: 'dead' }), sampleNode({ id: 3 })];
   expect(pressKeys(stateOf(nodes), 'right', 'right').state.view.selected).toBe(3);
   expect(pressKeys(stateOf(nodes), 'd', 'right', 'right').state.view.selected).toBe(2);
 });
 
-test('the help closes with any key but those that scroll it, and q quits', () => {
+test('closes the help on any key except the scroll keys, and quits on q', () => {
   const help = pressKeys(stateOf(NODES), 'h').state;
   expect(help.view.help).toBe(true);
   expect(pressKeys(help, 'h').state.view).toEqual(INITIAL_VIEW);
@@ -101,7 +102,7 @@ const PROCESSES = [
 ];
 const detailState = withProcesses(pressKeys(stateOf(NODES), 'right', 'enter').state, 1, PROCESSES);
 
-test('Enter shows the selected node and its processes: who computes first, then by CPU time', () => {
+test('Enter shows the selected node and its processes, active first, then by CPU time', () => {
   expect(pressKeys(stateOf(NODES), 'enter')).toMatchObject({
     effect: { kind: 'look' },
     state: { detail: { nodeId: 1, source: 'asked' } },
@@ -121,7 +122,7 @@ test('Enter shows the selected node and its processes: who computes first, then 
   expect(lines[23]).toBe('up down process  M migrate  [ ] node  Esc back  h help  q quit');
 });
 
-test('a narrow and low terminal shows the node in one line, and of processes what fits', () => {
+test('reduces the node summary to one line and drops columns on a small terminal', () => {
   const lines = trimmedLines(detailState, 10, 40);
   expect(lines.slice(0, 3)).toEqual([
     'n1  node 1  10.77.0.1:7077  online',
@@ -130,7 +131,7 @@ test('a narrow and low terminal shows the node in one line, and of processes wha
   ]);
 });
 
-test('the cursor stays on its process when the list changes, and says the whole reason why it cannot move', () => {
+test('keeps the cursor on its process when the list changes, and shows why the process cannot migrate', () => {
   const { state } = pressKeys(detailState, 'down', 'down');
   expect(trimmedLines(state, 24, 80)[22]).toBe('65601: it is a session leader');
   const later = withProcesses(state, 1, [...PROCESSES, sampleProcess({ pid: 65700, cpuMs: 5000 })]);
@@ -139,7 +140,7 @@ test('the cursor stays on its process when the list changes, and says the whole 
   expect(pressKeys(ended, 'm').state.prompt).toMatchObject({ pid: 131073 });
 });
 
-test('a list that is longer than the screen scrolls with the cursor', () => {
+test('scrolls a long process list with the cursor', () => {
   const long = withProcesses(
     detailState,
     1,
@@ -153,7 +154,7 @@ test('a list that is longer than the screen scrolls with the cursor', () => {
   expect(pressKeys(long, 'end', 'home', 'm').state.prompt?.pid).toBe(65600);
 });
 
-test('a node that does not answer keeps its last list, which is said to be old', () => {
+test('keeps the last process list of an unreachable node and marks the list as stale', () => {
   expect(trimmedLines(withProcesses(detailState, 1, undefined), 24, 80).slice(5, 23)).toEqual(
     expect.arrayContaining([
       ' 65602 n1       0 0.50 1024 S    00:00:00 -                      make',
@@ -165,12 +166,12 @@ test('a node that does not answer keeps its last list, which is said to be old',
   );
 });
 
-test('processes of a node that is not looked at any more are not shown', () => {
+test('ignores the process list of a node that is no longer displayed', () => {
   expect(withProcesses(detailState, 2, [])).toBe(detailState);
   expect(withProcesses(stateOf(NODES), 1, PROCESSES).detail).toBeUndefined();
 });
 
-test('brackets and arrows go to the node beside it, Escape back to the bars', () => {
+test('switches to the adjacent node with brackets and arrows, and to the chart with Escape', () => {
   expect(pressKeys(detailState, ']').state).toMatchObject({
     detail: { nodeId: 2, source: 'asked' },
     view: { selected: 2 },
@@ -189,9 +190,9 @@ test.each<[string, readonly string[], string]>([
   ['best, in full', [...'best'], 'balance'],
   ['home', ['h'], 'home'],
   ['home, in full', [...'home'], 'home'],
-  ['what begins with h', [...'host1'], 'host1'],
-  ['typed anew', ['x', 'y', 'kill-line', 'b'], 'balance'],
-])('M asks for the target and moves the process there: %s', (_label, typedKeys, target) => {
+  ['a name that starts with h', [...'host1'], 'host1'],
+  ['retyped input', ['x', 'y', 'kill-line', 'b'], 'balance'],
+])('M prompts for a target and migrates the process: %s', (_label, typedKeys, target) => {
   const prompted = pressKeys(detailState, 'M');
   expect(lastLine(prompted.state)).toBe('migrate 65602 (make) to: _  node, b best, h home, Esc cancel');
   const { state, effect } = pressKeys(prompted.state, ...typedKeys, 'enter');
@@ -199,14 +200,14 @@ test.each<[string, readonly string[], string]>([
   expect(lastLine(state)).toBe('migrating 65602 (make) ...');
 });
 
-test('a node that is called b or h is meant by that', () => {
+test('prefers a node named b or h to the shortcuts for best and home', () => {
   const nodes = [sampleNode({ name: 'h' }), sampleNode({ id: 2, name: 'b' })];
   const state = withProcesses(pressKeys(stateOf(nodes), 'enter').state, 1, PROCESSES);
   expect(pressKeys(state, 'm', 'b', 'enter').effect).toMatchObject({ target: 'b' });
   expect(pressKeys(state, 'm', 'h', 'enter').effect).toMatchObject({ target: 'h' });
 });
 
-test('no answer, or Escape, moves nothing; letters are no commands meanwhile, and what cannot be printed is not taken', () => {
+test('cancels the prompt on empty input or Escape, treats letters as text and ignores unprintable keys', () => {
   expect(pressKeys(detailState, 'm', 'enter')).toEqual({ state: detailState });
   expect(pressKeys(detailState, 'm', 'n', '2', 'escape')).toEqual({ state: detailState });
   expect(lastLine(pressKeys(detailState, 'm', 'q', '\x1b[1;5A', '\u202e', 'up').state)).toContain('to: q_ ');
@@ -214,7 +215,7 @@ test('no answer, or Escape, moves nothing; letters are no commands meanwhile, an
   expect(pressKeys(withProcesses(detailState, 1, []), 'm').state.prompt).toBeUndefined();
 });
 
-test('what became of a move stays until the next key', () => {
+test('shows the result of a migration until the next key press', () => {
   const said = { ...detailState, statusMessage: '65602 runs on n2' };
   expect(lastLine(said)).toBe('65602 runs on n2');
   expect(lastLine(pressKeys(said, 'down').state)).toBe(

@@ -1,14 +1,17 @@
-// Pictures of mosmon for its tests: a state with the given fields, and the lines it is drawn as.
+// Test helpers for mosmon, the terminal load monitor: build a state, and render the state as plain text.
 import { renderFrame } from '../../../../../cli/standalone/mosmon/frame';
 import { textOf } from '../../../../../cli/standalone/mosmon/line';
 import { createState, type State } from '../../../../../cli/standalone/mosmon/state';
 import { INITIAL_VIEW, type View } from '../../../../../cli/standalone/mosmon/view';
 import type { NodeStatus__Output } from '../../../../../proto';
 
-/** When the tests' pictures are drawn and what they show was heard, in milliseconds. */
+/** The fixed time, in milliseconds, at which test states receive their data and are rendered. */
 export const NOW_MS = 50_000;
 
-/** What mosmon knows of these nodes, with a view that differs from the first one in these fields. */
+/**
+ * Creates a mosmon state for the given nodes. `view` overrides fields of the initial view, and `rest`
+ * overrides other fields of the state.
+ */
 export function stateOf(
   nodes: readonly NodeStatus__Output[],
   view: Partial<View> = {},
@@ -17,7 +20,7 @@ export function stateOf(
   return { ...createState({ ...INITIAL_VIEW, ...view }, nodes, NOW_MS), ...rest };
 }
 
-/** The picture without colours. */
+/** Renders a frame as lines of text without colors. */
 export function renderLines(state: State, rows: number, columns: number, nowMs = NOW_MS): string[] {
   return renderFrame(state, { rows, columns }, nowMs).map(textOf);
 }

@@ -1,4 +1,5 @@
-// mosmon from its options to its end, with and without a terminal.
+// Tests mosmon, the terminal load monitor: options and non-interactive output against a fake agent (krgd),
+// key decoding, screen updates, colors and chart scales.
 import { mosmon } from '../../../../../cli/standalone/mosmon/mosmon';
 import { KeyReader } from '../../../../../cli/standalone/mosmon/keys';
 import { truncateLine, line, textOf } from '../../../../../cli/standalone/mosmon/line';
@@ -26,7 +27,7 @@ beforeAll(async () => {
 afterAll(() => agent.stop());
 
 test.each([[['--once', '-t', '-d']], [['-t', '-d']]])(
-  'prints one plain picture of 80x24 where stdout is no terminal: %j',
+  'prints one plain 80x24 frame when stdout is not a terminal: %j',
   async (argv) => {
     const { status, out, err } = await runTool(mosmon, argv);
     expect({ status, err }).toEqual({ status: 0, err: '' });
@@ -39,7 +40,7 @@ test.each([[['--once', '-t', '-d']], [['-t', '-d']]])(
   },
 );
 
-test('a terminal that cannot move its cursor gets one plain picture too', async () => {
+test('prints a plain frame on a dumb terminal', async () => {
   const before = process.env['TERM'];
   process.env['TERM'] = 'dumb';
   const { status, out } = await runTool(mosmon, [], 80);
@@ -62,11 +63,11 @@ test.each([
   ['-a', / 1-72 of 199\n/],
   ['+100', / 99-170 of 199\n/],
   ['-dw', / 1-18 of 200\n/],
-])('takes the option %s', async (option, first) => {
+])('accepts the option %s', async (option, first) => {
   expect((await runTool(mosmon, [option])).out).toMatch(first);
 });
 
-test('begins with the node that is asked for', async () => {
+test('starts the chart at the node given as +N', async () => {
   expect((await runTool(mosmon, ['-w', '+100'])).out).toMatch(/\n {8}100 101 102 /);
 });
 
@@ -75,11 +76,11 @@ test.each([
   [['--once', '-i', 'x'], 'mosmon: invalid interval "x"; use 0.1 to 3600 seconds\n'],
   [['5'], 'mosmon: invalid first node "5"; use + and a node ID, such as +5\n'],
   [['+n1'], 'mosmon: invalid first node "+n1"; use + and a node ID, such as +5\n'],
-])('refuses %j', async (argv, err) => {
+])('rejects %j', async (argv, err) => {
   expect(await runTool(mosmon, argv)).toEqual({ status: 2, out: '', err });
 });
 
-test('reads letters, named keys and sequences from what a terminal sends', () => {
+test('decodes characters, control keys and escape sequences', () => {
   const keys = new KeyReader();
   expect(keys.feed('lm\x1b[C\x1bOD\x1b[5~\x1b[1;5A€q\x03\r\x7f\x1a')).toEqual([
     'l',
@@ -99,7 +100,7 @@ test('reads letters, named keys and sequences from what a terminal sends', () =>
   expect(keys.hasPending).toBe(false);
 });
 
-test('a sequence that comes in two pieces is one key, and an escape behind which nothing comes is Escape', () => {
+test('joins an escape sequence split across reads, and decodes a lone ESC as Escape', () => {
   const keys = new KeyReader();
   expect(keys.feed('a\x1b')).toEqual(['a']);
   expect(keys.hasPending).toBe(true);
@@ -113,7 +114,7 @@ test('a sequence that comes in two pieces is one key, and an escape behind which
 
 const rows = (...texts: readonly string[]): Row[] => texts.map((text) => ({ text, width: text.length }));
 
-test('redraws only the lines that changed, in one piece that a terminal may show at once', () => {
+test('redraws only the changed lines, in one synchronized update', () => {
   expect(diffRows(rows('aa', 'bb', 'cc'), rows('aa', 'x', 'cc'))).toBe(
     '\x1b[?2026h\x1b[2;1Hx\x1b[K\x1b[?2026l',
   );
@@ -121,11 +122,11 @@ test('redraws only the lines that changed, in one piece that a terminal may show
   expect(diffRows(rows('a', 'b'), rows('a'))).toBe('\x1b[?2026h\x1b[2;1H\x1b[K\x1b[?2026l');
 });
 
-test('erases nothing behind a line that is as long as the one before: in the last column that would be its last letter', () => {
+test('skips erase-to-end-of-line when the width is unchanged, which would erase the last column of a full line', () => {
   expect(diffRows(rows('ab'), rows('xy'))).toBe('\x1b[?2026h\x1b[1;1Hxy\x1b[?2026l');
 });
 
-test('colours are left out where nobody wants or knows them', () => {
+test('omits colors with NO_COLOR and on monochrome terminals', () => {
   const spans = [...line('n1 ', 'plain'), ...line('####', 'heavy'), ...line('sel', 'cursor')];
   expect(paint(spans, choosePalette({ TERM: 'xterm-256color' }))).toBe(
     'n1 \x1b[31m####\x1b[0m\x1b[7msel\x1b[0m',
@@ -140,7 +141,7 @@ test('colours are left out where nobody wants or knows them', () => {
   expect(paint(spans, choosePalette({ TERM: 'xterm', NO_COLOR: '' }))).toContain('\x1b[31m');
 });
 
-test('a line is cut and trimmed across its pieces; only the cursor keeps its blanks', () => {
+test('truncates and trims a line across spans, but keeps the trailing spaces of the cursor', () => {
   const spans = [...line('ab  ', 'title'), ...line('cd', 'plain'), ...line('  ', 'plain')];
   expect(truncateLine(spans, 80)).toEqual([...line('ab  ', 'title'), ...line('cd', 'plain')]);
   expect(truncateLine(spans, 3)).toEqual(line('ab', 'title'));
@@ -163,7 +164,7 @@ test.each([
   expect(scale.ticks.length).toBeLessThanOrEqual(count + 1);
 });
 
-test('a scale for bytes rises in powers of two', () => {
+test('uses power-of-two steps for a byte scale', () => {
   expect(binaryScale(3 * 2 ** 30, 4)).toEqual({
     top: 3 * 2 ** 30,
     ticks: [0, 2 ** 30, 2 * 2 ** 30, 3 * 2 ** 30],
@@ -177,13 +178,13 @@ test.each([
   [80, 5, [0.1, 1, 10, 100]],
   [80, 9, [0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 50, 100]],
   [80, 2, [0.1, 100]],
-])('a logarithmic scale up to %d in at most %d steps', (largest, count, ticks) => {
+])('chooses ticks for a logarithmic scale up to %d in at most %d steps', (largest, count, ticks) => {
   const scale = logarithmicScale(largest, count);
   expect(scale.ticks.map((tick) => Number(tick.toFixed(9)))).toEqual(ticks);
   expect(relativeHeight(scale.top, scale)).toBe(1);
 });
 
-test('every tenfold is one step higher on a logarithmic scale, and next to nothing is nothing', () => {
+test('gives each factor of ten the same height on a logarithmic scale, and clamps at both ends', () => {
   const scale = logarithmicScale(100, 3);
   expect([0, 0.1, 1, 10, 100, 1000].map((value) => relativeHeight(value, scale))).toEqual([
     0,

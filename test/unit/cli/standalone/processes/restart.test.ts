@@ -1,11 +1,11 @@
-// The command line of restart.
+// Tests the argument parser of `restart`, the command that restarts a process from a checkpoint.
 import { requestFor } from '../../../../../cli/standalone/processes/restart';
 
 test.each([
   [['65602'], undefined, { pid: 65_602, version: 0, directory: '' }],
   [['65602', '2'], '/saved', { pid: 65_602, version: 2, directory: '/saved' }],
   [['/saved/65602/v1'], undefined, { pid: 0, version: 0, directory: '/saved/65602/v1' }],
-])('restart %j, --dir %s', (args, dir, expected) =>
+])('parses restart %j with --dir %s', (args, dir, expected) =>
   expect(requestFor(args, dir)).toEqual({ ok: true, value: expected }),
 );
 
@@ -13,7 +13,7 @@ test.each([
   [[], /^no checkpoint was specified\. /],
   [['sleep'], /^invalid PID "sleep"\. /],
   [['65602', 'v2'], /^invalid checkpoint version "v2"\. /],
-])('restart %j says what is wrong', (args, sentence) =>
+])('rejects restart %j with an explanation', (args, sentence) =>
   expect(requestFor(args, undefined)).toMatchObject({
     ok: false,
     error: { kind: 'bad-input', message: expect.stringMatching(sentence) as string },

@@ -1,4 +1,5 @@
-// Signals and priorities that top and htop ask for under krgtop.
+// Tests the helper that sends signals and changes nice values across the cluster for top and htop running
+// under krgtop. The helper reads one request per line and replies with an errno.
 import { Readable } from 'node:stream';
 import { parseRequest, steer } from '../../../../../cli/standalone/processes/steer';
 import { captureTerminal } from '../captured-terminal';
@@ -10,11 +11,11 @@ test.each([
   ['kill -65601 15', undefined],
   ['wait 65601 1', undefined],
   ['', undefined],
-])('%p asks for %p', (line, act) => {
+])('parses %p as %p', (line, act) => {
   expect(parseRequest(line)).toEqual(act);
 });
 
-test('each question has its errno: done, what the kernel said, a node that cannot be asked, nonsense', async () => {
+test('replies with 0, the errno from the kernel, EHOSTUNREACH for an unreachable node, or EINVAL for invalid input', async () => {
   const results = [{ errno: 0 }, { errno: 3 }, { message: 'n2 does not answer' }];
   const agent = await startFakeAgent({ act: () => ({ results: results.splice(0, 1) }) });
   const terminal = captureTerminal('krgtop');

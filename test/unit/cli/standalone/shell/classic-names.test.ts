@@ -1,4 +1,5 @@
-// Commands of MOSIX and bproc as those of krg.
+// Tests the compatibility commands from MOSIX (mosrun, runon, nomig, runhome, mps) and BProc (bpsh, bpstat).
+// Most of these commands translate their arguments for krgrun, krgsh or krgps.
 import { bpshArguments, bpstatTable } from '../../../../../cli/standalone/shell/bpsh-arguments';
 import { CLASSIC_NAMES } from '../../../../../cli/standalone/shell/classic-names';
 import {
@@ -28,7 +29,7 @@ test.each([
   [['-j', 'n2,3', '-l', 'make'], highRandom, ['--node', '2', '--', 'make']],
   [['-3', '-F', 'make'], lowRandom, ['--best', '--lock', '--', 'make']],
   [['-c', '-n', '-t', '5', '-d', '900', '-i', '--', '-odd'], lowRandom, ['--', '-odd']],
-])('mosrun %j', (argv, rng, args) => {
+])('translates mosrun %j to krgrun arguments', (argv, rng, args) => {
   expect(mosrunArguments(argv, nodes, rng)).toEqual({ ok: true, value: args });
 });
 
@@ -42,14 +43,14 @@ test.each([
     ['-h'],
     refusalLike('missing-command-argument', 'mosrun [-h | -NODE | -jNODES [-F] | -b] [-l | -L] COMMAND...'),
   ],
-])('mosrun %j is refused', (argv, expected) => {
+])('rejects mosrun %j', (argv, expected) => {
   expect(mosrunArguments(argv, nodes, lowRandom)).toMatchObject({
     ok: false,
     error: expected,
   });
 });
 
-test('runon, nomig and runhome lock a program where it begins', () => {
+test('runon, nomig and runhome lock a program to the node where it starts', () => {
   expect(runonArguments(['n2', 'make'], nodes)).toEqual({
     ok: true,
     value: ['--node', '2', '--files', 'node', '--lock', '--', 'make'],
@@ -75,7 +76,7 @@ test.each([
     ['-s', '-n', '-L', '0-3', 'uptime'],
     ['-s', '0-3', 'uptime'],
   ],
-])('bpsh %j is krgsh %j', (argv, args) => {
+])('translates bpsh %j to krgsh %j', (argv, args) => {
   expect(bpshArguments(argv)).toEqual({ ok: true, value: args });
 });
 
@@ -83,11 +84,11 @@ test.each([
   [['-1', 'uptime'], refusalLike('no-master-node', '-1')],
   [['-k', '1', 'x'], refusalLike('unsupported-classic-option', '-k', '-a -A -p -s', '-n -N -L -d')],
   [['2'], refusalLike('missing-command-argument', 'bpsh {-a | NODES} COMMAND...')],
-])('bpsh %j is refused', (argv, expected) => {
+])('rejects bpsh %j', (argv, expected) => {
   expect(bpshArguments(argv)).toMatchObject({ ok: false, error: expected });
 });
 
-test('bpstat puts nodes of one state together', () => {
+test('bpstat groups nodes that have the same state', () => {
   const nodeStates = [
     [1, 'online'],
     [3, 'online'],
@@ -105,7 +106,7 @@ test('bpstat puts nodes of one state together', () => {
   );
 });
 
-test('mps becomes krgps with the column NODE, and hands options on', async () => {
+test('mps runs krgps with a NODE column by default, and passes options through', async () => {
   const terminal = captureTerminal('mps');
   expect(await CLASSIC_NAMES['mps']?.([], terminal)).toBe(0);
   expect(await CLASSIC_NAMES['mps']?.(['-p', '7'], terminal)).toBe(0);

@@ -1,4 +1,5 @@
-// The command line of krgsh.
+// Tests the argument parser of krgsh, the ssh-like command that runs a shell or a command on one or more
+// nodes.
 import { parseKrgsh, type KrgshRequest } from '../../../../../cli/standalone/shell/krgsh-arguments';
 import { quote } from '../../../../../cli/standalone/shell-plan';
 import { refusalLike } from '../../../../helpers/refusal-matchers';
@@ -133,7 +134,7 @@ test.each<[string[], KrgshRequest]>([
     ['--files', 'home', '--network', 'home', 'n2', 'ping'],
     { form: 'one', node: n2, isRemote: true, files: 'home', network: 'home', command: ['ping'] },
   ],
-])('krgsh %j', (argv, request) => {
+])('parses krgsh %j', (argv, request) => {
   expect(parseKrgsh(argv, nodes)).toEqual({ ok: true, value: request });
 });
 
@@ -150,11 +151,11 @@ test.each([
     refusalLike('home-network-needs-home-files'),
   ]),
   [['--nosuch', 'true'], refusalLike('unrecognized-option', '--nosuch', 'krgsh --help')],
-])('krgsh %j is refused', (argv, expected) => {
+])('rejects krgsh %j', (argv, expected) => {
   expect(parseKrgsh(argv, nodes)).toMatchObject({ ok: false, error: expected });
 });
 
-test('a word is one word for a shell whatever is in it', () => {
+test('quotes any string as a single shell word', () => {
   expect(['plain-1.2', '', 'a b', "it's", '$(x)'].map(quote)).toEqual([
     'plain-1.2',
     "''",

@@ -1,4 +1,5 @@
-// The files in which krgrun keeps the states of a task.
+// Tests the checkpoint files that krgrun writes for a task. A task is a JavaScript program that declares its
+// own state, so that krg can checkpoint and migrate the program without CRIU.
 import { chmodSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -24,7 +25,7 @@ const refusalMessage = (isRestart: boolean): string | undefined => {
   return result.ok ? undefined : formatRefusal(result.error);
 };
 
-test('the last one is there for a restart, with the same key, and nobody else reads either', () => {
+test('gives a restart the latest checkpoint and the same key, and keeps both files private', () => {
   const first = openStore();
   expect(first.read()).toBeUndefined();
   first.save([Buffer.from('old')]);
@@ -40,7 +41,7 @@ test('the last one is there for a restart, with the same key, and nobody else re
   expect(refusalMessage(false)).toBeUndefined();
 });
 
-test('one that is there is not written over by a task that begins anew', () => {
+test('refuses to start a new task over an existing checkpoint', () => {
   openStore().save([Buffer.from('hours of work')]);
   expect(refusalMessage(false)).toMatch(
     refusalText('task-checkpoint-exists', 'count.ts.checkpoint', '--restart'),
@@ -48,7 +49,7 @@ test('one that is there is not written over by a task that begins anew', () => {
   expect(refusalMessage(true)).toBeUndefined();
 });
 
-test('a directory or a key that is open to others is not trusted', () => {
+test('rejects a group-writable directory, a group-readable key and a key of the wrong size', () => {
   openStore();
   chmodSync(directory, 0o770);
   expect(refusalMessage(true)).toMatch(refusalText('task-directory-unsafe', directory));

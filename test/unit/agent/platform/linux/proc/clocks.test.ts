@@ -1,13 +1,14 @@
-// The clocks of a unit on a node that was started at another time.
+// Tests the time namespace offsets that keep the clocks of a process continuous on a node with a different
+// boot time.
 import { clocksOf, laterOffsets, offsetsFrom } from '../../../../../../agent/platform/linux/proc/clocks';
 
-test('who sees the same clocks has no offsets; none of its clocks ever goes back', () => {
+test("computes offsets near zero for a process with the node's clocks, without setting a clock back", () => {
   const { monotonicUs, boottimeUs } = offsetsFrom(clocksOf(process.pid));
   for (const offset of [monotonicUs, boottimeUs]) expect(Math.abs(offset)).toBeLessThan(1e6);
   expect(boottimeUs).toBeGreaterThanOrEqual(0);
 });
 
-test('the offsets from before the freeze hold, unless a clock would be behind with them', () => {
+test('keeps the offsets from before the freeze, unless a clock would go backward', () => {
   const before = { monotonicUs: 5, boottimeUs: 7 };
   const slower = { monotonicUs: 4, boottimeUs: 7 };
   const faster = { monotonicUs: 5, boottimeUs: 8 };

@@ -1,4 +1,5 @@
-// Whose a unit is, and which units are nobody's alone.
+// Tests how the owner of a process tree is determined from /proc/PID/status, and which mixed or extra
+// privileges prevent a migration.
 import { readFileSync } from 'node:fs';
 import { treeUser, rootHomefsRefusalReason } from '../../../../../../agent/platform/linux/proc/credentials';
 import { refusalLike } from '../../../../../helpers/refusal-matchers';
@@ -26,7 +27,7 @@ const MIXED_CREDENTIALS = { user: null, reason: refusalLike('mixed-credentials')
 const FULL_BOUNDING_SET = 0x1ffffffffff;
 const EXTRA_CAPABILITIES_REASON = refusalLike('extra-linux-capabilities');
 
-test("a unit is a user's when all its processes are, with all their groups", () => {
+test('returns the user and groups if all processes have the same credentials', () => {
   expect(treeUser([procStatus(), procStatus()])).toEqual({
     user: { uid: 1000, gid: 100, groups: [27, 100], bounding: FULL_BOUNDING_SET },
   });
@@ -35,7 +36,7 @@ test("a unit is a user's when all its processes are, with all their groups", () 
   });
 });
 
-test('root is who may be anybody; what is a user’s in part is nobody’s', () => {
+test("treats a tree as root's if every process can become root, and refuses mixed credentials", () => {
   const root = procStatus({ uid: '0 0 0 0', gid: '0 0 0 0', capabilities: 0x1ffffffffffn });
   expect(treeUser([root, procStatus({ uid: '0 1000 0 1000' })])).toEqual({ user: null });
   expect(treeUser([procStatus(), root])).toEqual(MIXED_CREDENTIALS);
@@ -44,7 +45,7 @@ test('root is who may be anybody; what is a user’s in part is nobody’s', () 
   expect(treeUser([procStatus(), procStatus({ groups: '100 ' })])).toEqual(MIXED_CREDENTIALS);
 });
 
-test('root is served its files where it is root alone, with all rights of root to files', () => {
+test("allows homefs for root only with all of root's IDs and file capabilities", () => {
   const root = { uid: '0 0 0 0', gid: '0 0 0 0', capabilities: 0x1ffffffffffn };
   const rootStatus = procStatus(root);
   const mixedReason = 'the process tree mixes root and non-root credentials';
@@ -55,21 +56,23 @@ test('root is served its files where it is root alone, with all rights of root t
   expect(rootHomefsRefusalReason([procStatus({ ...root, gid: '50 50 50 50' })], rootStatus)).toBe(
     mixedReason,
   );
-  const restrictedRoot = procStatus({ ...root, capabilities: root.capabilities & ~2n }); // CAP_DAC_OVERRIDE
+  // without CAP_DAC_OVERRIDE
+  const restrictedRoot = procStatus({ ...root, capabilities: root.capabilities & ~2n });
   expect(rootHomefsRefusalReason([restrictedRoot], rootStatus)).toBe(
     'the process runs as root but has dropped some file capabilities',
   );
-  expect(rootHomefsRefusalReason([restrictedRoot], restrictedRoot)).toBeUndefined(); // nor has who would serve it
+  // the agent lacks the capability too
+  expect(rootHomefsRefusalReason([restrictedRoot], restrictedRoot)).toBeUndefined();
 });
 
-test('capabilities are refused, but for the one that everybody at a machine has', () => {
+test('refuses capabilities, except CAP_WAKE_ALARM, which local login sessions have', () => {
   expect(treeUser([procStatus({ capabilities: 1n << 35n })]).reason).toBeUndefined(); // CAP_WAKE_ALARM
   expect(treeUser([procStatus(), procStatus({ capabilities: 1n << 13n })]).reason).toEqual(
     EXTRA_CAPABILITIES_REASON,
   );
 });
 
-test('it reads what this kernel writes', () => {
+test('parses the status file of the running kernel', () => {
   const { user } = treeUser([readFileSync('/proc/self/status', 'latin1')]) as {
     user: { uid: number } | null;
   };

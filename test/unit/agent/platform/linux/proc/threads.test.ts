@@ -1,9 +1,9 @@
-// The system call in which a thread is.
+// Tests reading the system call in which a thread is blocked.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readThreadSyscall } from '../../../../../../agent/platform/linux/proc/threads';
 
-test('the call of a thread is known as soon as it has left its CPU, however long that takes', async () => {
+test('waits until a running thread has left the CPU, and then returns its system call', async () => {
   const program =
     'import signal, time; print("busy", flush=True); end = time.time() + 0.1\nwhile time.time() < end: pass\nsignal.pause()';
   const child = spawn('/usr/bin/python3', ['-c', program], { stdio: ['ignore', 'pipe', 'inherit'] });
