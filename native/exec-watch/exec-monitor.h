@@ -128,7 +128,7 @@ bool inspect_user_execve(uid_t user, pid_t pid, enum file_kind kind, char name[N
 
 /*
  * Gives the calling process real-time priority, as the agent has, because every execve on the node waits for
- * krg-exec-watch. Also raises the descriptor limit. Defined in main.c.
+ * krg-exec-watch. Also raises the descriptor limit. Defined in priority.c.
  */
 void raise_priority(void);
 

@@ -8,12 +8,10 @@
  */
 #include "exec-watch/exec-monitor.h"
 #include "lib/clock.h"
-#include "lib/daemon.h"
 #include "lib/errors.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,7 +19,6 @@
 #include <sys/epoll.h>
 #include <sys/fanotify.h>
 #include <sys/signalfd.h>
-#include <sys/syscall.h>
 #include <sys/utsname.h>
 #include <unistd.h>
 
@@ -152,12 +149,6 @@ static void dispatch_event(const struct epoll_event *event, int children, int mo
     case TAG_WATCHDOG: return answer_watchdog(watchdog_fd);
     default: return report_process_exit((uint32_t)event->data.u64);
     }
-}
-
-void raise_priority(void) {
-    int priority = 1;
-    syscall(SYS_sched_setscheduler, 0, SCHED_RR | SCHED_RESET_ON_FORK, &priority);
-    raise_descriptor_limit();
 }
 
 /*

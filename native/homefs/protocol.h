@@ -12,6 +12,9 @@ enum {
     MAX_MESSAGE_BYTES = MAX_DATA_BYTES + 8192,
 };
 
+/* Every FUSE node ID that the home end assigns is less than this limit. */
+enum { MAX_NODES = 1 << 20 };
+
 /*
  * The remote end sends the first hello, and the home end echoes the hello. A reply with session 0 means that
  * a newer remote end has replaced this one. `invalidation_count` is the number of notifications that the

@@ -5,7 +5,7 @@
  */
 #include "netproxy/event-loop.h"
 
-#include "homefs/agent-link.h"
+#include "lib/agent-link.h"
 #include "lib/clock.h"
 #include "lib/errors.h"
 

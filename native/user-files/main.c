@@ -72,9 +72,9 @@ static uint32_t parse_tree_pid(const char *text) {
     return (uint32_t)tree_pid;
 }
 
-void run_command(int argc, char **argv) {
+static void run_command(int argc, char **argv) {
     if (argc == 2 && strcmp(argv[1], "serve") == 0) {
-        serve_queries();
+        serve_queries(run_command);
     } else if (argc == 4 && strcmp(argv[1], "append") == 0) {
         force_append_mode(argv[2], argv[3]);
     } else if (argc > 4 && strcmp(argv[1], "locks") == 0) {

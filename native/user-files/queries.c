@@ -6,15 +6,13 @@
 #include "lib/errors.h"
 #include "user-files/user-files.h"
 
-#include <errno.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sys/resource.h>
-#include <sys/wait.h>
 #include <unistd.h>
+
+static command_runner *run_command; /* set by serve_queries() */
 
 static void query_run_command(void);
 
@@ -37,36 +35,6 @@ static const struct {
     {"options", query_socket_options},
     {"run", query_run_command},
 };
-
-const char *next_arg(void) {
-    static char *arg;
-    static size_t size;
-    ssize_t length = getdelim(&arg, &size, '\0', stdin);
-    return length <= 1 ? NULL : arg;
-}
-
-char **read_args(size_t *count) {
-    char **args = calloc(1, sizeof *args);
-    const char *arg;
-    for (*count = 0; args != NULL && (arg = next_arg()) != NULL; args[*count] = NULL) {
-        args[(*count)++] = strdup(arg);
-        args = reallocarray(args, *count + 1, sizeof *args);
-    }
-    if (args == NULL) die(EXIT_REFUSED, "out of memory");
-    return args;
-}
-
-bool fork_and_wait(int *status) {
-    fflush(stdout);
-    pid_t child = fork();
-    if (child == 0) {
-        prctl(PR_SET_PDEATHSIG, SIGKILL); /* if the agent kills a hung parent, the child dies too */
-        return true;
-    }
-    *status = -1;
-    while (child > 0 && waitpid(child, status, 0) < 0 && errno == EINTR) continue;
-    return false;
-}
 
 /*
  * The `run` query: executes a command line of krg-user-files in a child. Each argument has a "=" prefix,
@@ -94,7 +62,8 @@ static void handle_query(const char *name) {
     die(EXIT_USAGE, "unknown query %s", name);
 }
 
-void serve_queries(void) {
+void serve_queries(command_runner *runner) {
+    run_command = runner;
     setpriority(PRIO_PROCESS, 0, -20); /* the agent is waiting, and treats a late reply as a hang */
     for (const char *name; (name = next_arg()) != NULL;) {
         handle_query(name);

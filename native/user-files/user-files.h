@@ -8,11 +8,15 @@
 #include <stdint.h>
 #include <sys/stat.h>
 
+/* Executes a command line of krg-user-files (see main.c). */
+typedef void command_runner(int argc, char **argv);
+
 /*
  * Answers queries from standard input until the input ends (see docs/reference/native-protocol.md). If a file
- * system hangs, only this process blocks, and the agent kills the process.
+ * system hangs, only this process blocks, and the agent kills the process. `runner` executes the command
+ * line of a `run` query.
  */
-void serve_queries(void);
+void serve_queries(command_runner *runner);
 
 /*
  * Query handlers. Each handler reads one query's arguments up to the terminating empty string, and prints the
@@ -169,6 +173,3 @@ char **read_args(size_t *count);
  * reply and exit. Returns false in the parent once the child has exited, with the wait(2) status in `status`.
  */
 bool fork_and_wait(int *status);
-
-/* Executes a command line of krg-user-files (see main.c). */
-void run_command(int argc, char **argv);

@@ -15,7 +15,7 @@ import type { FileServers, RunningServer } from './file-servers';
 import { encodePids, sendArrivalOutcome } from './endpoint';
 
 const LOCKS_TIMEOUT_MS = 2000;
-const ARRIVED_AT_HOME = 2; // see native/homefs/home/incoming-locks.c
+const ARRIVED_AT_HOME = 2; // see native/homefs/home/lock-listener.c
 
 /** A process of a migrating tree. */
 type Holder = Pick<NodeProcess, 'pid' | 'outerPid'>;

@@ -8,8 +8,9 @@
 
 #include "homefs/home/content-log.h"
 #include "homefs/home/inodes.h"
+#include "homefs/home/proc-path.h"
 #include "homefs/home/savepoints.h"
-#include "homefs/supervisor.h"
+#include "lib/supervisor.h"
 
 #include <fcntl.h>
 #include <limits.h>

@@ -1,13 +1,15 @@
 /*
  * FUSE handlers for file metadata: attributes, access checks, symbolic links, statfs and extended attributes.
- * Part of the homefs file server, which runs on the home node with the user's credentials. See requests.h for
+ * Part of the homefs file server, which runs on the home node with the user's credentials. See replies.h for
  * the handlers' calling convention.
  */
+#include "homefs/home/attribute-requests.h"
+
 #include "homefs/home/content-log.h"
 #include "homefs/home/entries.h"
 #include "homefs/home/handles.h"
 #include "homefs/home/inodes.h"
-#include "homefs/home/requests.h"
+#include "homefs/home/proc-path.h"
 
 #include <errno.h>
 #include <fcntl.h>

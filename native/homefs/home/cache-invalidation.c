@@ -1,6 +1,6 @@
 /*
  * Cache invalidation, in the homefs file server on the home node. The remote node's kernel caches names,
- * attributes and data for an hour. This module watches the home's directories with fanotify and sends a FUSE
+ * attributes and data for an hour. This module reads the fanotify events of watches.c and sends a FUSE
  * invalidation when any process other than this server changes a file. Invalidations are numbered and kept in
  * a replay buffer, so that a reconnection loses none.
  */
@@ -9,8 +9,9 @@
 #include "homefs/home/content-log.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/replies.h"
-#include "homefs/supervisor.h"
+#include "homefs/home/watches.h"
 #include "lib/errors.h"
+#include "lib/supervisor.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -22,28 +23,12 @@
 #include <unistd.h>
 
 enum {
-    HANDLE_BYTES = 48, /* as of Linux 6.18, btrfs has the longest file handles: 40 bytes */
-    BUCKETS = 1 << 16,
     /* Size of the replay buffer. This many invalidations may be in transit when a connection breaks. */
     MAX_INVALIDATIONS = 1 << 14,
     MAX_NEGATIVE_ENTRIES = 1 << 16,
-    MAX_RECENT = 256,
-    /*
-     * AT_HANDLE_FID (Linux 6.5): requests a handle that identifies a file but need not be able to open the
-     * file. Overlay file systems support such handles too.
-     */
-    HANDLE_FID = 0x200,
 };
 
-static const uint64_t WATCHED_EVENTS = FAN_CREATE | FAN_DELETE | FAN_MOVED_FROM | FAN_MOVED_TO | FAN_MODIFY |
-                                       FAN_ATTRIB | FAN_EVENT_ON_CHILD | FAN_ONDIR;
 static const uint64_t NAME_EVENTS = FAN_CREATE | FAN_DELETE | FAN_MOVED_FROM | FAN_MOVED_TO;
-
-struct watch {
-    bool is_active; /* fanotify reports changes to this inode */
-    uint32_t next, length;
-    unsigned char handle[HANDLE_BYTES];
-};
 
 /* A name whose lookup failed, and whose absence the remote kernel has cached. */
 struct negative_entry {
@@ -52,15 +37,9 @@ struct negative_entry {
 };
 
 struct invalidation_state {
-    uint64_t count, invalidation_count;
-    /*
-     * Ring buffer of the FUSE node IDs that changed last, indexed by `count`. 0 means that anything may have
-     * changed.
-     */
-    uint32_t recent[MAX_RECENT];
+    uint64_t invalidation_count;
     uint32_t next_negative_entry;
     struct negative_entry negative_entries[MAX_NEGATIVE_ENTRIES];
-    struct watch watches[MAX_NODES]; /* indexed by FUSE node ID */
 };
 
 struct invalidation {
@@ -75,104 +54,14 @@ struct invalidation {
 };
 
 static struct invalidation_state *state; /* shared memory; outlives a killed worker process */
-static int fanotify_fd;
-static uint32_t buckets[BUCKETS];
-static pthread_mutex_t watch_lock = PTHREAD_MUTEX_INITIALIZER, invalidation_lock = PTHREAD_MUTEX_INITIALIZER;
+static pthread_mutex_t negative_entry_lock = PTHREAD_MUTEX_INITIALIZER;
+static pthread_mutex_t invalidation_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct invalidation replay_buffer[MAX_INVALIDATIONS]; /* indexed by sequence number */
 static uint64_t oldest_invalidation;                         /* lowest sequence number in replay_buffer */
 
 bool init_invalidation(void) {
     state = allocate_shared(sizeof *state, false);
-    unsigned report_flags = FAN_REPORT_DFID_NAME | FAN_REPORT_FID;
-    fanotify_fd = fanotify_init(FAN_CLASS_NOTIF | FAN_CLOEXEC | report_flags | FAN_UNLIMITED_MARKS,
-                                O_RDONLY | O_CLOEXEC);
-    return fanotify_fd >= 0;
-}
-
-static uint32_t *bucket_of(const unsigned char *handle, size_t length) {
-    uint32_t hash = 2166136261U; /* FNV-1a */
-    while (length-- > 0) hash = (hash ^ *handle++) * 16777619U;
-    return &buckets[hash % BUCKETS];
-}
-
-static void index_watch(uint32_t id) {
-    struct watch *watch = &state->watches[id];
-    uint32_t *bucket = bucket_of(watch->handle, watch->length);
-    watch->next = *bucket;
-    *bucket = id;
-}
-
-static bool update_fanotify_mark(int action, int fd) {
-    return fanotify_mark(fanotify_fd, (unsigned)action, WATCHED_EVENTS, AT_FDCWD, proc_path(fd)) == 0;
-}
-
-static bool read_handle(struct watch *watch, int fd) {
-    struct {
-        struct file_handle head;
-        unsigned char bytes[HANDLE_BYTES];
-    } handle = {.head.handle_bytes = HANDLE_BYTES};
-    int mount;
-    if (name_to_handle_at(fd, "", &handle.head, &mount, AT_EMPTY_PATH | HANDLE_FID) != 0 &&
-        name_to_handle_at(fd, "", &handle.head, &mount, AT_EMPTY_PATH) != 0)
-        return false;
-    watch->length = handle.head.handle_bytes;
-    memcpy(watch->handle, handle.bytes, watch->length);
-    return true;
-}
-
-void watch_node(uint32_t id, int fd) {
-    struct watch *watch = &state->watches[id];
-    pthread_mutex_lock(&watch_lock);
-    if (!watch->is_active && read_handle(watch, fd) && update_fanotify_mark(FAN_MARK_ADD, fd)) {
-        index_watch(id);
-        watch->is_active = true;
-    }
-    pthread_mutex_unlock(&watch_lock);
-}
-
-void unwatch_node(uint32_t id, int fd) {
-    struct watch *watch = &state->watches[id];
-    pthread_mutex_lock(&watch_lock);
-    if (watch->is_active) {
-        uint32_t *at = bucket_of(watch->handle, watch->length);
-        while (*at != id) at = &state->watches[*at].next;
-        *at = watch->next;
-        if (fd >= 0) update_fanotify_mark(FAN_MARK_REMOVE, fd);
-    }
-    watch->is_active = false;
-    pthread_mutex_unlock(&watch_lock);
-}
-
-bool is_watched(uint32_t id) {
-    return id < MAX_NODES && state->watches[id].is_active;
-}
-
-uint64_t current_change_count(void) {
-    return __atomic_load_n(&state->count, __ATOMIC_ACQUIRE);
-}
-
-bool has_changed(uint64_t since, uint32_t id) {
-    uint64_t now = current_change_count();
-    if (now - since >= MAX_RECENT) return true;
-    for (; since < now; since++) {
-        uint32_t changed = __atomic_load_n(&state->recent[(since + 1) % MAX_RECENT], __ATOMIC_RELAXED);
-        if (changed == 0 || changed == id) return true;
-    }
-    return false;
-}
-
-/* Needs a lock although only one thread reads events, because other threads call invalidate_all(). */
-static void record_change(uint32_t id) {
-    static pthread_mutex_t count_lock = PTHREAD_MUTEX_INITIALIZER;
-    pthread_mutex_lock(&count_lock);
-    uint64_t count = state->count + 1;
-    __atomic_store_n(&state->recent[count % MAX_RECENT], id, __ATOMIC_RELAXED);
-    __atomic_store_n(&state->count, count, __ATOMIC_RELEASE);
-    pthread_mutex_unlock(&count_lock);
-}
-
-int fanotify_descriptor(void) {
-    return fanotify_fd;
+    return init_watches();
 }
 
 /*
@@ -230,13 +119,13 @@ void invalidate_all(void) {
 
 bool track_negative_entry(uint32_t directory, const char *name) {
     if (!is_watched(directory) || strlen(name) >= sizeof state->negative_entries->name) return false;
-    pthread_mutex_lock(&watch_lock);
+    pthread_mutex_lock(&negative_entry_lock);
     struct negative_entry *slot =
                               &state->negative_entries[state->next_negative_entry++ % MAX_NEGATIVE_ENTRIES],
                           evicted = *slot;
     slot->directory = directory;
     strcpy(slot->name, name);
-    pthread_mutex_unlock(&watch_lock);
+    pthread_mutex_unlock(&negative_entry_lock);
     if (evicted.directory != 0) invalidate_entry(evicted.directory, evicted.name);
     return true;
 }
@@ -260,16 +149,6 @@ static void invalidate_child(uint32_t directory, const char *name, uint64_t even
     if (id == 0) return;
     record_change(id);
     invalidate_inode(id, (event_mask & FAN_MODIFY) != 0);
-}
-
-static uint32_t find_watch(const struct file_handle *handle) {
-    pthread_mutex_lock(&watch_lock);
-    uint32_t id = *bucket_of(handle->f_handle, handle->handle_bytes);
-    while (id != 0 && (state->watches[id].length != handle->handle_bytes ||
-                       memcmp(state->watches[id].handle, handle->f_handle, handle->handle_bytes) != 0))
-        id = state->watches[id].next;
-    pthread_mutex_unlock(&watch_lock);
-    return id;
 }
 
 static void handle_event(const struct fanotify_event_metadata *event, pid_t self) {
@@ -311,7 +190,7 @@ static void *read_events(void *unused) {
     static char buffer[1 << 16];
     const pid_t self = getpid();
     for (;;) {
-        ssize_t length = read(fanotify_fd, buffer, sizeof buffer);
+        ssize_t length = read(fanotify_descriptor(), buffer, sizeof buffer);
         if (length < 0 && errno != EINTR) return unused;
         if (length > 0) handle_events(buffer, buffer + length, self);
     }
@@ -319,12 +198,11 @@ static void *read_events(void *unused) {
 
 void start_invalidation(bool is_restart) {
     pthread_t thread;
-    for (uint32_t id = 1; id <= highest_node(); id++)
-        if (state->watches[id].is_active) index_watch(id);
-    if (!state->watches[FUSE_ROOT_ID].is_active) {
+    for (uint32_t id = 1; id <= highest_node(); id++) recover_watch(id);
+    if (!is_watched(FUSE_ROOT_ID)) {
         int root = pin_node(FUSE_ROOT_ID);
         /* Remove any marks from before a reset_worker(), which cleared the table of watches. */
-        fanotify_mark(fanotify_fd, FAN_MARK_FLUSH, 0, AT_FDCWD, NULL);
+        fanotify_mark(fanotify_descriptor(), FAN_MARK_FLUSH, 0, AT_FDCWD, NULL);
         watch_node(FUSE_ROOT_ID, root);
         unpin_node(FUSE_ROOT_ID);
     }

@@ -1,7 +1,7 @@
 /*
  * Cache invalidation, in the homefs file server on the home node. The remote node's kernel caches names,
- * attributes and data for an hour. This module watches files with fanotify and sends FUSE invalidations when
- * other processes change them. Every `id` and `directory` is a FUSE node ID (see inodes.h).
+ * attributes and data for an hour. This module sends FUSE invalidations when other processes change watched
+ * files (see watches.h). Every `id` and `directory` is a FUSE node ID (see inodes.h).
  */
 #pragma once
 #include "homefs/protocol.h"
@@ -22,26 +22,6 @@ bool init_invalidation(void);
  */
 void start_invalidation(bool is_restart);
 
-/* Watches a directory's entries, or a single file under any of its names. `fd` is an O_PATH descriptor. */
-void watch_node(uint32_t id, int fd);
-
-/* Stops watching an inode that is about to be freed. The caller holds the inode table's lock. */
-void unwatch_node(uint32_t id, int fd);
-
-/*
- * Whether changes to this file, or within this directory, are reported. If so, long cache timeouts are safe.
- */
-bool is_watched(uint32_t id);
-
-/* Returns a counter that increases with every change, before the change's invalidation is sent. */
-uint64_t current_change_count(void);
-
-/*
- * Whether this file, or an entry of this directory, may have changed since current_change_count() returned
- * `since`.
- */
-bool has_changed(uint64_t since, uint32_t id);
-
 /*
  * Invalidates everything that the remote kernel has cached. Used when there are too many changes, or when the
  * changes are unknown.
@@ -60,5 +40,3 @@ bool track_negative_entry(uint32_t directory, const char *name);
  * broken.
  */
 bool resume_session(struct tls_link *connection, struct hello *hello);
-
-int fanotify_descriptor(void);

@@ -9,10 +9,11 @@
  */
 #include "homefs/home/content-log.h"
 
-#include "homefs/home/cache-invalidation.h"
 #include "homefs/home/inodes.h"
+#include "homefs/home/proc-path.h"
 #include "homefs/home/savepoints.h"
-#include "homefs/supervisor.h"
+#include "homefs/home/watches.h"
+#include "lib/supervisor.h"
 
 #include <errno.h>
 #include <fcntl.h>

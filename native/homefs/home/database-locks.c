@@ -15,6 +15,7 @@
 #include "homefs/home/incoming-locks.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/lock-owners.h"
+#include "homefs/home/proc-path.h"
 #include "lib/clock.h"
 
 #include <errno.h>

@@ -1,11 +1,12 @@
 /*
  * FUSE handler for directory listings, with or without the entries' attributes. Part of the homefs file
- * server, which runs on the home node with the user's credentials. See requests.h for the calling convention.
+ * server, which runs on the home node with the user's credentials. See replies.h for the calling convention.
  */
+#include "homefs/home/directory-requests.h"
+
 #include "homefs/home/entries.h"
 #include "homefs/home/handles.h"
 #include "homefs/home/inodes.h"
-#include "homefs/home/requests.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -9,6 +9,8 @@
 #include "homefs/home/exports.h"
 #include "homefs/home/hidden-paths.h"
 #include "homefs/home/inodes.h"
+#include "homefs/home/proc-path.h"
+#include "homefs/home/watches.h"
 #include "homefs/protocol.h"
 
 #include <errno.h>

@@ -6,7 +6,8 @@
 #include "homefs/home/exports.h"
 
 #include "homefs/home/inodes.h"
-#include "homefs/supervisor.h"
+#include "homefs/protocol.h"
+#include "lib/supervisor.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,15 +1,17 @@
 /*
  * FUSE handlers that open, read, write and close files. Part of the homefs file server, which runs on the
  * home node with the user's credentials. Changes are recorded in the undo logs for fault tolerance, where
- * `in.pid` identifies the process tree. See requests.h for the calling convention.
+ * `in.pid` identifies the process tree. See replies.h for the calling convention.
  */
+#include "homefs/home/file-requests.h"
+
 #include "homefs/home/append-log.h"
-#include "homefs/home/cache-invalidation.h"
 #include "homefs/home/content-log.h"
 #include "homefs/home/handles.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/locks.h"
-#include "homefs/home/requests.h"
+#include "homefs/home/proc-path.h"
+#include "homefs/home/watches.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -7,7 +7,7 @@
 
 #include "homefs/home/savepoints.h"
 #include "homefs/protocol.h"
-#include "homefs/supervisor.h"
+#include "lib/supervisor.h"
 
 #include <errno.h>
 #include <pthread.h>

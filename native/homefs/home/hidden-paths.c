@@ -5,8 +5,8 @@
  */
 #include "homefs/home/hidden-paths.h"
 
-#include "homefs/supervisor.h"
 #include "lib/clock.h"
+#include "lib/supervisor.h"
 
 #include <pthread.h>
 #include <stdio.h>

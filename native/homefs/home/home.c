@@ -2,19 +2,18 @@
  * Entry point of `krg-homefs home`, the file server on the home node. One server serves this node's files to
  * one sandbox, that is, to one user's migrated processes on one remote node. The local agent (krgd) starts
  * and controls the server. After setup as root, the server takes the user's credentials and splits into a
- * supervisor and a restartable worker (see supervisor.h).
+ * supervisor and a restartable worker (see lib/supervisor.h).
  */
 #include "homefs/home/home.h"
 
-#include "homefs/agent-link.h"
 #include "homefs/home/append-log.h"
 #include "homefs/home/cache-invalidation.h"
 #include "homefs/home/content-log.h"
 #include "homefs/home/exports.h"
 #include "homefs/home/handles.h"
 #include "homefs/home/hidden-paths.h"
-#include "homefs/home/incoming-locks.h"
 #include "homefs/home/inodes.h"
+#include "homefs/home/lock-listener.h"
 #include "homefs/home/lock-owners.h"
 #include "homefs/home/locks.h"
 #include "homefs/home/mask-mounts.h"
@@ -22,10 +21,13 @@
 #include "homefs/home/requests.h"
 #include "homefs/home/savepoints.h"
 #include "homefs/home/server.h"
-#include "homefs/privileges.h"
-#include "homefs/supervisor.h"
+#include "homefs/home/watches.h"
+#include "homefs/protocol.h"
+#include "lib/agent-link.h"
 #include "lib/errors.h"
 #include "lib/pairs.h"
+#include "lib/privileges.h"
+#include "lib/supervisor.h"
 #include "lib/text-files.h"
 
 #include <linux/capability.h>

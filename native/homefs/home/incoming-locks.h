@@ -4,26 +4,20 @@
  * copy of the descriptor that holds the lock at the migration's source.
  */
 #pragma once
-#include "lib/frames.h"
 #include "lib/lock-copies.h"
 
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/stat.h>
 
-/*
- * Opens the abstract socket over which lock descriptors are exchanged. Only root can obtain descriptors
- * there. Call as root, before supervise_worker(). Returns false with errno.
- */
-bool open_lock_listener(const char *address);
+/* Records that the restore of `pid` has begun. */
+void add_incoming_process(uint32_t pid);
 
-/* Starts the thread that sends and receives lock descriptors. */
-void start_lock_listener(void);
+/* Records that the restore of `pid` has ended, and closes the process's unclaimed lock descriptors. */
+void remove_incoming_process(uint32_t pid);
 
-int lock_listener_descriptor(void);
-
-/* Handles FRAME_MIGRATION_BEGIN and FRAME_MIGRATION_END from the agent. */
-void handle_migration_frame(const struct frame *frame);
+/* Stores `fd` for claim_lock_copy(). Closes `fd` and returns false if the table is full. */
+bool store_lock_copy(const struct lock_copy *lock, int fd);
 
 /*
  * Whether the process is still being restored. During a restore, the process closes files that it has locked,

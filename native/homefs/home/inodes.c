@@ -6,8 +6,9 @@
  */
 #include "homefs/home/inodes.h"
 
-#include "homefs/home/cache-invalidation.h"
-#include "homefs/supervisor.h"
+#include "homefs/home/watches.h"
+#include "homefs/protocol.h"
+#include "lib/supervisor.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -335,16 +336,6 @@ uint32_t name_of_node(uint32_t id, char *name) {
     uint32_t parent = named ? node->parent : 0;
     pthread_mutex_unlock(&state_lock);
     return parent;
-}
-
-const char *proc_path(int fd) {
-    static __thread char path[32];
-    snprintf(path, sizeof path, "self/fd/%d", fd);
-    return path;
-}
-
-int reopen(int fd, int flags) {
-    return open(proc_path(fd), flags | O_CLOEXEC);
 }
 
 size_t list_node_descriptors(int *into, size_t count) {

@@ -9,8 +9,6 @@
 #include <stdint.h>
 #include <sys/stat.h>
 
-enum { MAX_NODES = 1 << 20 };
-
 /*
  * Allocates the table; call before supervise_worker(). Both arguments are O_PATH descriptors: the home's /,
  * and an empty directory that becomes FUSE_ROOT_ID.
@@ -68,18 +66,6 @@ void identify_node(uint64_t id, uint64_t *dev, uint64_t *ino);
  * has no name.
  */
 uint32_t name_of_node(uint32_t id, char *name);
-
-/*
- * Returns "self/fd/FD". The path is relative because /proc is masked by a mount, while the server's working
- * directory is the real /proc. The result is valid until this thread's next call.
- */
-const char *proc_path(int fd);
-
-/*
- * Opens the file behind a descriptor, usually an O_PATH descriptor, with new flags. Returns -1 with errno on
- * failure.
- */
-int reopen(int fd, int flags);
 
 /* Appends this module's descriptors to the `count` entries of `into`. Returns the new count. */
 size_t list_node_descriptors(int *into, size_t count);

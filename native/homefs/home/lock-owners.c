@@ -7,7 +7,8 @@
 
 #include "homefs/home/entries.h"
 #include "homefs/home/inodes.h"
-#include "homefs/supervisor.h"
+#include "homefs/home/proc-path.h"
+#include "lib/supervisor.h"
 #include "lib/text-files.h"
 
 #include <errno.h>

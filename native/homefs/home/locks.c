@@ -11,7 +11,7 @@
 #include "homefs/home/incoming-locks.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/lock-owners.h"
-#include "homefs/home/requests.h"
+#include "homefs/home/proc-path.h"
 #include "lib/clock.h"
 #include "lib/errors.h"
 #include "lib/text-files.h"

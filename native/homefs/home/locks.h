@@ -4,6 +4,7 @@
  * remote and local processes.
  */
 #pragma once
+#include "homefs/home/replies.h"
 #include "lib/lock-copies.h"
 
 #include <stdbool.h>
@@ -43,3 +44,9 @@ bool adopt_process_locks(const struct lock_copy *lock, int fd);
  * file in `lock`. Returns -1 if there is no such owner.
  */
 int copy_lock(uint32_t number, struct lock_copy *lock);
+
+/* FUSE handlers. See replies.h for the calling convention. */
+int do_getlk(struct request *request);
+int do_setlk(struct request *request);
+int do_flush(struct request *request);
+int do_interrupt(struct request *request);

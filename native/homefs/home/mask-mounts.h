@@ -3,7 +3,7 @@
  * remote node are covered with empty mounts, so that the kernel enforces the restriction.
  */
 #pragma once
-#include "homefs/privileges.h"
+#include "lib/privileges.h"
 
 #include <stdbool.h>
 #include <stddef.h>

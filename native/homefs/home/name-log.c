@@ -7,12 +7,13 @@
 #include "homefs/home/name-log.h"
 
 #include "homefs/home/append-log.h"
-#include "homefs/home/cache-invalidation.h"
 #include "homefs/home/content-log.h"
 #include "homefs/home/inodes.h"
+#include "homefs/home/proc-path.h"
 #include "homefs/home/savepoints.h"
-#include "homefs/supervisor.h"
+#include "homefs/home/watches.h"
 #include "lib/file-btime.h"
+#include "lib/supervisor.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,13 +1,16 @@
 /*
  * FUSE handlers that look up, create, rename and remove names. Part of the homefs file server, which runs on
  * the home node with the user's credentials. Changes are recorded in the undo log for fault tolerance
- * (name-log.h). See requests.h for the calling convention.
+ * (name-log.h). See replies.h for the calling convention.
  */
+#include "homefs/home/name-requests.h"
+
 #include "homefs/home/entries.h"
+#include "homefs/home/file-requests.h"
 #include "homefs/home/handles.h"
 #include "homefs/home/inodes.h"
 #include "homefs/home/name-log.h"
-#include "homefs/home/requests.h"
+#include "homefs/home/proc-path.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -6,8 +6,8 @@
  */
 #include "homefs/home/replies.h"
 
-#include "homefs/home/cache-invalidation.h"
-#include "homefs/supervisor.h"
+#include "homefs/home/watches.h"
+#include "lib/supervisor.h"
 
 #include <errno.h>
 #include <pthread.h>

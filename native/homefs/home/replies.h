@@ -34,6 +34,12 @@ struct request {
     struct reply_buffer *reply;
 };
 
+/*
+ * Each do_* handler executes one request and returns the number of bytes that it wrote to the reply's body,
+ * or -errno. A handler that sends its own reply later returns REPLY_DEFERRED.
+ */
+enum { REPLY_DEFERRED = INT32_MIN };
+
 /* Allocates the cache in shared memory. Call before supervise_worker(). */
 void init_replies(void);
 /* Marks the requests that a killed worker left in flight as in doubt. Call at the start of each worker. */

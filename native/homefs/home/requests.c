@@ -5,10 +5,15 @@
  */
 #include "homefs/home/requests.h"
 
+#include "homefs/home/attribute-requests.h"
+#include "homefs/home/directory-requests.h"
 #include "homefs/home/entries.h"
 #include "homefs/home/exports.h"
+#include "homefs/home/file-requests.h"
 #include "homefs/home/hidden-paths.h"
 #include "homefs/home/inodes.h"
+#include "homefs/home/locks.h"
+#include "homefs/home/name-requests.h"
 #include "homefs/home/savepoints.h"
 
 #include <errno.h>

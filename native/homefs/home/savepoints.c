@@ -6,8 +6,8 @@
  */
 #include "homefs/home/savepoints.h"
 
-#include "homefs/agent-link.h"
-#include "homefs/supervisor.h"
+#include "lib/agent-link.h"
+#include "lib/supervisor.h"
 
 #include <pthread.h>
 

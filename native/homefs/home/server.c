@@ -5,12 +5,12 @@
  */
 #include "homefs/home/server.h"
 
-#include "homefs/agent-link.h"
 #include "homefs/home/cache-invalidation.h"
 #include "homefs/home/requests.h"
-#include "homefs/supervisor.h"
 #include "homefs/tls-link.h"
+#include "lib/agent-link.h"
 #include "lib/errors.h"
+#include "lib/supervisor.h"
 
 #include <arpa/inet.h>
 #include <pthread.h>

@@ -6,10 +6,10 @@
  */
 #include "homefs/remote/attr-cache.h"
 
-#include "homefs/privileges.h"
 #include "homefs/protocol.h"
-#include "homefs/supervisor.h"
 #include "lib/byte-queue.h"
+#include "lib/privileges.h"
+#include "lib/supervisor.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -6,14 +6,14 @@
  */
 #include "homefs/remote/fuse-device.h"
 
-#include "homefs/agent-link.h"
 #include "homefs/protocol.h"
 #include "homefs/remote/attr-cache.h"
 #include "homefs/remote/request-origin.h"
-#include "homefs/supervisor.h"
+#include "lib/agent-link.h"
 #include "lib/byte-queue.h"
 #include "lib/clock.h"
 #include "lib/errors.h"
+#include "lib/supervisor.h"
 #include "lib/text-files.h"
 
 #include <errno.h>

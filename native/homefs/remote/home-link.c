@@ -5,10 +5,10 @@
  */
 #include "homefs/remote/home-link.h"
 
-#include "homefs/agent-link.h"
 #include "homefs/protocol.h"
 #include "homefs/remote/fuse-device.h"
 #include "homefs/tls-link.h"
+#include "lib/agent-link.h"
 #include "lib/byte-queue.h"
 #include "lib/errors.h"
 

@@ -2,18 +2,18 @@
  * Entry point of `krg-homefs remote`, which runs on the node that hosts migrated processes. Creates a sandbox
  * for one user of one home node: namespaces whose root is a FUSE mount of the home's files. The local agent
  * (krgd) starts and controls this program. After setup as root, the program drops privileges and splits into
- * a supervisor and a restartable worker (see supervisor.h).
+ * a supervisor and a restartable worker (see lib/supervisor.h).
  */
 #include "homefs/remote/remote.h"
 
-#include "homefs/agent-link.h"
 #include "homefs/remote/attr-cache.h"
 #include "homefs/remote/fuse-device.h"
 #include "homefs/remote/home-link.h"
 #include "homefs/remote/sandbox.h"
-#include "homefs/supervisor.h"
+#include "lib/agent-link.h"
 #include "lib/errors.h"
 #include "lib/pairs.h"
+#include "lib/supervisor.h"
 #include "lib/text-files.h"
 #include "tls/tls.h"
 

@@ -9,7 +9,7 @@
 #include "homefs/mounts.h"
 #include "homefs/protocol.h"
 #include "lib/errors.h"
-#include "netproxy/service-names.h"
+#include "lib/service-names.h"
 
 #include <errno.h>
 #include <fcntl.h>

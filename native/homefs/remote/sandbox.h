@@ -4,7 +4,7 @@
  * the home node's files, and a UTS namespace with the home's host name.
  */
 #pragma once
-#include "homefs/privileges.h"
+#include "lib/privileges.h"
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -17,9 +17,6 @@ struct sandbox_config {
     bool has_network; /* create a network namespace, for krg-netproxy */
     int device;       /* open /dev/fuse, which the parent serves */
 };
-
-/* The holder's descriptor for the sandbox's /run, where krg-netproxy creates sockets. */
-enum { HOLDER_RUN_FD = 3 };
 
 /*
  * Forks the holder; call as root. The holder exits when all copies of `*lifeline_fd` are closed. `*status_fd`

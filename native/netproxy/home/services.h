@@ -3,8 +3,8 @@
  * home node's /run, such as databases, D-Bus and syslog. Part of krg-netproxy's home endpoint.
  */
 #pragma once
+#include "lib/service-names.h"
 #include "netproxy/flows.h"
-#include "netproxy/service-names.h"
 
 /* Sends the names of the available services to the remote endpoint. */
 void send_service_list(void);

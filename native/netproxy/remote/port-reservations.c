@@ -5,8 +5,8 @@
  */
 #include "netproxy/remote/port-reservations.h"
 
-#include "homefs/privileges.h"
 #include "lib/clock.h"
+#include "lib/privileges.h"
 #include "netproxy/flows.h"
 #include "netproxy/sockets.h"
 

@@ -9,11 +9,11 @@
  */
 #include "netproxy/remote/remote.h"
 
-#include "homefs/agent-link.h"
-#include "homefs/privileges.h"
+#include "lib/agent-link.h"
 #include "lib/clock.h"
 #include "lib/errors.h"
 #include "lib/pairs.h"
+#include "lib/privileges.h"
 #include "lib/text-files.h"
 #include "netproxy/event-loop.h"
 #include "netproxy/listening-ports.h"

@@ -5,8 +5,8 @@
  */
 #include "netproxy/remote/services.h"
 
-#include "homefs/remote/sandbox.h"
 #include "lib/clock.h"
+#include "lib/service-names.h"
 
 #include <errno.h>
 #include <fcntl.h>

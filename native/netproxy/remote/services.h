@@ -3,8 +3,8 @@
  * services of the home node. A sandbox is the set of namespaces in which guests (migrated processes) run.
  */
 #pragma once
+#include "lib/service-names.h"
 #include "netproxy/flows.h"
-#include "netproxy/service-names.h"
 
 /*
  * Changes this process's working directory to the sandbox's /run. Call as root. `sandbox_pid` is the process

@@ -3,7 +3,7 @@
  * supervisor starts a new worker whenever the worker is killed. All of these processes share one descriptor
  * table and the memory from allocate_shared(), so a new worker inherits open files and state.
  */
-#include "homefs/supervisor.h"
+#include "lib/supervisor.h"
 
 #include "lib/errors.h"
 #include "lib/text-files.h"

@@ -3,10 +3,10 @@
  * programs outlive the agent, so this module remembers the latest status reports and resends them whenever a
  * restarted agent connects.
  */
-#include "homefs/agent-link.h"
+#include "lib/agent-link.h"
 
-#include "homefs/supervisor.h"
 #include "lib/agent-connection.h"
+#include "lib/supervisor.h"
 
 #include <pthread.h>
 #include <stdlib.h>

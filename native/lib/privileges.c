@@ -2,7 +2,7 @@
  * Privilege dropping for krg-homefs and krg-netproxy, which start as root: changes of user, capability sets,
  * and a seccomp filter.
  */
-#include "homefs/privileges.h"
+#include "lib/privileges.h"
 
 #include "lib/text-files.h"
 

@@ -9,6 +9,12 @@
 /* Includes the terminating NUL. */
 enum { MAX_SERVICE_NAME_BYTES = 100 };
 
+/*
+ * The descriptor for the sandbox's /run in the holder process (homefs/remote/sandbox.h). krg-netproxy creates
+ * the service sockets in that directory.
+ */
+enum { HOLDER_RUN_FD = 3 };
+
 /* The syslog socket, to which /dev/log points. */
 #define LOG_SERVICE "systemd/journal/dev-log"
 

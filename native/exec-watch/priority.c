@@ -1,0 +1,13 @@
+/* Part of krg-exec-watch: raises the scheduling priority of the main process and of the memory reader. */
+#include "exec-watch/exec-monitor.h"
+#include "lib/daemon.h"
+
+#include <sched.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+void raise_priority(void) {
+    int priority = 1;
+    syscall(SYS_sched_setscheduler, 0, SCHED_RR | SCHED_RESET_ON_FORK, &priority);
+    raise_descriptor_limit();
+}

@@ -1,0 +1,24 @@
+/*
+ * FUSE handlers that open, read, write and close files, in the homefs file server on the home node. See
+ * replies.h for the calling convention.
+ */
+#pragma once
+#include "homefs/home/replies.h"
+
+/* Returns the subset of the remote process's open(2) flags with which the server opens the file. */
+int home_open_flags(uint32_t flags);
+
+/*
+ * Creates a handle for `file`, which is the inode `id` opened with `flags`, and chooses the cache mode. Takes
+ * over `file`. Returns 0 or -errno.
+ */
+int fill_open_reply(struct fuse_open_out *out, uint32_t tree_pid, uint32_t id, int file, uint32_t flags);
+
+int do_open(struct request *request);
+int do_read(struct request *request);
+int do_write(struct request *request);
+int do_release(struct request *request);
+int do_fsync(struct request *request);
+int do_fallocate(struct request *request);
+int do_lseek(struct request *request);
+int do_copy(struct request *request);

@@ -1,0 +1,96 @@
+/*
+ * Endpoint for the transfer of file locks during a migration, in the homefs file server on the home node.
+ * Exchanges lock descriptors over a Unix socket, and handles the agent's migration frames. incoming-locks.c
+ * stores the descriptors that arrive.
+ */
+#include "homefs/home/lock-listener.h"
+
+#include "homefs/home/incoming-locks.h"
+#include "homefs/home/locks.h"
+#include "lib/errors.h"
+#include "lib/root-socket.h"
+
+#include <poll.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+static int listener = -1;
+
+bool open_lock_listener(const char *address) {
+    listener = listen_abstract(address);
+    return listener >= 0;
+}
+
+int lock_listener_descriptor(void) {
+    return listener;
+}
+
+static bool accept_lock_copy(const struct lock_copy *lock, int fd) {
+    bool is_process_lock = lock->kind == LOCK_KIND_PROCESS;
+    if (is_process_lock && adopt_process_locks(lock, fd)) return true;
+    if (is_process_lock && !is_being_restored(lock->pid)) {
+        close(fd); /* the process has released the lock in the meantime */
+        return true;
+    }
+    return store_lock_copy(lock, fd);
+}
+
+void handle_migration_frame(const struct frame *frame) {
+    struct reader reader = make_reader(frame->payload, frame->size);
+    enum {
+        OUTCOME_NOT_ARRIVED,
+        OUTCOME_ARRIVED,
+        OUTCOME_RETURNED_HOME
+    } outcome = frame->type == FRAME_MIGRATION_END ? read_u8(&reader) : OUTCOME_ARRIVED;
+    while (bytes_left(&reader) >= sizeof(uint32_t)) {
+        uint32_t pid = read_u32(&reader);
+        if (frame->type == FRAME_MIGRATION_BEGIN) add_incoming_process(pid);
+        else remove_incoming_process(pid);
+        if (outcome != OUTCOME_ARRIVED) drop_process_locks(pid, outcome == OUTCOME_RETURNED_HOME);
+    }
+}
+
+/*
+ * Serves one client until the client disconnects. A message with a descriptor delivers a lock, and a message
+ * without a descriptor requests a copy. A client other than root (krg-locks) may only deliver its own
+ * process-associated locks.
+ */
+static void exchange_lock_copies(int peer, bool is_root) {
+    struct lock_copy lock;
+    int fd;
+    while (receive_lock_copy(peer, &lock, &fd) == 0) {
+        bool has_fd = fd >= 0;
+        if (!is_root && (!has_fd || lock.kind != LOCK_KIND_PROCESS)) {
+            if (has_fd) close(fd);
+            return;
+        }
+        if (has_fd && !accept_lock_copy(&lock, fd)) return;
+        if (!has_fd) fd = copy_lock(lock.id, &lock);
+        int sent = send_lock_copy(peer, &lock, has_fd ? -1 : fd);
+        if (!has_fd && fd >= 0) close(fd);
+        if (sent != 0) return;
+    }
+}
+
+static void *serve_lock_clients(void *unused) {
+    for (;;) {
+        poll(&(struct pollfd){.fd = listener, .events = POLLIN}, 1, -1);
+        struct ucred credentials;
+        socklen_t size = sizeof credentials;
+        int peer = accept4(listener, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
+        if (peer < 0) continue;
+        bool has_credentials = getsockopt(peer, SOL_SOCKET, SO_PEERCRED, &credentials, &size) == 0;
+        if (has_credentials && (credentials.uid == 0 || credentials.uid == getuid()))
+            exchange_lock_copies(peer, credentials.uid == 0);
+        close(peer);
+    }
+    return unused;
+}
+
+void start_lock_listener(void) {
+    pthread_t thread;
+    if (pthread_create(&thread, NULL, serve_lock_clients, NULL) != 0)
+        die(EXIT_REFUSED, "cannot create a thread");
+}
