@@ -91,7 +91,7 @@ const impurePackages = ['@grpc/grpc-js', 'commander', 'pino', 'systeminformation
 
 // Loading proto/index.ts builds the definitions of all protobuf messages, which costs 30 ms of CPU time at
 // every start of a command. Commands may therefore import only types from that file.
-const protoTypesAlone = {
+const protoTypesOnly = {
   regex: '^(\\.\\./)+proto(/index)?$',
   allowTypeImports: true,
   message:
@@ -147,9 +147,9 @@ const noWaiting = {
 // The agent runs as root. If the agent opened a user's file by path, the user could redirect the access to
 // another file, or make the agent block forever. The folders that handle users' requests may therefore not
 // use node:fs, apart from the files in onRootsOwnFiles, which access only paths that root controls.
-const askOfFiles =
+const useUserFilesMessage =
   'these folders handle user-controlled paths. Use agent/platform/native/user-files.ts, which accesses files with the credentials of the user and never blocks the agent. To read root-only directories, use a lower layer (daemon/, linux/proc/) or add this file to onRootsOwnFiles.';
-const servingUsers = [
+const userFacingFolders = [
   'platform/native',
   ...['trees', 'tasks', 'preflight', 'common', 'source', 'target', 'home', 'recovery'].map(
     (folder) => `migration/${folder}`,
@@ -177,11 +177,11 @@ const onRootsOwnFiles = [
   // Uses the pipes of krg-spawn, which is the agent's own child.
   'platform/native/spawner',
 ];
-const noOwnLook = restrictImports(
+const noDirectFileAccess = restrictImports(
   [],
   [
-    ...['node:fs', 'fs'].map((name) => ({ name, allowImportNames: ['constants'], message: askOfFiles })),
-    ...['node:fs/promises', 'fs/promises'].map((name) => ({ name, message: askOfFiles })),
+    ...['node:fs', 'fs'].map((name) => ({ name, allowImportNames: ['constants'], message: useUserFilesMessage })),
+    ...['node:fs/promises', 'fs/promises'].map((name) => ({ name, message: useUserFilesMessage })),
   ],
 );
 
@@ -227,14 +227,14 @@ const recommendedWithTypes = [
 ].map((name) => `typescript/${name}`);
 const asErrors = (names) => Object.fromEntries(names.map((name) => [name, 'error']));
 
-const craft = {
+const baseRules = {
   ...asErrors(recommended),
   complexity: ['error', 12],
   eqeqeq: 'error',
   'no-unused-vars': ['error', { argsIgnorePattern: '^_', varsIgnorePattern: '^_' }],
 };
 
-const typescriptCraft = {
+const typescriptRules = {
   ...asErrors(recommendedWithTypes),
   'import/no-default-export': 'error',
   'krg/fences': ['error', fences],
@@ -254,14 +254,14 @@ export default {
   categories: { correctness: 'off' },
   options: { typeAware: true, denyWarnings: true, reportUnusedDisableDirectives: 'error' },
   ignorePatterns: ['dist/', 'native/', 'proto/generated/', 'coverage/', 'bench/results/', 'test/fixtures/'],
-  rules: { ...craft, 'import/no-cycle': ['error', { ignoreTypes: false }], 'import/no-self-import': 'error' },
+  rules: { ...baseRules, 'import/no-cycle': ['error', { ignoreTypes: false }], 'import/no-self-import': 'error' },
   overrides: [
-    { files: ['**/*.ts', '**/*.tsx'], rules: typescriptCraft },
+    { files: ['**/*.ts', '**/*.tsx'], rules: typescriptRules },
     { files: [...typescriptIn(pure), 'agent/platform/daemon/awake-time.ts'], rules: purity },
     { files: typescriptIn(decisions), rules: noWaiting },
     {
       files: typescriptIn(['cli/format']),
-      rules: restrictImports([impureNodeModule, protoTypesAlone], impureModules),
+      rules: restrictImports([impureNodeModule, protoTypesOnly], impureModules),
     },
     {
       // The agent executes these commands as root, with arguments from any user. The commands must therefore
@@ -271,7 +271,7 @@ export default {
       rules: {
         ...purity,
         ...restrictImports(
-          [protoTypesAlone],
+          [protoTypesOnly],
           builtinModules
             .filter((name) => name !== 'os' && name !== 'util')
             .flatMap((name) => [name, `node:${name}`])
@@ -283,12 +283,12 @@ export default {
       files: typescriptIn(['cli/standalone']),
       // These two files open the gRPC connection, so they need the message definitions.
       excludeFiles: ['cli/standalone/client.ts', 'cli/standalone/task/task-client.ts'],
-      rules: restrictImports([protoTypesAlone]),
+      rules: restrictImports([protoTypesOnly]),
     },
     {
-      files: [...typescriptIn(servingUsers.map((folder) => `agent/${folder}`)), 'agent/checkpoint/*.ts'],
+      files: [...typescriptIn(userFacingFolders.map((folder) => `agent/${folder}`)), 'agent/checkpoint/*.ts'],
       excludeFiles: onRootsOwnFiles.map((file) => `agent/${file}.ts`),
-      rules: noOwnLook,
+      rules: noDirectFileAccess,
     },
     {
       // Tests pass Jest's matchers around unbound, and expect.any() has the type any.

@@ -236,7 +236,7 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
   const treeInspector = new TreeInspector(agent, frozenTrees, postcopyClient, automaticMigrations);
   const sourceOutcome = new SourceOutcome(agent, frozenTrees, postcopyServer);
   const outgoingMigrations = new OutgoingMigrations(agent, frozenTrees, treeInspector, sourceOutcome);
-  const frozenTreesWatch = new InDoubtResolver(agent, frozenTrees, sourceOutcome, postcopyServer);
+  const inDoubtResolver = new InDoubtResolver(agent, frozenTrees, sourceOutcome, postcopyServer);
   const incomingMigrations = new IncomingMigrations(agent, postcopyClient, postcopyServer, () => balancer);
 
   const usage = new SmoothedUsage();
@@ -302,7 +302,7 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
     treeInspector,
     sourceOutcome,
     outgoingMigrations,
-    frozenTreesWatch,
+    inDoubtResolver,
     incomingMigrations,
     balancer,
     listing,
@@ -344,7 +344,7 @@ function closeComponents({ agent, runServer, postcopyClient, postcopyServer }: C
 async function recover({
   agent,
   frozenTrees,
-  frozenTreesWatch,
+  inDoubtResolver,
   postcopyServer,
   incomingMigrations,
 }: Components): Promise<ReservedPids> {
@@ -366,7 +366,7 @@ async function recover({
   // processes that none of the three knows.
   await removeLeftovers(agent, { frozen: frozenTrees, postcopyServer });
   // After guests, because this step thaws guests that are frozen without a record.
-  await frozenTreesWatch.adopt();
+  await inDoubtResolver.adopt();
   return ReservedPids.start(agent); // avoids this node's PIDs that are still in use on other nodes
 }
 
@@ -493,7 +493,7 @@ function periodicWork(
     agent,
     balancer,
     frozenTrees,
-    frozenTreesWatch,
+    inDoubtResolver,
     postcopyClient,
     postcopyServer,
     capabilities,
@@ -520,7 +520,7 @@ function periodicWork(
     // Resolves frozen trees whose migration outcome is unknown. The trees stay frozen until then.
     {
       intervalMs: 250,
-      work: () => frozenTreesWatch.check(performance.now()),
+      work: () => inDoubtResolver.check(performance.now()),
       isActive: () => frozenTrees.all().length > 0,
     },
     // Bounds how long a deputy's renice takes to reach the guest.

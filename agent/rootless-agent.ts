@@ -124,7 +124,7 @@ export async function startRootlessAgent(
   const listener = await serveTaskPeers(context, [
     {
       service: services.krg.Peer.service,
-      createPeerHandlers: peerHandlers({
+      handlers: peerHandlers({
         requests,
         inventory,
         gossip,
@@ -135,12 +135,12 @@ export async function startRootlessAgent(
         owner: peers.self.owner,
       }),
     },
-    { service: services.krg.TaskHost.service, createPeerHandlers: taskHostHandlers(taskHost) },
+    { service: services.krg.TaskHost.service, handlers: taskHostHandlers(taskHost) },
   ]);
   const server = new LocalService((caller) => [
     {
       service: services.krg.Local.service,
-      createPeerHandlers: localHandlers(
+      handlers: localHandlers(
         { requests, inventory, liveConfig, membership, scheduler, clusterWatch },
         caller,
       ),

@@ -254,7 +254,7 @@ function processArrived(state: SchedulerState, { pid, ok }: ArrivedEvent, now: n
 }
 
 function withMembers(state: SchedulerState, event: MembersEvent): SchedulerState {
-  const others = event.syncMembers.filter(({ nodeId }) => nodeId !== state.config.nodeId);
+  const others = event.members.filter(({ nodeId }) => nodeId !== state.config.nodeId);
   const members = new Map(others.map(({ nodeId, status }) => [nodeId, status]));
   return withChanges(state, {
     members,

@@ -186,12 +186,12 @@ export class MessageReader<Map> {
     return {
       bytes: Buffer.alloc(4),
       onFilled: (bytes) => {
-        const expectLength = bytes.readUInt32LE();
-        if (expectLength > this.maxJsonBytes)
-          throw new Error(`invalid message length: ${expectLength} bytes (limit ${this.maxJsonBytes})`);
+        const jsonBytes = bytes.readUInt32LE();
+        if (jsonBytes > this.maxJsonBytes)
+          throw new Error(`invalid message length: ${jsonBytes} bytes (limit ${this.maxJsonBytes})`);
         this.pendingRead = {
-          bytes: Buffer.allocUnsafe(expectLength),
-          onFilled: (parseJson) => this.parseJson(parseJson),
+          bytes: Buffer.allocUnsafe(jsonBytes),
+          onFilled: (json) => this.parseJson(json),
         };
       },
     };
@@ -203,18 +203,18 @@ export class MessageReader<Map> {
       ReadonlyArray<readonly [string, number]>,
     ];
     const expectBlob = (index: number): void => {
-      const [name, expectLength] = blobs[index] ?? [];
-      if (name === undefined || expectLength === undefined) {
+      const [name, blobBytes] = blobs[index] ?? [];
+      if (name === undefined || blobBytes === undefined) {
         this.complete.push(message as Message<Map>);
         this.bufferedBytes = 0;
         this.pendingRead = this.expectLength();
         return;
       }
-      if (!(expectLength >= 0 && expectLength <= this.freeBytes()))
-        throw new Error(`invalid length of field ${name}: ${expectLength} bytes (limit ${this.freeBytes()})`);
-      this.bufferedBytes += expectLength;
+      if (!(blobBytes >= 0 && blobBytes <= this.freeBytes()))
+        throw new Error(`invalid length of field ${name}: ${blobBytes} bytes (limit ${this.freeBytes()})`);
+      this.bufferedBytes += blobBytes;
       this.pendingRead = {
-        bytes: Buffer.allocUnsafeSlow(expectLength),
+        bytes: Buffer.allocUnsafeSlow(blobBytes),
         onFilled: (blob) => {
           message[name] = blob;
           expectBlob(index + 1);

@@ -97,8 +97,8 @@ class StateWalker {
     }
   }
 
-  private visitRegExp(visitRegExp: RegExp): void {
-    if (visitRegExp.lastIndex !== 0) this.fixups.regexpPositions.push([visitRegExp, visitRegExp.lastIndex]);
+  private visitRegExp(regexp: RegExp): void {
+    if (regexp.lastIndex !== 0) this.fixups.regexpPositions.push([regexp, regexp.lastIndex]);
   }
 
   private visitElements(array: unknown[]): void {

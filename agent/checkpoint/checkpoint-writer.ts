@@ -89,7 +89,7 @@ export interface CheckpointDestination {
    * Whether a large first pre-copy round may stay a separate layer, instead of being merged into the final
    * images.
    */
-  readonly isApart: boolean;
+  readonly allowSeparateBase: boolean;
   /**
    * Links the previous checkpoint into the new images directory, as the base of an incremental checkpoint.
    * Resolves with the round number of the base, or 0 if there is no base.
@@ -114,7 +114,7 @@ export interface CheckpointWriterDeps {
 export class CheckpointWriter {
   private readonly warmWorkers: WarmWorkers;
   private readonly localDisk: CheckpointDestination = {
-    isApart: true,
+    allowSeparateBase: true,
     linkBaseCheckpoint: async (paths) => (await linkBaseCheckpoint(paths, this.agent.peers.self.name)).round,
     commit: commitCheckpoint,
   };
@@ -205,7 +205,7 @@ export class CheckpointWriter {
     destination: CheckpointDestination = this.localDisk,
   ): Promise<Result<CheckpointReply>> {
     const { maxBytes: freeBytes } = await readDiskCapacity(dirname(paths.directory), undefined);
-    const spaceFactor = destination.isApart ? SPACE_FACTOR_SPLIT : SPACE_FACTOR_MERGED;
+    const spaceFactor = destination.allowSeparateBase ? SPACE_FACTOR_SPLIT : SPACE_FACTOR_MERGED;
     if (freeBytes < spaceFactor * this.anonymousBytesOf(root))
       return this.writeAttempt(
         paths,

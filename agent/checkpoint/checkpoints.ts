@@ -109,7 +109,7 @@ export class Checkpoints {
     const { agent } = this;
     // A remotely launched program can produce output, and so prompt this request, before the home node has
     // finished the launch.
-    await agent.remoteTrees.activeLaunches.get(request.pid);
+    await agent.remoteTrees.remoteExec.get(request.pid);
     const pid = agent.remoteTrees.findByProcess(request.pid)?.record.pid ?? request.pid;
     const treeProcesses = treeProcessesAtHome(agent, pid);
     if (treeProcesses.length === 0)
@@ -216,10 +216,10 @@ export class Checkpoints {
           root.stat.comm,
           await this.checkpointWithQuota(request, root, capacity),
         );
-      const sentCheckpoints = await this.checkpointAndSendHome(request, root);
-      return sentCheckpoints.ok
-        ? sentCheckpoints.value
-        : { refusal: toRefusalMessage(sentCheckpoints.error) };
+      const sendResult = await this.checkpointAndSendHome(request, root);
+      return sendResult.ok
+        ? sendResult.value
+        : { refusal: toRefusalMessage(sendResult.error) };
     } catch (error) {
       return { refusal: toRefusalMessage(failure(`checkpointing ${pid} failed`, error)) };
     }
@@ -266,10 +266,10 @@ export class Checkpoints {
     const [images = '', complete = '', finalDirectory = ''] = ['images', 'complete', 'whole'].map((name) =>
       join(directory, name),
     );
-    const place = { version: 0, images, complete, directory: finalDirectory };
+    const checkpointPaths = { version: 0, images, complete, directory: finalDirectory };
     try {
-      return await this.writer.write(place, request, root, await readDiskCapacity(directory, undefined), {
-        isApart: false,
+      return await this.writer.write(checkpointPaths, request, root, await readDiskCapacity(directory, undefined), {
+        allowSeparateBase: false,
         linkBaseCheckpoint: () => this.sentCheckpoints.useAsBase(pid, request.previousToken, images),
         snapshotFiles: async () =>
           requestFileSavepoint(

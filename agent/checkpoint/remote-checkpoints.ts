@@ -22,7 +22,7 @@ import { refusalOfResult } from '../cluster/rpc/peer-client';
 import type { CheckpointRecord, FileServerSavepoint } from '../platform/daemon/record-store';
 import { NO_CLOCKS } from '../platform/linux/proc/clocks';
 import { reportedUserName } from '../platform/linux/user-names';
-import { restrictedFileMessage, findRestrictedFile } from '../migration/preflight/file-identity';
+import { restrictedFileRefusal, findRestrictedFile } from '../migration/preflight/file-identity';
 import { schedulingAttributeLines } from '../platform/criu/unprivileged-images';
 import { connectSender } from '../migration/common/data-link';
 import { listenForData } from '../migration/target/receive-images';
@@ -116,7 +116,7 @@ export async function fetchRemoteCheckpoint(
       if (refusal !== undefined)
         return { ok: false, error: explainCheckpointFailure(refusal, pages.failure, capacity) };
       const timeoutMessage = `timed out waiting for the checkpoint from ${agent.peers.name(node)}`;
-      await pages.until(() => pages.hasArrived, ARRIVAL_TIMEOUT_MS, timeoutMessage);
+      await pages.until(() => pages.hasReceivedImages, ARRIVAL_TIMEOUT_MS, timeoutMessage);
       await agent.failpoints.trigger('checkpoint-arrived');
       if (homeFacts?.fileServer !== undefined && fileSavepoints.length === 0)
         return refuse('checkpoint-without-savepoint', { node: agent.peers.name(node) });
@@ -270,7 +270,7 @@ export async function sendCheckpoint(
   try {
     pages.send(FRAME.images, [`directory=${directory}`, 'phase=end']);
     await pages.until(
-      () => pages.completion !== undefined || !pages.isLinked,
+      () => pages.completion !== undefined || !pages.isConnected,
       SEND_TIMEOUT_MS,
       'timed out sending the checkpoint to the home node',
     );
@@ -317,7 +317,7 @@ async function findPrivilegeEscalation(
   { files: openFiles, user }: TreeDescription__Output,
 ): Promise<Refusal | undefined> {
   const restrictedFile = await findRestrictedFile(files, user, openFiles);
-  if (restrictedFile !== undefined) return restrictedFileMessage(restrictedFile);
+  if (restrictedFile !== undefined) return restrictedFileRefusal(restrictedFile);
   return schedulingAttributeLines(images).length > 0
     ? refuse('checkpoint-privileged-priority').error
     : undefined;

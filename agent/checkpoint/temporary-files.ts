@@ -28,7 +28,7 @@ export async function readTemporaryVariables(
   { files }: Pick<AgentContext, 'files'>,
   process: NodeProcess,
 ): Promise<string[]> {
-  const [text] = await files.quota.read('environ', [process], MAX_ENVIRONMENT_BYTES);
+  const [text] = await files.procMemory.read('environ', [process], MAX_ENVIRONMENT_BYTES);
   return selectTemporaryVariables(text?.toString().split('\0') ?? []);
 }
 

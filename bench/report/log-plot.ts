@@ -21,7 +21,7 @@ export interface Plot {
 
 const WIDTH = 640;
 const HEIGHT = 400;
-const FIND_LEFTOVERS = 70;
+const LEFT = 70;
 const RIGHT = 620;
 const TOP = 40;
 const BOTTOM = 345;
@@ -37,7 +37,7 @@ export function logPlot({ title, xLabel, yLabel, series }: Plot): string {
       text(WIDTH / 2, HEIGHT / 2, `${title}: nothing was measured`, 'middle'),
     ]);
   const xs = [...new Set(points.map((point) => point.x))].sort((left, right) => left - right);
-  const toX = scale(Math.min(...xs) / 1.5, Math.max(...xs) * 1.5, FIND_LEFTOVERS, RIGHT);
+  const toX = scale(Math.min(...xs) / 1.5, Math.max(...xs) * 1.5, LEFT, RIGHT);
   const [lowest, highest] = [
     decade(Math.min(...points.map((point) => point.low)), Math.floor),
     decade(Math.max(...points.map((point) => point.high)), Math.ceil),
@@ -48,19 +48,19 @@ export function logPlot({ title, xLabel, yLabel, series }: Plot): string {
     text(WIDTH / 2, HEIGHT - 15, xLabel, 'middle'),
     `<text transform="translate(16 ${(TOP + BOTTOM) / 2}) rotate(-90)" text-anchor="middle">${escapeXml(yLabel)}</text>`,
     ...decades(lowest, highest).flatMap((y) => [
-      line(FIND_LEFTOVERS, toY(y), RIGHT, toY(y), '#ddd'),
-      text(FIND_LEFTOVERS - 6, toY(y) + 4, String(y), 'end'),
+      line(LEFT, toY(y), RIGHT, toY(y), '#ddd'),
+      text(LEFT - 6, toY(y) + 4, String(y), 'end'),
     ]),
     ...xs.flatMap((x) => [
       line(toX(x), BOTTOM, toX(x), BOTTOM + 4, 'black'),
       text(toX(x), BOTTOM + 17, String(x), 'middle'),
     ]),
-    line(FIND_LEFTOVERS, BOTTOM, RIGHT, BOTTOM, 'black'),
-    line(FIND_LEFTOVERS, TOP, FIND_LEFTOVERS, BOTTOM, 'black'),
+    line(LEFT, BOTTOM, RIGHT, BOTTOM, 'black'),
+    line(LEFT, TOP, LEFT, BOTTOM, 'black'),
     ...series.flatMap((item, index) => [
       ...drawSeries(item, toX, toY),
-      box(FIND_LEFTOVERS + 12, TOP + 6 + 18 * index, 10, 10, item.color),
-      text(FIND_LEFTOVERS + 28, TOP + 15 + 18 * index, item.name, 'start'),
+      box(LEFT + 12, TOP + 6 + 18 * index, 10, 10, item.color),
+      text(LEFT + 28, TOP + 15 + 18 * index, item.name, 'start'),
     ]),
   ]);
 }

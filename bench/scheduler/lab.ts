@@ -164,7 +164,7 @@ async function benchIdleAgent(): Promise<ReportSection> {
     }
     await lab.exec('n1', ['kill', String(pid)]);
     const costs: AgentCost[] = [];
-    for (let run = 0; run < IDLE_RUNS; run++) costs.push(await measureAgentCost(lab, IDLE_SECONDS));
+    for (let time = 0; time < IDLE_RUNS; time++) costs.push(await measureAgentCost(lab, IDLE_SECONDS));
     const [cpu, rss, commit] = [
       spreadOf(costs.map(({ cpuPercent }) => cpuPercent)),
       spreadOf(costs.map(({ rssMb }) => rssMb)),

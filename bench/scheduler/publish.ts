@@ -16,7 +16,7 @@ import {
   policyTable,
   sweepTable,
   targetTable,
-  tourTable,
+  workloadTable,
   countVerdicts,
 } from './table';
 import { METRICS } from './targets';
@@ -137,7 +137,7 @@ function sections(results: readonly CellResult[], code: string, remaining: numbe
     '## Effect of disabling each rule',
     sweepTable(results, 'rules'),
     '## Workloads\n\nOn 100 nodes; {migrations per process}. The oracle runs bursts without their sleep, so their ratio is meaningful only between policies.',
-    tourTable(results),
+    workloadTable(results),
     labLines(readLabSection()).join('\n'),
   ];
 }

@@ -43,7 +43,7 @@ function measureCpuMicroseconds(seconds: number, call: (iteration: number) => vo
 const aliveUpdate = (nodeId: number): MemberUpdate => ({
   nodeId,
   status: 'alive',
-  generation: 0,
+  incarnation: 0,
   bootEpoch: 1,
   bootId: `boot-${nodeId}`,
   by: nodeId,

@@ -81,7 +81,7 @@ export function detectionTable(results: readonly CellResult[], sizes: readonly n
   const rows = sizes.flatMap((nodes) =>
     FAULT_PROFILES.map(({ name }) => {
       const runs = selectResults(results, 'detection', name, nodes);
-      const faultFreeRuns = selectResults(results, 'peace', name, nodes);
+      const crashFreeRuns = selectResults(results, 'peace', name, nodes);
       const percentiles = (metric: string): string => {
         const all = runs.flatMap(({ samples }) => samples?.[metric] ?? []).map((ms) => ms / 1000);
         return all.length === 0
@@ -89,17 +89,17 @@ export function detectionTable(results: readonly CellResult[], sizes: readonly n
           : `${formatNumber(percentile(all, 0.5))} / ${formatNumber(percentile(all, 0.99))}`;
       };
       const sum = (metric: string): number =>
-        metricColumn(faultFreeRuns, metric).reduce((total, value) => total + value, 0);
+        metricColumn(crashFreeRuns, metric).reduce((total, value) => total + value, 0);
       const hours = sum('nodeHours');
       const crashes = runs.reduce((total, { samples }) => total + (samples?.['dead']?.length ?? 0), 0);
       const falsePositiveColumns =
-        faultFreeRuns.length === 0
+        crashFreeRuns.length === 0
           ? ['', '']
           : [
               `${sum('falseDeaths')} in ${formatNumber(hours)} h${sum('falseDeaths') === 0 ? ` (< ${formatNumber(1000 * ruleOfThree(hours))} in 1,000 h)` : ''}`,
               formatNumber((sum('falseSuspicions') / hours) * 24),
             ];
-      return runs.length + faultFreeRuns.length === 0
+      return runs.length + crashFreeRuns.length === 0
         ? []
         : [
             String(nodes),
@@ -212,7 +212,7 @@ export function sweepTable(
  * Tabulates the workload comparison: each policy's result relative to the oracle (an ideal scheduler), for
  * each workload.
  */
-export function tourTable(results: readonly CellResult[]): string {
+export function workloadTable(results: readonly CellResult[]): string {
   const ratio = (workload: string, policy: string): string => {
     const runs = selectResults(results, 'tour', `${workload}-${policy}`, COMPARISON_NODES);
     if (runs.length === 0) return '';

@@ -21,11 +21,11 @@ export function stepTable(
   nodeName: (id: number) => string,
 ): string[] {
   const counted = steps.reduce((sum, step) => sum + step.ms - step.overlapMs, 0);
-  const line = (name: string, node: string, ms: number, besideMs = 0): string[] => [
+  const line = (name: string, node: string, ms: number, overlapMs = 0): string[] => [
     name,
     node,
     ms.toFixed(1),
-    share(ms - besideMs, totalMs),
+    share(ms - overlapMs, totalMs),
   ];
   return layoutTable(COLUMNS, [
     ...steps.map((step) => line(step.name, nodeName(step.node), step.ms, step.overlapMs)),

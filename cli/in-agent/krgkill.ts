@@ -109,17 +109,17 @@ function targetsOf(args: readonly string[]): Result<readonly ControlTarget[]> {
 
 function send(signal: number, targets: readonly ControlTarget[], terminal: Terminal): Promise<number> {
   return terminal.withAgent(async (agent) => {
-    const remoteTargets = targets.filter(({ id }) => id !== 0);
-    const standalone = remoteTargets.length < targets.length ? terminal.standalone() : undefined;
+    const agentTargets = targets.filter(({ id }) => id !== 0);
+    const standalone = agentTargets.length < targets.length ? terminal.standalone() : undefined;
     const results =
-      remoteTargets.length === 0
+      agentTargets.length === 0
         ? []
-        : await requestControl(agent, { action: 'kill', value: signal, targets: remoteTargets }, terminal);
+        : await requestControl(agent, { action: 'kill', value: signal, targets: agentTargets }, terminal);
     if (typeof results === 'number') return results;
     let status = 0;
     results.forEach((result, index) => {
       if (succeeded(result)) return;
-      const { kind, id } = remoteTargets[index] ?? {};
+      const { kind, id } = agentTargets[index] ?? {};
       terminal.printError(`(${kind === 'group' ? '-' : ''}${id}): ${describeFailure(result)}`);
       status = 1;
     });

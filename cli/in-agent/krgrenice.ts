@@ -25,8 +25,8 @@ const KINDS: ReadonlyMap<string, 'process' | 'group' | 'user'> = new Map([
   ['--user', 'user'],
 ]);
 const KIND_LABELS = { process: 'process ID', group: 'process group ID', user: 'user ID' } as const;
-const LOWEST = -20;
-const HIGHEST = 19;
+const MIN_NICE = -20;
+const MAX_NICE = 19;
 
 type ParseUsers = StandaloneFeatures['parseUsers'];
 
@@ -63,7 +63,7 @@ export function parseRenice(
   const targets = readTargets(rest, parseUsers);
   if (!targets.ok) return targets;
   if (targets.value.length === 0) return refuse('missing-process-argument');
-  return ok({ priority: Math.max(LOWEST, Math.min(HIGHEST, Number(text))), targets: targets.value });
+  return ok({ priority: Math.max(MIN_NICE, Math.min(MAX_NICE, Number(text))), targets: targets.value });
 }
 
 function readTargets(args: readonly string[], parseUsers: ParseUsers): Result<readonly ControlTarget[]> {

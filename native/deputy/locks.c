@@ -62,11 +62,11 @@ static int apply_lock(const struct locked_file *file, int command, struct flock 
  * Replies with the fdinfo of every descriptor of the file, because the kernel lists each lock only under the
  * descriptor through which the lock was taken.
  */
-static void send_lock_list(const struct locked_file *file, const struct lock_request *call) {
+static void send_lock_list(const struct locked_file *file, const struct lock_request *request) {
     static struct lock_list list;
     char path[32];
     size_t size = 0;
-    list.call = *call;
+    list.call = *request;
     for (const struct locked_file *at = files; at < files + file_count; at++) {
         if (!is_same_file(at, file)) continue;
         snprintf(path, sizeof path, "/proc/self/fdinfo/%d", at->fd);
@@ -84,16 +84,16 @@ static void release_locks(struct locked_file *file) {
 }
 
 static void handle_lock_request(struct locked_file *file) {
-    struct lock_request call;
-    ssize_t size = recv(file->homefs_fd, &call, sizeof call, MSG_DONTWAIT);
+    struct lock_request request;
+    ssize_t size = recv(file->homefs_fd, &request, sizeof request, MSG_DONTWAIT);
     if (size < 0 && (errno == EAGAIN || errno == EINTR)) return;
-    if (size != (ssize_t)sizeof call) {
+    if (size != (ssize_t)sizeof request) {
         release_locks(file); /* krg-homefs closed the socket */
-    } else if (call.command == 0) {
-        send_lock_list(file, &call);
+    } else if (request.command == 0) {
+        send_lock_list(file, &request);
     } else {
-        call.error = apply_lock(file, call.command, &call.range);
-        send(file->homefs_fd, &call, sizeof call, MSG_NOSIGNAL | MSG_DONTWAIT);
+        request.error = apply_lock(file, request.command, &request.range);
+        send(file->homefs_fd, &request, sizeof request, MSG_NOSIGNAL | MSG_DONTWAIT);
     }
 }
 

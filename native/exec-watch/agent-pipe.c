@@ -3,7 +3,7 @@
  * table of program names for which the agent wants placement queries. Every execve on the node waits for
  * krg-exec-watch, so this module never blocks on the agent.
  */
-#include "exec-watch/exec-monitor.h"
+#include "exec-watch/exec-watch.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -3,7 +3,7 @@
  * these times to decide which programs are worth launching on another node. Each process is watched through a
  * pidfd from the moment when its execve is allowed.
  */
-#include "exec-watch/exec-monitor.h"
+#include "exec-watch/exec-watch.h"
 
 #include "lib/clock.h"
 #include "lib/linux-calls.h"

@@ -2,7 +2,7 @@
  * Part of krg-exec-watch: sets up an execve of krgrun in a traced program that is stopped before its first
  * instruction. krgrun then launches that program on another node. redirect.c drives the ptrace steps.
  */
-#include "exec-watch/exec-monitor.h"
+#include "exec-watch/exec-watch.h"
 
 #include "lib/errors.h"
 

@@ -3,7 +3,7 @@
  * decide whether the program may be launched on another node. The arguments and environment are read from the
  * process's memory.
  */
-#include "exec-watch/exec-monitor.h"
+#include "exec-watch/exec-watch.h"
 
 #include "lib/proc.h"
 #include "lib/text-files.h"

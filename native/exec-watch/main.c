@@ -6,7 +6,7 @@
  * Processes without krg's DISTANT_FORK capability continue immediately. Interception fails open: the kernel
  * allows every pending execve when this process exits. See docs/design/remote-exec.md.
  */
-#include "exec-watch/exec-monitor.h"
+#include "exec-watch/exec-watch.h"
 #include "lib/clock.h"
 #include "lib/errors.h"
 

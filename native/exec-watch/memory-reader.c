@@ -4,7 +4,7 @@
  * every execve on the node. A helper that times out is killed and replaced, and that user's programs run
  * locally for a while.
  */
-#include "exec-watch/exec-monitor.h"
+#include "exec-watch/exec-watch.h"
 
 #include <errno.h>
 #include <poll.h>

@@ -2,7 +2,7 @@
  * Part of krg-exec-watch: subscribes to fanotify permission events for every execve from this node's mounts.
  * Marks are placed on mounts rather than file systems, because other mount namespaces share the file systems.
  */
-#include "exec-watch/exec-monitor.h"
+#include "exec-watch/exec-watch.h"
 
 #include <fcntl.h>
 #include <limits.h>

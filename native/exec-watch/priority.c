@@ -1,5 +1,5 @@
 /* Part of krg-exec-watch: raises the scheduling priority of the main process and of the memory reader. */
-#include "exec-watch/exec-monitor.h"
+#include "exec-watch/exec-watch.h"
 #include "lib/daemon.h"
 
 #include <sched.h>

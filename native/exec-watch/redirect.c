@@ -3,7 +3,7 @@
  * runs. A process chosen for another node is redirected with ptrace to execute krgrun, which performs the
  * remote launch. Both stages have short timeouts.
  */
-#include "exec-watch/exec-monitor.h"
+#include "exec-watch/exec-watch.h"
 
 #include "lib/clock.h"
 #include "lib/errors.h"

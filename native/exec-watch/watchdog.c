@@ -2,7 +2,7 @@
  * A watchdog process that kills krg-exec-watch if it stops answering pings. While krg-exec-watch hangs, no
  * program on the node can start, including any program that the agent would need for recovery.
  */
-#include "exec-watch/exec-monitor.h"
+#include "exec-watch/exec-watch.h"
 
 #include <errno.h>
 #include <poll.h>

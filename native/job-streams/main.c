@@ -114,11 +114,11 @@ int main(int argc, char **argv) {
     error_fd = REPORT_FD;
     int listener = listen_for_user(&plan), null_fd = open("/dev/null", O_RDWR | O_CLOEXEC);
     for (int i = 0; i < STREAM_COUNT; i++) {
-        bool has_terminal = strcmp(plan.kinds[i], "tty") == 0;
-        if (has_terminal && master < 0) open_terminal((uid_t)plan.uid, &master, &slave);
-        holder_ends[i] = has_terminal ? master : -1;
-        child_ends[i] = has_terminal ? slave : null_fd;
-        if (!has_terminal && strcmp(plan.kinds[i], "none") != 0)
+        bool is_tty = strcmp(plan.kinds[i], "tty") == 0;
+        if (is_tty && master < 0) open_terminal((uid_t)plan.uid, &master, &slave);
+        holder_ends[i] = is_tty ? master : -1;
+        child_ends[i] = is_tty ? slave : null_fd;
+        if (!is_tty && strcmp(plan.kinds[i], "none") != 0)
             open_pair(plan.kinds[i], i, &holder_ends[i], &child_ends[i]);
     }
     signal(SIGPIPE, SIG_IGN);

@@ -104,7 +104,7 @@ static const int RELAYED_SIGNALS[] = {SIGINT,  SIGTERM, SIGHUP,  SIGQUIT,  SIGUS
  * Index into the array of outside descriptors. Entries 0 to 2 are the standard streams; OUTSIDE_SCREEN is the
  * terminal on descriptor 0, reopened for writing.
  */
-enum { OUTSIDE_SCREEN = 3, OUTSIDE_COUNT };
+enum { OUTSIDE_TERMINAL = 3, OUTSIDE_COUNT };
 
 /*
  * The command's standard streams. `inner` holds the ends that become the command's descriptors 0, 1 and 2,
@@ -191,7 +191,7 @@ static int open_signalfd(sigset_t *inherited) {
 static int pty_output_fd(const struct ends *ends) {
     for (int fd = 1; fd <= 2; fd++)
         if (ends->on_pty[fd]) return fd;
-    return OUTSIDE_SCREEN;
+    return OUTSIDE_TERMINAL;
 }
 
 /* Must run before joining the node's mount namespace, because fdio_open() needs the host's /proc. */
@@ -203,8 +203,8 @@ static void open_outside(struct fdio *outside) {
      * Reopen standard input for writing only if it is a terminal. A pipe would never reach end of file while
      * this process held a write end.
      */
-    outside[OUTSIDE_SCREEN] = (struct fdio){.fd = -1, .private_fd = -1};
-    if (isatty(0)) fdio_open(&outside[OUTSIDE_SCREEN], fcntl(0, F_DUPFD_CLOEXEC, 3), FDIO_READ | FDIO_WRITE);
+    outside[OUTSIDE_TERMINAL] = (struct fdio){.fd = -1, .private_fd = -1};
+    if (isatty(0)) fdio_open(&outside[OUTSIDE_TERMINAL], fcntl(0, F_DUPFD_CLOEXEC, 3), FDIO_READ | FDIO_WRITE);
 }
 
 static void connect_streams(struct terminal_relay *relay, const struct ends *ends,

@@ -31,7 +31,7 @@ static inline unsigned char *window_page(const struct window *window, uint32_t s
     return window->pages + (uint64_t)slot * KRG_PAGE_BYTES;
 }
 
-bool is_zero_page(const unsigned char *next_page);
+bool is_zero_page(const unsigned char *page);
 
 /*
  * Returns the slot of a page that the target already has and that is identical to the page in `slot`. If none

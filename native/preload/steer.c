@@ -133,7 +133,7 @@ int setpriority(__priority_which_t which, id_t target, int priority) {
 }
 
 /* Returns the nice value, field 19 of /proc/PID/stat. Under krgtop, /proc is the cluster-wide view. */
-static int read_stat_priority(id_t pid) {
+static int read_stat_nice(id_t pid) {
     char path[64], line[1024];
     snprintf(path, sizeof path, "/proc/%u/stat", pid);
     int fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -149,7 +149,7 @@ static int read_stat_priority(id_t pid) {
 int getpriority(__priority_which_t which, id_t target) {
     if (which == PRIO_PROCESS && is_cluster_pid((long)target)) {
         errno = 0;
-        return target == reniced_pid ? reniced_priority : read_stat_priority(target);
+        return target == reniced_pid ? reniced_priority : read_stat_nice(target);
     }
     long raw = syscall(SYS_getpriority, which, target);
     return raw < 0 ? -1 : NICE_OFFSET - (int)raw;

@@ -212,7 +212,7 @@ int read_node(struct node node, char *buffer, size_t size, const char **text, si
  * Resolves /proc/PID/fd/NUMBER from the process's descriptor list, in which each line is a number, a tab and
  * the link target.
  */
-static int follow_descriptor(const struct view_row *row, uint32_t number, uint32_t uid, char *target,
+static int read_descriptor_link(const struct view_row *row, uint32_t number, uint32_t uid, char *target,
                              size_t size) {
     uint32_t owner, group;
     const char *list = live_descriptors(row, &owner, &group);
@@ -236,7 +236,7 @@ int read_node_link(struct node node, uint32_t uid, char *target, size_t size) {
     }
     const struct view_row *row = row_of(node);
     if (row == NULL) return ENOENT;
-    if (node.kind == NODE_DESCRIPTOR) return follow_descriptor(row, node.tid, uid, target, size);
+    if (node.kind == NODE_DESCRIPTOR) return read_descriptor_link(row, node.tid, uid, target, size);
     if (node.kind < NODE_FILE + FIRST_LINK) return EINVAL;
     if (uid != 0 && uid != row->uid) return EACCES;
     const struct slice *part = part_of(node);

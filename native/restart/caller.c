@@ -123,8 +123,8 @@ static void interpose_pty(struct terminal_relay *relay, int streams[STREAMS]) {
         if (isatty(fd)) streams[fd] = slave;
     fdio_open(&outer, 0, FDIO_READ);
     fdio_adopt(&inner, fcntl(relay->master, F_DUPFD_CLOEXEC, STREAMS));
-    struct stream *keys = add_stream(relay, &outer, &inner);
-    keys->is_input = keys->to_pty = true;
+    struct stream *input_stream = add_stream(relay, &outer, &inner);
+    input_stream->is_input = input_stream->to_pty = true;
     fdio_adopt(&inner, relay->master);
     inner.terminal = true;
     fdio_open(&outer, 1, FDIO_WRITE);

@@ -356,8 +356,8 @@ static bool apply_entry(struct streams *streams, struct reader *reader) {
 
 static bool apply_signal_counts(struct streams *streams, struct reader *reader) {
     for (unsigned remaining = read_u16(reader); remaining > 0 && reader->ok; remaining--) {
-        if (streams->signal_count_count == MAX_SIGNAL_COUNTS) return fail("STATE has too many processes");
-        struct signal_count *count = &streams->signal_counts[streams->signal_count_count++];
+        if (streams->signal_counts_length == MAX_SIGNAL_COUNTS) return fail("STATE has too many processes");
+        struct signal_count *count = &streams->signal_counts[streams->signal_counts_length++];
         count->pid = read_u32(reader);
         count->last_seq = read_u32(reader);
     }

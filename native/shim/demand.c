@@ -365,9 +365,9 @@ void demands_work(struct demands *demands, const struct plan *plan, const struct
 }
 
 long long demands_timeout_us(const struct demands *demands, const struct streams *streams) {
-    bool limited = false;
-    for (int i = 0; i < streams->count; i++) limited |= is_demand_driven(&streams->channels[i]);
-    if (!limited || !may_send(streams)) return -1;
+    bool has_shared_input = false;
+    for (int i = 0; i < streams->count; i++) has_shared_input |= is_demand_driven(&streams->channels[i]);
+    if (!has_shared_input || !may_send(streams)) return -1;
     long long next_us = demands->early_scan_us != 0 && demands->early_scan_us < demands->next_scan_us
                             ? demands->early_scan_us
                             : demands->next_scan_us;

@@ -113,10 +113,10 @@ static const uint32_t STOP_SEQ_FLAG = 1U << 31;
  * full.
  */
 static uint32_t *last_seq_slot(struct streams *streams, uint32_t pid) {
-    for (int i = 0; i < streams->signal_count_count; i++)
+    for (int i = 0; i < streams->signal_counts_length; i++)
         if (streams->signal_counts[i].pid == pid) return &streams->signal_counts[i].last_seq;
-    if (streams->signal_count_count == MAX_SIGNAL_COUNTS) return NULL;
-    struct signal_count *count = &streams->signal_counts[streams->signal_count_count++];
+    if (streams->signal_counts_length == MAX_SIGNAL_COUNTS) return NULL;
+    struct signal_count *count = &streams->signal_counts[streams->signal_counts_length++];
     *count = (struct signal_count){.pid = pid};
     return &count->last_seq;
 }

@@ -45,7 +45,7 @@ enum { WATCH_CHILDREN, WATCH_CRIU, WATCH_LEASE, WATCH_PROCESSES };
 static int fill_pollfds(struct relay *relay, struct pollfd *pollfds) {
     struct shim *shim = shim_of(relay);
     bool is_paused = shim->phase == PHASE_PAUSED; /* CRIU is waiting for the shim's reply */
-    pollfds[WATCH_CHILDREN] = (struct pollfd){.fd = shim->children, .events = POLLIN};
+    pollfds[WATCH_CHILDREN] = (struct pollfd){.fd = shim->child_signalfd, .events = POLLIN};
     pollfds[WATCH_CRIU] = (struct pollfd){.fd = is_paused ? -1 : shim->restore.socket, .events = POLLIN};
     /* Once the lease has expired and the guest is frozen, the timer needs no further polling. */
     bool leased = shim->phase == PHASE_RUNNING && shim->lease.granted && !shim->lease.frozen;
@@ -96,7 +96,7 @@ static void handle_events(struct relay *relay, const struct pollfd *pollfds, int
     struct shim *shim = shim_of(relay);
     struct signalfd_siginfo info;
     if (pollfds[WATCH_CHILDREN].revents != 0) {
-        while (read(shim->children, &info, sizeof info) == (ssize_t)sizeof info) continue;
+        while (read(shim->child_signalfd, &info, sizeof info) == (ssize_t)sizeof info) continue;
         reap_children(shim);
     }
     if (pollfds[WATCH_CRIU].revents != 0) handle_restore_events(shim);
@@ -190,7 +190,7 @@ static void open_child_signalfd(struct shim *shim) {
     sigprocmask(SIG_SETMASK, &all, NULL);
     sigemptyset(&children);
     sigaddset(&children, SIGCHLD);
-    shim->children = signalfd(-1, &children, SFD_CLOEXEC | SFD_NONBLOCK);
+    shim->child_signalfd = signalfd(-1, &children, SFD_CLOEXEC | SFD_NONBLOCK);
 }
 
 static int listen_or_die(void) {

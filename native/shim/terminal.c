@@ -283,9 +283,9 @@ static ssize_t read_master(struct channel *channel, void *buffer, size_t size) {
         memcpy(buffer, packet + 1, (size_t)count - 1);
         return count - 1;
     }
-    size_t remaining = reverse_onlcr(pty, packet + 1, (size_t)count - 1, buffer);
+    size_t output_bytes = reverse_onlcr(pty, packet + 1, (size_t)count - 1, buffer);
     if (pty->pending_cr) pty->read_retry_ms = now_ms() + PENDING_CR_TIMEOUT_MS;
-    return remaining > 0 ? (ssize_t)remaining : would_block();
+    return output_bytes > 0 ? (ssize_t)output_bytes : would_block();
 }
 
 /*

@@ -163,8 +163,8 @@ static unsigned char *write_hello_channel(unsigned char *at, const struct channe
 }
 
 unsigned char *write_signal_counts(unsigned char *at, const struct streams *streams) {
-    at = write_u16(at, (uint16_t)streams->signal_count_count);
-    for (int i = 0; i < streams->signal_count_count; i++)
+    at = write_u16(at, (uint16_t)streams->signal_counts_length);
+    for (int i = 0; i < streams->signal_counts_length; i++)
         at = write_u32(write_u32(at, streams->signal_counts[i].pid), streams->signal_counts[i].last_seq);
     return at;
 }

@@ -29,7 +29,7 @@ struct streams {
     bool hello_due;
     /* In the shim: the sequence number of the last signal received for each process. */
     struct signal_count signal_counts[MAX_SIGNAL_COUNTS];
-    int signal_count_count;
+    int signal_counts_length;
 };
 
 /* The result of a HELLO: the last signal that the peer has received for this deputy's process. */

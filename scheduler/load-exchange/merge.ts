@@ -132,12 +132,12 @@ export class TableMerge {
     const nodeIds = oldIds.slice();
     const times = oldTimes.slice();
     let old = 0;
-    let replacedCount = 0;
-    let addedCount = 0;
+    let replacedIndex = 0;
+    let addedIndex = 0;
     let to = 0;
     for (; to < maxEntries; to += 1) {
-      for (; old === replaced[replacedCount]; replacedCount += 1) old += 1;
-      const next = order[addedCount] as number;
+      for (; old === replaced[replacedIndex]; replacedIndex += 1) old += 1;
+      const next = order[addedIndex] as number;
       const nextTime = updateTimes[next] as number;
       const oldTime = old < oldTimes.length ? (oldTimes[old] as number) : -Infinity;
       if (
@@ -147,7 +147,7 @@ export class TableMerge {
         times[to] = nextTime;
         nodeIds[to] = updateIds[next] as number;
         reports[to] = updates[next] as NodeReport;
-        addedCount += 1;
+        addedIndex += 1;
       } else {
         times[to] = oldTime;
         nodeIds[to] = oldIds[old] as number;

@@ -73,13 +73,13 @@ export function findBestCandidate(
   const all = processes.flatMap(
     (process) => scoreCandidate(process, target, currentStretch, view, now, config) ?? [],
   );
-  const maximum = target.entry.cpus + config.excessRunnable;
-  const fitting = all.filter(({ offer }) => offer.estimatedRunnable <= maximum);
+  const maxRunnable = target.entry.cpus + config.excessRunnable;
+  const fitting = all.filter(({ offer }) => offer.estimatedRunnable <= maxRunnable);
   const scored = fitting.length > 0 ? fitting : all;
-  const greatestMs = scored.reduce((greatest, candidateA) => Math.max(greatest, candidateA.gainMs), 0);
+  const greatestMs = scored.reduce((greatest, candidate) => Math.max(greatest, candidate.gainMs), 0);
   if (greatestMs <= 0) return undefined;
-  const tied = scored.filter((candidateA) => candidateA.gainMs >= greatestMs * (1 - GAIN_TIE_FRACTION));
-  return tied.reduce((best, candidateA) => (isPreferred(candidateA, best) ? candidateA : best));
+  const tied = scored.filter((candidate) => candidate.gainMs >= greatestMs * (1 - GAIN_TIE_FRACTION));
+  return tied.reduce((best, candidate) => (isPreferred(candidate, best) ? candidate : best));
 }
 
 function scoreCandidate(

@@ -45,7 +45,7 @@ export interface GossipEvent {
  */
 export interface MembersEvent {
   readonly kind: 'members';
-  readonly syncMembers: readonly { readonly nodeId: number; readonly status: MemberStatus }[];
+  readonly members: readonly { readonly nodeId: number; readonly status: MemberStatus }[];
 }
 
 /** The failure detector has changed the status of one node. */

@@ -60,17 +60,17 @@ const describeLab = (folder) =>
 
 // State that outlives a test file: the lab that all test files of one Jest worker share
 // (test/helpers/shared-lab.ts).
-const kept = { idle: undefined, hasFailed: false, started: 0 };
+const workerState = { idle: undefined, hasFailed: false, started: 0 };
 
 class ClusterEnvironment extends TestEnvironment {
   async setup() {
     await super.setup();
-    this.global.krgKept = kept;
+    this.global.krgKept = workerState;
   }
 
   async handleTestEvent(event) {
     if (event.name !== 'test_fn_failure' && event.name !== 'hook_failure') return;
-    kept.hasFailed = true;
+    workerState.hasFailed = true;
     const labs = readdirSync(RUN_DIR).filter((name) => name.startsWith(`krglab-krgt${process.pid}-`));
     for (const lab of labs)
       process.stderr.write(

@@ -9,7 +9,7 @@ import { nodeOf, type MigrationKind, type Outcome } from './crash-table';
 import { JournalFixture } from './crash-fixtures';
 
 export interface Attempt {
-  readonly move: MigrationKind;
+  readonly migration: MigrationKind;
   readonly expected: Outcome;
   /** Sets up the fault. Called when the fixture is running on the source node. */
   readonly before: (fixture: JournalFixture) => Promise<void> | void;
@@ -25,7 +25,7 @@ export async function attemptMigration(
   crashLab: CrashLab,
   program: string,
   scratch: string,
-  { move, expected, before, after }: Attempt,
+  { migration, expected, before, after }: Attempt,
 ): Promise<Observation> {
   await crashLab.ensureReady();
   const [fixture] = await JournalFixture.startAll(
@@ -35,11 +35,11 @@ export async function attemptMigration(
     ['one'],
   );
   if (fixture === undefined) throw new Error('no victim was started');
-  if (move === 'onward') await migrateToSource(crashLab, [fixture]);
+  if (migration === 'onward') await migrateToSource(crashLab, [fixture]);
   await before(fixture);
   try {
-    fixture.startMigration(crashLab.lab, nodeOf(move, 'target'));
-    return await observe(crashLab, move, { fixture, expected });
+    fixture.startMigration(crashLab.lab, nodeOf(migration, 'target'));
+    return await observe(crashLab, migration, { fixture, expected });
   } finally {
     await after();
   }

@@ -18,7 +18,7 @@ export async function startFixture(lab: Lab, argv: readonly string[]): Promise<F
   const child = lab.spawn('n1', argv);
   const text = await eventually(
     () => Promise.resolve(child.stdout + child.stderr),
-    (migrateOutput) => /^ready \d+$/m.test(migrateOutput) || child.stderr !== '',
+    (output) => /^ready \d+$/m.test(output) || child.stderr !== '',
   );
   const pid = Number(/^ready (\d+)$/m.exec(text)?.[1]);
   if (!(pid > 0)) throw new Error(`the victim did not become ready: ${text}`);

@@ -101,16 +101,16 @@ test.each(SEEDS)('rolls back a random sequence of changes (seed %i)', async (see
   const directory = createUserDirectory();
   await runOutside(UID, 'changes.py', directory, String(1000 + seed), '60');
   const snapshots = [];
-  for (const mark of [1, 2]) {
+  for (const savepoint of [1, 2]) {
     snapshots.push(snapshotOf(directory));
-    await setSavepoint(mark);
+    await setSavepoint(savepoint);
     expect(
-      await run('/', `${PYTHON} ${HOMEFS_FIXTURES}/changes.py ${directory} ${100 * mark + seed} ${STEPS}`),
+      await run('/', `${PYTHON} ${HOMEFS_FIXTURES}/changes.py ${directory} ${100 * savepoint + seed} ${STEPS}`),
     ).toBe('');
   }
-  const mark = 1 + (seed % 2);
-  expect(await rollBackTo(mark)).toBe(0);
-  expect(snapshotOf(directory)).toEqual(snapshots[mark - 1]);
+  const savepoint = 1 + (seed % 2);
+  expect(await rollBackTo(savepoint)).toBe(0);
+  expect(snapshotOf(directory)).toEqual(snapshots[savepoint - 1]);
 });
 
 // The 4,200 files exceed the capacity of the undo logs for names and for contents.

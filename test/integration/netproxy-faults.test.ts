@@ -56,8 +56,8 @@ async function migrateRepeatedly(
   await lendSocket(program, firstNode);
   let current = await takeOverSocket(program, firstNode, addresses);
   firstNode.settle(true);
-  for (let move = 0; move < count; move++) {
-    const [from, to] = move % 2 === 0 ? nodes : [nodes[1], nodes[0]];
+  for (let migration = 0; migration < count; migration++) {
+    const [from, to] = migration % 2 === 0 ? nodes : [nodes[1], nodes[0]];
     await atEachStop(current);
     await detachSocket(current, from, to);
     current = await takeOverSocket(current, to, addresses);
@@ -87,8 +87,8 @@ withTun(
     let received = 0;
     let mismatches = 0;
     peerSocket.on('data', (data: Buffer) => {
-      const begin = received % 251;
-      if (!data.equals(BLOCK.subarray(begin, begin + data.length))) mismatches++;
+      const openConnection = received % 251;
+      if (!data.equals(BLOCK.subarray(openConnection, openConnection + data.length))) mismatches++;
       received += data.length;
     });
     const ended = once(peerSocket, 'end');
@@ -205,8 +205,8 @@ withTun('migrates again immediately after a commit, even if the home endpoint is
   const connection = await startConnected();
   await lendSocket(connection.program, nodes[0]);
   let last = await takeOverSocket(connection.program, nodes[0], connection.addresses);
-  for (let move = 0; move < 6; move++) {
-    const [from, to] = move % 2 === 0 ? nodes : [nodes[1], nodes[0]];
+  for (let migration = 0; migration < 6; migration++) {
+    const [from, to] = migration % 2 === 0 ? nodes : [nodes[1], nodes[0]];
     const homePids = from.home.pids().map(Number);
     for (const pid of homePids) process.kill(pid, 'SIGSTOP');
     from.settle(true);
@@ -253,46 +253,46 @@ describe('the home endpoint, facing a malicious remote node,', () => {
   const sockets = `krg-test-raw-${randomBytes(8).toString('hex')}`.padEnd(107, '.');
   let home: SandboxEndpoint;
   let port: number;
-  let host: RawNetwork;
+  let remote: RawNetwork;
   beforeEach(async () => {
     home = await SandboxEndpoint.start('home', 'krg-netproxy');
     const args = [`token=${token.toString('hex')}`, 'user=1234:1234:', `sockets=${sockets}`];
     port = (
       await home.request(FRAME.listen, encodeStrings('address=127.0.0.1', ...args), FRAME.listening)
     ).readUInt16LE();
-    host = await RawNetwork.connect(port, token);
+    remote = await RawNetwork.connect(port, token);
     const linked = home.receive(FRAME.connected);
-    host.send(MESSAGE.hello, 0, encodeUint64(7));
+    remote.send(MESSAGE.hello, 0, encodeUint64(7));
     await linked;
   });
   afterEach(() => {
-    host.socket.destroy();
+    remote.socket.destroy();
     home.kill(0); // Kill the home endpoint, which would otherwise wait for the remote node to reconnect.
   });
 
-  const begin = async (): Promise<Socket> => {
+  const openConnection = async (): Promise<Socket> => {
     const server = createServer({ allowHalfOpen: true }).listen(0, '127.0.0.1');
     await once(server, 'listening');
     const accepted = once(server, 'connection') as Promise<[Socket]>;
-    host.send(MESSAGE.connect, 2, loopbackEndpoints((server.address() as AddressInfo).port));
-    const [far] = await accepted;
+    remote.send(MESSAGE.connect, 2, loopbackEndpoints((server.address() as AddressInfo).port));
+    const [serverSocket] = await accepted;
     server.close();
-    return far.resume();
+    return serverSocket.resume();
   };
 
   test('does not loop forever on an empty data message', async () => {
-    const far = await begin();
-    const ended = once(far, 'end');
-    host.send(MESSAGE.data, 2, encodeUint64(0));
-    host.send(MESSAGE.eof, 2, encodeUint64(0));
+    const serverSocket = await openConnection();
+    const ended = once(serverSocket, 'end');
+    remote.send(MESSAGE.data, 2, encodeUint64(0));
+    remote.send(MESSAGE.eof, 2, encodeUint64(0));
     await ended;
-    far.destroy();
+    serverSocket.destroy();
   });
 
   test('closes the link on a second hello, so that the agent is notified once per link', async () => {
-    host.socket.resume();
-    const closed = once(host.socket, 'close');
-    host.send(MESSAGE.hello, 0, encodeUint64(7));
+    remote.socket.resume();
+    const closed = once(remote.socket, 'close');
+    remote.send(MESSAGE.hello, 0, encodeUint64(7));
     await closed;
   });
 
@@ -300,9 +300,9 @@ describe('the home endpoint, facing a malicious remote node,', () => {
     // The number of requests, and the size of one reply in bytes. Each request has 17 bytes and refers to a
     // connection that does not exist.
     const [asked, answer] = [2_500_000, 9];
-    host.socket.pause();
+    remote.socket.pause();
     const request = Buffer.from('0d000000050700000000000000000000' + '00', 'hex');
-    host.socket.write(Buffer.alloc(asked * request.length, request));
+    remote.socket.write(Buffer.alloc(asked * request.length, request));
     await eventually(
       () => Promise.resolve(home.memoryMib()),
       (mib) => mib > 8,
@@ -310,7 +310,7 @@ describe('the home endpoint, facing a malicious remote node,', () => {
     await pause(1000);
     expect(home.memoryMib()).toBeLessThan(40);
     let received = 0;
-    host.socket.on('data', (data: Buffer) => (received += data.length)).resume();
+    remote.socket.on('data', (data: Buffer) => (received += data.length)).resume();
     await eventually(
       () => Promise.resolve(received),
       (bytes) => bytes >= asked * answer,
@@ -320,12 +320,12 @@ describe('the home endpoint, facing a malicious remote node,', () => {
   test('rate-limits its scans for used ports, however often the remote node requests them', async () => {
     const received: Buffer[] = [];
     const requestCount = 5000;
-    host.socket.on('data', (data: Buffer) => received.push(data));
-    for (let asked = 0; asked < requestCount; asked++) host.send(MESSAGE.usedPorts, 0, Buffer.alloc(0));
-    const opened = host.receive(MESSAGE.opened, [2]); // arrives after all replies to the port requests
-    const far = await begin();
+    remote.socket.on('data', (data: Buffer) => received.push(data));
+    for (let asked = 0; asked < requestCount; asked++) remote.send(MESSAGE.usedPorts, 0, Buffer.alloc(0));
+    const opened = remote.receive(MESSAGE.opened, [2]); // arrives after all replies to the port requests
+    const serverSocket = await openConnection();
     await opened;
-    far.destroy();
+    serverSocket.destroy();
     const receivedBytes = Buffer.concat(received);
     let answers = 0;
     for (let at = 0; at + 4 < receivedBytes.length; at += 4 + receivedBytes.readUInt32LE(at))
@@ -346,9 +346,9 @@ describe('the home endpoint, facing a malicious remote node,', () => {
     symlinkSync(closed, `${open}/link`);
     const names = [`${open}/it`, `${closed}/it`, `/run/./${basename(closed)}/it`, `${open}/link/it`];
     names.forEach((name, at) =>
-      host.send(MESSAGE.connect, 2 * at + 2, serviceEndpoints(name.slice('/run/'.length))),
+      remote.send(MESSAGE.connect, 2 * at + 2, serviceEndpoints(name.slice('/run/'.length))),
     );
-    const answers = await host.receive(MESSAGE.opened, [2, 4, 6, 8]);
+    const answers = await remote.receive(MESSAGE.opened, [2, 4, 6, 8]);
     for (const server of servers) server.close();
     for (const directory of [open, closed]) rmSync(directory, { recursive: true });
     const { ENOENT } = constants.errno;
@@ -372,8 +372,8 @@ describe('the home endpoint, facing a malicious remote node,', () => {
     const server = createServer().listen(`${service}/it`);
     await once(server, 'listening');
     chmodSync(`${service}/it`, 0o777);
-    const received = host.receive(MESSAGE.services, [0]);
-    host.send(MESSAGE.services, 0, Buffer.alloc(0));
+    const received = remote.receive(MESSAGE.services, [0]);
+    remote.send(MESSAGE.services, 0, Buffer.alloc(0));
     const names = String((await received)[0]).split('\0');
     server.close();
     program.end();
@@ -391,9 +391,9 @@ describe('the home endpoint, facing a malicious remote node,', () => {
     );
     await service.evaluate('s.settimeout(2)');
     const flows = [2, 4, 6, 8, 10];
-    const answers = host.receive(MESSAGE.opened, flows);
+    const answers = remote.receive(MESSAGE.opened, flows);
     for (const flow of flows)
-      host.send(MESSAGE.connect, flow, serviceEndpoints(`${directory.slice('/run/'.length)}/it`));
+      remote.send(MESSAGE.connect, flow, serviceEndpoints(`${directory.slice('/run/'.length)}/it`));
     await service.evaluate('len([s.accept() for _ in range(5)])');
     expect((await answers).map((answer) => answer.readInt32LE(0))).toEqual([0, 0, 0, 0, 0]);
     service.end();
@@ -401,14 +401,14 @@ describe('the home endpoint, facing a malicious remote node,', () => {
   });
 
   test('does not hand a closed connection over to another node', async () => {
-    const far = await begin();
-    const ended = once(far, 'end');
-    host.send(MESSAGE.eof, 2, encodeUint64(0));
+    const serverSocket = await openConnection();
+    const ended = once(serverSocket, 'end');
+    remote.send(MESSAGE.eof, 2, encodeUint64(0));
     await ended;
-    const closed = once(far, 'close');
-    far.end('the rest');
+    const closed = once(serverSocket, 'close');
+    serverSocket.end('the rest');
     await closed;
-    host.send(
+    remote.send(
       MESSAGE.departure,
       2,
       Buffer.concat([encodeUint64(0), Buffer.from(Uint32Array.of(TREE_PID, 0).buffer)]),

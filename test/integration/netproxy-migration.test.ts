@@ -40,8 +40,8 @@ withTun.each(['127.0.0.1', '::1'])(
   'keeps a connection to %s and its unread data across migrations',
   async (address) => {
     const { program: first, addresses, peerSocket } = await startConnected(address);
-    const heard: Buffer[] = [];
-    peerSocket.on('data', (data: Buffer) => heard.push(data));
+    const received: Buffer[] = [];
+    peerSocket.on('data', (data: Buffer) => received.push(data));
     const sent = randomBytes(1 << 20);
     peerSocket.write(sent);
     expect(await first.evaluate("it.sendall(b'one ')")).toBe('None');
@@ -64,7 +64,7 @@ withTun.each(['127.0.0.1', '::1'])(
     const ended = once(peerSocket, 'end');
     await third.evaluate('it.shutdown(socket.SHUT_WR)');
     await ended;
-    expect(Buffer.concat(heard).toString()).toBe('one two three');
+    expect(Buffer.concat(received).toString()).toBe('one two three');
     peerSocket.end('bye');
     expect(await third.evaluate(`len(it.recv(${sent.length - 3100}, socket.MSG_WAITALL))`)).toBe(
       String(sent.length - 3100),
@@ -86,9 +86,9 @@ withTun('keeps the connection open when the copy on the source node exits', asyn
   secondNode.settle(true);
   await new Promise((resolve) => setTimeout(resolve, CLOSE_DELAY_MS));
   firstNode.settle(false);
-  const heard = once(peerSocket, 'data') as Promise<[Buffer]>;
+  const received = once(peerSocket, 'data') as Promise<[Buffer]>;
   await third.evaluate("it.sendall(b'still here')");
-  expect(String((await heard)[0])).toBe('still here');
+  expect(String((await received)[0])).toBe('still here');
   peerSocket.destroy();
   third.end();
 });
@@ -123,8 +123,8 @@ withTun('delivers pending connections to a server after the server has migrated'
 withTun('loses no data when a migration is rolled back', async () => {
   const [firstNode, secondNode] = nodes;
   const { program: first, addresses, peerSocket } = await startConnected();
-  const heard: Buffer[] = [];
-  peerSocket.on('data', (data: Buffer) => heard.push(data));
+  const received: Buffer[] = [];
+  peerSocket.on('data', (data: Buffer) => received.push(data));
   peerSocket.write('abc');
   const abortMigration = async (last: Program, place: ProxiedNetwork): Promise<void> => {
     const next = await Program.start(place);
@@ -150,7 +150,7 @@ withTun('loses no data when a migration is rolled back', async () => {
   const ended = once(peerSocket, 'end');
   await second.evaluate('it.shutdown(socket.SHUT_WR)');
   await ended;
-  expect(Buffer.concat(heard).toString()).toBe('here here ');
+  expect(Buffer.concat(received).toString()).toBe('here here ');
   peerSocket.end();
   second.end();
 });
@@ -183,14 +183,14 @@ withTun('delivers datagrams to a process across migrations', async () => {
   const bind = (port: string): string =>
     `it = socket.socket(type=socket.SOCK_DGRAM); it.bind(('127.0.0.1', ${port}))`;
   const answer = 'data, who = it.recvfrom(99); it.sendto(data + b" heard", who)';
-  const heard = async (program: Program): Promise<string> => {
+  const received = async (program: Program): Promise<string> => {
     const message = once(client, 'message') as Promise<[Buffer]>;
     await program.evaluate(answer);
     return String((await message)[0]);
   };
   const sendAndEcho = (program: Program, port: string): Promise<string> => {
     client.send('hello', Number(port), '127.0.0.1');
-    return heard(program);
+    return received(program);
   };
   const first = await Program.start();
   await first.evaluate(bind('0'));
@@ -201,7 +201,7 @@ withTun('delivers datagrams to a process across migrations', async () => {
   await second.evaluate(bind(port));
   firstNode.settle(true);
   first.end();
-  expect(await heard(second)).toBe('early heard');
+  expect(await received(second)).toBe('early heard');
   expect(await sendAndEcho(second, port)).toBe('hello heard');
   await detachSocket(second, firstNode, secondNode);
   const third = await Program.start(secondNode);

@@ -108,7 +108,7 @@ for i in range(160):
 made.shutdown(socket.SHUT_WR)
 print(made.recv(99, socket.MSG_WAITALL).decode() == sum.hexdigest(), made.recv(9))`;
     const sender = startInSandbox(send, port);
-    sender.stdout?.on('data', (said: Buffer) => String(said).includes('sent') && wire.disconnect(true));
+    sender.stdout?.on('data', (output: Buffer) => String(output).includes('sent') && wire.disconnect(true));
     expect((await collectOutput(sender)).split('\n').at(-2)).toBe("True b''");
     server.close();
   },
@@ -157,9 +157,9 @@ made.settimeout(20)
 print(said, flush=True)
 data, who = made.recvfrom(99); made.sendto(data + b' yourself', who)`;
   const program = startInSandbox(request, server.address().port);
-  const [said] = (await once(program.stdout ?? program, 'data')) as [Buffer];
-  expect(String(said)).toMatch(/^5000 from \d+/);
-  const port = String(said).trim().split(' ').at(-1);
+  const [output] = (await once(program.stdout ?? program, 'data')) as [Buffer];
+  expect(String(output)).toMatch(/^5000 from \d+/);
+  const port = String(output).trim().split(' ').at(-1);
   const client = createSocket('udp4');
   client.send('hello', Number(port), '127.0.0.1');
   expect(String(((await once(client, 'message')) as [Buffer])[0])).toBe('hello yourself');
@@ -194,17 +194,17 @@ for _ in range(3):
   const request = async (): Promise<string | undefined> => {
     const socket = connect(port, '127.0.0.1');
     return Promise.race([once(socket, 'data'), once(socket, 'error').then(() => undefined)]).then(
-      (heard) => heard && `${String(heard[0])} ${socket.localPort}`,
+      (reply) => reply && `${String(reply[0])} ${socket.localPort}`,
       () => undefined,
     );
   };
-  expect(await eventually(request, (heard) => heard !== undefined)).toMatch(/^127\.0\.0\.1 (\d+) \1$/);
+  expect(await eventually(request, (reply) => reply !== undefined)).toMatch(/^127\.0\.0\.1 (\d+) \1$/);
   const portOwner = createServer().listen(port, '0.0.0.0');
   expect(((await once(portOwner, 'error')) as [NodeJS.ErrnoException])[0].code).toBe('EADDRINUSE');
   expect(await runInSandbox(CLIENT_SCRIPT, '127.0.0.1', port)).toMatch(/^(\d+) 127\.0\.0\.1 \1\n$/);
   expect(await runInSandbox(CLIENT_SCRIPT, HOME_ADDRESS, port)).toMatch(/^(\d+) 127\.0\.0\.1 \1\n$/);
   await closed;
-  await eventually(request, (heard) => heard === undefined);
+  await eventually(request, (reply) => reply === undefined);
 });
 
 withTun('refuses to bind a port that is in use on the home node', async () => {
@@ -214,14 +214,14 @@ withTun('refuses to bind a port that is in use on the home node', async () => {
   const [server, port] = await serve('127.0.0.1', (socket) => socket.end());
   await eventually(
     () => attempt('0.0.0.0', port),
-    (said) => said === 'True\n',
+    (output) => output === 'True\n',
   );
   expect(await attempt('127.0.0.1', port)).toBe('True\n');
   expect(await attempt(HOME_ADDRESS, port)).toBe('heard\n');
   server.close();
   await eventually(
     () => attempt('0.0.0.0', port),
-    (said) => said === 'heard\n',
+    (output) => output === 'heard\n',
   );
 });
 
@@ -236,10 +236,10 @@ while True: all.append(made.accept()[0]); all[-1].sendall(b'hello')`);
       new Promise((resolve) => {
         const caller = connect(port, '127.0.0.1').on('error', () => undefined);
         callers.push(caller);
-        caller.once('data', (said) => resolve(String(said))).once('close', () => resolve('turned away'));
+        caller.once('data', (output) => resolve(String(output))).once('close', () => resolve('turned away'));
       });
     const callers: Socket[] = [];
-    await eventually(call, (said) => said === 'hello');
+    await eventually(call, (output) => output === 'hello');
     const [pid = ''] = home.pids();
     const open = readdirSync(`/proc/${pid}/fd`).map(Number);
     const setFdLimit = (maxFds: number): unknown =>

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { scratchDirectory } from '../helpers/scratch';
 
 const USER = 51_000;
-const KRG_FILES = join(__dirname, '../../native/build/krg-user-files');
+const KRG_USER_FILES = join(__dirname, '../../native/build/krg-user-files');
 const scratch = scratchDirectory();
 const checkpointDir = join(scratch.path, 'saved');
 const userDir = join(scratch.path, 'own');
@@ -17,7 +17,7 @@ const [renamed, removed, modified] = ['renamed', 'removed', 'kept'].map((name) =
 ];
 
 const runUserFiles = (...args: string[]): string => {
-  const { stderr } = spawnSync(KRG_FILES, [
+  const { stderr } = spawnSync(KRG_USER_FILES, [
     args[0] ?? '',
     `${USER}:${USER}:`,
     checkpointDir,

@@ -47,7 +47,7 @@ beforeEach(async () => {
   home = started.home;
   await home.request(FRAME.exportPaths, encodeStrings(`path=${exportedDir}`));
   fuse = await RawFuse.connect(started.port, started.token);
-  await mark(SAVEPOINT);
+  await setSavepoint(SAVEPOINT);
 });
 afterEach(async () => {
   // Request the shutdown before disconnecting, so that the server also ends if the client never connected.
@@ -59,7 +59,7 @@ afterAll(() => scratch.remove());
 
 const encodeSavepoint = (savepoint: number, pid: number): Buffer =>
   encodeProgramSavepoint({ savepoint, pid });
-const mark = (number: number, pid = JOB): Promise<Buffer> =>
+const setSavepoint = (number: number, pid = JOB): Promise<Buffer> =>
   home.request(FRAME.savepoint, encodeSavepoint(number, pid));
 
 /**
@@ -192,7 +192,7 @@ test('keeps lines that another process appended before a later savepoint', async
   const append = (): Promise<number> => write(JOB, log, READ_WRITE | APPEND, 0, 'JOB\n');
   await append();
   appendFileSync(log, 'others\n');
-  await mark(SAVEPOINT + 1);
+  await setSavepoint(SAVEPOINT + 1);
   await append();
   expect(await rollBack(encodeSavepoint(SAVEPOINT, JOB))).toBe(1);
   expect(readFileSync(log, 'utf8')).toBe(`${ORIGINAL_TEXT}JOB\nothers\nJOB\n`);
@@ -240,7 +240,7 @@ test('rolls nothing back if a change cannot be attributed to a process tree', as
 
 test('rolls back one of two failed process trees even if the other tree has a conflict', async () => {
   const [jobFile, touched] = [createOwnedFile('lent/of-job'), createOwnedFile('lent/of-other')];
-  await mark(SAVEPOINT + 1, OTHER);
+  await setSavepoint(SAVEPOINT + 1, OTHER);
   await write(JOB, jobFile, READ_WRITE, 0, 'JOB');
   await write(OTHER, touched, READ_WRITE, 0, 'TWO');
   appendFileSync(touched, 'others\n');
@@ -260,8 +260,8 @@ test('does not report a complete rollback for a process tree without a savepoint
 });
 
 test('replies with the newer savepoint when asked to set an older savepoint', async () => {
-  expect((await mark(SAVEPOINT + 2)).readBigUInt64LE()).toBe(BigInt(SAVEPOINT + 2));
-  expect((await mark(SAVEPOINT + 1)).readBigUInt64LE()).toBe(BigInt(SAVEPOINT + 2));
+  expect((await setSavepoint(SAVEPOINT + 2)).readBigUInt64LE()).toBe(BigInt(SAVEPOINT + 2));
+  expect((await setSavepoint(SAVEPOINT + 1)).readBigUInt64LE()).toBe(BigInt(SAVEPOINT + 2));
 });
 
 test.each([0, APPEND])(

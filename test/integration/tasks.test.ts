@@ -72,14 +72,14 @@ test('sends only the changes to a state that was pre-copied', async () => {
   const first = startTask(bundle, [end]);
   await nextEvent(first.runner, 'checkpoint');
   first.runner.requestCheckpoint('soon');
-  const { sealed: ahead } = await nextEvent(first.runner, 'checkpoint');
+  const { sealed: precopied } = await nextEvent(first.runner, 'checkpoint');
   const second = new TaskRunner({ stdio: ['ignore', 'pipe', 'inherit'] });
   second.load({ ...bundle, args: [], key, generation: 1 });
   await nextEvent(second, 'ready');
-  second.precopy(ahead);
+  second.precopy(precopied);
   await nextEvent(second, 'ready');
   const { sealed: change } = await pauseAtCheckpoint(first);
-  expect(change.length).toBeLessThan(ahead.length / 10);
+  expect(change.length).toBeLessThan(precopied.length / 10);
   writeFileSync(end, '');
   second.begin(change);
   expect(await text(second.process.stdout!)).toBe('whole\n');

@@ -7,7 +7,7 @@ import { chmodSync, mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { scratchDirectory } from '../helpers/scratch';
 
-const KRG_FILES = join(__dirname, '../../native/build/krg-user-files');
+const KRG_USER_FILES = join(__dirname, '../../native/build/krg-user-files');
 const scratch = scratchDirectory();
 chmodSync(scratch.path, 0o755);
 afterAll(() => scratch.remove());
@@ -27,8 +27,8 @@ function runScript(script: string): string {
     anna() { setpriv --reuid 51000 --regid 51000 --clear-groups sh -c "$1"; }
     bob() { setpriv --reuid 51001 --regid 51001 --clear-groups sh -c "$1"; }
     known() { printf "$top/tmp/%s\\0" "$@" > $top/images/pre-1/pages-1.img; }
-    save() { timeout 5 ${KRG_FILES} save-temporary 51000:51000: $top/saved/temporary/files $since $top/tmp "$@"; }
-    restore() { ${KRG_FILES} restore-temporary 51000:51000: $top/saved/temporary/files $top/images; }
+    save() { timeout 5 ${KRG_USER_FILES} save-temporary 51000:51000: $top/saved/temporary/files $since $top/tmp "$@"; }
+    restore() { ${KRG_USER_FILES} restore-temporary 51000:51000: $top/saved/temporary/files $top/images; }
     again() { restore 2> /dev/null; }`;
   const cwd = mkdtempSync(join(scratch.path, 'node-'));
   chmodSync(cwd, 0o755);
@@ -188,7 +188,7 @@ test('archives nothing of an oversized directory, and refuses to restore until t
 });
 
 test('takes an open temporary file from the archive if the file is deleted before being copied', () => {
-  const keep = `${KRG_FILES} backup 51000:51000: $top/saved`;
+  const keep = `${KRG_USER_FILES} backup 51000:51000: $top/saved`;
   expect(
     runScript(`
       anna 'mkdir cc; echo one > cc.s; echo two > cc/cc.s'; save; rm -r *

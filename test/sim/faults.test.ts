@@ -64,7 +64,7 @@ test.each(['blocked', 'draining'] as const)('sends no processes to a %s node', (
 test('sends no processes to a suspect node', () => {
   const sim = new Simulator(nodes(2));
   sim.runUntil(5_000);
-  sim.send(1, { kind: 'members', syncMembers: [{ nodeId: 2, status: 'suspect' }] });
+  sim.send(1, { kind: 'members', members: [{ nodeId: 2, status: 'suspect' }] });
   sim.addTasks(1, 6, ENDLESS);
   sim.runUntil(60_000);
   expect(sim.migrations).toEqual([]);

@@ -7,12 +7,12 @@ import { simulateLease } from './protocol/lease-schedule';
 const SCHEDULES = process.env['KRG_LONG'] === undefined ? 10_000 : 1_000_000;
 
 test(`never runs two copies in ${SCHEDULES} random schedules of partitions, clock drift and pauses`, () => {
-  const counts = { restarted: 0, stoodStill: 0, resumed: 0 };
+  const counts = { restarted: 0, suspended: 0, resumed: 0 };
   for (let seed = 1; seed <= SCHEDULES; seed++) {
     const { wasRestarted, wasSuspended, overlapMs } = simulateLease(seed);
     if (overlapMs > 0) throw new Error(`seed ${seed}: two copies for ${overlapMs.toFixed(0)} ms`);
     if (wasRestarted) counts.restarted++;
-    if (wasSuspended) counts.stoodStill++;
+    if (wasSuspended) counts.suspended++;
     if (wasSuspended && !wasRestarted) counts.resumed++;
   }
   for (const count of Object.values(counts)) expect(count).toBeGreaterThan(SCHEDULES / 100);

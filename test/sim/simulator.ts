@@ -79,8 +79,8 @@ export class Simulator {
       this.states.set(id, this.newScheduler(id));
       this.phases.set(id, TICK_MS * Math.floor((this.rng() * SAMPLE_INTERVAL_MS) / TICK_MS));
     }
-    const syncMembers = specs.map(({ id }) => ({ nodeId: id, status: 'alive' as const }));
-    for (const { id } of specs) this.send(id, { kind: 'members', syncMembers });
+    const members = specs.map(({ id }) => ({ nodeId: id, status: 'alive' as const }));
+    for (const { id } of specs) this.send(id, { kind: 'members', members });
   }
 
   /** Starts a task on a node; returns its PID. */

@@ -94,11 +94,11 @@ function Summary({
   onSearch,
 }: Pick<HeaderProps, 'nodes' | 'processes' | 'onSearch'>): JSX.Element {
   if (nodes.length === 0) return <p class="summary" />;
-  const { computing, usedCpus, cpus, remoteCount, balanced } = computeTotals(nodes, processes);
+  const { activeCount, usedCpus, cpus, remoteCount, balanced } = computeTotals(nodes, processes);
   return (
     <p class="summary">
       <button title="List active processes, busiest first" onClick={() => onSearch('')}>
-        <b>{computing}</b> active
+        <b>{activeCount}</b> active
       </button>
       <span>
         <b>{usedCpus}</b> of {cpus} CPUs

@@ -128,10 +128,10 @@ export abstract class ClusterRequests {
    * @returns the names of the nodes that did not reply
    */
   async setClusterBalance(on: boolean): Promise<string[]> {
-    const { self, otherNodes: remoteResults } = this.context.peers;
+    const { self, otherNodes } = this.context.peers;
     this.setLocalBalance(on);
     if (self.owner !== undefined) return []; // root agents reject this call from a rootless agent
-    return (await this.broadcast(remoteResults, 'SetBalance', { on }, () => RPC_TIMEOUT_MS)).unreachable;
+    return (await this.broadcast(otherNodes, 'SetBalance', { on }, () => RPC_TIMEOUT_MS)).unreachable;
   }
 
   // Returns the other members, without unreachable rootless agents. An absent rootless agent is not worth a

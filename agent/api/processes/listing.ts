@@ -87,7 +87,7 @@ export class ProcessListing {
         : candidates.filter(
             (process) => wantedPids.has(this.clusterPid(process)) || isRelated?.(process) === true,
           );
-    const args = await this.agent.files.quota.arguments(selected);
+    const args = await this.agent.files.procMemory.arguments(selected);
     const rows = selected.map((process, index) => ({
       ...this.toRow(process),
       ...this.unreachableRowFields(process),

@@ -57,7 +57,7 @@ const EINVAL = 22;
 
 /** The /proc data of a process, which can be reused as long as the process has not run. */
 interface CachedProcess {
-  readonly counted: string;
+  readonly schedstat: string;
   readonly startTicks: number;
   readonly readMs: number;
   readonly status: string;
@@ -153,10 +153,10 @@ export class ViewSource {
     previousCache: ReadonlyMap<number, CachedProcess>,
     count: number,
   ): Promise<MemoryFileTexts> {
-    const { quota } = this.agent.files;
+    const { procMemory } = this.agent.files;
     const texts: MemoryFileTexts = new Map();
     const read = async (name: MemoryFile, batch: readonly NodeProcess[], maxBytes: number): Promise<void> => {
-      const found = batch.length === 0 ? [] : await quota.read(name, batch, maxBytes);
+      const found = batch.length === 0 ? [] : await procMemory.read(name, batch, maxBytes);
       texts.set(
         name,
         new Map(batch.map(({ outerPid }, index) => [outerPid, found[index]?.toString('latin1')])),
@@ -212,7 +212,7 @@ export class ViewSource {
             name,
             tid === 0 || tid === pid ? process.outerPid : this.outerThreadId(process, tid),
           )
-        : (await this.agent.files.quota.read(memoryFile, [process], MAX_ENVIRONMENT_BYTES))[0]?.toString(
+        : (await this.agent.files.procMemory.read(memoryFile, [process], MAX_ENVIRONMENT_BYTES))[0]?.toString(
             'latin1',
           );
     return owner === undefined || text === undefined
@@ -293,7 +293,7 @@ export class ViewSource {
     const cached = isCacheValid
       ? previous
       : {
-          counted: schedstat,
+          schedstat,
           startTicks: stat.startTicks,
           readMs: performance.now(),
           status,
@@ -369,7 +369,7 @@ function isCacheFresh({ schedstat, stat }: NodeProcess, previous: CachedProcess 
   return (
     previous !== undefined &&
     schedstat !== '' &&
-    previous.counted === schedstat &&
+    previous.schedstat === schedstat &&
     previous.startTicks === stat.startTicks &&
     stat.threads === 1 &&
     stat.state !== 'R' &&

@@ -32,11 +32,11 @@ const serializedReplies = new WeakMap<object, Buffer>();
 
 /** Wraps a service so that the user's expensive calls are queued and merged. Root's calls are not queued. */
 export function limitExpensiveCalls(
-  { service, createPeerHandlers }: ServiceBinding,
+  { service, handlers }: ServiceBinding,
   uid: number,
 ): ServiceBinding {
   const expensive = EXPENSIVE_METHODS.filter(
-    (name) => createPeerHandlers[name] !== undefined && service[name] !== undefined,
+    (name) => handlers[name] !== undefined && service[name] !== undefined,
   );
   const methods = expensive.map((name) => [
     name,
@@ -44,13 +44,13 @@ export function limitExpensiveCalls(
   ]);
   const limited = (uid === 0 ? [] : expensive).map((name) => [
     name,
-    queuePerUser(name, createPeerHandlers[name] as Handler, `user ${uid}`),
+    queuePerUser(name, handlers[name] as Handler, `user ${uid}`),
   ]);
   return {
     service: { ...service, ...(Object.fromEntries(methods) as ServiceBinding['service']) },
-    createPeerHandlers: {
-      ...createPeerHandlers,
-      ...(Object.fromEntries(limited) as ServiceBinding['createPeerHandlers']),
+    handlers: {
+      ...handlers,
+      ...(Object.fromEntries(limited) as ServiceBinding['handlers']),
     },
   };
 }

@@ -40,12 +40,12 @@ const types = requestTypes('Local');
  *   never invoked
  */
 export function createInProcessClient(
-  { service, createPeerHandlers }: ServiceBinding,
+  { service, handlers }: ServiceBinding,
   caller: string,
   disconnected: Promise<void>,
   isAffordable: (method: string, bytes: number) => boolean,
 ): LocalClient {
-  const guarded = guardHandlers({ service, createPeerHandlers }, caller);
+  const guarded = guardHandlers({ service, handlers }, caller);
   const methods = Object.entries(service).map(([name, method]) => {
     const invoke = (request: unknown, ...rest: readonly unknown[]): void => {
       const callback = rest.at(-1) as Callback;

@@ -131,7 +131,7 @@ export function localServiceFactory(deps: LocalServiceDeps): ServiceFactory {
   return (caller, disconnected) => [
     {
       service: definition.krg.Local.service,
-      createPeerHandlers: guardRootOnly(handlers(deps, actorOf(caller), disconnected), caller.uid),
+      handlers: guardRootOnly(handlers(deps, actorOf(caller), disconnected), caller.uid),
     },
   ];
 }
@@ -181,8 +181,8 @@ export class LocalService {
    */
   refuse(socket: Socket, message: string): void {
     const { service } = definition.krg.Local;
-    const createPeerHandlers = refuseService(service, { code: status.RESOURCE_EXHAUSTED, details: message });
-    this.startServer(socket, [{ service, createPeerHandlers }], 'rejected connection');
+    const handlers = refuseService(service, { code: status.RESOURCE_EXHAUSTED, details: message });
+    this.startServer(socket, [{ service, handlers }], 'rejected connection');
     setTimeout(() => socket.destroy(), REFUSED_CONNECTION_TIMEOUT_MS).unref();
   }
 

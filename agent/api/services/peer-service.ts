@@ -304,9 +304,9 @@ export async function servePeers(deps: PeerServiceDeps, tls: TlsFiles | Identity
     [
       {
         service: definition.krg.Peer.service,
-        createPeerHandlers: withTrace(createPeerHandlers(deps), deps.agent.log),
+        handlers: withTrace(createPeerHandlers(deps), deps.agent.log),
       },
-      { service: definition.krg.TaskHost.service, createPeerHandlers: taskHostHandlers(deps.agent.taskHost) },
+      { service: definition.krg.TaskHost.service, handlers: taskHostHandlers(deps.agent.taskHost) },
     ],
     guards,
     deps.agent.log,

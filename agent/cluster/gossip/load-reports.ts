@@ -76,8 +76,8 @@ export class LoadReportStore {
   ) {}
 
   get(id: number): NodeLoadRecord | undefined {
-    const records = this.records.get(id);
-    return records === undefined || records.report.seq < 0 ? undefined : records;
+    const record = this.records.get(id);
+    return record === undefined || record.report.seq < 0 ? undefined : record;
   }
 
   /**
@@ -86,7 +86,7 @@ export class LoadReportStore {
    */
   updateSelf(
     id: number,
-    records: Omit<NodeLoadRecord, 'facts'>,
+    record: Omit<NodeLoadRecord, 'facts'>,
     facts: Omit<NodeFacts__Output, 'node' | 'version'>,
   ): void {
     const old = this.records.get(id)?.facts;
@@ -96,7 +96,7 @@ export class LoadReportStore {
       old.speed === facts.speed &&
       old.memTotalMib === facts.memTotalMib;
     this.records.set(id, {
-      ...records,
+      ...record,
       facts: isSame ? old : { ...facts, node: id, version: (old?.version ?? 0) + 1 },
     });
   }
@@ -110,12 +110,12 @@ export class LoadReportStore {
   encodeUpdates(entries: LoadUpdates, sentVersions: Map<number, number>): OutgoingReports {
     const outgoing: OutgoingReports = { facts: [], reports: [] };
     for (const entry of entries) {
-      const records = this.records.get(entry.nodeId);
-      if (records === undefined) continue;
-      const versionKey = versionKeyOf(records.facts);
-      if (sentVersions.get(entry.nodeId) !== versionKey) outgoing.facts.push(records.facts);
+      const record = this.records.get(entry.nodeId);
+      if (record === undefined) continue;
+      const versionKey = versionKeyOf(record.facts);
+      if (sentVersions.get(entry.nodeId) !== versionKey) outgoing.facts.push(record.facts);
       sentVersions.set(entry.nodeId, versionKey);
-      outgoing.reports.push(toReport(entry, records.metrics));
+      outgoing.reports.push(toReport(entry, record.metrics));
     }
     return outgoing;
   }
@@ -144,12 +144,12 @@ export class LoadReportStore {
   }
 
   private storeReport(report: LoadReport__Output, nowMs: number): WireEntry[] {
-    const records = this.records.get(report.node);
-    if (records === undefined || records.facts.epoch < report.epoch) return [];
-    const { epoch, seq } = records.report;
+    const record = this.records.get(report.node);
+    if (record === undefined || record.facts.epoch < report.epoch) return [];
+    const { epoch, seq } = record.report;
     if (report.epoch > epoch || (report.epoch === epoch && report.seq > seq))
-      this.records.set(report.node, { ...records, ...parseReport(report, nowMs) });
-    return [toEntry(report, records.facts, this.nameOf(report.node))];
+      this.records.set(report.node, { ...record, ...parseReport(report, nowMs) });
+    return [toEntry(report, record.facts, this.nameOf(report.node))];
   }
 }
 

@@ -34,7 +34,7 @@ type Outbox = { -readonly [Part in 'facts' | 'swim']-?: NonNullable<GossipMessag
 export type StreamEndReason = 'graceful' | 'broken' | 'no-response';
 
 export interface StreamOwner {
-  onHello(stream: GossipStream, onHello: GossipHello__Output): void;
+  onHello(stream: GossipStream, hello: GossipHello__Output): void;
   message(stream: GossipStream, message: GossipMessage__Output): void;
   /** Called when the stream has ended and can no longer be used. */
   onEnded(stream: GossipStream, endReason: StreamEndReason): void;

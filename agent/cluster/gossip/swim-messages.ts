@@ -57,11 +57,11 @@ export function decodeSwimMessage({
   return kind === undefined ? undefined : { kind, updates };
 }
 
-function encodeRumor({ nodeId, status, generation, bootEpoch, bootId, by }: MemberUpdate): MemberRumor {
+function encodeRumor({ nodeId, status, incarnation, bootEpoch, bootId, by }: MemberUpdate): MemberRumor {
   return {
     node: nodeId,
     status: STATUSES.indexOf(status),
-    incarnation: generation,
+    incarnation,
     epoch: bootEpoch,
     bootId: encodeBootId(bootId),
     by,
@@ -71,7 +71,7 @@ function encodeRumor({ nodeId, status, generation, bootEpoch, bootId, by }: Memb
 function decodeRumor({
   node,
   status: code,
-  incarnation: generation,
+  incarnation,
   epoch,
   bootId,
   by,
@@ -79,5 +79,5 @@ function decodeRumor({
   const status = STATUSES[code];
   return status === undefined
     ? []
-    : [{ nodeId: node, status, generation, bootEpoch: epoch, bootId: decodeBootId(bootId), by }];
+    : [{ nodeId: node, status, incarnation, bootEpoch: epoch, bootId: decodeBootId(bootId), by }];
 }

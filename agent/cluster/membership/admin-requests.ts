@@ -64,8 +64,8 @@ export class AdminRequests {
    * join address and the CA fingerprint, which such machines need.
    */
   async manageJoinRequests(request: PendingJoinsRequest__Output): Promise<PendingJoinsReply> {
-    return this.withAuthority(async ({ joinRequests: manageJoinRequests, joinServer }) => {
-      const result = await manageJoinRequests.handle(request);
+    return this.withAuthority(async ({ joinRequests, joinServer }) => {
+      const result = await joinRequests.handle(request);
       if (!result.ok) return { refusal: toRefusalMessage(result.error) };
       const portError = await syncJoinPort(joinServer);
       if (portError !== undefined) return { refusal: toRefusalMessage(portError) };
@@ -121,9 +121,9 @@ export class AdminRequests {
   }
 
   private async withAuthority<Reply extends TokenReply | BalanceReply | PendingJoinsReply>(
-    act: (authorityServices: AuthorityServices) => Promise<Reply>,
+    action: (authorityServices: AuthorityServices) => Promise<Reply>,
   ): Promise<Reply | Pick<TokenReply, 'refusal'>> {
-    if (this.authorityServices !== undefined) return act(this.authorityServices);
+    if (this.authorityServices !== undefined) return action(this.authorityServices);
     return { refusal: toRefusalMessage(this.notAuthorityRefusal()) };
   }
 

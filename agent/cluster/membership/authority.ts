@@ -23,7 +23,7 @@ export interface AdmissionClaim extends JoinClaim {
   /**
    * True for a rootless agent, which joins a cluster of root agents to run only one user's JavaScript tasks.
    */
-  readonly tasks: boolean;
+  readonly isRootless: boolean;
   /** The node ID to reuse for a diskless machine that has rebooted and lost its key. */
   readonly previousId?: number;
 }
@@ -114,8 +114,8 @@ export class Authority {
     if (existing !== undefined && claim.previousId === undefined)
       return ok(this.joinReply(existing.id, existing.certPem));
     const kind = this.tokens.kindOf(tokenId, now.getTime());
-    const checkClaim = checkTokenKind(claim, kind.owner) ?? this.checkClaim(claim);
-    if (checkClaim !== undefined) return checkClaim;
+    const claimRefusal = checkTokenKind(claim, kind.owner) ?? this.checkClaim(claim);
+    if (claimRefusal !== undefined) return claimRefusal;
     const id = claim.previousId ?? 1 + Math.max(this.roster.lastId, this.ids.readAll()[0] ?? 1);
     if (id > maxNodes()) return refuse('node-ids-exhausted', { max: maxNodes() });
     if (!this.tokens.use(tokenId, createHash('sha256').update(request.spki).digest('hex'), now.getTime()))
@@ -137,8 +137,8 @@ export class Authority {
   }
 
   private checkClaim(claim: AdmissionClaim): Result<never> | undefined {
-    const checkClaim = validateClaim(claim);
-    if (checkClaim !== undefined) return checkClaim;
+    const obstacle = validateClaim(claim);
+    if (obstacle !== undefined) return obstacle;
     const { name, address, port } = claim;
     const members = this.agent.peers.members.filter(({ id }) => id !== claim.previousId);
     if (members.some((node) => node.name === name)) return refuse('node-name-in-use', { name });
@@ -179,8 +179,8 @@ function describeMember(id: number, { owner, isUntrusted }: MemberKind): string 
 // Refuses a machine token that a rootless agent presents, and vice versa. The token determines the kind of
 // certificate, and thus how far peers trust the holder. A mismatch would create a member that cannot run
 // anything.
-function checkTokenKind({ tasks }: AdmissionClaim, owner: Owner | undefined): Result<never> | undefined {
-  if (tasks === (owner !== undefined)) return undefined;
-  if (tasks) return refuse('token-not-for-rootless');
+function checkTokenKind({ isRootless }: AdmissionClaim, owner: Owner | undefined): Result<never> | undefined {
+  if (isRootless === (owner !== undefined)) return undefined;
+  if (isRootless) return refuse('token-not-for-rootless');
   return refuse('token-for-rootless', { uid: owner?.uid ?? 0 });
 }

@@ -29,12 +29,12 @@ const writeJson = (value: object): boolean => process.stdout.write(`${JSON.strin
 
 async function bootstrap(request: BootstrapRequest): Promise<Result<Config['node']>> {
   const { seed, token, asking, name, port, address, user, size = 63 } = request;
-  const places = user === true ? rootlessPaths(process.env) : systemPaths;
+  const paths = user === true ? rootlessPaths(process.env) : systemPaths;
   if (seed === undefined)
-    return initCluster(places, { name, port, address: address ?? '', size }, new Date());
+    return initCluster(paths, { name, port, address: address ?? '', size }, new Date());
   if (asking !== undefined)
     return requestJoin(
-      places,
+      paths,
       seed,
       asking.authority,
       { name, port, address },
@@ -44,7 +44,7 @@ async function bootstrap(request: BootstrapRequest): Promise<Result<Config['node
         registers: asking.registers,
       },
     );
-  return joinCluster(places, seed, token ?? '', { name, port, address });
+  return joinCluster(paths, seed, token ?? '', { name, port, address });
 }
 
 // Exit when the parent closes stdin. Nothing else would end this process during the wait for approval.

@@ -26,14 +26,14 @@ export interface ClusterOptions extends NodeOptions {
  * @returns the `[node]` section of the new configuration
  */
 export async function initCluster(
-  places: NodePaths,
+  paths: NodePaths,
   { size, ...options }: ClusterOptions,
   now: Date,
 ): Promise<Result<Config['node']>> {
-  const problem = checkCanBecomeNode(places) ?? validateNodeOptions(options);
+  const problem = checkCanBecomeNode(paths) ?? validateNodeOptions(options);
   if (problem !== undefined) return { ok: false, error: problem };
   const authority = await createAuthority(
-    `${places.isSystemWide ? 'krg' : ROOTLESS_AUTHORITY_PREFIX} ${options.name} ${randomBytes(4).toString('hex')}`,
+    `${paths.isSystemWide ? 'krg' : ROOTLESS_AUTHORITY_PREFIX} ${options.name} ${randomBytes(4).toString('hex')}`,
     now,
     size,
   );
@@ -43,7 +43,7 @@ export async function initCluster(
     { nodeId: 1, nodeName: options.name, address: options.address, port: options.port },
     now,
   );
-  writeNode(places, node, {
+  writeNode(paths, node, {
     caPem: authority.certPem,
     ...nodeCertificate,
     authorityKeyPem: authority.keyPem,

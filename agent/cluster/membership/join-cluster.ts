@@ -48,29 +48,29 @@ interface IdentifiedServer {
  * defaults to the local address of the connection to the seed.
  */
 export async function joinCluster(
-  places: NodePaths,
+  paths: NodePaths,
   seed: Seed,
   tokenText: string,
   options: Omit<NodeOptions, 'address'> & { readonly address: string | undefined },
 ): Promise<Result<Config['node']>> {
   const problem =
-    checkCanBecomeNode(places) ?? validateNodeOptions({ ...options, address: options.address ?? 'unknown' });
+    checkCanBecomeNode(paths) ?? validateNodeOptions({ ...options, address: options.address ?? 'unknown' });
   if (problem !== undefined) return { ok: false, error: problem };
   const token = parseToken(tokenText);
   if (token === undefined) return refuse('malformed-token');
   const server = await identifyServer(seed, token.authority, 'the token');
   if (!server.ok) return server;
   const isRootlessCluster = isRootlessAuthority(server.value.caPem);
-  if (isRootlessCluster && places.isSystemWide) return refuse('cluster-is-rootless');
+  if (isRootlessCluster && paths.isSystemWide) return refuse('cluster-is-rootless');
   const resolved = {
     ...options,
     address: options.address ?? server.value.localAddress,
-    tasks: !isRootlessCluster && !places.isSystemWide,
+    tasks: !isRootlessCluster && !paths.isSystemWide,
   };
-  const { requestPem, keyPem } = await createSigningRequest(readIfExists(places.joiningKey));
-  writePrivateFile(places.joiningKey, keyPem);
+  const { requestPem, keyPem } = await createSigningRequest(readIfExists(paths.joiningKey));
+  writePrivateFile(paths.joiningKey, keyPem);
   const reply = await sendJoinRequest(seed, server.value.caPem, token, { ...resolved, requestPem });
-  return reply.ok ? installJoinReply(places, reply.value, resolved, server.value.caPem, keyPem) : reply;
+  return reply.ok ? installJoinReply(paths, reply.value, resolved, server.value.caPem, keyPem) : reply;
 }
 
 /**
@@ -197,7 +197,7 @@ async function sendJoinRequest(
  * Validation matters because these files give the cluster control of this machine.
  */
 export function installJoinReply(
-  places: NodePaths,
+  paths: NodePaths,
   { id, certificate, roster }: JoinReply__Output,
   options: NodeOptions & { readonly tasks: boolean },
   caPem: string,
@@ -212,8 +212,8 @@ export function installJoinReply(
   )
     return refuse('join-certificate-invalid');
   const node = { id, name: options.name, address: options.address, port: options.port };
-  writeNode(places, node, { caPem, certPem: certificate, keyPem });
-  const members = new RecordStore<{ certPem: string }>(join(places.lib, 'members'), 'power');
+  writeNode(paths, node, { caPem, certPem: certificate, keyPem });
+  const members = new RecordStore<{ certPem: string }>(join(paths.lib, 'members'), 'power');
   for (const certPem of roster?.certificates ?? []) {
     const other = parseMemberCertificate(certPem, authority);
     if (other !== undefined) members.write(other.id, { certPem });

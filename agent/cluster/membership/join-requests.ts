@@ -55,7 +55,7 @@ interface Waiting {
 interface Approval {
   /** How the machine was approved, for the journal. */
   readonly description: string;
-  readonly recordMachine: boolean;
+  readonly remember: boolean;
 }
 
 /**
@@ -75,12 +75,12 @@ interface ApprovalWindow {
   readonly machines: number;
   left: number;
   readonly untilMs: number;
-  readonly recordMachine: boolean;
+  readonly remember: boolean;
 }
 
 const MAX_FIELD_LENGTH = 64; // for each string that a machine reports
 const MAX_WINDOW_SECONDS = 86_400;
-const CLOSED_WINDOW: ApprovalWindow = { machines: 0, left: 0, untilMs: 0, recordMachine: false };
+const CLOSED_WINDOW: ApprovalWindow = { machines: 0, left: 0, untilMs: 0, remember: false };
 
 export class JoinRequests {
   private readonly setting: RecordStore<{ readonly isAllowed: boolean }>;
@@ -113,13 +113,13 @@ export class JoinRequests {
 
   /** Executes an administrator's action, and returns the current status, including the waiting machines. */
   async handle(request: PendingJoinsRequest__Output): Promise<Result<PendingJoinsReply>> {
-    const { action: handle, approvalCode, machineCount, seconds, remember: recordMachine } = request;
-    if (handle === 'allow' || handle === 'forbid') this.allow(handle === 'allow');
-    else if (handle === 'deny') return this.deny(approvalCode);
-    else if (handle === 'forget') return this.forget(approvalCode);
-    else if (handle === 'approve' && approvalCode !== '')
-      return this.approve(approvalCode, { description: 'by approval code', recordMachine });
-    else if (handle === 'approve') return this.approveAll(machineCount, seconds, recordMachine);
+    const { action, approvalCode, machineCount, seconds, remember } = request;
+    if (action === 'allow' || action === 'forbid') this.allow(action === 'allow');
+    else if (action === 'deny') return this.deny(approvalCode);
+    else if (action === 'forget') return this.forget(approvalCode);
+    else if (action === 'approve' && approvalCode !== '')
+      return this.approve(approvalCode, { description: 'by approval code', remember });
+    else if (action === 'approve') return this.approveAll(machineCount, seconds, remember);
     return ok(this.status());
   }
 
@@ -150,8 +150,8 @@ export class JoinRequests {
       finishCall(slot.evicted.call, { refusal: toRefusalMessage(TOO_MANY_FROM_ADDRESS.error) });
     call.on('cancelled', () => this.waiting.remove(machine));
     const sealedKey = this.remembered.sealedOf(this.nodeOf(machine));
-    call.write({ timeMs: Date.now(), approvalCode: slot.number, sealedKey, nonce });
-    void this.autoApprove(slot.number);
+    call.write({ timeMs: Date.now(), approvalCode: slot.approvalCode, sealedKey, nonce });
+    void this.autoApprove(slot.approvalCode);
   }
 
   /**
@@ -205,7 +205,7 @@ export class JoinRequests {
 
   private async approve(
     number: string,
-    { description, recordMachine }: Approval,
+    { description, remember }: Approval,
   ): Promise<Result<PendingJoinsReply>> {
     const machine = this.waiting.find(number);
     if (machine === undefined) return unknownCodeRefusal(number);
@@ -221,7 +221,7 @@ export class JoinRequests {
     if (!admission.ok) return admission;
     const { id = 0 } = admission.value;
     this.recordMachine(id, identityOf(machine));
-    if (recordMachine) this.remembered.remember(id, machine.call.request);
+    if (remember) this.remembered.remember(id, machine.call.request);
     if (this.waiting.find(number) !== machine) return refuse('join-request-withdrawn', { name, id });
     this.waiting.remove(machine);
     finishCall(machine.call, admission.value);
@@ -247,7 +247,7 @@ export class JoinRequests {
       name,
       address,
       port,
-      tasks: false,
+      isRootless: false,
       ...(previousId === undefined ? {} : { previousId }),
     };
     try {
@@ -257,14 +257,14 @@ export class JoinRequests {
     }
   }
 
-  private approveAll(machines: number, seconds: number, recordMachine: boolean): Result<PendingJoinsReply> {
+  private approveAll(machines: number, seconds: number, remember: boolean): Result<PendingJoinsReply> {
     if (!(machines >= 1 && machines < maxNodes() && seconds >= 1 && seconds <= MAX_WINDOW_SECONDS))
       return refuse('approval-window-out-of-range', { max: maxNodes() - 1 });
     this.approvalWindow = {
       machines,
       left: machines,
       untilMs: performance.now() + seconds * 1000,
-      recordMachine,
+      remember,
     };
     void this.approvePending();
     return ok(this.status());
@@ -287,13 +287,13 @@ export class JoinRequests {
       if (machine !== undefined && this.isProved(machine, machine.proof))
         return void (await this.tryApprove(number, {
           description: 'by TPM attestation',
-          recordMachine: true,
+          remember: true,
         }));
       if (approvalWindow.left === 0 || performance.now() > approvalWindow.untilMs) return;
       const description = `by --all (${approvalWindow.machines - approvalWindow.left + 1} of ${approvalWindow.machines})`;
       const approved = await this.tryApprove(number, {
         description,
-        recordMachine: approvalWindow.recordMachine,
+        remember: approvalWindow.remember,
       });
       if (approved.ok || approved.error.kind === 'unreachable') approvalWindow.left -= 1;
     });

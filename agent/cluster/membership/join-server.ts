@@ -108,12 +108,12 @@ export class JoinServer {
     this.server = server;
     this.certificateFingerprint = fingerprintOf(this.tls.cert.toString());
     const definition = loadPackageDefinition(packageDefinition) as unknown as JoinPackage;
-    const createPeerHandlers: MethodsOf<JoinHandlers> = {
+    const handlers: MethodsOf<JoinHandlers> = {
       Join: unary((request) => this.join(request)),
       RequestApproval: (call) => this.joinRequests.serve(call),
       Attest: unary((request) => this.joinRequests.prove(request)),
     };
-    addServices(server, [{ service: definition.krg.Join.service, createPeerHandlers }]);
+    addServices(server, [{ service: definition.krg.Join.service, handlers }]);
     const injector = server.createConnectionInjector(ServerCredentials.createInsecure());
     // Clients never authenticate by certificate here, so a connection counts until it closes. A machine sends
     // only one request.
@@ -158,7 +158,7 @@ export class JoinServer {
       this.logRejectedToken(token, name);
       return { refusal: toRefusalMessage(TOKEN_REFUSED) };
     }
-    const admission = await this.authority.admit(token, { ...claim, tasks: rootless }, new Date());
+    const admission = await this.authority.admit(token, { ...claim, isRootless: rootless }, new Date());
     if (admission.ok) this.onAdmitted();
     return admission.ok ? admission.value : { refusal: toRefusalMessage(admission.error) };
   }

@@ -42,14 +42,14 @@ export interface JoinCallbacks {
  *   server
  */
 export async function requestJoin(
-  places: NodePaths,
+  paths: NodePaths,
   seed: Seed,
   authority: string,
   options: Omit<NodeOptions, 'address'> & { readonly address: string | undefined },
   callbacks: JoinCallbacks,
 ): Promise<Result<Config['node']>> {
   const problem =
-    checkCanBecomeNode(places) ?? validateNodeOptions({ ...options, address: options.address ?? 'unknown' });
+    checkCanBecomeNode(paths) ?? validateNodeOptions({ ...options, address: options.address ?? 'unknown' });
   if (problem !== undefined) return { ok: false, error: problem };
   const server = await identifyServer(seed, Buffer.from(authority, 'base64url'), '--authority');
   if (!server.ok) return server;
@@ -59,14 +59,14 @@ export async function requestJoin(
     return refuse('clock-outside-certificate', { now: new Date().toISOString(), host: seed.host });
   if (correctedTimeMs !== undefined) callbacks.setTime?.(correctedTimeMs);
   const resolved = { ...options, address: options.address ?? localAddress };
-  const { requestPem, keyPem } = await createSigningRequest(readIfExists(places.joiningKey));
-  writePrivateFile(places.joiningKey, keyPem);
+  const { requestPem, keyPem } = await createSigningRequest(readIfExists(paths.joiningKey));
+  writePrivateFile(paths.joiningKey, keyPem);
   const { registers } = callbacks;
   const sealedKey = registers === undefined ? {} : await sealKey(registers);
   const request = { csr: requestPem, ...resolved, ...describeMachine(localAddress), ...sealedKey };
   const joined = await awaitApproval(seed, caPem, request, callbacks);
   return joined.ok
-    ? installJoinReply(places, joined.value, { ...resolved, tasks: false }, caPem, keyPem)
+    ? installJoinReply(paths, joined.value, { ...resolved, tasks: false }, caPem, keyPem)
     : joined;
 }
 

@@ -12,7 +12,7 @@ const CODE_COUNT = 10_000;
 
 /** The result of adding a machine. `number` is the machine's approval code. */
 export interface WaitingSlot<Entry> {
-  readonly number: string;
+  readonly approvalCode: string;
   /** The machine that was evicted to make space, if any. */
   readonly evicted: Entry | undefined;
 }
@@ -49,11 +49,11 @@ export class WaitingList<Entry extends { readonly address: string }> {
     if (evictable.length === 1) return undefined;
     const [oldest, evicted] = evictable[0] ?? [];
     if (oldest !== undefined) this.machines.delete(oldest);
-    let number: string;
-    do number = String(this.random(CODE_COUNT)).padStart(4, '0');
-    while (this.machines.has(number));
-    this.machines.set(number, machine);
-    return { number, evicted };
+    let approvalCode: string;
+    do approvalCode = String(this.random(CODE_COUNT)).padStart(4, '0');
+    while (this.machines.has(approvalCode));
+    this.machines.set(approvalCode, machine);
+    return { approvalCode, evicted };
   }
 
   remove(machine: Entry): void {

@@ -36,7 +36,7 @@ interface BootServer {
 
 export class BootServers {
   /** The reason why the servers are not running, or the empty string while they run. */
-  trouble = '';
+  failureReason = '';
   /** Resolves when the first attempt to start the servers has succeeded or failed. */
   readonly firstAttempt: Promise<void>;
   private running: BootServer[] = [];
@@ -51,7 +51,7 @@ export class BootServers {
    */
   constructor(
     private readonly prepare: () => Promise<BootSetup>,
-    private readonly onError: (trouble: string) => void,
+    private readonly onError: (failureReason: string) => void,
   ) {
     let firstAttempt: () => void = () => undefined;
     this.firstAttempt = new Promise((resolve) => (firstAttempt = resolve));
@@ -63,7 +63,7 @@ export class BootServers {
     while (!signal.aborted) {
       try {
         await this.start(await this.prepare());
-        this.trouble = '';
+        this.failureReason = '';
         onAttempted();
         this.fail(await Promise.race(this.running.map(({ exited }) => exited)));
       } catch (error) {
@@ -78,8 +78,8 @@ export class BootServers {
   }
 
   private fail(reason: string): void {
-    if (this.stopping.signal.aborted || this.trouble === reason) return;
-    this.trouble = reason;
+    if (this.stopping.signal.aborted || this.failureReason === reason) return;
+    this.failureReason = reason;
     this.onError(reason);
   }
 

@@ -60,12 +60,12 @@ export class Netboot {
 
   private status(): NetbootReply {
     const bootInterface = findBootInterface(this.servedInterface ?? '', '');
-    const isServed = this.servers?.trouble === '' && bootInterface.ok;
+    const isServed = this.servers?.failureReason === '' && bootInterface.ok;
     return {
       on: this.servers !== undefined,
       filesAddress: isServed ? `${bootInterface.value.address}:${FILE_PORT}` : '',
       interface: this.servedInterface ?? '',
-      problem: this.servers?.trouble ?? '',
+      problem: this.servers?.failureReason ?? '',
       version: tryReadFile(join(this.imageDirectory, 'version'))?.trim() ?? '',
     };
   }
@@ -88,9 +88,9 @@ export class Netboot {
     const servers = this.startServers(name);
     await servers.firstAttempt;
     const refusal =
-      servers.trouble === ''
+      servers.failureReason === ''
         ? refusalIn(await this.controlJoinRequests('allow'))
-        : refuse('netboot-start-failed', { error: servers.trouble }).error;
+        : refuse('netboot-start-failed', { error: servers.failureReason }).error;
     if (refusal !== undefined) await this.disable();
     else this.agent.journal.add('node', `network boot started on ${name}; join requests are allowed`);
     return refusal;

@@ -23,7 +23,7 @@ export type MethodsOf<Handlers> = {
 /** A gRPC service definition with its handlers, which may be specific to one caller. */
 export interface ServiceBinding {
   readonly service: ServiceDefinition;
-  readonly createPeerHandlers: UntypedServiceImplementation;
+  readonly handlers: UntypedServiceImplementation;
 }
 
 /** A gRPC error status, which can fail both unary and streaming calls. */
@@ -47,11 +47,11 @@ export function addServices(server: Server, bindings: readonly ServiceBinding[],
 
 /** Wraps a service's handlers with the fair queuing and error isolation that `addServices` describes. */
 export function guardHandlers(
-  { service, createPeerHandlers }: ServiceBinding,
+  { service, handlers }: ServiceBinding,
   caller?: string,
 ): UntypedServiceImplementation {
   return Object.fromEntries(
-    Object.entries(createPeerHandlers).map(([name, handler]) => {
+    Object.entries(handlers).map(([name, handler]) => {
       const handle = catchEventErrors(handler as Handler);
       return [name, service[name]?.requestStream === true ? handle : withFairQueue(handle, caller)];
     }),

@@ -84,7 +84,7 @@ export class Identity extends EventEmitter<IdentityEvents> implements TlsFiles {
    * @returns whether the certificate changed
    */
   reload(): boolean {
-    const stored = this.storedPairFiles().map((file) => tryReadPair({ cert: file, key: file }));
+    const stored = this.stores().map((file) => tryReadPair({ cert: file, key: file }));
     const pairs = [tryReadPair(this.config.tls), ...stored].filter(
       (pair) => pair !== undefined && this.belongsToThisNode(pair),
     ) as CertificatePair[];
@@ -112,12 +112,12 @@ export class Identity extends EventEmitter<IdentityEvents> implements TlsFiles {
     const file = join(this.directory, `${validFromMs(pair)}.pem`);
     replaceFile(file, `${certPem.trim()}\n${keyPem.trim()}\n`, { sync: true });
     const isInstalled = this.reload();
-    for (const old of this.storedPairFiles().slice(0, -RETAINED_PAIRS)) rmSync(old, { force: true });
+    for (const old of this.stores().slice(0, -RETAINED_PAIRS)) rmSync(old, { force: true });
     return isInstalled;
   }
 
   // Returns the paths of the renewed pairs, oldest first.
-  private storedPairFiles(): string[] {
+  private stores(): string[] {
     try {
       const names = readdirSync(this.directory).filter((name) => /^\d+\.pem$/.test(name));
       return names

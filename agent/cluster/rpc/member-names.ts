@@ -35,7 +35,7 @@ const TRUSTED_NAME_PATTERN = /^krg-node-([1-9]\d*)$/;
 // accident.
 const UNTRUSTED_NAME_PATTERN = /^krg-host-([1-9]\d*)$/;
 const ROOTLESS_NAME_PATTERN = /^krg-tasks-([1-9]\d*)-([1-9]\d*)-([1-9]\d*)$/;
-const INVALID_ID = 2 ** 32 - 1; // (uid_t) -1, which the setuid family treats as "leave unchanged"
+const INVALID_UID = 2 ** 32 - 1; // (uid_t) -1, which the setuid family treats as "leave unchanged"
 
 /** Copies only the `MemberKind` fields of a member, for example to issue a new certificate. */
 export function kindOf({ owner, isUntrusted }: MemberKind): MemberKind {
@@ -77,7 +77,7 @@ function parseRootlessName(commonName: string): NamedMember | undefined {
 
 /** Returns whether the user may own a rootless agent. UID 0 and GID 0 are not allowed. */
 export function isValidOwner({ uid, gid }: Owner): boolean {
-  return [uid, gid].every((number) => Number.isInteger(number) && number > 0 && number < INVALID_ID);
+  return [uid, gid].every((number) => Number.isInteger(number) && number > 0 && number < INVALID_UID);
 }
 
 /**

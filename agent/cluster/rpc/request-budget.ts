@@ -39,7 +39,7 @@ export class RequestBudget {
    * Wraps a service so that requests are charged to the user's budget. Request streams are exempt, because
    * they have their own limits.
    */
-  withRateLimit({ service, createPeerHandlers }: ServiceBinding, uid: number): ServiceBinding {
+  withRateLimit({ service, handlers }: ServiceBinding, uid: number): ServiceBinding {
     const methods = Object.entries(service).map(([name, method]) => {
       const requestDeserialize = (bytes: Buffer): unknown =>
         this.trySpend(uid, bytes.length, performance.now())
@@ -49,8 +49,8 @@ export class RequestBudget {
     });
     return {
       service: Object.fromEntries(methods) as ServiceBinding['service'],
-      createPeerHandlers: Object.fromEntries(
-        Object.entries(createPeerHandlers).map(([name, handler]) => [
+      handlers: Object.fromEntries(
+        Object.entries(handlers).map(([name, handler]) => [
           name,
           rejectOverBudget(handler as Handler),
         ]),

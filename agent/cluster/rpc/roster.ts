@@ -25,7 +25,7 @@ interface RemovalRecord {
 export class Roster extends EventEmitter<RosterEvents> {
   private readonly members = new Map<number, Member>();
   private readonly removals = new Map<number, SignedRemoval>();
-  private readonly storedPairFiles: {
+  private readonly stores: {
     readonly members: RecordStore<Pick<Member, 'certPem'>>;
     readonly removals: RecordStore<RemovalRecord>;
   };
@@ -38,13 +38,13 @@ export class Roster extends EventEmitter<RosterEvents> {
   constructor(libDirectory: string, authorityPem: string | Buffer) {
     super();
     this.authority = new X509Certificate(authorityPem);
-    this.storedPairFiles = {
+    this.stores = {
       members: new RecordStore(join(libDirectory, 'members'), 'power'),
       removals: new RecordStore(join(libDirectory, 'removed'), 'power'),
     };
-    for (const { node, signature } of this.storedPairFiles.removals.readAll())
+    for (const { node, signature } of this.stores.removals.readAll())
       this.applyRemoval({ node, signature: Buffer.from(signature, 'base64') }, false);
-    for (const { certPem } of this.storedPairFiles.members.readAll()) this.applyCertificate(certPem, false);
+    for (const { certPem } of this.stores.members.readAll()) this.applyCertificate(certPem, false);
   }
 
   /**
@@ -128,7 +128,7 @@ export class Roster extends EventEmitter<RosterEvents> {
       : parseMemberCertificate(certPem, this.authority);
     if (member === undefined || (this.members.get(member.id)?.validFromMs ?? -Infinity) >= member.validFromMs)
       return false;
-    if (shouldPersist) this.storedPairFiles.members.write(member.id, { certPem });
+    if (shouldPersist) this.stores.members.write(member.id, { certPem });
     this.members.set(member.id, member);
     return true;
   }
@@ -136,7 +136,7 @@ export class Roster extends EventEmitter<RosterEvents> {
   private applyRemoval(removal: SignedRemoval, shouldPersist: boolean): boolean {
     if (this.removals.has(removal.node) || !verifyRemoval(removal, this.authority)) return false;
     if (shouldPersist)
-      this.storedPairFiles.removals.write(removal.node, {
+      this.stores.removals.write(removal.node, {
         node: removal.node,
         signature: removal.signature.toString('base64'),
       });

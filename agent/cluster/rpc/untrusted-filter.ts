@@ -111,8 +111,8 @@ export function filterMembershipMessage(
   self: { readonly id: number; readonly epoch: number },
   message: MembershipMessage,
 ): MembershipMessage {
-  const isAccepted = ({ nodeId, generation, bootEpoch }: MemberUpdate): boolean =>
-    nodeId === from || (nodeId === self.id && bootEpoch <= self.epoch && generation <= MAX_INCARNATION);
+  const isAccepted = ({ nodeId, incarnation, bootEpoch }: MemberUpdate): boolean =>
+    nodeId === from || (nodeId === self.id && bootEpoch <= self.epoch && incarnation <= MAX_INCARNATION);
   const filterUpdates = (updates: readonly MemberUpdate[]): MemberUpdate[] =>
     updates
       .filter(isAccepted)

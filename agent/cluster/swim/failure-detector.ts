@@ -143,10 +143,10 @@ function receiveUpdate(context: StepContext, from: number, update: MemberUpdate)
 // the refutation, which is no longer being gossiped, so send the refutation directly.
 function resendRefutation(context: StepContext, from: number, updates: readonly MemberUpdate[]): void {
   const selfState = selfUpdate(context.draft);
-  const isStale = ({ nodeId, status, generation, bootEpoch }: MemberUpdate): boolean =>
+  const isStale = ({ nodeId, status, incarnation, bootEpoch }: MemberUpdate): boolean =>
     nodeId === selfState.nodeId &&
     status !== 'alive' &&
-    (generation < selfState.generation || bootEpoch < selfState.bootEpoch);
+    (incarnation < selfState.incarnation || bootEpoch < selfState.bootEpoch);
   if (updates.some(isStale)) sendMessage(context, from, { kind: 'rumors', updates: [selfState] });
 }
 
@@ -165,7 +165,7 @@ function handleKnownNodes(context: StepContext, nodeIds: readonly number[]): voi
   if (!draft.joined) draft.syncAtMs = Math.min(draft.syncAtMs, now);
   for (const nodeId of nodeIds) {
     if (memberAt(draft.table, nodeId) !== undefined) continue;
-    const placeholder = { nodeId, generation: 0, bootEpoch: 0, bootId: '', by: draft.selfId };
+    const placeholder = { nodeId, incarnation: 0, bootEpoch: 0, bootId: '', by: draft.selfId };
     draft.table = withMember(draft.table, { ...placeholder, status: 'alive' });
     const reason = `node ${nodeId} is in the configuration`;
     effects.push({ kind: 'changed', nodeId, status: 'alive', previous: undefined, rebooted: false, reason });

@@ -120,11 +120,11 @@ function refuteUpdate(context: StepContext, update: MemberUpdate): void {
   const { draft } = context;
   const selfState = selfUpdate(draft);
   if (comparePrecedence(update, selfState) <= 0) return;
-  const { bootEpoch, generation, status } = update;
+  const { bootEpoch, incarnation, status } = update;
   const refutation: MemberUpdate =
-    generation < MAX_INCARNATION
-      ? { ...selfState, bootEpoch, generation: generation + 1 }
-      : { ...selfState, bootEpoch: bootEpoch + 1, generation: 0 };
+    incarnation < MAX_INCARNATION
+      ? { ...selfState, bootEpoch, incarnation: incarnation + 1 }
+      : { ...selfState, bootEpoch: bootEpoch + 1, incarnation: 0 };
   draft.table = withMember(draft.table, refutation);
   draft.rumors = enqueueRumor(draft.rumors, refutation, draft.config);
   if (status === 'suspect' || status === 'dead') adjustHealthScore(context, 1);

@@ -17,7 +17,7 @@ export interface MemberUpdate {
    * SWIM's incarnation number. Only the node itself increments the number, to refute a suspicion or a report
    * of its death.
    */
-  readonly generation: number;
+  readonly incarnation: number;
   /** Increases at each start of the node's agent. 0 until some node has heard from the agent. */
   readonly bootEpoch: number;
   /**

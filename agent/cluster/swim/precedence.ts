@@ -14,19 +14,19 @@ const RANK: Readonly<Record<MemberStatus, number>> = { alive: 0, suspect: 1, dea
 export function comparePrecedence(left: MemberUpdate, right: MemberUpdate): number {
   return (
     left.bootEpoch - right.bootEpoch ||
-    left.generation - right.generation ||
+    left.incarnation - right.incarnation ||
     RANK[left.status] - RANK[right.status]
   );
 }
 
 /** Returns whether an update's fields are well-formed and in range. Invalid updates are ignored. */
-export function isValidUpdate({ nodeId, status, generation, bootEpoch, bootId }: MemberUpdate): boolean {
+export function isValidUpdate({ nodeId, status, incarnation, bootEpoch, bootId }: MemberUpdate): boolean {
   return (
     Number.isInteger(nodeId) &&
     nodeId > 0 &&
     nodeId < MAX_NODE_ID &&
-    Number.isSafeInteger(generation) &&
-    generation >= 0 &&
+    Number.isSafeInteger(incarnation) &&
+    incarnation >= 0 &&
     Number.isSafeInteger(bootEpoch) &&
     bootEpoch >= 0 &&
     RANK[status] !== undefined &&

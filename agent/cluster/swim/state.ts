@@ -120,7 +120,7 @@ export function createMembership(
   now: number,
   base: MemberBase = createMemberBase([]),
 ): MembershipState {
-  const selfState: MemberUpdate = { ...self, status: 'alive', generation: 0, by: self.nodeId };
+  const selfState: MemberUpdate = { ...self, status: 'alive', incarnation: 0, by: self.nodeId };
   const current = memberAt(base, self.nodeId);
   // A node that the base already describes correctly does not announce itself. Ten thousand simultaneous
   // announcements would crowd each other out.

@@ -61,7 +61,7 @@ export async function connectSender(agent: Dependencies, link: DataLink): Promis
   const pages = await openSender(agent, link);
   try {
     await pages.until(
-      () => pages.isLinked,
+      () => pages.isConnected,
       CONNECT_TIMEOUT_MS,
       `${agent.peers.name(link.target)} did not accept the page transfer connection`,
     );

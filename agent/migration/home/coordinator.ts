@@ -53,7 +53,7 @@ const SYSTEM_REQUEST_DEFAULTS = {
  */
 export type TargetChooser = (pid: number) => Promise<ClusterNode | undefined>;
 
-interface UnderWay {
+interface MigrationInProgress {
   readonly source: number;
   readonly target: number;
   readonly result: Promise<Result<MigrationResult>>;
@@ -62,7 +62,7 @@ interface UnderWay {
 /** The entry point for migrations on the home node. */
 export class Coordinator {
   private lastMigrationId = 0;
-  private readonly activeMigrations = new Map<number, UnderWay>(); // keyed by root PID
+  private readonly activeMigrations = new Map<number, MigrationInProgress>(); // keyed by root PID
 
   constructor(
     private readonly agent: Dependencies,
@@ -80,7 +80,7 @@ export class Coordinator {
     const target = await this.resolveTarget(request);
     if (!target.ok) return target;
     const { pid } = request;
-    await this.agent.remoteTrees.activeLaunches.get(pid);
+    await this.agent.remoteTrees.remoteExec.get(pid);
     await this.agent.remoteTrees.activeCheckpoints.get(pid);
     const result =
       (await this.joinActiveMigration(pid, target.value)) ??

@@ -18,7 +18,7 @@ import type { NodeLocalResources } from '../../platform/daemon/record-store';
 import { describeSocket } from '../../platform/linux/sockets';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import type { UserFiles } from '../../platform/native/user-files';
-import { restrictedFileMessage, findRestrictedFile, describeFile } from '../preflight/file-identity';
+import { restrictedFileRefusal, findRestrictedFile, describeFile } from '../preflight/file-identity';
 import type { BorrowedServer } from '../sandbox/file-servers';
 import { PREPARE_TIMEOUT_MS } from '../sandbox/endpoint';
 import type { AgentContext } from '../../context';
@@ -247,7 +247,7 @@ async function assertFilesOpenable(
   const cause =
     (hiddenFile && refusal('file-hidden', { file: describeFile(hiddenFile) })) ??
     (nodeLocalFile && refusal('file-node-local', { file: describeFile(nodeLocalFile) })) ??
-    (restrictedFile && restrictedFileMessage(restrictedFile));
+    (restrictedFile && restrictedFileRefusal(restrictedFile));
   if (cause !== undefined) throw new RefusalError(withContext('cannot migrate', cause));
 }
 

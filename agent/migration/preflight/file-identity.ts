@@ -125,7 +125,7 @@ export async function compareFiles(
     files.find(user, rootOf(reference), names, withHeader),
   );
   const differing = copies.find(({ procPath, file }) => content.get(procPath) !== file.contentId);
-  return { reason: differing && differentFileMessage(differing.file), rootOpened };
+  return { reason: differing && differentFileRefusal(differing.file), rootOpened };
 }
 
 /**
@@ -176,7 +176,7 @@ function mismatchReason(
     (needsRootOpen ? restrictedFileReason(file, stat, mountView, user) : undefined);
   if (reason !== undefined || isRestricted || !isRegular(stat.mode) || isSame(file, stat, mountView))
     return reason;
-  return isWritten(file.use) || stat.sizeBytes !== file.sizeBytes ? differentFileMessage(file) : undefined;
+  return isWritten(file.use) || stat.sizeBytes !== file.sizeBytes ? differentFileRefusal(file) : undefined;
 }
 
 // CRIU requires identical permission bits. The owner must match too, because the owner determines who can
@@ -217,12 +217,12 @@ function restrictedFileReason(
     return refusal('file-not-readable', { file: describeFile(file) });
   // CRIU opens a shared mapping's file for reading
   const isOpened = file.use !== 'executed' && file.use !== 'shared';
-  if (!isOpened || !(isWritten(file.use) ? stat.mayWrite : stat.mayRead)) return restrictedFileMessage(file);
+  if (!isOpened || !(isWritten(file.use) ? stat.mayWrite : stat.mayRead)) return restrictedFileRefusal(file);
   const isSameFile = fileSystemOf(stat, mountView) === file.fileSystem && stat.inode === file.inode;
   if (isSameFile) return undefined;
-  if (file.use !== 'cwd') return differentFileMessage(file);
+  if (file.use !== 'cwd') return differentFileRefusal(file);
   // Without any permission, the user can only have the directory as working directory, which is harmless.
-  return hasAnyPermission(user, stat) ? restrictedFileMessage(file) : undefined;
+  return hasAnyPermission(user, stat) ? restrictedFileRefusal(file) : undefined;
 }
 
 // Checks only the file's own mode bits, and not whether the user can traverse the path to the file.
@@ -232,7 +232,7 @@ function hasAnyPermission({ uid, gid, groups }: FileUser, stat: FoundFile): bool
 }
 
 /** Builds the refusal for a target node on which the user may not open the file. */
-export function restrictedFileMessage(file: Pick<FileIdentity__Output, 'path' | 'use'>): Refusal {
+export function restrictedFileRefusal(file: Pick<FileIdentity__Output, 'path' | 'use'>): Refusal {
   return refusal('file-access-denied', { file: describeFile(file) });
 }
 
@@ -304,7 +304,7 @@ export function isWritten(use: string): boolean {
   return use === 'written' || use === 'appended' || use === 'shared';
 }
 
-function differentFileMessage(file: FileIdentity__Output): Refusal {
+function differentFileRefusal(file: FileIdentity__Output): Refusal {
   return refusal('file-differs', { file: describeFile(file) });
 }
 

@@ -74,7 +74,7 @@ export class SharedResources {
     const timeSlice = new TimeSlice();
     for (let offset = 0; offset < uncached.length; offset += MAPS_BATCH_SIZE) {
       const batch = uncached.slice(offset, offset + MAPS_BATCH_SIZE);
-      const texts = await this.files.quota.read('shared', batch, MAX_MAPS_BYTES);
+      const texts = await this.files.procMemory.read('shared', batch, MAX_MAPS_BYTES);
       for (const [index, process] of batch.entries()) {
         sharedMapsCache.set(process, parseMaps(textOf(texts[index] ?? Buffer.alloc(0)), process.outerPid));
         await timeSlice.yieldIfExpired();

@@ -197,10 +197,10 @@ export function gatherGuestFacts(
  * Reads the memory mappings of the processes. `isComplete` is false if some process's maps were unreadable.
  */
 export async function readMaps(
-  files: Pick<UserFiles, 'quota'>,
+  files: Pick<UserFiles, 'procMemory'>,
   processes: readonly NodeProcess[],
 ): Promise<{ readonly maps: readonly ProcMap[]; readonly isComplete: boolean }> {
-  const texts = await files.quota.read('maps', processes, MAX_MAPS_BYTES);
+  const texts = await files.procMemory.read('maps', processes, MAX_MAPS_BYTES);
   return {
     maps: processes.flatMap(({ outerPid }, index) =>
       parseMaps(textOf(texts[index] ?? Buffer.alloc(0)), outerPid),
@@ -331,7 +331,7 @@ function hasWindow(
   const peers = descriptors.map(({ fd }) =>
     isSocket(fd) ? unix.get(unix.get(fd.inode)?.peer ?? 0)?.path : '',
   );
-  return [...sockets.map(({ remote: remoteChild }) => remoteChild), ...peers].some((peer) =>
+  return [...sockets.map(({ remote: remoteAddress }) => remoteAddress), ...peers].some((peer) =>
     isDisplayServer(peer ?? ''),
   );
 }
@@ -360,11 +360,11 @@ function findHomeSockets(
   const found = [...socketsByInode.values()].flatMap(({ pid, fd }) => {
     const socket = fd.internet ?? pings.get(fd.inode);
     if (socket === undefined) return [];
-    const { local, remote: remoteChild, state } = socket;
+    const { local, remote: remoteAddress, state } = socket;
     return [
       {
         local,
-        remote: remoteChild,
+        remote: remoteAddress,
         state,
         pid,
         fd: fd.fd,

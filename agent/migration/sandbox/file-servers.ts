@@ -32,7 +32,7 @@ const RPC_TIMEOUT_MS = 2000;
 const ROLLBACK_TIMEOUT_MS = 60_000; // a rollback may write hundreds of MiB
 // Keeps a server alive until the caller of shareWithNode() has contacted the target node, which then reports
 // the sandbox as used.
-const EXPORT_GRACE_MS = 5000;
+const SHARE_GRACE_MS = 5000;
 const STARTUP_GRACE_MS = 1000; // time for a new sandbox's first process to start
 
 interface FileServerRecord {
@@ -149,7 +149,7 @@ export class FileServers {
    * True once any server has been started or adopted, which shows that some node does not share this node's
    * files.
    */
-  isWanted = false;
+  hasServedFiles = false;
 
   /**
    * @param remoteRecords returns the records of this node's migrated trees, each with the number of the
@@ -270,7 +270,7 @@ export class FileServers {
       user: sourceServer.user,
       nodeNetwork: nodeNetwork || sourceServer.nodeNetwork === true,
     });
-    setTimeout(pin(server), EXPORT_GRACE_MS).unref();
+    setTimeout(pin(server), SHARE_GRACE_MS).unref();
     const { port, token, networkPort } = server;
     return ok({ files: { ...files, port, token, networkPort }, userName });
   }
@@ -304,15 +304,15 @@ export class FileServers {
   }
 
   private register(name: string, starting: Promise<RunningServer>): void {
-    this.isWanted = true;
+    this.hasServedFiles = true;
     this.servers.set(name, starting);
     const forget = (): void => {
       for (const [key, item] of this.servers) if (item === starting) this.servers.delete(key);
     };
-    starting.then((trackRunning) => {
-      const { link, number } = trackRunning;
-      this.watchNetwork(trackRunning, () => {
-        if (this.servers.get(name) === starting) this.retire(name, trackRunning);
+    starting.then((server) => {
+      const { link, number } = server;
+      this.watchNetwork(server, () => {
+        if (this.servers.get(name) === starting) this.retire(name, server);
       });
       link.on('close', () => {
         forget();
@@ -325,15 +325,15 @@ export class FileServers {
   // Restarts krg-netproxy on the same port after an exit, so that the remote node can reconnect. The guests
   // see their connections reset, and can open new ones. Calls `onAbandoned` instead if krg-netproxy exits
   // soon after starting, or cannot start.
-  private watchNetwork(trackRunning: RunningServer, onAbandoned: () => void): void {
+  private watchNetwork(server: RunningServer, onAbandoned: () => void): void {
     const startMs = performance.now();
-    trackRunning.network?.on('close', () => {
-      if (this.isClosing || trackRunning.link.closed) return;
-      trackRunning.network = undefined;
+    server.network?.on('close', () => {
+      if (this.isClosing || server.link.closed) return;
+      server.network = undefined;
       if (performance.now() - startMs < STARTUP_GRACE_MS) return onAbandoned();
-      this.startNetwork(trackRunning, trackRunning.networkPort).then(({ link }) => {
-        trackRunning.network = link;
-        this.watchNetwork(trackRunning, onAbandoned);
+      this.startNetwork(server, server.networkPort).then(({ link }) => {
+        server.network = link;
+        this.watchNetwork(server, onAbandoned);
       }, onAbandoned);
     });
   }
@@ -348,14 +348,14 @@ export class FileServers {
       type: FRAME.listen,
       answer: FRAME.listening,
       strings: [
-        ...(await this.listenArguments({ token, user }, port)),
+        ...(await this.toPlacement({ token, user }, port)),
         `sockets=${nativeSockets.address('netproxy-sockets', id)}`,
         ...(this.isUntrusted(target) ? ['filter-addresses=1'] : []),
       ],
     });
   }
 
-  private async listenArguments(
+  private async toPlacement(
     { token, user }: Pick<FileServerRecord, 'token' | 'user'>,
     port: number,
   ): Promise<string[]> {
@@ -378,7 +378,7 @@ export class FileServers {
       type: FRAME.listen,
       answer: FRAME.listening,
       strings: [
-        ...(await this.listenArguments(record, 0)),
+        ...(await this.toPlacement(record, 0)),
         `locks=${locks}`,
         ...hidden.map((path) => `hide=${path}`),
         ...(isLimited ? ['exports_only=1'] : []),
@@ -390,9 +390,9 @@ export class FileServers {
     const networkPort = network?.payload.readUInt16LE(0) ?? 0;
     const server = { ...record, port: payload.readUInt16LE(0), networkPort };
     this.recordStore.write(server.number, server);
-    const trackRunning = this.trackRunning(server, link, network?.link);
-    await this.exportPaths(trackRunning, TEMP_DIRECTORIES);
-    return trackRunning;
+    const running = this.trackRunning(server, link, network?.link);
+    await this.exportPaths(running, TEMP_DIRECTORIES);
+    return running;
   }
 
   /**
@@ -489,7 +489,7 @@ export class FileServers {
     link: NativeLink,
     network: NativeLink | undefined,
   ): RunningServer {
-    const trackRunning: RunningServer = {
+    const running: RunningServer = {
       ...server,
       id: idOf(server),
       link,
@@ -501,10 +501,10 @@ export class FileServers {
       lastSavepoint: 0,
     };
     link.on('close', () => {
-      if (trackRunning.network !== undefined && !this.isClosing)
-        stopEndpoint(trackRunning.network, trackRunning.isAbandoned);
+      if (running.network !== undefined && !this.isClosing)
+        stopEndpoint(running.network, running.isAbandoned);
     });
-    return trackRunning;
+    return running;
   }
 
   /** Stops the servers whose last guest exited or left long enough ago. Called periodically. */

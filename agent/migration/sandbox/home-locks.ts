@@ -18,7 +18,7 @@ const LOCKS_TIMEOUT_MS = 2000;
 const ARRIVED_AT_HOME = 2; // see native/homefs/home/lock-listener.c
 
 /** A process of a migrating tree. */
-type Holder = Pick<NodeProcess, 'pid' | 'outerPid'>;
+type TreeProcess = Pick<NodeProcess, 'pid' | 'outerPid'>;
 
 type Server = Pick<RunningServer, 'id' | 'number' | 'link'>;
 
@@ -60,7 +60,7 @@ export class HomeLocks {
    * @param extraArgs further locks, as arguments for `krg-user-files locks`
    */
   async takeFromLocal(
-    processes: readonly Holder[],
+    processes: readonly TreeProcess[],
     descriptors: readonly ProcessFd[],
     extraArgs: readonly string[],
   ): Promise<void> {

@@ -226,10 +226,10 @@ export class FrozenTrees {
   }
 
   private gatherInRelocatedFreezer(tree: FrozenTree): void {
-    const parentCgroup = this.nestedFreezerPath(tree);
-    Cgroups.copyFreezeState(this.cgroups.make(freezeCgroupName(tree.record)), parentCgroup);
-    for (const outerPid of Cgroups.pidsIn(parentCgroup)) Cgroups.tryAdd(tree.freezeCgroup, outerPid);
-    Cgroups.remove(parentCgroup);
+    const nestedFreezer = this.nestedFreezerPath(tree);
+    Cgroups.copyFreezeState(this.cgroups.make(freezeCgroupName(tree.record)), nestedFreezer);
+    for (const outerPid of Cgroups.pidsIn(nestedFreezer)) Cgroups.tryAdd(tree.freezeCgroup, outerPid);
+    Cgroups.remove(nestedFreezer);
   }
 
   private nestedFreezerPath({ record }: FrozenTree): string {

@@ -80,9 +80,9 @@ export async function restoreSharedLmdbLocks(
  * hold them for the tree.
  */
 export function lmdbHandoverArgs(holders: readonly LmdbLockHolder[]): string[] {
-  const HOMEFS_OWNED_LOCK = 2; // LOCK_KIND_SANDBOX in native/lib/lock-copies.h
+  const LOCK_KIND_SANDBOX = 2; // LOCK_KIND_SANDBOX in native/lib/lock-copies.h
   return groupByDatabase(holders).flatMap(([first, ...rest]) =>
-    [first, ...rest].map(({ pid }) => `${pid}:${first.fd.fd}:${first.outerPid}:${HOMEFS_OWNED_LOCK}`),
+    [first, ...rest].map(({ pid }) => `${pid}:${first.fd.fd}:${first.outerPid}:${LOCK_KIND_SANDBOX}`),
   );
 }
 

@@ -44,7 +44,7 @@ import {
   createBlockingLockFinder,
 } from './file-locks';
 import { handOverSockets, disconnectSyslog } from './socket-handover';
-import { frozenExternallyMessage, type TreeInspector } from './tree-inspector';
+import { frozenExternallyRefusal, type TreeInspector } from './tree-inspector';
 import { beginSending, finishSending, selectLazyProcesses } from './send-images';
 import { moveSocketFilesAside } from './socket-files';
 import { readSocketOptions } from '../common/socket-options';
@@ -352,7 +352,7 @@ export class OutgoingMigrations {
     tree: FrozenTree,
     { pid, stat: { comm } }: NodeProcess,
   ): Result<never> | undefined {
-    return this.frozen.isFrozenExternally(tree) ? refused(frozenExternallyMessage(pid, comm)) : undefined;
+    return this.frozen.isFrozenExternally(tree) ? refused(frozenExternallyRefusal(pid, comm)) : undefined;
   }
 
   // Returns the CRIU worker for the dump. `user` is set if root cannot access the tree's files, and CRIU then

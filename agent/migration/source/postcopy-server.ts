@@ -279,7 +279,7 @@ export class PostcopyServer {
     memory.silentSinceMs = answer === undefined ? (memory.silentSinceMs ?? awakeMs()) : undefined;
     if (answer !== undefined) return isRetainedMemoryObsolete({ target: data.target, generation }, answer);
     return (
-      memory.pages?.isLinked !== true &&
+      memory.pages?.isConnected !== true &&
       awakeMs() - (memory.silentSinceMs ?? 0) > 1000 * this.agent.config.limits.home_timeout_s
     );
   }

@@ -23,11 +23,11 @@ export function trackMemory(
   tracksWrites = true,
 ): Promise<PrecopyHelper> {
   const processes = agent.table.treeOf(root).map(({ pid, outerPid }): PrecopyProcess => {
-    const isLarge = tracksWrites && (readStatus(outerPid)?.anonymousBytes ?? 0) >= MIN_TRACKED_BYTES;
+    const shouldTrack = tracksWrites && (readStatus(outerPid)?.anonymousBytes ?? 0) >= MIN_TRACKED_BYTES;
     return {
       pid: root.kind === 'guest' ? pid : outerPid,
       outerPid,
-      thread: isLarge ? pickThreadToInterrupt(agent.sleepTimes, outerPid) : undefined,
+      thread: shouldTrack ? pickThreadToInterrupt(agent.sleepTimes, outerPid) : undefined,
     };
   });
   return PrecopyHelper.start(agent, processes, location);

@@ -34,7 +34,7 @@ import { transferableLockFilter, classifyPersistentLocks, canLeaveLocksAtHome } 
 import type { FrozenTrees } from './frozen-trees';
 import { processRelationsOf } from '../trees/process-relations';
 import { enclosingGuestOf, isNestedRoot } from '../trees/nested-trees';
-import { foreignSandboxOf, hasHomeFiles, namespaceReferenceOf, whyUnserved } from '../trees/tree-sandbox';
+import { foreignSandboxOf, hasHomeFiles, namespaceReferenceOf, whyRootCannotUseHomefs } from '../trees/tree-sandbox';
 import type { CgroupLimits } from '../../platform/linux/cgroup-limits';
 import { encodeCodeMappings, requiredCpuFeatures } from './required-cpu-features';
 import { localCpuFeatures } from '../../platform/linux/cpu-features';
@@ -77,7 +77,7 @@ type FactsOptions = Partial<
 >;
 
 /** Returns the refusal for a tree whose cgroup another program has frozen. */
-export function frozenExternallyMessage(pid: number, comm: string): Refusal {
+export function frozenExternallyRefusal(pid: number, comm: string): Refusal {
   return cannotMigrate(pid, comm, refusal('cgroup-frozen', { pid }));
 }
 
@@ -129,7 +129,7 @@ export class TreeInspector {
     // A tree that another program has frozen would start running on the target, and its deputies (the relays
     // that replace the original processes) could not start here.
     if (kind === 'local' && !this.frozen.containsProcess(root) && this.agent.cgroups.isFrozen(outerPid))
-      return frozenExternallyMessage(pid, stat.comm);
+      return frozenExternallyRefusal(pid, stat.comm);
     const jobReason = this.whyInJob(root);
     return jobReason && cannotMigrate(pid, stat.comm, jobReason);
   }
@@ -149,7 +149,7 @@ export class TreeInspector {
   quickCheck(root: NodeProcess, index: DescriptorIndex): Promise<Pick<TreeFacts, 'reason' | 'socketBytes'>> {
     return this.scanMutex.runExclusive(GLOBAL_MUTEX_KEY, async () => {
       await new Promise((resolve) => setImmediate(resolve));
-      const ignoresLock = this.agent.fileServers.isWanted
+      const ignoresLock = this.agent.fileServers.hasServedFiles
         ? transferableLockFilter({ shared: [] })
         : undefined;
       const facts = await this.facts(root, { index, ignoresLock });
@@ -351,7 +351,7 @@ export class TreeInspector {
   async description(ref: TreeRef__Output, root: NodeProcess, facts: TreeFacts): Promise<TreeDescription> {
     const { table } = this.agent;
     const guest = this.agent.guests.get(root.pid)?.record;
-    const args = await this.agent.files.quota.arguments(facts.processes);
+    const args = await this.agent.files.procMemory.arguments(facts.processes);
     const migratesAutomatically = this.migratesAutomatically(root);
     const capabilityNameOf = this.capabilityNamesFor(ref.pid, facts);
     const effectiveCapabilityName = (process: NodeProcess): string => {
@@ -382,7 +382,7 @@ export class TreeInspector {
       ppid: guest?.ppid ?? table.byOuterPid(root.parentOuterPid)?.pid ?? 0,
       relations: processRelationsOf(this.agent, root),
       user: facts.user,
-      homefsObstacle: whyUnserved(
+      homefsObstacle: whyRootCannotUseHomefs(
         facts.processes.map(({ outerPid }) => outerPid),
         facts.user,
       ),

@@ -19,7 +19,7 @@ import {
   ptraceRefusalReason,
 } from '../../platform/criu/kernel-settings';
 import { diskFullReason } from '../../platform/daemon/private-directory';
-import { restrictedFileMessage, compareFiles, type FileComparison } from '../preflight/file-identity';
+import { restrictedFileRefusal, compareFiles, type FileComparison } from '../preflight/file-identity';
 import { describeMissingFeatures, localCpuFeatures } from '../../platform/linux/cpu-features';
 import { readMemory } from '../../platform/linux/proc/machine';
 import { userMismatchReason } from '../../platform/linux/user-names';
@@ -44,7 +44,7 @@ export function checkArrival(
     ptraceRefusalReason(tree.criuVersion !== '' && tree.user !== null) ??
     cpuMismatchReason(tree) ??
     descriptorLimitReason(tree.highestDescriptor) ??
-    userSentence(tree) ??
+    userMismatchRefusal(tree) ??
     memoryShortageReason(tree) ??
     imageSpaceReason(agent, tree)
   );
@@ -77,7 +77,7 @@ function cpuMismatchReason({ cpuFeatures }: TreeDescription__Output): Refusal | 
   return missingFeatures === undefined ? undefined : refusal('cpu-features-missing', { missingFeatures });
 }
 
-function userSentence({ processes }: TreeDescription__Output): Refusal | undefined {
+function userMismatchRefusal({ processes }: TreeDescription__Output): Refusal | undefined {
   return processes
     .map(({ uid, userName }) => userMismatchReason(uid, userName))
     .find((reason) => reason !== undefined);
@@ -96,7 +96,7 @@ async function compareWithLocalFiles(
       tree.criuVersion === '' ? found.rootOpened[0] : found.rootOpened.filter(({ use }) => use === 'cwd')[1];
     return restrictedFile === undefined
       ? found
-      : { reason: restrictedFileMessage(restrictedFile), rootOpened: [] };
+      : { reason: restrictedFileRefusal(restrictedFile), rootOpened: [] };
   } catch (error) {
     if (error instanceof RefusalError && error.refusal.code === 'file-query-timeout')
       return { reason: refusal('file-system-timeout', { path: 'a file in use' }), rootOpened: [] };

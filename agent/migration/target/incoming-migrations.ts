@@ -30,7 +30,7 @@ import { readMemory } from '../../platform/linux/proc/machine';
 import { FRAME } from '../../platform/native/frames';
 import { pagesId, type NativeLink } from '../../platform/native/native-link';
 import { PagesLink } from '../../platform/native/pages-link';
-import { restrictedFileMessage } from '../preflight/file-identity';
+import { restrictedFileRefusal } from '../preflight/file-identity';
 import type { AgentContext } from '../../context';
 import type { PostcopyClient } from './postcopy-client';
 import { checkFrozenTree } from './arrival-checks';
@@ -335,7 +335,7 @@ export class IncomingMigrations {
       const forbiddenFile =
         plan.isFromUntrusted === true ? opened.find(({ use }) => use !== 'cwd') : undefined;
       if (forbiddenFile !== undefined)
-        return withContext(`${tree.pid} cannot migrate`, restrictedFileMessage(forbiddenFile));
+        return withContext(`${tree.pid} cannot migrate`, restrictedFileRefusal(forbiddenFile));
       const handedFiles = [
         ...prepareInheritedFiles(tree.directory, opened),
         ...inheritLockedFiles(tree.directory, frozen.locks, this.agent.homeLocks.addressFor(tree.pid)),

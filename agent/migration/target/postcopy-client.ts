@@ -80,7 +80,7 @@ export class PostcopyClient {
     if (entry.isFinished) return;
     if (pages.completion !== undefined) return this.finish(entry);
     if (pages.failure !== undefined) return this.fail(entry, pages.failure);
-    entry.brokenSinceMs = pages.isLinked ? undefined : (entry.brokenSinceMs ?? awakeMs());
+    entry.brokenSinceMs = pages.isConnected ? undefined : (entry.brokenSinceMs ?? awakeMs());
   }
 
   // Completes a transfer. The guest may have exited or migrated again, in which case there is no record to

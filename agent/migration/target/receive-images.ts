@@ -68,7 +68,7 @@ export async function listenForData(
  */
 export async function waitForImages({ pages, directory }: IncomingTree): Promise<ArrivedImages> {
   if (pages === undefined) throw new Error('the image transfer was not prepared');
-  await pages.until(() => pages.hasArrived, IMAGES_TIMEOUT_MS, 'the images did not arrive');
+  await pages.until(() => pages.hasReceivedImages, IMAGES_TIMEOUT_MS, 'the images did not arrive');
   const { description, mode, lazy, precopyRounds } = readManifest(directory);
   createFinalDirectory(directory, precopyRounds);
   return { description, mode, lazy };
@@ -106,12 +106,12 @@ async function waitForAllMemory(pages: PagesLink): Promise<void> {
   const isComplete = (): boolean => pages.completion !== undefined;
   for (const deadlineMs = performance.now() + MEMORY_TIMEOUT_MS; !isComplete();) {
     await pages.until(
-      () => isComplete() || !pages.isLinked,
+      () => isComplete() || !pages.isConnected,
       deadlineMs - performance.now(),
       'the memory pages did not arrive',
     );
     await pages.until(
-      () => isComplete() || pages.isLinked,
+      () => isComplete() || pages.isConnected,
       RECONNECT_TIMEOUT_MS,
       'the page transfer connection was lost and not reestablished',
     );

@@ -190,7 +190,7 @@ function buildGuestRecord(
     ...(hasPostcopyMemory(plan) ? { postcopySource: source } : {}),
     ...(plan.sandbox === undefined ? {} : { sandbox: plan.sandbox }),
     ...(plan.fileServerNode === undefined ? {} : { filesNode: plan.fileServerNode }),
-    ...(description.relations === null ? {} : { kinship: description.relations }),
+    ...(description.relations === null ? {} : { relations: description.relations }),
     ...(description.limits === null ? {} : { limits: description.limits }),
     pid,
     generation,

@@ -64,7 +64,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
   private current: TaskGeneration | undefined;
   private readonly state: TaskState;
   private readonly stateForwarder: StateForwarder;
-  private stateBytes = 0; // bytes of output that the current generation wrote before the latest checkpoint
+  private checkpointOutputBytes = 0; // bytes of output that the current generation wrote before the latest checkpoint
   private losses = 0;
   private isMigrating = false;
   private isClientBackpressured = false; // krgrun has not yet read the data already sent
@@ -121,9 +121,9 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
   // generation is paused or gone, and becomes current again if the start fails.
   private async commit(nextGeneration: TaskGeneration): Promise<Refusal | undefined> {
     if (this.hasEnded) return refuse('task-exited').error;
-    const before = { current: this.current, stateBytes: this.stateBytes };
+    const before = { current: this.current, checkpointOutputBytes: this.checkpointOutputBytes };
     this.current = nextGeneration;
-    this.stateBytes = this.pendingStateBytes = 0;
+    this.checkpointOutputBytes = this.pendingStateBytes = 0;
     const refusal = await nextGeneration.startFrom(this.state);
     if (refusal !== undefined) {
       Object.assign(this, before);
@@ -279,7 +279,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     { output }: TaskGeneration,
   ): void {
     if (!this.state.update(data)) return void this.recover("the task's node sent an invalid state");
-    this.stateBytes = outputBytes;
+    this.checkpointOutputBytes = outputBytes;
     output.release(outputBytes);
     [this.losses, this.overdueSinceMs] = [0, undefined];
     const isAwaited = this.stateWait.onStateReceived(stop);
@@ -292,7 +292,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
   private async recover(message: string): Promise<void> {
     if (this.hasEnded) return;
     this.stateWait.finish(refuse('task-lost', { error: message }).error);
-    const deliveredSinceCheckpoint = this.current?.output.deliveredAfter(this.stateBytes) ?? 0;
+    const deliveredSinceCheckpoint = this.current?.output.deliveredAfter(this.checkpointOutputBytes) ?? 0;
     const fatalReason = whyNotRestartable({ deliveredSinceCheckpoint, losses: this.losses });
     this.losses += 1;
     if (fatalReason !== undefined)

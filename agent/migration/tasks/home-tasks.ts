@@ -69,7 +69,7 @@ export class HomeTasks {
     private readonly hostContext: TaskHostContext,
     private readonly journal: Journal,
     private readonly choosePlacement: (spec: PlacementSpec) => Promise<PlacedDecision>,
-    private readonly quota: TaskMemoryQuota,
+    private readonly procMemory: TaskMemoryQuota,
     private readonly readCredentials: ReadCredentials,
   ) {}
 
@@ -77,7 +77,7 @@ export class HomeTasks {
   serve(stream: ServerDuplexStream<TaskChunk__Output, TaskChunk>, caller: Caller): void {
     const send = (message: TaskMessage): boolean =>
       sendInChunks((chunk) => !stream.writable || stream.write(chunk), message);
-    const freeBytes = (): number => this.quota.freeBytesFor(caller.uid);
+    const freeBytes = (): number => this.procMemory.freeBytesFor(caller.uid);
     let task: HomeTask | undefined;
     let state: Buffer | undefined;
     const chunks = new ChunkReader((message) => {
@@ -112,11 +112,11 @@ export class HomeTasks {
         return chunks.bufferedBytes + (state?.length ?? 0) + (task?.bufferedBytes ?? 0);
       },
     };
-    this.quota.add(holder);
+    this.procMemory.add(holder);
     stream.on('data', (chunk: TaskChunk__Output) => chunks.push(chunk)).on('drain', () => task?.onDrain());
     for (const event of ['end', 'cancelled', 'error', 'close'] as const)
       stream.on(event, () => {
-        this.quota.remove(holder);
+        this.procMemory.remove(holder);
         chunks.close();
         state = undefined;
         task?.close(); // krgrun has disconnected
@@ -344,5 +344,5 @@ type LaunchStream = ServerDuplexStream<TaskChunk__Output, TaskChunk>;
 /** Creates the gRPC service that `krgrun --task` calls, bound to one caller. */
 export function createTasksService(tasks: HomeTasks, caller: Caller): ServiceBinding {
   const { service } = (loadPackageDefinition(packageDefinition) as unknown as TaskPackage).krg.Tasks;
-  return { service, createPeerHandlers: { Launch: (stream: LaunchStream) => tasks.serve(stream, caller) } };
+  return { service, handlers: { Launch: (stream: LaunchStream) => tasks.serve(stream, caller) } };
 }

@@ -181,8 +181,8 @@ export class HostedTask {
       this.send({ kind: 'late', value: ms });
     });
     runner.on('done', () => (this.finalMessage = { kind: 'done' }));
-    runner.on('failed', ({ message, began: markStarted, signal }) => {
-      if (markStarted)
+    runner.on('failed', ({ message, began: hasBegun, signal }) => {
+      if (hasBegun)
         // The runner has already written the error to stderr.
         this.finalMessage = signal === undefined ? { kind: 'failed' } : { kind: 'ended', signal };
       else this.send({ kind: 'refused', text: message });

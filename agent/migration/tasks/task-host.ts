@@ -71,7 +71,7 @@ export class TaskHost extends EventEmitter<TaskHostEvents> {
 
   constructor(
     private readonly admission: TaskAdmission,
-    private readonly quota: TaskMemoryQuota,
+    private readonly procMemory: TaskMemoryQuota,
     private readonly runAsCommand: RunAsCommand,
   ) {
     super();
@@ -83,10 +83,10 @@ export class TaskHost extends EventEmitter<TaskHostEvents> {
       runAsCommand: this.runAsCommand,
       checkAdmission: (start) => this.admission.admit(start),
       onStarted: ({ pid }) => this.admission.recordArrival(pid, true),
-      freeBytesFor: (uid) => this.quota.freeBytesFor(uid),
+      freeBytesFor: (uid) => this.procMemory.freeBytesFor(uid),
     });
     this.hosted.set(task, send);
-    this.quota.add(task);
+    this.procMemory.add(task);
     return {
       receive: (message) => task.receive(message),
       receiveChunk: (chunk) => task.chunks.push(chunk),
@@ -97,7 +97,7 @@ export class TaskHost extends EventEmitter<TaskHostEvents> {
 
   private removeTask(task: HostedTask): void {
     if (!this.hosted.delete(task)) return;
-    this.quota.remove(task);
+    this.procMemory.remove(task);
     const { start, runningInfo } = task;
     task.close();
     if (start === undefined) return;

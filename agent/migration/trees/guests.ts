@@ -133,7 +133,7 @@ export class Guests extends EventEmitter<GuestsEvents> {
   markMemoryComplete(pid: number, generation: number): void {
     const guest = this.guests.get(pid);
     if (guest?.record.generation !== generation || guest.record.postcopySource === undefined) return;
-    const { postcopySource: _memoryFrom, ...record } = guest.record;
+    const { postcopySource: _postcopySource, ...record } = guest.record;
     guest.record = record;
     this.recordStore.write(pid, record);
   }

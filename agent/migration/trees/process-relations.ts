@@ -33,7 +33,7 @@ export function processRelationsOf(
       session: guest.record.pid,
       ttyNr: stat.ttyNr,
       foreground: -1,
-      ...guest.record.kinship,
+      ...guest.record.relations,
     });
   const resolveLeader = (outerPid: number): number =>
     outerPid > 0 ? (leaderOf(agent, outerPid) ?? fallbackLeaderPid(agent, outerPid, process)) : outerPid;

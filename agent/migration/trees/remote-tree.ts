@@ -19,7 +19,7 @@ import {
   type ReceivedFrame,
 } from '../../platform/native/frames';
 import type { Logger } from '../../platform/daemon/log';
-import { encodeSaved } from '../../platform/native/stream-positions';
+import { encodeCheckpointEvent } from '../../platform/native/stream-positions';
 import type { NativeLink } from '../../platform/native/native-link';
 import { deputyId, type NativeSockets } from '../../platform/native/native-sockets';
 import type { AppendedFiles, RemoteWriter } from '../../platform/native/open-files';
@@ -153,9 +153,9 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     for (const pid of this.record.pids) {
       if (this.deputies.has(pid) || isOriginal(pid)) continue;
       try {
-        const linkDeputy = await this.openDeputy(pid);
+        const deputyLink = await this.openDeputy(pid);
         this.lateDeputies.delete(pid);
-        this.registerDeputy(pid, linkDeputy);
+        this.registerDeputy(pid, deputyLink);
         isChanged = true;
       } catch (error) {
         if (!this.lateDeputies.has(pid))
@@ -176,9 +176,9 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
       outerPid: this.outerPid(pid),
     }));
     for (const { pid } of onePerProcessGroup(processes)) {
-      const linkDeputy = this.deputies.get(pid);
-      if (linkDeputy === undefined || this.withSentinel.has(pid)) continue;
-      linkDeputy.send(FRAME.watchGroup); // the first deputy starts its sentinel unasked
+      const deputyLink = this.deputies.get(pid);
+      if (deputyLink === undefined || this.withSentinel.has(pid)) continue;
+      deputyLink.send(FRAME.watchGroup); // the first deputy starts its sentinel unasked
       this.withSentinel.add(pid);
     }
   }
@@ -188,19 +188,19 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     return this.sockets.open('deputy', id, { outerPid: this.outerPid(pid), tries });
   }
 
-  private registerDeputy(pid: number, linkDeputy: NativeLink): void {
-    this.deputies.set(pid, linkDeputy);
+  private registerDeputy(pid: number, deputyLink: NativeLink): void {
+    this.deputies.set(pid, deputyLink);
     const cgroup = readCgroupPath(this.outerPid(pid));
     const user = readStatus(this.outerPid(pid))?.uid;
     if (cgroup !== undefined && user !== undefined) this.deputyCgroups.set(pid, { cgroup, user });
-    linkDeputy.on('frame', (frame) => this.onDeputyFrame(pid, frame));
-    linkDeputy.on('close', () => {
-      if (this.deputies.get(pid) !== linkDeputy) return;
+    deputyLink.on('frame', (frame) => this.onDeputyFrame(pid, frame));
+    deputyLink.on('close', () => {
+      if (this.deputies.get(pid) !== deputyLink) return;
       this.deputies.delete(pid);
       // If the deputy is still alive, a later call reconnects. A broken connection must not kill the program.
       if (!this.closed && !isDeputy(this.outerPid(pid))) void this.onDeputyExit(pid);
     });
-    if (this.joined) this.linkDeputy(linkDeputy);
+    if (this.joined) this.linkDeputy(deputyLink);
   }
 
   // Tells a deputy that the relay is up. After a restart from a checkpoint, the deputy first rewinds its
@@ -208,7 +208,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   private linkDeputy(link: NativeLink): void {
     const { restarted } = this.record;
     if (restarted !== undefined)
-      link.send(FRAME.checkpoint, encodeSaved('restarted', restarted.generation, restarted.streams));
+      link.send(FRAME.checkpoint, encodeCheckpointEvent('restarted', restarted.generation, restarted.streams));
     link.send(FRAME.link);
   }
 
@@ -221,8 +221,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
    * - `discard`: stop keeping data
    */
   setStreamRetention(mode: 'keep' | 'hold' | 'done' | 'discard', streams?: readonly StreamPosition[]): void {
-    for (const linkDeputy of this.deputies.values())
-      linkDeputy.send(FRAME.checkpoint, encodeSaved(mode, 0, streams));
+    for (const deputyLink of this.deputies.values())
+      deputyLink.send(FRAME.checkpoint, encodeCheckpointEvent(mode, 0, streams));
   }
 
   // A deputy that was killed individually leaves its sentinel alive. The sentinel then listens on the
@@ -253,7 +253,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     if (!isEndToEnd(frame) || this.relay === undefined || !this.joined) return;
     if (!isAllowedFromDeputy(frame, pid, (channel) => this.holderOf(channel) === pid))
       return void this.emit('foreign', pid);
-    if (!this.relay.forward(frame)) for (const linkDeputy of this.deputies.values()) linkDeputy.pause();
+    if (!this.relay.forward(frame)) for (const deputyLink of this.deputies.values()) deputyLink.pause();
   }
 
   /**
@@ -294,7 +294,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   }
 
   private unpauseDeputies(): void {
-    for (const linkDeputy of this.deputies.values()) linkDeputy.resume();
+    for (const deputyLink of this.deputies.values()) deputyLink.resume();
   }
 
   /** Disconnects the relay during a migration. The deputies keep the data already read, and stop reading. */
@@ -328,7 +328,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   private dropRelay(): void {
     const relay = this.relay;
     this.relay = undefined;
-    if (this.joined) for (const linkDeputy of this.deputies.values()) linkDeputy.send(FRAME.unlink);
+    if (this.joined) for (const deputyLink of this.deputies.values()) deputyLink.send(FRAME.unlink);
     this.joined = false;
     this.unpauseDeputies();
     relay?.close();
@@ -443,7 +443,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     if (frame.type === FRAME.stopped && this.isDeputyStopped(frame)) return;
     if (frame.type === FRAME.exit) this.recordExit(frame);
     // No backpressure is needed, because the channels' flow-control windows limit the queue of a slow deputy.
-    for (const linkDeputy of this.receivers(frame)) linkDeputy.forward(frame);
+    for (const deputyLink of this.receivers(frame)) deputyLink.forward(frame);
   }
 
   private onRefused(relay: RelaySocket, frame: ReceivedFrame): void {
@@ -460,7 +460,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     this.disconnectedSinceMs = undefined;
     this.retryMs = INITIAL_RETRY_DELAY_MS;
     this.relay?.send(FRAME.deputies, packNumbers(this.record.pids));
-    for (const linkDeputy of this.deputies.values()) this.linkDeputy(linkDeputy);
+    for (const deputyLink of this.deputies.values()) this.linkDeputy(deputyLink);
     this.offerLease();
     if (this.isReplayBufferFull) this.emit('full');
   }
@@ -479,9 +479,9 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   }
 
   leaveAppended(key: string): void {
-    for (const [pid, linkDeputy] of this.deputies)
+    for (const [pid, deputyLink] of this.deputies)
       for (const channel of this.exitStatuses.has(pid) ? this.appendChannelsOf(pid) : [])
-        if (channel.key === key) linkDeputy.send(FRAME.keepAppend, Buffer.of(channel.id, 0));
+        if (channel.key === key) deputyLink.send(FRAME.keepAppend, Buffer.of(channel.id, 0));
   }
 
   // A deputy exits on receiving FRAME.exit and clears the O_APPEND flags that krg set. The deputy must first
@@ -500,14 +500,14 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     const route = routeOf(frame.routingPrefix);
     if (route === 'all') return [...this.deputies.values()];
     const pid = 'pid' in route ? route.pid : this.holderOf(route.channel);
-    const linkDeputy = this.deputies.get(pid ?? this.record.pid);
-    return linkDeputy === undefined ? [] : [linkDeputy];
+    const deputyLink = this.deputies.get(pid ?? this.record.pid);
+    return deputyLink === undefined ? [] : [deputyLink];
   }
 
   close(): void {
     this.closed = true;
     this.suspend();
-    for (const linkDeputy of this.deputies.values()) linkDeputy.close();
+    for (const deputyLink of this.deputies.values()) deputyLink.close();
   }
 }
 

@@ -34,7 +34,7 @@ export class RemoteTrees {
    * The remote launches in progress, by PID. A program can be seen running before its deputy exists, so a
    * migration must wait for the launch.
    */
-  readonly activeLaunches = new Map<number, Promise<unknown>>();
+  readonly remoteExec = new Map<number, Promise<unknown>>();
   /**
    * The checkpoints in progress, by PID. A migration must wait for the checkpoint. These promises never
    * reject.

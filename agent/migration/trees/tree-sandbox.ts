@@ -77,7 +77,7 @@ export function foreignSandboxOf(
  * Returns why these root processes cannot use a file server from another node. Returns an empty string if
  * they can, or if `user` is not root (null).
  */
-export function whyUnserved(outerPids: readonly number[], user: FileUser | null): string {
+export function whyRootCannotUseHomefs(outerPids: readonly number[], user: FileUser | null): string {
   const statuses = user === null ? outerPids.flatMap((outerPid) => readStatusText(outerPid) ?? []) : [];
   return rootHomefsRefusalReason(statuses, readStatusText(process.pid) ?? '') ?? '';
 }

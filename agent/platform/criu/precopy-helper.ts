@@ -119,8 +119,8 @@ export class PrecopyHelper {
    * @returns the number of bytes that the images leave to their parent: the kept round or the earlier
    *   checkpoint
    */
-  complete({ isApart }: { readonly isApart: boolean }): Promise<number> {
-    return this.request(isApart ? 'complete separate-base' : 'complete');
+  complete({ allowSeparateBase }: { readonly allowSeparateBase: boolean }): Promise<number> {
+    return this.request(allowSeparateBase ? 'complete separate-base' : 'complete');
   }
 
   /**

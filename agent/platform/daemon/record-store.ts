@@ -222,7 +222,7 @@ export interface GuestRecord {
    * The process group, session and terminal of the root process at home. On this node, those of the shim
    * stand in for them.
    */
-  readonly kinship?: ProcessRelations;
+  readonly relations?: ProcessRelations;
   /** The ID of the migration attempt that brought the guest here. */
   readonly migrationId: number;
   /**

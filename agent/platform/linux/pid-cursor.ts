@@ -74,7 +74,7 @@ export function largestFreeRange(range: PidRange, taken: readonly number[]): Pid
     range.low - 1,
     ...taken
       .filter((pid) => pid >= range.low && pid <= range.high)
-      .sort((remaining, right) => remaining - right),
+      .sort((left, right) => left - right),
     range.high + 1,
   ];
   const parts = boundaries

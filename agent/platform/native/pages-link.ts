@@ -39,8 +39,8 @@ export type PagesRole = 'serve' | 'fetch';
  */
 export class PagesLink extends EventEmitter<PagesEvents> {
   port: number | undefined;
-  isLinked = false;
-  hasArrived = false;
+  isConnected = false;
+  hasReceivedImages = false;
   isOpened = false;
   completion: Completion | undefined;
   missingBytes: number | undefined;
@@ -87,9 +87,9 @@ export class PagesLink extends EventEmitter<PagesEvents> {
 
   private handleFrame({ type, payload }: Frame): void {
     if (type === FRAME.listening) this.port = payload.readUInt16LE(0);
-    else if (type === FRAME.connected) this.isLinked = true;
-    else if (type === FRAME.disconnected) this.isLinked = false;
-    else if (type === FRAME.imagesReceived) this.hasArrived = true;
+    else if (type === FRAME.connected) this.isConnected = true;
+    else if (type === FRAME.disconnected) this.isConnected = false;
+    else if (type === FRAME.imagesReceived) this.hasReceivedImages = true;
     else if (type === FRAME.opened) this.isOpened = true;
     else if (type === FRAME.progress) this.missingBytes = Number(payload.readBigUInt64LE(0));
     else if (type === FRAME.complete) this.completion = readCompletion(payload);

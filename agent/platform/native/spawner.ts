@@ -91,17 +91,17 @@ export class Spawner {
     if (spawned.pid === 0) throw startError(program, spawned.error);
     const kill = (signal: NodeJS.Signals): void =>
       void link.send(FRAME.signal, encodeUint32s(id, constants.signals[signal]));
-    const ends: (Socket | undefined)[] = [];
+    const streams: (Socket | undefined)[] = [];
     try {
-      for (const [stream, fd] of spawned.streamFds.entries()) ends.push(this.openStream(fd, stream === 0));
+      for (const [stream, fd] of spawned.streamFds.entries()) streams.push(this.openStream(fd, stream === 0));
     } catch (error) {
-      for (const stream of ends) stream?.destroy();
+      for (const stream of streams) stream?.destroy();
       kill('SIGKILL'); // without its streams, the program would appear to produce no output
       throw error;
     } finally {
       link.send(FRAME.opened, encodeUint32s(id));
     }
-    const [stdin, stdout, stderr] = ends;
+    const [stdin, stdout, stderr] = streams;
     return { stdin, stdout, stderr, ended: end, kill } as Program;
   };
 

@@ -13,7 +13,7 @@ import { FRAME, FrameReader, STATE_CONTINUES } from './frames';
  * - `discard`: the recorded data is no longer needed.
  * - `hold`: start recording, and withhold output until a checkpoint covers the output.
  */
-export const SAVED = { keep: 0, done: 1, restarted: 2, discard: 3, hold: 4 } as const;
+export const CHECKPOINT_EVENT = { keep: 0, done: 1, restarted: 2, discard: 3, hold: 4 } as const;
 
 const COUNT_BYTES = 8;
 const POSITION_BYTES = 18;
@@ -46,13 +46,13 @@ export function readStreamPositions(states: Buffer): StreamPosition[] {
  * Encodes the payload of a CHECKPOINT frame. For `restarted`, `generation` is the tree's migration counter
  * after the restart.
  */
-export function encodeSaved(
-  action: keyof typeof SAVED,
+export function encodeCheckpointEvent(
+  action: keyof typeof CHECKPOINT_EVENT,
   generation = 0,
   positions: readonly StreamPosition[] = [],
 ): Buffer {
   const head = Buffer.alloc(5);
-  head.writeUInt8(SAVED[action], 0);
+  head.writeUInt8(CHECKPOINT_EVENT[action], 0);
   head.writeUInt32LE(generation, 1);
   const entries = positions.map(({ channel, inputBytes, outputBytes }) => {
     const entry = Buffer.alloc(POSITION_BYTES);

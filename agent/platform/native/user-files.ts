@@ -77,7 +77,7 @@ export class UserFiles {
   private readonly backoffUntilMs = new Map<number, number>();
   private kernelId: Promise<string> | undefined;
   /** Reads the /proc files that depend on a process's memory, such as cmdline. */
-  readonly quota = new ProcMemoryReader((args) => this.query(args));
+  readonly procMemory = new ProcMemoryReader((args) => this.query(args));
 
   constructor(private readonly nativeDirectory: string) {}
 
@@ -187,11 +187,11 @@ export class UserFiles {
    * back, and `unlink` removes them. Rejects if any change fails.
    */
   async changeSockets(
-    how: 'park' | 'restore' | 'unlink',
+    action: 'park' | 'restore' | 'unlink',
     outerPid: number,
     paths: readonly string[],
   ): Promise<void> {
-    const replies = await this.query(['sockets', ...paths.map((path) => `${outerPid} ${how} ${path}`)]);
+    const replies = await this.query(['sockets', ...paths.map((path) => `${outerPid} ${action} ${path}`)]);
     const failed = replies.findIndex((error) => error !== '0');
     if (failed < 0) return;
     const errorName = getSystemErrorName(-Number(replies[failed] || constants.errno.ESRCH));
@@ -405,10 +405,10 @@ class Helper {
 const DESCRIPTOR_FIELDS = 14; // fields of a descriptor record before the link target
 const NO_LOCKS = '-';
 
-function statFailureReason(link: string, failed: number): Refusal {
-  return failed === constants.errno.ETIMEDOUT
+function statFailureReason(link: string, errno: number): Refusal {
+  return errno === constants.errno.ETIMEDOUT
     ? refusal('file-system-timeout', { path: link })
-    : refusal('file-stat-failed', { path: link, error: getSystemErrorName(-failed) });
+    : refusal('file-stat-failed', { path: link, error: getSystemErrorName(-errno) });
 }
 
 function readDescriptors(records: readonly string[]): OpenFiles {
@@ -464,7 +464,7 @@ function readFound(records: readonly string[]): (FoundFile | undefined)[] {
       continue;
     }
     const [
-      failed,
+      errno,
       mountId = '',
       dev,
       inode,
@@ -479,7 +479,7 @@ function readFound(records: readonly string[]): (FoundFile | undefined)[] {
       ...path
     ] = record.split(' ');
     files.push(
-      failed !== '0'
+      errno !== '0'
         ? undefined
         : {
             mountId: Number(mountId),

@@ -23,7 +23,7 @@ import {
   readUptimeMs,
   TICK_MS,
 } from '../../platform/linux/proc/proc';
-import { readRunTimes } from '../../platform/linux/proc/threads';
+import { readAllThreadTimes } from '../../platform/linux/proc/threads';
 import { lookUpAccountId } from '../../platform/linux/user-names';
 import type { MigrationRule, AutoMigrationPolicy } from '../../migration/trees/capability-store';
 
@@ -141,7 +141,7 @@ function readInteractiveTraits({ outerPid, uid, stat }: NodeProcess): Interactiv
 
 function readProgramTraits(process: NodeProcess, tree: readonly NodeProcess[]): ProgramTraits {
   const { outerPid, uid, stat } = process;
-  const threads = readRunTimes(stat);
+  const threads = readAllThreadTimes(stat);
   const sum = (name: 'cpuNs' | 'waitNs'): number =>
     threads.reduce((total, thread) => total + thread[name], 0) / 1e6;
   const cpuMs = stat.cpuTicks * TICK_MS; // includes exited threads

@@ -51,7 +51,7 @@ export class Balancer {
   private isSamplingExpensive = false;
   private loads = new Map<number, number>();
   private readonly userPresence: UserPresence;
-  private readonly pendingPlacements = new Map<number, (resolvePlacement: PlacedDecision) => void>();
+  private readonly pendingPlacements = new Map<number, (placement: PlacedDecision) => void>();
   private lastPlacementId = 0;
   private isWaitingForMinNodes: boolean; // balancing starts once `balance.nbmin` nodes are online
 
@@ -108,7 +108,7 @@ export class Balancer {
     const syncMembers = (): void =>
       void this.step({
         kind: 'members',
-        syncMembers: peers.otherNodes.map(({ id }) => ({
+        members: peers.otherNodes.map(({ id }) => ({
           nodeId: id,
           status: gossip.failureDetector.statusOf(id) ?? 'alive',
         })),
@@ -125,15 +125,15 @@ export class Balancer {
     gossip.on('due', (peer) =>
       this.step({ kind: 'gossip-due', to: peer === undefined ? undefined : [peer] }),
     );
-    const quiet = (): boolean => isClusterIdle(this.state, performance.now());
+    const isIdle = (): boolean => isClusterIdle(this.state, performance.now());
     this.stopSampling = every(
       this.agent.config.balance.interval_ms,
       this.agent.log,
       () => this.sample(),
-      () => !quiet() && !this.isSamplingExpensive,
+      () => !isIdle() && !this.isSamplingExpensive,
     );
     this.sample();
-    gossip.start(quiet);
+    gossip.start(isIdle);
   }
 
   stop(): void {

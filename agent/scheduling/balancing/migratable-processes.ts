@@ -129,9 +129,9 @@ export class MigratableProcesses {
   // have changed its cgroup without the capability store's knowledge, for example during a migration.
   private currentPermissions(process: NodeProcess, isBusy: boolean): MigrationPermissions {
     const cached = isBusy ? undefined : this.permissionCache.get(process);
-    const permissionCache = cached ?? this.capabilities.permissions(process);
-    this.permissionCache.set(process, permissionCache);
-    return permissionCache;
+    const permissions = cached ?? this.capabilities.permissions(process);
+    this.permissionCache.set(process, permissions);
+    return permissions;
   }
 
   private sample(
@@ -195,13 +195,13 @@ export class MigratableProcesses {
   // total, so the total is split evenly among the sandbox's guests.
   private fileWaitShare(pid: number): number | undefined {
     const { guests, sandboxes } = this.agent;
-    const { sandbox: { id: room } = {}, filesNode } = guests.get(pid)?.record ?? {};
+    const { sandbox: { id: sandboxId } = {}, filesNode } = guests.get(pid)?.record ?? {};
     // Not applicable without a sandbox, or if a node other than the home serves the files: the home would not
     // take such a guest back.
-    if (room === undefined || filesNode !== undefined) return undefined;
+    if (sandboxId === undefined || filesNode !== undefined) return undefined;
     return (
-      sandboxes.fileWaitFraction(room) /
-      guests.all().filter(({ record }) => record.sandbox?.id === room).length
+      sandboxes.fileWaitFraction(sandboxId) /
+      guests.all().filter(({ record }) => record.sandbox?.id === sandboxId).length
     );
   }
 
@@ -276,12 +276,12 @@ export class MigratableProcesses {
       });
     storeBlocker(text, Infinity); // prevents a concurrent second check
     this.treeInspector.quickCheck(root, index()).then(
-      ({ reason: cachedBlocker, socketBytes }) => {
+      ({ reason, socketBytes }) => {
         const traffic = { atMs: nowMs, bytes: socketBytes };
         const trafficReason = root.kind === 'local' ? trafficBlocker(cached?.traffic, traffic) : undefined;
         const isInspected = trafficReason !== NOT_INSPECTED_YET;
         const text =
-          (cachedBlocker && formatRefusal(cachedBlocker)) ?? trafficReason ?? this.fileLockBlocker(root);
+          (reason && formatRefusal(reason)) ?? trafficReason ?? this.fileLockBlocker(root);
         storeBlocker(text, nowMs + (isInspected ? BLOCKER_TTL_MS : TRAFFIC_RECHECK_MS), traffic);
       },
       () => storeBlocker('it could not be inspected', nowMs + BLOCKER_TTL_MS),

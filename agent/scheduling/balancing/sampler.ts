@@ -3,7 +3,7 @@
 // /proc/PID/schedstat. Sampling instantaneous process states would be too noisy.
 import { availableParallelism } from 'node:os';
 import type { NodeProcess, ProcessTable } from '../../platform/linux/process-table';
-import { parseThreadTimes, readRunTimes, type ThreadTimes } from '../../platform/linux/proc/threads';
+import { parseThreadTimes, readAllThreadTimes, type ThreadTimes } from '../../platform/linux/proc/threads';
 import type { SleepTimes } from '../../platform/linux/sleep-times';
 import type { Usage } from '../../../scheduler/load/samples';
 
@@ -106,7 +106,7 @@ function isMeasured({ outerPid, kind }: NodeProcess): boolean {
 function readCpuCounters(process: NodeProcess): CpuCounters | undefined {
   const { stat, schedstat: counters } = process;
   const threads =
-    stat.threads === 1 && counters !== '' ? [parseThreadTimes(stat.pid, counters)] : readRunTimes(stat);
+    stat.threads === 1 && counters !== '' ? [parseThreadTimes(stat.pid, counters)] : readAllThreadTimes(stat);
   return threads.length === 0
     ? undefined
     : { process, threads, cpuNs: sum(threads, 'cpuNs'), waitNs: sum(threads, 'waitNs') };

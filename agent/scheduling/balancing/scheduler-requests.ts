@@ -137,8 +137,8 @@ export class SchedulerRequests extends SettingsRequests {
   private explainMissing(pid: number): WhyReply {
     const { remoteTrees, peers } = this.agent;
     const lost = remoteTrees.findByProcess(pid);
-    const explain = lost?.describeOutage();
-    if (explain !== undefined) return { reasons: [`${pid} (${lost?.record.comm ?? ''}): ${explain}`] };
+    const outage = lost?.describeOutage();
+    if (outage !== undefined) return { reasons: [`${pid} (${lost?.record.comm ?? ''}): ${outage}`] };
     const code = this.isKrgProcess(pid) ? 'krg-process-not-scheduled' : 'pid-not-found-on-node';
     return { refusal: toRefusalMessage(refusal(code, { pid, node: peers.self.name })) };
   }
@@ -225,11 +225,11 @@ export class SchedulerRequests extends SettingsRequests {
         `${subject}: it belongs to the process tree of ${guest.record.pid} and migrates with the tree`,
         ...this.balancer.explain(guest.record.pid),
       ];
-    const { mayMigrate, reason: explain } = this.capabilities.migrationRule(process);
+    const { mayMigrate, reason } = this.capabilities.migrationRule(process);
     return mayMigrate
       ? undefined
       : [
-          `${subject}: ${explain}, so it does not migrate automatically; grant CAN_MIGRATE with krgrun or krgcapset`,
+          `${subject}: ${reason}, so it does not migrate automatically; grant CAN_MIGRATE with krgrun or krgcapset`,
         ];
   }
 

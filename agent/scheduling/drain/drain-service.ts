@@ -13,7 +13,7 @@ const UNTRUSTED_DRAIN_TIMEOUT_MS = 600_000; // the longest that a migration may 
 // Short, because an untrusted node has no remote processes to bring home.
 const UNTRUSTED_GATHER_TIMEOUT_MS = 60_000;
 
-type ExpelStream = ServerDuplexStream<DrainRequest__Output, DrainEvent>;
+type DrainStream = ServerDuplexStream<DrainRequest__Output, DrainEvent>;
 
 export class DrainService {
   private isDrainActive = false;
@@ -23,7 +23,7 @@ export class DrainService {
   constructor(private readonly deps: DrainDeps) {}
 
   /** Serves one call from a tool or from another agent. */
-  serve(stream: ExpelStream): void {
+  serve(stream: DrainStream): void {
     stream.on('error', () => undefined); // only the end of the stream matters
     stream.once('data', (request: DrainRequest__Output) => this.handleRequest(request, stream));
   }
@@ -42,7 +42,7 @@ export class DrainService {
     this.deps.balancer.setAdmission(isShuttingDown ? 'draining' : 'open');
   }
 
-  private handleRequest(request: DrainRequest__Output, stream: ExpelStream): void {
+  private handleRequest(request: DrainRequest__Output, stream: DrainStream): void {
     const { peers } = this.deps.agent;
     const node = peers.find(request.node === '' ? String(peers.self.id) : request.node);
     if (!node.ok) return endWithRefusal(stream, node.error);
@@ -61,7 +61,7 @@ export class DrainService {
     );
   }
 
-  private async serveBringHome(stream: ExpelStream): Promise<void> {
+  private async serveBringHome(stream: DrainStream): Promise<void> {
     const { name } = this.deps.agent.peers.self;
     if (this.isBringingHome) return endWithRefusal(stream, refusal('bring-home-in-progress', { node: name }));
     this.isBringingHome = true;
@@ -78,7 +78,7 @@ export class DrainService {
     }
   }
 
-  private async serveDrain(request: DrainRequest__Output, stream: ExpelStream): Promise<void> {
+  private async serveDrain(request: DrainRequest__Output, stream: DrainStream): Promise<void> {
     const { leavingCluster, allGoHome, cordon } = request;
     const { agent, balancer } = this.deps;
     const { name } = agent.peers.self;
@@ -118,7 +118,7 @@ export class DrainService {
   private forward(
     { id, name, isUntrusted }: ClusterNode,
     request: DrainRequest__Output,
-    stream: ExpelStream,
+    stream: DrainStream,
   ): void {
     const { peers, journal } = this.deps.agent;
     const upstream = peers.client(id).drain();
@@ -175,13 +175,13 @@ function drainScopeOf({
 }
 
 // The caller closes its side of the stream to stop further migrations from starting.
-function abortSignalOf(stream: ExpelStream): AbortSignal {
+function abortSignalOf(stream: DrainStream): AbortSignal {
   const controller = new AbortController();
   stream.on('end', () => controller.abort()).on('cancelled', () => controller.abort());
   return controller.signal;
 }
 
-function endWithRefusal(stream: ExpelStream, refusal: Refusal): void {
+function endWithRefusal(stream: DrainStream, refusal: Refusal): void {
   stream.write({ refusal: toRefusalMessage(refusal) });
   stream.end();
 }

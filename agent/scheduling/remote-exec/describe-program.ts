@@ -14,7 +14,7 @@ import { resolveExecutables } from './executable';
 import { findRestrictedFiles } from '../../migration/preflight/restricted-files';
 import { DescriptorIndex } from '../../migration/preflight/descriptor-index';
 import { identifyFiles } from '../../migration/preflight/file-identity';
-import { whyUnserved } from '../../migration/trees/tree-sandbox';
+import { whyRootCannotUseHomefs } from '../../migration/trees/tree-sandbox';
 import { processRelationsOf } from '../../migration/trees/process-relations';
 import { compareOpenFiles } from '../../platform/native/open-files';
 import {
@@ -204,7 +204,7 @@ export async function describeLaunch(
       )),
     ],
     user: user.uid === 0 ? null : user,
-    homefsObstacle: whyUnserved([outerPid], user.uid === 0 ? null : user),
+    homefsObstacle: whyRootCannotUseHomefs([outerPid], user.uid === 0 ? null : user),
     rssBytes: stat.rssBytes,
     hugePagesBytes: 0,
     cpuFeatures: [],

@@ -88,9 +88,9 @@ export class RemoteExec {
     if (!remoteTrees.lock(pid)) return refuse('migration-in-progress', { pid }).error;
     const launching = this.launchLocked(remoteProgram, target, client).finally(() => {
       remoteTrees.unlock(pid);
-      remoteTrees.activeLaunches.delete(pid);
+      remoteTrees.remoteExec.delete(pid);
     });
-    remoteTrees.activeLaunches.set(pid, launching);
+    remoteTrees.remoteExec.set(pid, launching);
     return launching;
   }
 

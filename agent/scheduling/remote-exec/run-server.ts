@@ -91,12 +91,12 @@ export interface Restarter {
 }
 
 export class RunServer {
-  private readonly quota = new LaunchQuota();
+  private readonly procMemory = new LaunchQuota();
 
   constructor(
     private readonly agent: Dependencies,
     private readonly capabilities: Pick<CapabilityStore, 'sets' | 'nodeSets' | 'makeMigratable' | 'adopt'>,
-    private readonly activeLaunches: RemoteExec,
+    private readonly remoteExec: RemoteExec,
     private readonly execPlacement: ExecPlacement,
     private readonly balancer: Pick<Balancer, 'placeProgram' | 'nodes' | 'acceptsProcesses'>,
     private readonly preExecMigrations: PreExecMigrations,
@@ -271,15 +271,15 @@ export class RunServer {
       isLauncher:
         runRequest.placement === 'auto' &&
         !runRequest.capabilities.includes('SURVIVE') &&
-        isLauncherCommand((await this.agent.files.quota.arguments([process])).flat()),
+        isLauncherCommand((await this.agent.files.procMemory.arguments([process])).flat()),
     });
     switch (source) {
       case 'nobody':
-        return ok(this.listenArguments(undefined));
+        return ok(this.toPlacement(undefined));
       case 'user':
         return this.namedPlacement(runRequest, sets);
       case 'reserved':
-        return ok(this.listenArguments(this.execPlacement.reservedPlacement(runRequest.pid)));
+        return ok(this.toPlacement(this.execPlacement.reservedPlacement(runRequest.pid)));
       case 'best':
       case 'auto':
         return this.scheduledPlacement(runRequest, sets, source);
@@ -289,12 +289,12 @@ export class RunServer {
   private async scheduledPlacement(
     { pid, caller }: CallerRunRequest,
     userSets: NodeSets,
-    wish: 'best' | 'auto',
+    mode: 'best' | 'auto',
   ): Promise<Result<Placement>> {
     const { peers } = this.agent;
     const sets = applyUntrustedRestrictions(userSets, peers, { pid, isRootOwned: caller.uid === 0 });
-    const placement = this.listenArguments(
-      await this.balancer.placeProgram({ mode: wish, pid, rssBytes: UNKNOWN_BYTES, ...sets }),
+    const placement = this.toPlacement(
+      await this.balancer.placeProgram({ mode, pid, rssBytes: UNKNOWN_BYTES, ...sets }),
     );
     if (mayRunOn(sets, placement.node.id)) return ok(placement);
     // The scheduler uses only load reports from the last two seconds. A program that may not run here falls
@@ -307,7 +307,7 @@ export class RunServer {
   }
 
   // Converts a scheduler decision to a placement. Without a decision, the program starts on this node.
-  private listenArguments(placed: PlacedDecision | undefined): Placement {
+  private toPlacement(placed: PlacedDecision | undefined): Placement {
     const { nodes, self } = this.agent.peers;
     return {
       node: nodes.find(({ id }) => id === placed?.nodeId) ?? self,
@@ -340,13 +340,13 @@ export class RunServer {
     if (!facts.ok) return needsMigrationFailure(facts.error);
     if (!(await client.send('tell\n')))
       return { needsMigration: false, refusal: refuse('launch-canceled', { pid: process.pid }).error };
-    const program = await receiveProgram(client, process.outerPid, runRequest.caller, this.quota);
+    const program = await receiveProgram(client, process.outerPid, runRequest.caller, this.procMemory);
     if (!program.ok) return needsMigrationFailure(program.error);
     const missing =
       runRequest.placement === 'node' ? undefined : await this.whyNotExecutable(process, program.value);
     if (missing !== undefined)
       return needsMigrationFailure(refuse('launch-executable-not-found', { error: missing }).error);
-    const refusal = await this.activeLaunches.launch(
+    const refusal = await this.remoteExec.launch(
       {
         facts: facts.value,
         program: program.value,

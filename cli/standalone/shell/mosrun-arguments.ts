@@ -11,8 +11,8 @@ export interface NodeWithState extends NamedNode {
  * Options that gave openMosix hints about a program's behavior. krg measures the behavior instead, so these
  * options are accepted and ignored.
  */
-const ADVICE = new Set(['-c', '-i', '-n', '-s', '-f', '-q', '-Q']);
-const ADVICE_WITH_VALUE = new Set(['-t', '-d']);
+const IGNORED_HINTS = new Set(['-c', '-i', '-n', '-s', '-f', '-q', '-Q']);
+const IGNORED_HINTS_WITH_VALUE = new Set(['-t', '-d']);
 const UNSUPPORTED_OPTIONS: ReadonlyMap<string, string> = new Map([
   ['-k', 'The lock is not inherited from the shell: use -l (unlocked) or -L (locked).'],
   ['-e', 'Remove it: krg supports all system calls.'],
@@ -83,8 +83,8 @@ function takeOption(
       options,
       nodes,
     );
-  else if (ADVICE_WITH_VALUE.has(arg)) args.shift();
-  else if (!ADVICE.has(arg)) return unsupportedOption(arg);
+  else if (IGNORED_HINTS_WITH_VALUE.has(arg)) args.shift();
+  else if (!IGNORED_HINTS.has(arg)) return unsupportedOption(arg);
   return undefined;
 }
 

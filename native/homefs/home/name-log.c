@@ -39,7 +39,7 @@ struct change {
     uint32_t tree_pid;
     uint64_t savepoint, ino; /* `ino`: the file's inode number, but its size for CHANGE_REMOVED */
     uint32_t pinned;         /* node ID of the removed file, which stays open; 0: too large to keep */
-    int64_t born_ns;         /* birth time of the created file; 0: unknown */
+    int64_t btime_ns;         /* birth time of the created file; 0: unknown */
     struct location location, to;
     bool is_monitored; /* fanotify reports other processes' changes to the created file */
 };
@@ -91,7 +91,7 @@ void log_creation(uint32_t tree_pid, uint32_t parent, int directory, const char 
     pthread_mutex_lock(&state_lock);
     struct change *change = add_change(tree_pid, CHANGE_CREATED, make_location(parent, name));
     change->ino = file.st_ino;
-    change->born_ns = file_btime_ns(directory, name);
+    change->btime_ns = file_btime_ns(directory, name);
     change->is_monitored = is_watched(parent);
     pthread_mutex_unlock(&state_lock);
     if (S_ISREG(file.st_mode) && file.st_nlink == 1) log_new_file(tree_pid, &file);
@@ -188,7 +188,7 @@ static bool roll_back_creation(const struct change *change, int directory, uint6
     struct stat file;
     const char *name = change->location.name;
     if (fstatat(directory, name, &file, AT_SYMLINK_NOFOLLOW) != 0) return errno == ENOENT;
-    if (change->born_ns != 0 && file_btime_ns(directory, name) != change->born_ns) return false;
+    if (change->btime_ns != 0 && file_btime_ns(directory, name) != change->btime_ns) return false;
     bool is_last_link = S_ISREG(file.st_mode) && file.st_size > 0 && file.st_nlink == 1;
     return file.st_ino == change->ino &&
            (!is_last_link ||
@@ -265,7 +265,7 @@ static void retarget_changes(const struct change *removed, const struct stat *fi
         if ((change->kind == CHANGE_CREATED || change->kind == CHANGE_RENAMED) &&
             change->ino == file->st_ino) {
             change->ino = now.st_ino;
-            change->born_ns = 0;
+            change->btime_ns = 0;
         }
         retarget_location(&change->location, removed->pinned, &new);
         if (change->kind == CHANGE_RENAMED) retarget_location(&change->to, removed->pinned, &new);

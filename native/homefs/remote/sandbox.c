@@ -218,9 +218,9 @@ static void pivot_to_home(int mount, int read_ahead) {
  * supervisor's pidfd, and aborts the FUSE connection before exiting.
  */
 static _Noreturn void hold_sandbox(int lifeline_fd, int supervisor_fd, int abort) {
-    static const struct user UNPRIVILEGED_USER = {0};
+    static const struct user ROOT_USER = {0};
     struct pollfd poll_entries[] = {{.fd = 0, .events = POLLIN}, {.fd = 1, .events = POLLIN}};
-    if (!switch_credentials(&UNPRIVILEGED_USER, 0) || !restrict_syscalls(false))
+    if (!switch_credentials(&ROOT_USER, 0) || !restrict_syscalls(false))
         die(EXIT_REFUSED, "cannot drop privileges: %m");
     dup2(lifeline_fd, 0);
     dup2(supervisor_fd, 1);

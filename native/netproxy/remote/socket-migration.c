@@ -71,9 +71,9 @@ static void remove_outgoing(struct outgoing_socket *outgoing) {
     free(outgoing);
 }
 
-static struct flow *find_service(uint32_t number) {
+static struct flow *find_service(uint32_t inode) {
     struct flow *flow = newest_flow();
-    while (flow != NULL && service_inode(&flow->endpoints) != number) flow = flow->older;
+    while (flow != NULL && service_inode(&flow->endpoints) != inode) flow = flow->older;
     return flow == NULL || !flow->is_answered ? NULL : flow;
 }
 

@@ -62,8 +62,8 @@ afterAll(async () => {
 
 // A failed test leaves mosmon running, and that mosmon would receive the next test's keystrokes.
 afterEach(async () => {
-  const expectCleanExit = (await lab.exec('n1', ['pgrep', '-f', '^node .*bin/mosmon'])).stdout.trim();
-  if (expectCleanExit !== '') await lab.exec('n1', ['kill', '-KILL', expectCleanExit]);
+  const exited = (await lab.exec('n1', ['pgrep', '-f', '^node .*bin/mosmon'])).stdout.trim();
+  if (exited !== '') await lab.exec('n1', ['kill', '-KILL', exited]);
 });
 
 test('draws a bar for each node and changes the view for each key', async () => {

@@ -48,15 +48,15 @@ function wrapper(name: string, script: string): string {
 }
 
 async function migrateWithFault(
-  move: MigrationKind,
+  migration: MigrationKind,
   step: ReplaceableStep,
   environment: string,
   expected: Outcome,
   extraSetup: () => void = () => undefined,
 ): Promise<void> {
-  const node = nodeOf(move, roleOf(step));
+  const node = nodeOf(migration, roleOf(step));
   const observed = await attemptMigration(crashLab, program, scratch.path, {
-    move,
+    migration,
     expected,
     before: () => (extraSetup(), crashLab.arm(node, step, environment)),
     after: () => crashLab.disarm(node, step),
@@ -92,7 +92,7 @@ describe.each([
 test("delays a migration until CRIU's first kernel feature check after boot has finished", async () => {
   const slow = wrapper('slow-check', 'sleep 1; exec "$REAL" "$@"');
   const observed = await attemptMigration(crashLab, program, scratch.path, {
-    move: 'first',
+    migration: 'first',
     expected: 'target',
     before: async () => {
       crashLab.arm('n2', 'criu-check', `REAL=${CRIU} KRG_CRIU_COMMAND=${slow}`);
@@ -105,11 +105,11 @@ test("delays a migration until CRIU's first kernel feature check after boot has 
   expectOutcome({ expected: 'target' }, observed, true);
 });
 
-describe.each<[MigrationKind]>([['first'], ['onward']])('%s migration', (move) => {
+describe.each<[MigrationKind]>([['first'], ['onward']])('%s migration', (migration) => {
   const killedAfter = (step: ReplaceableStep, afterMs: number): string => {
     // The killer is double-forked, so that it does not become a child for which CRIU would wait.
     const path = wrapper(
-      `${move}-${step}-${afterMs}`,
+      `${migration}-${step}-${afterMs}`,
       `( ( sleep ${afterMs / 1000}; kill -9 $$; : > "$0".done ) & ); exec "$REAL" "$@"`,
     );
     return `REAL=${CRIU} KRG_CRIU_COMMAND=${path}`;
@@ -117,9 +117,9 @@ describe.each<[MigrationKind]>([['first'], ['onward']])('%s migration', (move) =
 
   test('rolls back when criu dump is killed before it starts', async () => {
     await migrateWithFault(
-      move,
+      migration,
       'criu-dump',
-      `REAL=${CRIU} KRG_CRIU_COMMAND=${wrapper(`${move}-none`, 'kill -9 $$')}`,
+      `REAL=${CRIU} KRG_CRIU_COMMAND=${wrapper(`${migration}-none`, 'kill -9 $$')}`,
       'source',
     );
   });
@@ -130,9 +130,9 @@ describe.each<[MigrationKind]>([['first'], ['onward']])('%s migration', (move) =
   test.each([4, 8, 12])(
     'neither duplicates the program nor corrupts its output when criu dump is killed after %d ms',
     async (afterMs) => {
-      const node = nodeOf(move, 'source');
+      const node = nodeOf(migration, 'source');
       const observed = await attemptMigration(crashLab, program, scratch.path, {
-        move,
+        migration,
         expected: 'either',
         before: () => crashLab.arm(node, 'criu-dump', killedAfter('criu-dump', afterMs)),
         after: () => crashLab.disarm(node, 'criu-dump'),
@@ -150,9 +150,9 @@ describe.each<[MigrationKind]>([['first'], ['onward']])('%s migration', (move) =
   // On a busy machine the kill may come late, so a failpoint keeps the home node from committing until the
   // kill has happened.
   test.each([3, 8, 15])('rolls back when criu restore is killed after %d ms', async (afterMs) => {
-    const done = join(scratch.path, `${move}-criu-restore-${afterMs}.done`);
+    const done = join(scratch.path, `${migration}-criu-restore-${afterMs}.done`);
     let killed: Promise<unknown> | undefined;
-    await migrateWithFault(move, 'criu-restore', killedAfter('criu-restore', afterMs), 'source', () => {
+    await migrateWithFault(migration, 'criu-restore', killedAfter('criu-restore', afterMs), 'source', () => {
       crashLab.arm('n1', 'home-restored', 'pause');
       killed = eventually(
         () => Promise.resolve(existsSync(done)),
@@ -163,13 +163,13 @@ describe.each<[MigrationKind]>([['first'], ['onward']])('%s migration', (move) =
   });
 
   test('rolls back when the source agent is killed during the dump and CRIU keeps running', async () => {
-    const node = nodeOf(move, 'source');
-    const [started, pauseFile] = ['started', 'held'].map((name) => join(scratch.path, `${move}-${name}`)) as [
+    const node = nodeOf(migration, 'source');
+    const [started, pauseFile] = ['started', 'held'].map((name) => join(scratch.path, `${migration}-${name}`)) as [
       string,
       string,
     ];
     const slow = wrapper(
-      `${move}-slow`,
+      `${migration}-slow`,
       `touch ${started}; while [ -e ${pauseFile} ]; do sleep 0.01; done; exec "$REAL" "$@"`,
     );
     let event: Promise<void> = Promise.resolve();
@@ -190,7 +190,7 @@ describe.each<[MigrationKind]>([['first'], ['onward']])('%s migration', (move) =
       rmSync(pauseFile);
     };
     const observed = await attemptMigration(crashLab, program, scratch.path, {
-      move,
+      migration,
       expected: 'source',
       before: () => {
         writeFileSync(pauseFile, '');
@@ -201,13 +201,13 @@ describe.each<[MigrationKind]>([['first'], ['onward']])('%s migration', (move) =
       after: () => undefined,
     });
     await event;
-    expectOutcome({ expected: 'source' }, observed, move === 'onward');
+    expectOutcome({ expected: 'source' }, observed, migration === 'onward');
     expect(await crashLab.findLeftovers()).toBe('');
   });
 
   test('rolls back when the restore runs out of memory', async () => {
-    const starved = wrapper(`${move}-starved`, 'ulimit -v 16000; exec "$REAL" "$@"');
-    await migrateWithFault(move, 'criu-restore', `REAL=${CRIU} KRG_CRIU_COMMAND=${starved}`, 'source');
+    const starved = wrapper(`${migration}-starved`, 'ulimit -v 16000; exec "$REAL" "$@"');
+    await migrateWithFault(migration, 'criu-restore', `REAL=${CRIU} KRG_CRIU_COMMAND=${starved}`, 'source');
   });
 });
 
@@ -236,7 +236,7 @@ describe('krg-inject is killed', () => {
     const readReasons = (): Promise<string> =>
       crashLab.shell('n1').run("krgps --no-headers -o comm,cantmove | grep '^journal.*deputy'");
     const observed = await attemptMigration(crashLab, program, scratch.path, {
-      move: 'first',
+      migration: 'first',
       expected: 'target',
       before: () => {
         crashLab.arm('n1', 'krg-inject', 'KRG_INJECT_COMMAND=/bin/false');
@@ -269,7 +269,7 @@ async function freeDisk(node: string, directory: string): Promise<void> {
 
 test("rolls back when the source's disk is full and CRIU crashes on its error path", async () => {
   const observed = await attemptMigration(crashLab, program, scratch.path, {
-    move: 'first',
+    migration: 'first',
     expected: 'source',
     before: () => {
       crashLab.arm('n1', 'criu-dump', 'CRIU_FAULT=136');
@@ -291,10 +291,10 @@ describe.each<[Role, string, readonly MigrationKind[]]>([
   ['home', '/run/krg/state/homes', ['first']],
   ['source', '/run/krg/state/frozen', ['first', 'onward']],
 ])('disk full on the %s node in %s', (role, directory, migrations) => {
-  test.each(migrations.map((move) => [move]))('rolls back the %s migration', async (move) => {
-    const node = nodeOf(move, role);
+  test.each(migrations.map((migration) => [migration]))('rolls back the %s migration', async (migration) => {
+    const node = nodeOf(migration, role);
     const observed = await attemptMigration(crashLab, program, scratch.path, {
-      move,
+      migration,
       expected: 'source',
       before: () => fillDisk(node, directory),
       after: () => freeDisk(node, directory),

@@ -30,14 +30,14 @@ afterAll(async () => {
 // Kills `killTarget` for each paused migration. Helpers are matched by command line, so that only the helpers
 // of these test programs are killed.
 async function kill(
-  move: MigrationKind,
+  migration: MigrationKind,
   killTarget: KillTarget,
   paused: readonly PausedMigration[],
 ): Promise<void> {
   const pids = paused.map((item) => item.fixture.pid);
   if (killTarget === 'process at home')
     return void (await crashLab.shell('n1').run(`kill -9 ${pids.join(' ')}`));
-  const node = nodeOf(move, killTarget.startsWith('source') ? 'source' : 'target');
+  const node = nodeOf(migration, killTarget.startsWith('source') ? 'source' : 'target');
   const program = killTarget.endsWith('krg-pages')
     ? `krg-pages [a-z]+ (${pids.join('|')})[.]`
     : `krg-shim (${pids.join('|')}) `;

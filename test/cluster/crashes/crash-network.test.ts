@@ -73,10 +73,10 @@ const DUMPING: readonly MigrationFailpoint[] = [
 // home node learn that the restored copy is paused and ready, which is enough for the commit.
 const RESTORING: readonly MigrationFailpoint[] = ['target-restoring', 'target-paused'];
 
-function mayStillCommit(move: MigrationKind, { failpoint, expected }: Cell): boolean {
+function mayStillCommit(migration: MigrationKind, { failpoint, expected }: Cell): boolean {
   return (
     expected === 'source' &&
-    (RESTORING.includes(failpoint) || (move === 'onward' && DUMPING.includes(failpoint)))
+    (RESTORING.includes(failpoint) || (migration === 'onward' && DUMPING.includes(failpoint)))
   );
 }
 

@@ -191,7 +191,7 @@ test.each(['home', 'away'])(
 );
 
 test('does not restart a job whose temporary directory now belongs to another user', async () => {
-  expect(await waitForLogLine('steps-taken', 'was not restarted: /home')).toContain(
+  expect(await waitForLogLine('steps-taken', 'was not restarted: temporary file /home')).toContain(
     'now belongs to another user',
   );
   expect(await runInNode('cat /srv/jobs/steps-taken.out; find ~bob/steps-taken -type f')).toBe('');

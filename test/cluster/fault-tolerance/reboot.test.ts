@@ -119,7 +119,7 @@ test('does not restore a group from which the user has been removed', async () =
 test('does not roll back a file that other processes also write, and logs the fact', async () => {
   const log = await eventually(
     () => runInNode('krgadm log'),
-    (text) => text.includes('shared: left'),
+    (text) => text.includes('shared: not rolled back'),
   );
   expect(log).toMatch(
     /restarted from a checkpoint taken \d+s ago; \/srv\/jobs\/shared: not rolled back, because of other writers/,

@@ -210,13 +210,13 @@ print(*base.execute('pragma integrity_check').fetchone(), *base.execute('select 
 
 // Another program of the same user on the same node. Its children create files and exit before the home node
 // learns that the children exist.
-const NEIGHBOR = 'while [ -e config ]; do touch $((++i)).o; echo made; sleep 0.05; done';
+const OTHER_PROGRAM = 'while [ -e config ]; do touch $((++i)).o; echo made; sleep 0.05; done';
 
 test('rolls back in-place writes while another program of the same user runs on the node', async () => {
   const directory = mkdtempSync(join(scratch.path, 'rows'));
   writeFileSync(join(directory, 'config'), '0\n');
   await lab
-    .spawn('n1', ['krgrun', '--node', 'n3', 'bash', '-c', NEIGHBOR], { cwd: directory })
+    .spawn('n1', ['krgrun', '--node', 'n3', 'bash', '-c', OTHER_PROGRAM], { cwd: directory })
     .waitForOutput(/made/);
   const command = ['krgrun', '--node', 'n3', '--survive', 'python3', '-c', ROWS];
   const run = lab.spawn('n1', command, { cwd: directory });

@@ -88,12 +88,12 @@ test('migrates a program out, onward and home with pre-copy', async () => {
   expect(first.stdout).toMatch(
     /\nprecopy: requested explicitly; expected downtime: .*precopy \d+ ms; round 2 sent [\d.]+ [KM]?i?B \([\d.]+ ms of transfer\)\n/,
   );
-  const [, frozenMs, totalMs] = /frozen for ([\d.]+) ms of ([\d.]+) ms/.exec(first.stdout)?.map(Number) ?? [];
+  const [, downtimeMs, totalMs] = /frozen for ([\d.]+) ms of ([\d.]+) ms/.exec(first.stdout)?.map(Number) ?? [];
   const roundsMs = [...first.stdout.matchAll(/^round \d +n1 +([\d.]+)/gm)].reduce(
     (total, match) => total + Number(match[1]),
     0,
   );
-  expect((frozenMs ?? NaN) + roundsMs).toBeLessThan(totalMs ?? NaN);
+  expect((downtimeMs ?? NaN) + roundsMs).toBeLessThan(totalMs ?? NaN);
   expect(await checksum()).toBe(before);
   for (const target of ['n3', 'n1']) {
     const onward = await migrate('--mode', 'precopy', String(pid), target);

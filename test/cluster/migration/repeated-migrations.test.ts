@@ -25,13 +25,13 @@ afterAll(async () => {
 
 // A Perl filter that copies its input like cat, and also keeps a running checksum in its memory, which must
 // survive each migration.
-const SUMMING = `use Digest::MD5; my $d = Digest::MD5->new;
+const CHECKSUM_SCRIPT = `use Digest::MD5; my $d = Digest::MD5->new;
 while (my $n = sysread(STDIN, my $b, 65536)) { $d->add($b); my $o = 0; while ($o < $n) { $o += syswrite(STDOUT, $b, $n - $o, $o); } }
 print STDERR $d->hexdigest, "\\n";`;
 
 test.each([
   ['cat', 'cat'],
-  ['perl', `perl -e '${SUMMING}'`],
+  ['perl', `perl -e '${CHECKSUM_SCRIPT}'`],
 ])(
   `passes ${BYTES >> 20} MiB through %s intact across ${MIGRATION_COUNT} migrations`,
   async (comm, command) => {

@@ -16,7 +16,7 @@ const USER = 1234;
  * user ID. The script omits krg's own programs, and lists a process that migrated to the node under its PID
  * in the guest PID namespace.
  */
-const UNION = `import os
+const LIST_LOCAL_PROCESSES_SCRIPT = `import os
 for pid in filter(str.isdigit, os.listdir('/proc')):
     try:
         exe = os.readlink('/proc/%s/exe' % pid)
@@ -103,7 +103,7 @@ afterAll(async () => {
 test("lists the same processes on every node, each once, matching the nodes' kernels", async () => {
   const union = await Promise.all(
     NODES.map(async (node) =>
-      (await shellOf(node).run(`python3 -c "${UNION.replaceAll('"', '\\"')}"`)).split('\n'),
+      (await shellOf(node).run(`python3 -c "${LIST_LOCAL_PROCESSES_SCRIPT.replaceAll('"', '\\"')}"`)).split('\n'),
     ),
   );
   const users = new Map(union.flat().map((line) => line.split(' ').map(Number) as [number, number]));

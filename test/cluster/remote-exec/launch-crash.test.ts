@@ -30,7 +30,7 @@ const FAILPOINTS = [
   ['launch-done', 'n1'],
 ] as const;
 const COMMIT_INDEX = 7; // first index in FAILPOINTS after the commit
-const SAMPLED = 4; // failpoints tested for each killed agent
+const SAMPLE_SIZE = 4; // failpoints tested for each killed agent
 
 const scratch = scratchDirectory();
 const crashLab = new CrashLab();
@@ -136,7 +136,7 @@ describe.each([
   const failpoints = FAILPOINTS.map(
     (failpoint, index) => [failpoint[0], failpoint, index >= COMMIT_INDEX] as const,
   );
-  test.each(sample(failpoints, SAMPLED))(
+  test.each(sample(failpoints, SAMPLE_SIZE))(
     'starts the program once or not at all: %s',
     async (_point, failpoint, isCommitted) => {
       const fixture = await pauseAt('--node n2', failpoint);

@@ -20,11 +20,11 @@ beforeAll(async () => {
   mkdirSync(server);
   execFileSync('mount', ['-t', 'tmpfs', '-o', `mode=700,uid=${ALICE},gid=${ALICE}`, 'server', server]);
   process.env.KRG_FAILPOINTS = '1';
-  const remoteHome = compileFixture('far-home', scratch.path);
+  const fileServerProgram = compileFixture('far-home', scratch.path);
   lab = await startLab({ nodes: 3, disks: 'own' });
   for (const node of ['n1', 'n2']) {
     await lab.output(node, ['mkdir', '-p', HOME], { cwd: '/' });
-    await lab.spawn(node, [remoteHome, server, HOME], { cwd: '/' }).waitForOutput(/ready/);
+    await lab.spawn(node, [fileServerProgram, server, HOME], { cwd: '/' }).waitForOutput(/ready/);
   }
 });
 afterAll(async () => {

@@ -49,7 +49,7 @@ function startLoop(): TestProcess {
 }
 
 const waitForLoops = async (
-  predicate: (waitForLoops: Process__Output[]) => boolean,
+  predicate: (loops: Process__Output[]) => boolean,
 ): Promise<Process__Output[]> =>
   eventually(
     async () => [...clusterState.processes.values()].filter(({ comm }) => comm === 'awk'),
@@ -110,7 +110,7 @@ test('reports a full CPU of demand for each of four loops that share a CPU, keep
   const report = JSON.parse(stdout) as { viewer: Viewer; observed: string[]; open: number; refused: string };
   expect(report.viewer).toMatchObject({ uid: ANNA, node: 2 });
   expect(report.observed.filter((comm) => comm === 'awk')).toHaveLength(4);
-  expect(report).toMatchObject({ open: 15, refused: expect.stringMatching(/the most at a time/) as string });
+  expect(report).toMatchObject({ open: 15, refused: expect.stringMatching(/has reached the limit of 16/) as string });
   expect(report.viewer.refused).toContainEqual({ call: 'Drain', message: 'only root may drain a node' });
 });
 

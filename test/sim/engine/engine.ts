@@ -31,7 +31,7 @@ import type { Agent } from './agents/agent';
 import { Copies } from './moves/copies';
 import type { PendingSend } from './moves/connections';
 import { ProtocolDriver } from './moves/protocol-driver';
-import type { Job } from './moves/protocol-work';
+import type { Operation } from './moves/protocol-work';
 import { Migrations } from './moves/migrations';
 import { World } from './world';
 
@@ -118,7 +118,7 @@ export class Engine {
       case FLOW:
         return this.protocol.memorySent(payload as Flow, arg);
       case WORK:
-        return this.protocol.workEnded(payload as Job, arg === 1);
+        return this.protocol.workEnded(payload as Operation, arg === 1);
       case RESEND:
         return this.protocol.connections.resend(payload as PendingSend);
       case KEEPALIVE:

@@ -22,7 +22,7 @@ interface Ages {
 // Samples all load tables at several times, after enough warm-up rounds that the initially empty tables no
 // longer affect the ages.
 function measureAges(nodes: number, window: number, seed: number): Ages {
-  const rounds = new GossipRounds({ nodes, window, boardSize: nodes, pushPull: false }, mulberry32(seed));
+  const rounds = new GossipRounds({ nodes, window, tableSize: nodes, pushPull: false }, mulberry32(seed));
   const warmUpRounds = Math.ceil(1.5 * oldestAgeOfTable(nodes, window));
   for (let round = 0; round < warmUpRounds; round++) rounds.run();
   const tables: number[][] = [];

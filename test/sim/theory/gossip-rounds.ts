@@ -10,7 +10,7 @@ export interface RoundsConfig {
   readonly nodes: number;
   readonly window: number;
   /** The capacity of a load table. Use the number of nodes when the theory assumes unbounded tables. */
-  readonly boardSize: number;
+  readonly tableSize: number;
   /** Whether the receiver replies with its own window. */
   readonly pushPull: boolean;
   /** The fraction of messages, including replies, that are lost. */
@@ -35,7 +35,7 @@ export class GossipRounds {
     this.gossip = {
       ...DEFAULT_GOSSIP,
       windowSize: config.window,
-      tableSize: config.boardSize,
+      tableSize: config.tableSize,
       entryTtlMs: Number.MAX_SAFE_INTEGER,
     };
   }

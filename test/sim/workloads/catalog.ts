@@ -220,10 +220,10 @@ function bySpeed({ cpus, speed }: NodeShape): number {
 function* mergeByTime(roots: Iterable<Arrival>, treeOf: (root: Arrival) => Arrival[]): Generator<Arrival> {
   let waiting: Arrival[] = [];
   for (const root of roots) {
-    waiting.sort((remaining, right) => remaining.atMs - right.atMs);
+    waiting.sort((left, right) => left.atMs - right.atMs);
     const due = waiting.findIndex(({ atMs }) => atMs > root.atMs);
     yield* due === -1 ? waiting : waiting.slice(0, due);
     waiting = [...(due === -1 ? [] : waiting.slice(due)), ...treeOf(root)];
   }
-  yield* waiting.sort((remaining, right) => remaining.atMs - right.atMs);
+  yield* waiting.sort((left, right) => left.atMs - right.atMs);
 }

@@ -47,8 +47,8 @@ export function mixture(share: number, first: Lifetimes, second: Lifetimes): Lif
 
 /** A log-uniform distribution: values from 1 to 10 are as frequent as values from 10 to 100. */
 export function logUniform(min: number, max: number): Lifetimes {
-  const decades = ln(max / min);
-  return { draw: (rng) => min * exp(rng() * decades), mean: (max - min) / decades };
+  const logRange = ln(max / min);
+  return { draw: (rng) => min * exp(rng() * logRange), mean: (max - min) / logRange };
 }
 
 /**

@@ -9,7 +9,7 @@ function node(processes: readonly ProcessSample[], peerLoad = 2): SchedulerDrive
   const driver = new SchedulerDriver(
     createScheduler({ ...CONFIG, policy: { ...CONFIG.policy, pull: false } }),
   );
-  driver.send({ kind: 'members', syncMembers: [{ nodeId: 2, status: 'alive' }] });
+  driver.send({ kind: 'members', members: [{ nodeId: 2, status: 'alive' }] });
   for (let second = 0; second < 3; second += 1) {
     driver.sampleSecond(processes);
     driver.receiveLoad(2, peerLoad);

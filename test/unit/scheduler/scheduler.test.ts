@@ -20,7 +20,7 @@ function settledDriver(count: number, peers: readonly number[] = [2]): Scheduler
   const driver = new SchedulerDriver(createScheduler({ ...CONFIG, balance: false, policyName: 'mosix' }));
   driver.send({
     kind: 'members',
-    syncMembers: peers.map((nodeId) => ({ nodeId, status: 'alive' as const })),
+    members: peers.map((nodeId) => ({ nodeId, status: 'alive' as const })),
   });
   for (let second = 0; second < 30; second += 1) driver.sampleSecond(busyProcesses(count));
   driver.send({ kind: 'balance', on: true });
@@ -209,7 +209,7 @@ test('reports an arrival and a change of admission state before the next sample'
 
 test('drops the report of a node that left the cluster, and neither gossips nor migrates to that node', () => {
   const driver = settledDriver(4, [2, 3]);
-  driver.send({ kind: 'members', syncMembers: [{ nodeId: 1, status: 'alive' }] });
+  driver.send({ kind: 'members', members: [{ nodeId: 1, status: 'alive' }] });
   expect(driver.state.loadTable.size).toBe(0);
   expect(driver.send({ kind: 'gossip-due' })).toEqual([]);
   expect(driver.sampleSecond(busyProcesses(4))).toMatchObject([
@@ -219,7 +219,7 @@ test('drops the report of a node that left the cluster, and neither gossips nor 
 
 test('decides nothing and gossips no local report before the first sample', () => {
   const driver = new SchedulerDriver(createScheduler(CONFIG));
-  driver.send({ kind: 'members', syncMembers: [{ nodeId: 2, status: 'alive' }] });
+  driver.send({ kind: 'members', members: [{ nodeId: 2, status: 'alive' }] });
   expect(driver.send({ kind: 'gossip-due' })).toEqual([
     { kind: 'gossip', to: [2], entries: [], wantsReply: true },
   ]);

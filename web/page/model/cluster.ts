@@ -115,7 +115,7 @@ export class Cluster {
 
 /** The cluster-wide metrics that the header shows. */
 export interface ClusterTotals {
-  readonly computing: number;
+  readonly activeCount: number;
   readonly remoteCount: number;
   readonly usedCpus: number;
   readonly cpus: number;
@@ -134,7 +134,7 @@ export function computeTotals(nodes: readonly NodeRow[], processes: Iterable<Pro
   const mean = sum(loads) / Math.max(1, loads.length);
   const deviation = sum(loads.map((load) => Math.abs(load - mean)));
   return {
-    computing: busy.length,
+    activeCount: busy.length,
     remoteCount: busy.filter(({ home, node }) => home !== node).length,
     usedCpus: Math.round(sum(reachable.map(({ load, cpus }) => Math.min(load, cpus)))),
     cpus: sum(reachable.map(({ cpus }) => cpus)),

@@ -9,7 +9,7 @@ import { buildTimeline } from '../model/timeline';
 import {
   pluralize,
   formatMemory,
-  describeOutput as outputWords,
+  describeOutput as describeOutput,
   formatSentence,
   formatDuration,
 } from '../model/format';
@@ -61,7 +61,7 @@ function ProcessDetails(props: PanelProps & TimelineProps): JSX.Element {
       {output !== '' && (
         <>
           <h3>Standard output</h3>
-          <code class="command">{outputWords(output)}</code>
+          <code class="command">{describeOutput(output)}</code>
         </>
       )}
       <Family {...props} />

@@ -9,7 +9,7 @@ import { element } from './element';
 export interface MachineStats {
   /** The total CPU demand of the node's active processes, in CPUs. */
   readonly load: number;
-  readonly computing: number;
+  readonly activeCount: number;
   /** The number of processes that run on this node but started on another node. */
   readonly guests: number;
   /** The number of processes that started on this node but run on another node. */
@@ -68,8 +68,8 @@ export class Machine {
       this.#memory.classList.toggle('short', Number(share) > 0.92);
     });
     if (isLarge)
-      this.#set('more', this.#refusal ?? moreOf(node, stats), (text) => (this.#more.textContent = text));
-    const label = `${node.name}, ${health.label || 'online'}, ${stats.computing} active on ${pluralize(node.cpus, 'CPU')}`;
+      this.#set('more', this.#refusal ?? detailsText(node, stats), (text) => (this.#more.textContent = text));
+    const label = `${node.name}, ${health.label || 'online'}, ${stats.activeCount} active on ${pluralize(node.cpus, 'CPU')}`;
     this.#set('label', label, () => {
       this.root.setAttribute('aria-label', label);
       this.plate.title = isLarge ? '' : label;
@@ -139,7 +139,7 @@ function loadText({ cpus }: NodeRow, { load }: MachineStats, isLarge: boolean): 
   return isLarge ? `${load.toFixed(1)} / ${cpus}` : load.toFixed(load >= 10 ? 0 : 1);
 }
 
-function moreOf({ memUsed, memTotal, idle }: NodeRow, { guests, remoteCount }: MachineStats): string {
+function detailsText({ memUsed, memTotal, idle }: NodeRow, { guests, remoteCount }: MachineStats): string {
   const gib = (mib: number): string => (mib / 1024).toFixed(mib < 10_240 ? 1 : 0);
   return [
     memTotal > 0 ? `${gib(memUsed)} of ${gib(memTotal)} GB` : '',

@@ -106,7 +106,7 @@ export class Stage {
       this.spots.set(node.id, { x, y });
       const facts = {
         load: loads.get(node.id) ?? 0,
-        computing: busy.get(node.id)?.length ?? 0,
+        activeCount: busy.get(node.id)?.length ?? 0,
         guests: remoteProcesses.filter((process) => process.node === node.id).length,
         remoteCount: remoteProcesses.filter(({ home }) => home === node.id).length,
       };
@@ -343,7 +343,7 @@ function renderBrick(brick: Brick, { color, process, processes }: Load, isFaint:
   const classes = Object.entries(flags).flatMap(([className, isSet]) => (isSet ? [className] : []));
   brick.setClasses([color, ...classes].join(' '));
   const hasText = brick.box.w >= 40 && brick.box.h >= 12;
-  brick.setText(hasText ? comm : '', hasText ? aboutOf(process, brick.box.w, view) : '');
+  brick.setText(hasText ? comm : '', hasText ? subtitleOf(process, brick.box.w, view) : '');
   return brick.label(`${comm} ${pid} on ${view.name(node)}`, pid === view.focus);
 }
 
@@ -352,7 +352,7 @@ function loadOf(process: ProcessRow, view: View): Load {
   return { key: pid, node, demand, process, processes: 1, color: view.color(home) };
 }
 
-function aboutOf({ pid, home, node }: ProcessRow, width: number, view: View): string {
+function subtitleOf({ pid, home, node }: ProcessRow, width: number, view: View): string {
   if (width < 118) return '';
   return home !== node && width >= 190 ? `from ${view.name(home)} · ${pid}` : String(pid);
 }

@@ -1,6 +1,6 @@
 // The thin arc that krgview's stage draws behind a migrating process, from the source node to the target.
 const SVG = 'http://www.w3.org/2000/svg';
-const SEEN_MS = 1_700;
+const TRAIL_DURATION_MS = 1_700;
 
 export interface Trail {
   readonly from: readonly [number, number];
@@ -31,5 +31,5 @@ export function drawTrail(layer: HTMLElement, { from: [x1, y1], to: [x2, y2], co
   });
   svg.append(path);
   layer.append(svg);
-  setTimeout(() => svg.remove(), SEEN_MS);
+  setTimeout(() => svg.remove(), TRAIL_DURATION_MS);
 }

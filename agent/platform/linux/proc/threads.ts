@@ -19,7 +19,7 @@ export interface ThreadTimes {
  * Returns the statistics of each thread of a process (see the kernel's sched-stats.rst). The result is empty
  * if the process has exited or the kernel keeps no statistics.
  */
-export function readRunTimes(stat: ProcStat): ThreadTimes[] {
+export function readAllThreadTimes(stat: ProcStat): ThreadTimes[] {
   const tids = stat.threads > 1 ? listTasks(stat.pid) : [stat.pid];
   return tids.map((tid) => readThreadTimes(stat.pid, tid)).filter((times) => times !== undefined);
 }

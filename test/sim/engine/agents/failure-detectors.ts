@@ -60,7 +60,7 @@ export class FailureDetectors {
     const update = (nodeId: number, bootEpoch: number, bootId: string): MemberUpdate => ({
       nodeId,
       status: 'alive',
-      generation: 0,
+      incarnation: 0,
       bootEpoch,
       bootId,
       by: nodeId,

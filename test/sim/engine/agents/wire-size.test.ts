@@ -80,7 +80,7 @@ const encodedGossip = (sent: readonly WireEntry[]): number =>
 const update = (nodeId: number): MemberUpdate => ({
   nodeId,
   status: 'suspect',
-  generation: 1,
+  incarnation: 1,
   bootEpoch: EPOCH,
   bootId: BOOT_ID,
   by: nodeId + 1_000,

@@ -174,7 +174,7 @@ test('enforces the limits on queued rumors and on migrations per process lifetim
       ...membership,
       rumors: [
         {
-          update: { nodeId: 2, status: 'dead', generation: 1, bootEpoch: 1, bootId: 'b', by: 1 },
+          update: { nodeId: 2, status: 'dead', incarnation: 1, bootEpoch: 1, bootId: 'b', by: 1 },
           transmits: 0,
         },
       ],

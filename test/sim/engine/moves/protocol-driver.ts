@@ -11,7 +11,7 @@ import type { InvariantChecker } from '../checks/invariants';
 import { Connections } from './connections';
 import type { Copies } from './copies';
 import { createProtocolNode, type ProtocolNode } from './protocol-node';
-import { ProtocolWork, type Job } from './protocol-work';
+import { ProtocolWork, type Operation } from './protocol-work';
 import type { Flow } from '../machines/flows';
 import { PROTOCOL_DUE } from '../event-kinds';
 import type { Migrations } from './migrations';
@@ -136,7 +136,7 @@ export class ProtocolDriver {
   }
 
   /** Handles the end of a timed operation, which has either completed or lost its connection. */
-  workEnded(job: Job, isPartitioned: boolean): void {
+  workEnded(job: Operation, isPartitioned: boolean): void {
     if (isPartitioned) this.work.failWork(job);
     else this.work.finishWork(job, this.node(job.node));
   }

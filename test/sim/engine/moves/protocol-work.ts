@@ -18,7 +18,7 @@ import type { World } from '../world';
 type WorkEffect = Exclude<ProtocolEffect, { kind: 'send' | 'persist' | 'moved' }>;
 type TimedEffect = Extract<WorkEffect, { tree: TreeRef }> & { readonly kind: Work };
 
-export interface Job {
+export interface Operation {
   readonly node: number;
   readonly generation: number;
   readonly effect: TimedEffect;
@@ -80,7 +80,7 @@ export class ProtocolWork {
    * Completes a timed operation and reports the result, unless the agent has crashed since the operation
    * began.
    */
-  finishWork(job: Job, protocolNode: ProtocolNode): void {
+  finishWork(job: Operation, protocolNode: ProtocolNode): void {
     const { node, effect } = job;
     const isAlive = this.isAlive(job);
     // If the agent crashed while writing the commit record, the record reaches the disk with probability 0.5.
@@ -103,7 +103,7 @@ export class ProtocolWork {
    */
   memorySent(flow: Flow, version: number): void {
     if (flow.version !== version) return;
-    const job = flow.owner as Job;
+    const job = flow.owner as Operation;
     this.flows.end(flow, this.world.nowUs);
     const isPartitioned =
       !this.world.machine(flow.to).up ||
@@ -113,7 +113,7 @@ export class ProtocolWork {
   }
 
   /** Reports that the dump failed because the images could not be sent. */
-  failWork(job: Job): void {
+  failWork(job: Operation): void {
     const { node, effect } = job;
     if (this.isAlive(job))
       this.done(node, {
@@ -130,7 +130,7 @@ export class ProtocolWork {
     for (const copy of this.copies.onNodeOf(pid, node)) if (copy.state === 'exited') this.copies.remove(copy);
   }
 
-  private isAlive({ node, generation }: Job): boolean {
+  private isAlive({ node, generation }: Operation): boolean {
     const agent = this.agent(node);
     return agent.up && agent.generation === generation;
   }
@@ -140,7 +140,7 @@ export class ProtocolWork {
     return this.failureRate > 0 && kind !== 'commit' && this.rng() < this.failureRate;
   }
 
-  private scheduleEnd(effect: TimedEffect, job: Job): void {
+  private scheduleEnd(effect: TimedEffect, job: Operation): void {
     const { world } = this;
     const later = (us: number): void => world.after(us, WORK, job.node, 0, job);
     switch (effect.kind) {

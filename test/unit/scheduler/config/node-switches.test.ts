@@ -25,7 +25,7 @@ function runWithSwitches(
   migratable = true,
 ): { driver: SchedulerDriver; migrated: number[] } {
   const driver = new SchedulerDriver(createScheduler({ ...CONFIG, switches: { ...ALL_OFF, ...switches } }));
-  driver.send({ kind: 'members', syncMembers: [{ nodeId: 2, status: 'alive' }] });
+  driver.send({ kind: 'members', members: [{ nodeId: 2, status: 'alive' }] });
   const decisions = [1, 2, 3].flatMap(() => [
     ...driver.receiveLoad(2, 0),
     ...driver.sampleSecond(
@@ -64,7 +64,7 @@ test('gives no local process to a work-stealing node with stay or lstay', () => 
   const report = { cpus: 1, speed: 1, runnable: 0, freeMemoryBytes: 2 ** 33 };
   const stolenPid = (switches: Partial<NodeSwitches>): number => {
     const driver = new SchedulerDriver(createScheduler({ ...CONFIG, switches: { ...ALL_OFF, ...switches } }));
-    driver.send({ kind: 'members', syncMembers: [{ nodeId: 2, status: 'alive' }] });
+    driver.send({ kind: 'members', members: [{ nodeId: 2, status: 'alive' }] });
     for (let second = 0; second < 3; second += 1)
       driver.sampleSecond([
         aProcess(LOCAL, longRunning),
@@ -129,7 +129,7 @@ test('advertises block, hides the load with quiet, and reports draining ahead of
 test('does not steal work with block or quiet', () => {
   const triesToSteal = (switches: Partial<NodeSwitches>): boolean => {
     const driver = new SchedulerDriver(createScheduler({ ...CONFIG, switches: { ...ALL_OFF, ...switches } }));
-    driver.send({ kind: 'members', syncMembers: [{ nodeId: 2, status: 'alive' }] });
+    driver.send({ kind: 'members', members: [{ nodeId: 2, status: 'alive' }] });
     return [
       driver.sampleSecond([]),
       driver.receiveLoad(2, 5, { exportAgeMs: 60_000 }),

@@ -31,9 +31,9 @@ test('picks every item about equally often', () => {
 test('includes dead members in the draw about every fifth round in a small cluster', () => {
   const rng = mulberry32(3);
   const cluster = members(['alive', 'alive', 'dead']);
-  let silent = 0;
-  for (let round = 0; round < 6_000; round += 1) if (choosePeers(cluster, 1, rng)[0] === 4) silent += 1;
-  expect(silent / 6_000).toBeCloseTo(1 / 15, 2);
+  let deadPicks = 0;
+  for (let round = 0; round < 6_000; round += 1) if (choosePeers(cluster, 1, rng)[0] === 4) deadPicks += 1;
+  expect(deadPicks / 6_000).toBeCloseTo(1 / 15, 2);
 });
 
 test('picks an unreachable member when none is alive, and no peer when there are no members', () => {

@@ -202,7 +202,7 @@ test('underestimates the age of a report by at most the network transit time, on
     fc.property(fc.array(hop, { maxLength: 60 }), (hops) => {
       const clocks = [0, 7_000, 100, 90_000, 3, 500]; // Clock offset of each node; all differ.
       const clock = (node: number, now: number): number => now + (clocks[node] ?? 0);
-      const boards = clocks.map((): LoadTable => new Map());
+      const loadTables = clocks.map((): LoadTable => new Map());
       const sampledAt = new Map<string, number>();
       const ownEntries = clocks.map((_, node) => anEntry(node + 1, { seq: 0, sampledAtMs: clock(node, 0) }));
       let now = 0;
@@ -213,15 +213,15 @@ test('underestimates the age of a report by at most the network transit time, on
         if (samples) ownEntries[from] = anEntry(from + 1, { seq: seq + 1, sampledAtMs: clock(from, now) });
         if (samples) sampledAt.set(`${from + 1} ${seq + 1}`, now);
         const sent = selectEntries(
-          boards[from] ?? new Map(),
+          loadTables[from] ?? new Map(),
           ownEntries[from],
           clock(from, now),
           DEFAULT_GOSSIP,
         );
         now += delayMs;
         transitMs += delayMs;
-        boards[to] = mergeLoadTable(boards[to] ?? new Map(), sent, to + 1, clock(to, now), DEFAULT_GOSSIP);
-        for (const entry of boards[to]?.values() ?? []) {
+        loadTables[to] = mergeLoadTable(loadTables[to] ?? new Map(), sent, to + 1, clock(to, now), DEFAULT_GOSSIP);
+        for (const entry of loadTables[to]?.values() ?? []) {
           const late = entry.sampledAtMs - clock(to, sampledAt.get(`${entry.nodeId} ${entry.seq}`) ?? 0);
           expect(late).toBeGreaterThanOrEqual(0);
           expect(late).toBeLessThanOrEqual(transitMs);

@@ -191,7 +191,7 @@ test('advertises an incoming process as reserved load until it is sampled or its
   const driver = driverWithLoad(0);
   const advertisedReserved = (): number | undefined =>
     [...findDecision(driver.send({ kind: 'gossip-due' }), 'gossip').entries][0]?.reserved;
-  driver.send({ kind: 'members', syncMembers: [{ nodeId: 2, status: 'alive' }] });
+  driver.send({ kind: 'members', members: [{ nodeId: 2, status: 'alive' }] });
   driver.send({ kind: 'arriving', pid: 9 });
   expect(advertisedReserved()).toBe(1);
   driver.send({ kind: 'arrived', pid: 9, ok: false });

@@ -41,7 +41,7 @@ const view = (...entries: readonly LoadEntry[]): TargetInput => ({
 });
 const fresh = (nodeId: number, entry: Partial<LoadEntry> = {}): LoadEntry =>
   anEntry(nodeId, { sampledAtMs: NOW, ...entry });
-const pids = (units: readonly DrainCandidate[]): number[] => units.map(({ pid }) => pid);
+const pids = (trees: readonly DrainCandidate[]): number[] => trees.map(({ pid }) => pid);
 const startMigrations = (
   state: DrainState,
   nodes: TargetInput,

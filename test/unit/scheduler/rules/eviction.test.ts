@@ -12,7 +12,7 @@ function node(config: Partial<SchedulerConfig> = {}): SchedulerDriver {
   const driver = new SchedulerDriver(createScheduler({ ...CONFIG, ...config }));
   driver.send({
     kind: 'members',
-    syncMembers: [2, 3, 4].map((nodeId) => ({ nodeId, status: 'alive' as const })),
+    members: [2, 3, 4].map((nodeId) => ({ nodeId, status: 'alive' as const })),
   });
   for (const peer of [2, 3, 4]) driver.receiveLoad(peer, 0);
   return driver;

@@ -12,7 +12,7 @@ function withPendingReservation(): { driver: SchedulerDriver; pid: number; id: n
   const driver = new SchedulerDriver(
     createScheduler({ ...CONFIG, policy: { ...CONFIG.policy, maxOutbound: 1, pull: false } }),
   );
-  driver.send({ kind: 'members', syncMembers: [{ nodeId: 2, status: 'alive' }] });
+  driver.send({ kind: 'members', members: [{ nodeId: 2, status: 'alive' }] });
   driver.sampleSecond(busyProcesses(3));
   driver.receiveLoad(2, 0);
   const { pid, id } = findDecision(driver.sampleSecond(busyProcesses(3)), 'reserve');

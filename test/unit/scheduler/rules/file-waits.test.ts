@@ -20,7 +20,7 @@ function decide(
   const driver = new SchedulerDriver(createScheduler({ ...CONFIG, ...config }));
   driver.send({
     kind: 'members',
-    syncMembers: [2, 3].map((nodeId) => ({ nodeId, status: 'alive' as const })),
+    members: [2, 3].map((nodeId) => ({ nodeId, status: 'alive' as const })),
   });
   for (const peer of [2, 3]) driver.receiveLoad(peer, 0);
   const sample = aProcess(GUEST, { load: 0.1, runnable: 0.1, fileWaitShare: 0.5, ...process });

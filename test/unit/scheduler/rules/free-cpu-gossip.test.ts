@@ -9,7 +9,7 @@ function node(count: number): SchedulerDriver {
   );
   driver.send({
     kind: 'members',
-    syncMembers: [2, 3, 4].map((nodeId) => ({ nodeId, status: 'alive' as const })),
+    members: [2, 3, 4].map((nodeId) => ({ nodeId, status: 'alive' as const })),
   });
   driver.sampleSecond(busyProcesses(count));
   driver.sampleSecond(busyProcesses(count));
@@ -21,7 +21,7 @@ test('sends a short message to 12 peers on becoming idle, and requests no reply'
   const peers = Array.from({ length: 20 }, (_, index) => index + 2);
   driver.send({
     kind: 'members',
-    syncMembers: peers.map((nodeId) => ({ nodeId, status: 'alive' as const })),
+    members: peers.map((nodeId) => ({ nodeId, status: 'alive' as const })),
   });
   for (const peer of peers) driver.receiveLoad(peer, 1);
   const gossip = findDecision(driver.sampleSecond([]), 'gossip');
@@ -85,7 +85,7 @@ test('announces the lower load when a process exits, before the next sample', ()
 
 test('tries to steal work immediately when an exit frees a CPU', () => {
   const driver = new SchedulerDriver(createScheduler(CONFIG));
-  driver.send({ kind: 'members', syncMembers: [{ nodeId: 2, status: 'alive' }] });
+  driver.send({ kind: 'members', members: [{ nodeId: 2, status: 'alive' }] });
   driver.sampleSecond(busyProcesses(1));
   driver.receiveLoad(2, 4, { exportAgeMs: 20_000 });
   expect(kindsOf(driver.send({ kind: 'ended', pid: 65_601 }, 300))).toContain('steal');

@@ -17,7 +17,7 @@ function overloadedDriver(
   );
   driver.send({
     kind: 'members',
-    syncMembers: peers.map((nodeId) => ({ nodeId, status: 'alive' as const })),
+    members: peers.map((nodeId) => ({ nodeId, status: 'alive' as const })),
   });
   for (let second = 0; second < 3; second += 1) driver.sampleSecond(busyProcesses(count));
   for (const peer of peers) driver.receiveLoad(peer, 0);

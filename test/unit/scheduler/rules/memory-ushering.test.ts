@@ -19,7 +19,7 @@ function decide(
   const driver = new SchedulerDriver(createScheduler(CONFIG));
   driver.send({
     kind: 'members',
-    syncMembers: free.map((_, index) => ({ nodeId: index + 2, status: 'alive' as const })),
+    members: free.map((_, index) => ({ nodeId: index + 2, status: 'alive' as const })),
   });
   free.forEach((freeMemoryBytes, index) => driver.receiveLoad(index + 2, 0, { freeMemoryBytes }));
   return {

@@ -18,7 +18,7 @@ function homeDriver(count: number, peers: readonly number[] = [2, 3, 4]): Schedu
   );
   driver.send({
     kind: 'members',
-    syncMembers: peers.map((nodeId) => ({ nodeId, status: 'alive' as const })),
+    members: peers.map((nodeId) => ({ nodeId, status: 'alive' as const })),
   });
   driver.sampleSecond(busyProcesses(count));
   for (const peer of peers) driver.receiveLoad(peer, 0);

@@ -14,7 +14,7 @@ function node(
   const driver = new SchedulerDriver(createScheduler({ ...CONFIG, policy: { ...CONFIG.policy, ...policy } }));
   driver.send({
     kind: 'members',
-    syncMembers: peers.map((nodeId) => ({ nodeId, status: 'alive' as const })),
+    members: peers.map((nodeId) => ({ nodeId, status: 'alive' as const })),
   });
   for (let second = 0; second < 3; second += 1) driver.sampleSecond(busyProcesses(count));
   return driver;
@@ -39,10 +39,10 @@ test.each<[string, number, object]>([
   ['the local node is busy', 1, overloadedReport],
   ['the peer has no eligible process', 0, { exportAgeMs: 0 }],
   ['the processes of the peer are too young to repay the cost', 0, { exportAgeMs: 20 }],
-])('sends no steal request when %s', (_, count, news) => {
+])('sends no steal request when %s', (_, count, peerReport) => {
   const driver = node(count);
   driver.now += 500;
-  expect(kindsOf(driver.receiveLoad(3, 5, news))).not.toContain('steal');
+  expect(kindsOf(driver.receiveLoad(3, 5, peerReport))).not.toContain('steal');
 });
 
 test('doubles the interval between steal requests after each refusal, up to four seconds', () => {

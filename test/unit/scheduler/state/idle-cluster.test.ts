@@ -6,7 +6,7 @@ import { CONFIG, SchedulerDriver, aNode } from '../fixtures';
 
 function cluster(): SchedulerDriver {
   const driver = new SchedulerDriver(createScheduler(CONFIG));
-  driver.send({ kind: 'members', syncMembers: [{ nodeId: 2, status: 'alive' }] });
+  driver.send({ kind: 'members', members: [{ nodeId: 2, status: 'alive' }] });
   driver.send({ kind: 'sample', node: aNode({ cpus: 2, runnable: 1 }), processes: [] });
   return driver;
 }

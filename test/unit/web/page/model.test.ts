@@ -52,18 +52,18 @@ describe('the cluster model', () => {
 
   test('gives stable colors to the home nodes with the most remote load in a large cluster', () => {
     const cluster = clusterOf(20);
-    const away = [9, 8, 7, 6, 5, 4, 3].map((home) => process(home, { home, node: 1, demand: home }));
-    expect([...cluster.colors(away).keys()]).toEqual([9, 8, 7, 6, 5, 4]);
-    const hue = cluster.colors(away).get(4);
-    expect([...cluster.colors(away.slice(1)).keys()]).toEqual([8, 7, 6, 5, 4, 3]);
-    expect(cluster.colors(away.slice(1)).get(4)).toBe(hue);
+    const remoteProcesses = [9, 8, 7, 6, 5, 4, 3].map((home) => process(home, { home, node: 1, demand: home }));
+    expect([...cluster.colors(remoteProcesses).keys()]).toEqual([9, 8, 7, 6, 5, 4]);
+    const hue = cluster.colors(remoteProcesses).get(4);
+    expect([...cluster.colors(remoteProcesses.slice(1)).keys()]).toEqual([8, 7, 6, 5, 4, 3]);
+    expect(cluster.colors(remoteProcesses.slice(1)).get(4)).toBe(hue);
   });
 
   test('computes the totals for the summary line', () => {
     const nodes = [node(1, { load: 8 }), node(2), node(3, { state: 'dead' })];
     const processes = [process(1), process(2, { node: 2 }), process(3, { demand: 0 })];
     expect(computeTotals(nodes, processes)).toEqual({
-      computing: 2,
+      activeCount: 2,
       remoteCount: 1,
       usedCpus: 4,
       cpus: 8,

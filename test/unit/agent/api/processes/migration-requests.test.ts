@@ -7,7 +7,7 @@ import { refusalLike } from '../../../../helpers/refusal-matchers';
 
 const REMOTE_PID = 65_600; // home n1; runs on n2 with one child
 const CHILD_PID = 65_601;
-const BORN_IN_GUEST_PID = 100_000; // Forked on n1 by a guest (a migrated process) that has since left n1.
+const FORKED_BY_GUEST_PID = 100_000; // Forked on n1 by a guest (a migrated process) that has since left n1.
 const OTHER_HOME_PID = 131_100; // home n2
 
 /**
@@ -92,8 +92,8 @@ test('refuses the child of a remote tree using only the records of the home node
 });
 
 test('queries all nodes for a process that a guest forked here before leaving', async () => {
-  expect(await migrate(BORN_IN_GUEST_PID)).toEqual({
+  expect(await migrate(FORKED_BY_GUEST_PID)).toEqual({
     callees: ['everybody'],
-    refusal: refusalLike('part-of-tree', BORN_IN_GUEST_PID, REMOTE_PID),
+    refusal: refusalLike('part-of-tree', FORKED_BY_GUEST_PID, REMOTE_PID),
   });
 });

@@ -36,7 +36,7 @@ beforeAll(async () => {
     ({ uid }) => [
       {
         service: methodsOf('Local') as unknown as ServiceDefinition,
-        createPeerHandlers: guardRootOnly(handlers, uid),
+        handlers: guardRootOnly(handlers, uid),
       },
     ],
     path,

@@ -26,18 +26,18 @@ function createSlowService(): {
   };
   const offer = {
     service: { History: { responseSerialize } },
-    createPeerHandlers: { History: handle },
+    handlers: { History: handle },
   } as unknown as ServiceBinding;
   return { offer, counts };
 }
 
 /** Sends all requests concurrently and resolves with the replies. */
 function callConcurrently(
-  { createPeerHandlers }: ServiceBinding,
+  { handlers }: ServiceBinding,
   requests: readonly object[],
   cancelled = false,
 ): Promise<object[]> {
-  const handle = createPeerHandlers['History'] as unknown as Handler;
+  const handle = handlers['History'] as unknown as Handler;
   return Promise.all(
     requests.map(
       (request) =>
@@ -82,7 +82,7 @@ test('fails only the request whose handler throws, and continues with the queue'
   };
   const service = { History: { responseSerialize: () => Buffer.alloc(0) } };
   const limited = limitExpensiveCalls(
-    { service, createPeerHandlers: { History: handle } } as unknown as ServiceBinding,
+    { service, handlers: { History: handle } } as unknown as ServiceBinding,
     1,
   );
   expect(

@@ -97,9 +97,9 @@ test('ignores migration entries that are not from the home node, and caps the pr
 test('starts a subscriber with the newest log entries of all nodes, in time order', () => {
   const merger = createTwoNodeCluster();
   for (const node of [1, 2]) {
-    const entries = Array.from({ length: 200 }, (_, processOn) => ({
+    const entries = Array.from({ length: 200 }, (_, at) => ({
       node,
-      timeMs: 10 * processOn + node,
+      timeMs: 10 * at + node,
       text: 'entry',
     }));
     merger.applyUpdate(node, { ...EMPTY_CHANGE, isSnapshot: true, entries }, 0);

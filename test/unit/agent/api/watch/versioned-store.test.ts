@@ -70,13 +70,13 @@ test('sends a slow subscriber the latest state in a single update', () => {
 test('sends a new snapshot to a subscriber that missed thousands of removals', () => {
   const store = new VersionedStore(isProcessChangeSignificant);
   store.setProcess(row(1), 0);
-  const heard = store.version;
+  const lastSeenVersion = store.version;
   for (let pid = 10; pid < 6000; pid++) {
     store.setProcess(row(pid), 0);
     store.removeProcess(pid);
   }
-  expect(store.changesSince(heard)).toMatchObject({ isSnapshot: true, removedPids: [] });
-  expect(pidsOf(store.changesSince(heard))).toEqual([1]);
+  expect(store.changesSince(lastSeenVersion)).toMatchObject({ isSnapshot: true, removedPids: [] });
+  expect(pidsOf(store.changesSince(lastSeenVersion))).toEqual([1]);
   expect(store.changesSince(store.version - 2)).toMatchObject({ isSnapshot: false, removedPids: [5999] });
 });
 

@@ -19,7 +19,7 @@ afterAll(() => scratch.remove());
 
 interface Scenario {
   readonly existingFiles?: Readonly<Record<string, object>>;
-  readonly mostBytes?: number;
+  readonly maxBytes?: number;
   readonly mayWrite?: (path: string) => boolean;
   readonly run?: () => Promise<void>;
 }
@@ -30,7 +30,7 @@ interface Scenario {
  */
 async function checkpointFiles({
   existingFiles = { '/a/base': {} },
-  mostBytes: maxBytes = Infinity,
+  maxBytes = Infinity,
   mayWrite,
   run = () => Promise.resolve(),
 }: Scenario): Promise<ReadWriteSnapshot> {
@@ -75,7 +75,7 @@ test.each<[string, Scenario]>([
     "not a regular file that the job's user may read and write",
     { existingFiles: { '/a/base': { mayWrite: false } } },
   ],
-  ['not enough space for the copies: it is full', { mostBytes: 4095 }],
+  ['not enough space for the copies: it is full', { maxBytes: 4095 }],
   ['copying failed: no disk', { run: () => Promise.reject(new Error('no disk')) }],
 ])('takes the checkpoint without file copies and records the reason: %s', async (why, scenario) => {
   const { copied, skipReason } = await checkpointFiles(scenario);

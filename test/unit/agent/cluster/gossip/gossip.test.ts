@@ -47,7 +47,7 @@ describe('failure detector messages', () => {
     {
       nodeId: 3,
       status: 'suspect' as const,
-      generation: 4,
+      incarnation: 4,
       bootEpoch: 1_795_000_000,
       bootId: BOOT_ID,
       by: 2,
@@ -63,7 +63,7 @@ describe('failure detector messages', () => {
     {
       kind: 'sync',
       wantsReply: true,
-      members: [...updates, { nodeId: 4, status: 'left', generation: 0, bootEpoch: 0, bootId: '', by: 4 }],
+      members: [...updates, { nodeId: 4, status: 'left', incarnation: 0, bootEpoch: 0, bootId: '', by: 4 }],
     },
   ];
 
@@ -310,13 +310,13 @@ describe('journal entries', () => {
 
   test('logs only the arrival of a starting node, and omits a refuted suspicion', () => {
     const { detector, sent } = createDetector();
-    const receiveStatus = (status: 'alive' | 'dead' | 'suspect', generation: number): void =>
+    const receiveStatus = (status: 'alive' | 'dead' | 'suspect', incarnation: number): void =>
       detector.step({
         kind: 'message',
         from: 3,
         message: {
           kind: 'rumors',
-          updates: [{ nodeId: 3, status, generation, bootId: '', bootEpoch: 1, by: 2 }],
+          updates: [{ nodeId: 3, status, incarnation, bootId: '', bootEpoch: 1, by: 2 }],
         },
       });
     receiveStatus('dead', 0);
@@ -338,7 +338,7 @@ describe('journal entries', () => {
   test('rate-limits entries about a member that keeps announcing restarts', () => {
     const { detector, sent } = createDetector();
     detector.onConnected(3);
-    const update = { nodeId: 3, status: 'alive', generation: 0, bootId: '', by: 3 } as const;
+    const update = { nodeId: 3, status: 'alive', incarnation: 0, bootId: '', by: 3 } as const;
     for (let bootEpoch = 1; bootEpoch < 500; bootEpoch += 1)
       detector.step({
         kind: 'message',

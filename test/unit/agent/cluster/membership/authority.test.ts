@@ -57,7 +57,7 @@ const createToken = (authority: Authority, once = false): string => {
   return parseToken(created.ok ? created.value : '')?.id ?? '';
 };
 const claim = (machine: number): AdmissionClaim => ({
-  tasks: false,
+  isRootless: false,
   requestPem: requests[machine] ?? '',
   name: `m${machine}`,
   address: `10.0.1.${machine}`,
@@ -131,10 +131,10 @@ test('admits only rootless agents with a user token, and keeps that role on rene
   const userToken = parseToken(created.ok ? created.value : '')?.id ?? '';
   expect(authority.tokens.list(now.getTime())).toMatchObject([{ uid: 1000 }]);
   expect(await admitMachine(authority, userToken, 0)).toMatch(refusalText('token-for-rootless', 1000));
-  expect(await admitMachine(authority, createToken(authority), 0, { tasks: true })).toMatch(
+  expect(await admitMachine(authority, createToken(authority), 0, { isRootless: true })).toMatch(
     refusalText('token-not-for-rootless'),
   );
-  expect(await admitMachine(authority, userToken, 0, { tasks: true })).toBe(2);
+  expect(await admitMachine(authority, userToken, 0, { isRootless: true })).toBe(2);
   expect(roster.nodes).toMatchObject([{ id: 2, name: 'm0', owner }]);
   const renewed = await authority.renew(2, requests[1] ?? '', new Date(now.getTime() + 1000));
   expect(renewed.ok && new X509Certificate(renewed.value).subject).toBe('CN=krg-tasks-2-1000-100');
@@ -148,7 +148,7 @@ test('admits an untrusted node with an untrusted token, and keeps that role on r
   const created = authority.tokens.create(1, false, now.getTime(), undefined, true);
   const untrustedToken = parseToken(created.ok ? created.value : '')?.id ?? '';
   expect(authority.tokens.list(now.getTime())).toMatchObject([{ uid: 0, untrusted: true }]);
-  expect(await admitMachine(authority, untrustedToken, 0, { tasks: true })).toMatch(
+  expect(await admitMachine(authority, untrustedToken, 0, { isRootless: true })).toMatch(
     refusalText('token-not-for-rootless'),
   );
   expect(await admitMachine(authority, untrustedToken, 0)).toBe(2);
@@ -167,7 +167,7 @@ test('admits at most four rootless agents per token, because each uses up an ID'
   const token = parseToken(created.ok ? created.value : '')?.id ?? '';
   const join = (machine: number): Promise<number | string> =>
     admitMachine(authority, token, machine, {
-      tasks: true,
+      isRootless: true,
       name: `x${roster.lastId}`,
       port: 8000 + roster.lastId,
     });

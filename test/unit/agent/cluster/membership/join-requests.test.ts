@@ -74,7 +74,7 @@ beforeAll(async () => {
     key: Buffer.from(ownKeys.keyPem),
   };
   server = new JoinServer(agent, authority, joinRequests, tls, () => undefined);
-  await act('allow');
+  await runAction('allow');
   await server.syncPort();
 });
 afterAll(() => {
@@ -86,7 +86,7 @@ afterAll(() => {
  * Runs a `krgadm netboot` action as root. Returns the error message, or the approved machine's node ID (0 if
  * the reply lists no machine).
  */
-async function act(action: string, approvalCode = '', remember = false): Promise<string | number> {
+async function runAction(action: string, approvalCode = '', remember = false): Promise<string | number> {
   const request: PendingJoinsRequest__Output = {
     action,
     approvalCode,
@@ -116,7 +116,7 @@ interface PendingJoin {
  * Requests to join as a machine with an empty disk. All such machines are really the test machine, so they
  * share one MAC address and product UUID.
  */
-async function ask(
+async function startJoin(
   name: string,
   setTime?: (timeMs: number) => void,
   { at: targetPort = port, authority = fingerprintOf(caPem).toString('base64url') } = {},
@@ -142,19 +142,19 @@ async function ask(
 }
 
 test('refuses a machine that claims to be a live node, and restores its ID once that node is down', async () => {
-  const first = await ask('m1');
-  expect(await act('approve', first.number)).toBe(2);
+  const first = await startJoin('m1');
+  expect(await runAction('approve', first.number)).toBe(2);
   expect(await first.completion).toMatchObject({
     ok: true,
     value: { id: 2, name: 'm1', address: '10.0.0.9' },
   });
   alive.add(2);
-  const again = await ask('m1');
-  expect(await act('approve', again.number)).toMatch(
+  const again = await startJoin('m1');
+  expect(await runAction('approve', again.number)).toMatch(
     refusalText('machine-already-online', 'm1', 'node 2', `deny ${again.number}`),
   );
   alive.delete(2);
-  expect(await act('approve', again.number)).toBe(2);
+  expect(await runAction('approve', again.number)).toBe(2);
   expect(await again.completion).toMatchObject({ ok: true, value: { id: 2 } });
 });
 
@@ -187,12 +187,12 @@ test('admits no more machines than a bulk approval allows, despite a flood of re
     await joinRequests.approvePending();
   }
   expect(agent.peers.members.length - before).toBe(5);
-  await act('deny');
+  await runAction('deny');
 });
 
 test('keeps the IDs of machines that return with swapped addresses', async () => {
   const joinAndApprove = async (product: string, address: string): Promise<string | number> =>
-    act('approve', await submitRequest(product, `pc-${product}`, address));
+    runAction('approve', await submitRequest(product, `pc-${product}`, address));
   const [first, second] = [await joinAndApprove('x', '10.0.1.1'), await joinAndApprove('y', '10.0.1.2')];
   expect([await joinAndApprove('x', '10.0.1.2'), await joinAndApprove('y', '10.0.1.1')]).toEqual([
     first,
@@ -250,7 +250,7 @@ describe('a remembered machine', () => {
   test('is admitted by its key, while an impostor with its public details is not', async () => {
     const machine = await claimIdentity('sealed');
     expect(machine.first.sealedKey).toBe('');
-    id = Number(await act('approve', machine.first.approvalCode, true));
+    id = Number(await runAction('approve', machine.first.approvalCode, true));
 
     const [again, impostor] = [await claimIdentity('sealed anew'), await claimIdentity()];
     expect(impostor.first.sealedKey).toBe('sealed');
@@ -260,7 +260,7 @@ describe('a remembered machine', () => {
     await again.prove(again.sign(ownKeys));
     expect(await again.joined).toBe(id);
     expect((await claimIdentity()).first.sealedKey).toBe('sealed anew');
-    await act('deny');
+    await runAction('deny');
   });
 
   test('waits until its previous node is down, and needs approval again once root forgets or denies it', async () => {
@@ -277,22 +277,22 @@ describe('a remembered machine', () => {
     expect(await returning.joined).toBe(id);
 
     const forgotten = await rejoinEarly();
-    await act('forget', String(id));
+    await runAction('forget', String(id));
     await joinRequests.approvePending();
     expect(await isWaiting(forgotten)).toBe(true);
-    expect(await act('approve', forgotten.first.approvalCode, true)).toBe(id);
+    expect(await runAction('approve', forgotten.first.approvalCode, true)).toBe(id);
 
     // Denying an unproven claim must not make the cluster forget the real machine.
-    await act('deny', (await claimIdentity()).first.approvalCode);
+    await runAction('deny', (await claimIdentity()).first.approvalCode);
     expect((await claimIdentity()).first.sealedKey).toBe('sealed last');
-    await act('deny', (await rejoinEarly()).first.approvalCode);
+    await runAction('deny', (await rejoinEarly()).first.approvalCode);
     expect((await claimIdentity()).first.sealedKey).toBe('');
-    await act('deny');
+    await runAction('deny');
   });
 });
 
 test('sends no request to another cluster or to a node other than the first', async () => {
-  expect(await (await ask('m4', undefined, { authority: 'A'.repeat(43) })).completion).toMatchObject({
+  expect(await (await startJoin('m4', undefined, { authority: 'A'.repeat(43) })).completion).toMatchObject({
     error: {
       message: refusal('wrong-cluster', { host: '127.0.0.1', port, source: '--authority' }).message,
     },
@@ -314,7 +314,7 @@ test('sends no request to another cluster or to a node other than the first', as
     () => undefined,
   );
   await other.syncPort();
-  expect(await (await ask('m4', undefined, { at })).completion).toMatchObject({
+  expect(await (await startJoin('m4', undefined, { at })).completion).toMatchObject({
     error: refusalLike('join-request-not-sent'),
   });
   expect(serve).not.toHaveBeenCalled();
@@ -326,13 +326,13 @@ test('sets a clock that is years behind from the cluster, only if permitted', as
   const setTimes: number[] = [];
   const clock = jest.spyOn(Date, 'now').mockReturnValue(now - 3 * YEAR_MS);
   try {
-    expect(await (await ask('m2')).completion).toMatchObject({
+    expect(await (await startJoin('m2')).completion).toMatchObject({
       error: {
         message: expect.stringMatching(/^this machine's clock reads .* add `--set-clock`\.$/) as string,
       },
     });
-    const machine = await ask('m2', (timeMs) => setTimes.push(timeMs));
-    await act('deny', machine.number);
+    const machine = await startJoin('m2', (timeMs) => setTimes.push(timeMs));
+    await runAction('deny', machine.number);
     expect(await machine.completion).toMatchObject({
       error: refusalLike('join-request-denied'),
     });
@@ -346,18 +346,18 @@ test('sets a clock that is years behind from the cluster, only if permitted', as
 test('remembers across agent restarts whether join requests are allowed', async () => {
   const restarted = (): boolean => new JoinRequests(agent, {} as Authority, () => undefined).isAllowed;
   expect(restarted()).toBe(true);
-  const waiting = await ask('m3');
-  await act('forbid');
+  const waiting = await startJoin('m3');
+  await runAction('forbid');
   expect(restarted()).toBe(false);
   expect(await waiting.completion).toMatchObject({ ok: false });
-  expect(await (await ask('m3')).completion).toMatchObject({ error: { message: JOIN_DISABLED_MESSAGE } });
+  expect(await (await startJoin('m3')).completion).toMatchObject({ error: { message: JOIN_DISABLED_MESSAGE } });
 });
 
 test('gives each waiting request a unique code, and lets no address crowd out the others', () => {
   let counter = 0;
   const list = new WaitingList<{ address: string }>(() => (counter += 1) % 70); // the generator repeats codes
   const paths = Array.from({ length: 59 }, (_, count) => list.add({ address: `a${count}` }));
-  expect(new Set(paths.map((place) => place?.number)).size).toBe(59);
+  expect(new Set(paths.map((place) => place?.approvalCode)).size).toBe(59);
   list.add({ address: 'a7' });
   expect(list.add({ address: 'new' })?.evicted).toEqual({ address: 'a7' });
   expect(list.add({ address: 'newer' })).toBeUndefined();

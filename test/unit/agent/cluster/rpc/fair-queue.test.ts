@@ -22,8 +22,8 @@ test('delivers simultaneously ready replies one at a time', async () => {
   const ready: (() => void)[] = [];
   const delivered: number[] = [];
   const queueCallback = (_call: unknown, callback: () => void): void => void ready.push(callback);
-  const createPeerHandlers = { List: queueCallback } as unknown as UntypedServiceImplementation;
-  const { List } = guardHandlers({ service: {}, createPeerHandlers }, 'a') as unknown as Record<
+  const handlers = { List: queueCallback } as unknown as UntypedServiceImplementation;
+  const { List } = guardHandlers({ service: {}, handlers }, 'a') as unknown as Record<
     string,
     typeof queueCallback
   >;

@@ -23,11 +23,11 @@ test('refuses a request over the budget for both unary and streaming methods', (
   const method = { requestStream: false, requestDeserialize: () => ({}) };
   const offer = {
     service: { Watch: method },
-    createPeerHandlers: { Watch: () => undefined },
+    handlers: { Watch: () => undefined },
   } as unknown as ServiceBinding;
-  const { service, createPeerHandlers } = new RequestBudget().withRateLimit(offer, 1000);
+  const { service, handlers } = new RequestBudget().withRateLimit(offer, 1000);
   const request = service['Watch']?.requestDeserialize(Buffer.alloc(5 << 20)) as unknown;
-  const handle = createPeerHandlers['Watch'] as unknown as (
+  const handle = handlers['Watch'] as unknown as (
     call: object,
     callback?: (error: object) => void,
   ) => void;

@@ -15,7 +15,7 @@ let rpcServer: RpcServer, listener: Server, client: PeerClient, socket: Socket;
 let onAwait: () => void;
 
 beforeEach(async () => {
-  const createPeerHandlers = {
+  const handlers = {
     AwaitExit: () => onAwait(),
     Drain: (stream: Readable) =>
       stream.on('data', () => {
@@ -23,7 +23,7 @@ beforeEach(async () => {
       }),
     Roster: (_call: unknown, callback: (error: null, reply: object) => void) => callback(null, {}),
   };
-  rpcServer = new RpcServer([{ service: krg.Peer.service, createPeerHandlers }], [], {
+  rpcServer = new RpcServer([{ service: krg.Peer.service, handlers }], [], {
     error: () => undefined,
   } as unknown as Logger);
   listener = createServer((connection) => {

@@ -102,7 +102,7 @@ test('keeps only SWIM rumors about the sender, and plausible rumors that the rec
   const update = (nodeId: number, overrides: Partial<MemberUpdate> = {}): MemberUpdate => ({
     nodeId,
     status: 'dead',
-    generation: 1,
+    incarnation: 1,
     bootEpoch: 7,
     bootId: '',
     by: 5,
@@ -113,7 +113,7 @@ test('keeps only SWIM rumors about the sender, and plausible rumors that the rec
     update(3),
     update(1),
     update(1, { bootEpoch: 8 }),
-    update(1, { generation: 2 ** 31 }),
+    update(1, { incarnation: 2 ** 31 }),
   ];
   const self = { id: 1, epoch: 7 };
   const refutable = update(1, { status: 'left' });
@@ -130,7 +130,7 @@ test('keeps only SWIM rumors about the sender, and plausible rumors that the rec
   const before = createMembership(DEFAULT_MEMBERSHIP, { nodeId: 1, bootEpoch: 7, bootId: 'x' }, 0);
   const message = filterMembershipMessage(5, self, { kind: 'rumors', updates });
   const { state } = membershipStep(before, { kind: 'message', from: 5, message }, 1, () => 0.5);
-  expect(selfUpdate(state)).toMatchObject({ status: 'alive', generation: 2 });
+  expect(selfUpdate(state)).toMatchObject({ status: 'alive', incarnation: 2 });
   // A degraded node receives no work, so the sender could otherwise keep this node idle at will.
   expect(isDegraded(state)).toBe(false);
 });

@@ -18,55 +18,55 @@ const node = (
   ...(isUntrusted ? { isUntrusted } : {}),
 });
 const nodes = [node(1), node(2), node(3, true), node(4, true)];
-const pidBornOn = (home: number): number => (home << 16) + 100;
+const pidWithHome = (home: number): number => (home << 16) + 100;
 const [trustedNode, untrustedNode] = [nodes[0]!, nodes[2]!];
 
 test('excludes untrusted nodes from automatic migration only for processes owned by root', () => {
   const sets = { allow: [2, 3], deny: [5] };
   expect(
-    applyUntrustedRestrictions(sets, { nodes, self: trustedNode }, { pid: pidBornOn(1), isRootOwned: true }),
+    applyUntrustedRestrictions(sets, { nodes, self: trustedNode }, { pid: pidWithHome(1), isRootOwned: true }),
   ).toEqual({
     allow: [2, 3],
     deny: [5, 3, 4],
   });
   expect(
-    applyUntrustedRestrictions(sets, { nodes, self: trustedNode }, { pid: pidBornOn(1), isRootOwned: false }),
+    applyUntrustedRestrictions(sets, { nodes, self: trustedNode }, { pid: pidWithHome(1), isRootOwned: false }),
   ).toEqual(sets);
   expect(
     applyUntrustedRestrictions(
       {},
       { nodes: [trustedNode], self: trustedNode },
-      { pid: pidBornOn(1), isRootOwned: true },
+      { pid: pidWithHome(1), isRootOwned: true },
     ),
   ).toEqual({});
 });
 
 test('lets a guest leave an untrusted node only for its home, and keeps local processes in place', () => {
   expect(
-    applyUntrustedRestrictions({}, { nodes, self: untrustedNode }, { pid: pidBornOn(1), isRootOwned: false }),
+    applyUntrustedRestrictions({}, { nodes, self: untrustedNode }, { pid: pidWithHome(1), isRootOwned: false }),
   ).toEqual({
     allow: [3, 1],
   });
   expect(
-    applyUntrustedRestrictions({}, { nodes, self: untrustedNode }, { pid: pidBornOn(3), isRootOwned: false }),
+    applyUntrustedRestrictions({}, { nodes, self: untrustedNode }, { pid: pidWithHome(3), isRootOwned: false }),
   ).toEqual({ allow: [3] });
 });
 
 test('refuses a forbidden target with the matching refusal code', () => {
-  const refusalMessage = (
+  const refusalFor = (
     self: typeof trustedNode,
     target: typeof trustedNode,
-    isRoots: boolean,
-  ): Refusal | undefined => untrustedTargetRefusal({ self }, target, isRoots);
-  expect(refusalMessage(trustedNode, untrustedNode, true)).toEqual(
+    isRootOwned: boolean,
+  ): Refusal | undefined => untrustedTargetRefusal({ self }, target, isRootOwned);
+  expect(refusalFor(trustedNode, untrustedNode, true)).toEqual(
     refusalLike('root-on-untrusted-node', 'n3'),
   );
-  expect(refusalMessage(untrustedNode, trustedNode, false)).toEqual(
+  expect(refusalFor(untrustedNode, trustedNode, false)).toEqual(
     refusalLike('source-untrusted', 'n3', 'n1'),
   );
   expect([
-    refusalMessage(trustedNode, untrustedNode, false),
-    refusalMessage(trustedNode, nodes[1]!, true),
-    refusalMessage(untrustedNode, untrustedNode, true),
+    refusalFor(trustedNode, untrustedNode, false),
+    refusalFor(trustedNode, nodes[1]!, true),
+    refusalFor(untrustedNode, untrustedNode, true),
   ]).toEqual([undefined, undefined, undefined]);
 });

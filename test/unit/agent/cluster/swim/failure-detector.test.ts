@@ -91,7 +91,7 @@ describe('probing', () => {
 
   test('puts a suspicion first among the updates sent to the suspect', () => {
     const driver = new DetectorDriver(12);
-    driver.receive(3, rumor(...[4, 5, 6, 7, 8, 9, 10, 11, 12].map((id) => anUpdate(id, { generation: 1 }))));
+    driver.receive(3, rumor(...[4, 5, 6, 7, 8, 9, 10, 11, 12].map((id) => anUpdate(id, { incarnation: 1 }))));
     driver.clearEffects();
     driver.receive(3, rumor(anUpdate(2, { status: 'suspect', by: 3 })));
     driver.receive(2, { kind: 'ping', seq: 7, updates: [] });

@@ -17,7 +17,7 @@ import { createMembership, type MembershipState } from '../../../../../agent/clu
 export const anUpdate = (nodeId: number, update: Partial<MemberUpdate> = {}): MemberUpdate => ({
   nodeId,
   status: 'alive',
-  generation: 0,
+  incarnation: 0,
   bootEpoch: 1,
   bootId: `boot-${nodeId}`,
   by: nodeId,
@@ -33,7 +33,7 @@ export const statuses: readonly MemberStatus[] = ['alive', 'suspect', 'dead', 'l
 export const arbitraryUpdate = fc
   .record({
     status: fc.constantFrom(...statuses),
-    generation: fc.nat(2),
+    incarnation: fc.nat(2),
     bootEpoch: fc.nat(2),
     by: fc.integer({ min: 1, max: 3 }),
   })

@@ -17,7 +17,7 @@ const updates = fc.array(
     .record({
       nodeId: fc.integer({ min: 1, max: 300 }),
       status: fc.constantFrom(...statuses),
-      generation: fc.nat(9),
+      incarnation: fc.nat(9),
     })
     .map(({ nodeId, ...rest }) => anUpdate(nodeId, rest)),
   { maxLength: 60 },

@@ -14,12 +14,12 @@ const rumor = (...updates: MemberUpdate[]): { kind: 'rumors'; updates: MemberUpd
 test('refutes a suspicion of itself immediately with a higher incarnation, and becomes degraded', () => {
   const driver = new DetectorDriver(4);
   driver.receive(2, rumor(anUpdate(1, { status: 'suspect', by: 2 })));
-  expect(selfUpdate(driver.state)).toMatchObject({ status: 'alive', generation: 1 });
-  expect(driver.sent('rumors')[0]?.updates[0]).toMatchObject({ nodeId: 1, status: 'alive', generation: 1 });
+  expect(selfUpdate(driver.state)).toMatchObject({ status: 'alive', incarnation: 1 });
+  expect(driver.sent('rumors')[0]?.updates[0]).toMatchObject({ nodeId: 1, status: 'alive', incarnation: 1 });
   expect(isDegraded(driver.state)).toBe(true);
   // about the old incarnation, so already refuted
   driver.receive(2, rumor(anUpdate(1, { status: 'dead', by: 2 })));
-  expect(selfUpdate(driver.state).generation).toBe(1);
+  expect(selfUpdate(driver.state).incarnation).toBe(1);
 });
 
 test('corrects a peer directly if the peer repeats a long-refuted accusation', () => {
@@ -37,15 +37,15 @@ test('corrects a peer directly if the peer repeats a long-refuted accusation', (
 
 test('refutes a leave message from its previous run, even one with a higher epoch', () => {
   const driver = new DetectorDriver(4);
-  driver.receive(2, rumor(anUpdate(1, { status: 'left', bootEpoch: 77, generation: 3 })));
-  expect(selfUpdate(driver.state)).toMatchObject({ status: 'alive', bootEpoch: 77, generation: 4 });
+  driver.receive(2, rumor(anUpdate(1, { status: 'left', bootEpoch: 77, incarnation: 3 })));
+  expect(selfUpdate(driver.state)).toMatchObject({ status: 'alive', bootEpoch: 77, incarnation: 4 });
   expect(isDegraded(driver.state)).toBe(false);
 });
 
 test('starts a new epoch when the incarnation number would overflow', () => {
   const driver = new DetectorDriver(4);
-  driver.receive(2, rumor(anUpdate(1, { status: 'left', bootEpoch: 77, generation: 2 ** 32 - 1 })));
-  expect(selfUpdate(driver.state)).toMatchObject({ status: 'alive', bootEpoch: 78, generation: 0 });
+  driver.receive(2, rumor(anUpdate(1, { status: 'left', bootEpoch: 77, incarnation: 2 ** 32 - 1 })));
+  expect(selfUpdate(driver.state)).toMatchObject({ status: 'alive', bootEpoch: 78, incarnation: 0 });
 });
 
 test('declares a suspect dead after the timeout, and revives it on a late refutation', () => {
@@ -58,7 +58,7 @@ test('declares a suspect dead after the timeout, and revives it on a late refuta
   expect(driver.changes().at(-1)?.reason).toMatch(
     /^node 2 did not refute the suspicion of nodes? [13, and]+ within 1\.\d s$/,
   );
-  driver.receive(2, rumor(anUpdate(2, { generation: 1 })));
+  driver.receive(2, rumor(anUpdate(2, { incarnation: 1 })));
   expect(driver.changes().at(-1)).toMatchObject({
     nodeId: 2,
     status: 'alive',
@@ -88,7 +88,7 @@ test('pings a suspect once more before declaring it dead, in case its refutation
   expect(driver.sent('ping').filter(({ to }) => to === 2)).toMatchObject([
     { updates: [{ nodeId: 2, status: 'suspect' }] },
   ]);
-  driver.receive(2, rumor(anUpdate(2, { generation: 1 })));
+  driver.receive(2, rumor(anUpdate(2, { incarnation: 1 })));
   driver.advance(500);
   expect(statusOf(driver.state, 2)).toBe('alive');
 });
@@ -130,10 +130,10 @@ test('ignores invalid updates in a message', () => {
   driver.receive(
     2,
     rumor(
-      anUpdate(2, { generation: Number.NaN }),
+      anUpdate(2, { incarnation: Number.NaN }),
       anUpdate(1e9),
       anUpdate(3, { status: 'gone' as 'dead' }),
-      anUpdate(3, { generation: 1 }),
+      anUpdate(3, { incarnation: 1 }),
     ),
   );
   expect([driver.changes(), driver.state.table.counts]).toEqual([

@@ -5,8 +5,8 @@ import type { MemberUpdate } from '../../../../../agent/cluster/swim/messages';
 import { comparePrecedence, isValidUpdate } from '../../../../../agent/cluster/swim/precedence';
 import { anUpdate, arbitraryUpdate, statuses } from './fixtures';
 
-const describeUpdate = ({ status, generation, bootEpoch }: MemberUpdate): string =>
-  `${bootEpoch}.${generation} ${status}`;
+const describeUpdate = ({ status, incarnation, bootEpoch }: MemberUpdate): string =>
+  `${bootEpoch}.${incarnation} ${status}`;
 
 test('is antisymmetric, and ties only for equivalent updates', () => {
   fc.assert(
@@ -29,8 +29,8 @@ test('is transitive', () => {
 test('orders updates by epoch, then incarnation, then status', () => {
   const ordered = [
     ...statuses.map((status) => anUpdate(2, { status })),
-    anUpdate(2, { generation: 1 }),
-    anUpdate(2, { generation: 1, status: 'dead' }),
+    anUpdate(2, { incarnation: 1 }),
+    anUpdate(2, { incarnation: 1, status: 'dead' }),
     anUpdate(2, { bootEpoch: 2 }),
   ];
   expect([...ordered].reverse().sort(comparePrecedence)).toEqual(ordered);
@@ -41,8 +41,8 @@ test.each<Partial<MemberUpdate>>([
   { nodeId: 1.5 },
   { nodeId: 65_536 },
   { nodeId: Number.NaN },
-  { generation: -1 },
-  { generation: Infinity },
+  { incarnation: -1 },
+  { incarnation: Infinity },
   { bootEpoch: Number.NaN },
   { status: 'gone' as MemberUpdate['status'] },
   { bootId: undefined },

@@ -133,7 +133,7 @@ async function runMigration(
   };
   const plan = planMigration(1, oldRecord, { pid: PID, target: 3, migrationId: 40 });
   const target = { id: 3, name: 'n3', address: '', port: 0 };
-  const move = new TreeMigration(
+  const migration = new TreeMigration(
     agent,
     originals,
     plan,
@@ -147,7 +147,7 @@ async function runMigration(
       nodeNetwork: false,
     },
   );
-  const outcome = await move.run().then(
+  const outcome = await migration.run().then(
     ({ node }) => `runs on ${node}`,
     (error: unknown) => (error as Error).message,
   );

@@ -10,10 +10,10 @@ const ROOT = localRange(2).low;
 const CHILD = ROOT + 1;
 
 test('starts CRIU for the root process of a guest tree, but not for a descendant', () => {
-  const startsCriu = jest.fn(() => true); // called just before CRIU starts; true prevents the start
+  const isOverridden = jest.fn(() => true); // called just before CRIU starts; true prevents the start
   const agent = {
     guests: { get: (pid: number) => (pid === ROOT ? {} : undefined) },
-    failpoints: { isOverridden: startsCriu },
+    failpoints: { isOverridden },
     peers: { self: { id: 1 } },
     table: { byPid: (pid: number) => ({ pid, kind: 'guest' }) },
   } as unknown as AgentContext;
@@ -24,7 +24,7 @@ test('starts CRIU for the root process of a guest tree, but not for a descendant
     {} as SourceOutcome,
   );
   migrations.expectDump(CHILD);
-  expect(startsCriu).not.toHaveBeenCalled();
+  expect(isOverridden).not.toHaveBeenCalled();
   migrations.expectDump(ROOT);
-  expect(startsCriu).toHaveBeenCalledTimes(1);
+  expect(isOverridden).toHaveBeenCalledTimes(1);
 });

@@ -10,7 +10,7 @@ import { PagesLink } from '../../../../../agent/platform/native/pages-link';
 // The abstract socket of a fake krg-pages, whose frames the tests send.
 const PATH = `\0${`arrival-${process.pid}`.padEnd(107, '.')}`;
 
-const POSTCOPY_PLAN = { mode: 'copy', lazy: [{ pid: 65602, ranges: [] }] } as const;
+const LAZY_COPY_PLAN = { mode: 'copy', lazy: [{ pid: 65602, ranges: [] }] } as const;
 const COMPLETE_FRAME = encodeFrame(FRAME.complete, Buffer.alloc(17));
 let server: Server;
 let worker: Socket;
@@ -40,7 +40,7 @@ async function sendFrame(type: number): Promise<void> {
   await changed;
 }
 
-const fill = (): Promise<void> => fetchLazyMemory(pages, POSTCOPY_PLAN);
+const fill = (): Promise<void> => fetchLazyMemory(pages, LAZY_COPY_PLAN);
 
 test('fails if the memory connection stays broken for 10 s', async () => {
   await sendFrame(FRAME.disconnected);

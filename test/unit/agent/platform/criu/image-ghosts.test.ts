@@ -51,11 +51,11 @@ const fileEntry = (id: number, name: string): Buffer => {
  *
  * @param owner the UID, GID and mode of each ghost
  */
-function writeImages(readNames: readonly string[], owner: readonly [number, number, number]): void {
-  const ghosts = readNames.slice(1).map((_name, index) => index + 2);
+function writeImages(names: readonly string[], owner: readonly [number, number, number]): void {
+  const ghosts = names.slice(1).map((_name, index) => index + 2);
   writeFileSync(
     join(directory, 'files.img'),
-    image(...readNames.map((name, index) => fileEntry(index + 1, name))),
+    image(...names.map((name, index) => fileEntry(index + 1, name))),
   );
   writeFileSync(join(directory, 'remap-fpath.img'), image(...ghosts.map((id) => message(id, id + 14, 1))));
   for (const id of ghosts)

@@ -1,7 +1,7 @@
 // Tests extracting the stream positions at a checkpoint from the STATE frames of the shim, the process that
 // relays the streams of a migrated process on the remote node.
 import { encodeFrame, FRAME, STATE_CONTINUES } from '../../../../../agent/platform/native/frames';
-import { encodeSaved, readStreamPositions } from '../../../../../agent/platform/native/stream-positions';
+import { encodeCheckpointEvent, readStreamPositions } from '../../../../../agent/platform/native/stream-positions';
 
 const u16 = (value: number): Buffer => Buffer.from(Uint16Array.of(value).buffer);
 const u32 = (value: number): Buffer => Buffer.from(Uint32Array.of(value).buffer);
@@ -11,10 +11,10 @@ const u64 = (value: number): Buffer => Buffer.from(BigUint64Array.of(BigInt(valu
  * Builds one entry of a STATE frame, with the input that was received but not read, and the output that was
  * written but not acknowledged.
  */
-const entry = (channel: number, received: number, unread: string, tempDir: number, unsent: string): Buffer =>
+const entry = (channel: number, received: number, unread: string, acknowledged: number, unsent: string): Buffer =>
   Buffer.concat([
     ...[u16(channel), Buffer.of(0), u64(received), u32(unread.length), Buffer.from(unread)],
-    ...[u64(tempDir), u32(unsent.length), Buffer.from(unsent)],
+    ...[u64(acknowledged), u32(unsent.length), Buffer.from(unsent)],
   ]);
 
 test('computes the position after all received input and written output, across several entries', () => {
@@ -28,6 +28,6 @@ test('computes the position after all received input and written output, across 
 });
 
 test('encodes the positions in the format that deputies expect', () => {
-  const said = encodeSaved('restarted', 7, [{ channel: 3, inputBytes: 1, outputBytes: 2 }]);
-  expect(said).toEqual(Buffer.concat([Buffer.of(2), u32(7), u16(3), u64(1), u64(2)]));
+  const encoded = encodeCheckpointEvent('restarted', 7, [{ channel: 3, inputBytes: 1, outputBytes: 2 }]);
+  expect(encoded).toEqual(Buffer.concat([Buffer.of(2), u32(7), u16(3), u64(1), u64(2)]));
 });

@@ -54,7 +54,7 @@ async function sendRunRequest(
   const agent = {
     config: { paths: { state } },
     nativeDirectory: state,
-    files: { quota: { arguments: () => Promise.resolve([['krgrun', 'sleep']]) } },
+    files: { procMemory: { arguments: () => Promise.resolve([['krgrun', 'sleep']]) } },
     peers: { self: nodes[0], nodes, name: (id: number) => `n${id}` },
     table: {
       refreshChanged: () => undefined,

@@ -293,7 +293,7 @@ test('renders exactly the terminal height, with no overlong lines or control cha
     selected: fc.nat(200),
     smooth: fc.boolean(),
   });
-  const journalEntries = fc.array(
+  const logEntries = fc.array(
     fc.record({
       kind: fc.constantFrom('migration', 'refused', 'node'),
       text: fc.string(),
@@ -309,7 +309,7 @@ test('renders exactly the terminal height, with no overlong lines or control cha
     fc.property(
       fc.array(node, { maxLength: 210 }),
       view,
-      journalEntries,
+      logEntries,
       size,
       fc.boolean(),
       (nodes, fields, entries, { rows, columns }, inDetail) => {

@@ -216,9 +216,9 @@ test('cancels the prompt on empty input or Escape, treats letters as text and ig
 });
 
 test('shows the result of a migration until the next key press', () => {
-  const said = { ...detailState, statusMessage: '65602 runs on n2' };
-  expect(lastLine(said)).toBe('65602 runs on n2');
-  expect(lastLine(pressKeys(said, 'down').state)).toBe(
+  const withStatus = { ...detailState, statusMessage: '65602 runs on n2' };
+  expect(lastLine(withStatus)).toBe('65602 runs on n2');
+  expect(lastLine(pressKeys(withStatus, 'down').state)).toBe(
     'up down process  M migrate  [ ] node  Esc back  h help  q quit',
   );
 });

@@ -13,9 +13,9 @@ test.each([
   [[], /^no checkpoint was specified\. /],
   [['sleep'], /^invalid PID "sleep"\. /],
   [['65602', 'v2'], /^invalid checkpoint version "v2"\. /],
-])('rejects restart %j with an explanation', (args, sentence) =>
+])('rejects restart %j with an explanation', (args, message) =>
   expect(requestFor(args, undefined)).toMatchObject({
     ok: false,
-    error: { kind: 'bad-input', message: expect.stringMatching(sentence) as string },
+    error: { kind: 'bad-input', message: expect.stringMatching(message) as string },
   }),
 );
