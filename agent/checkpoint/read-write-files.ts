@@ -104,7 +104,7 @@ export function findWriteAheadLogObstacle(paths: readonly string[]): string | un
 export async function readFileSnapshot(checkpointDirectory: string): Promise<ReadWriteSnapshot> {
   const text = await readFile(join(checkpointDirectory, READ_WRITE_DIRECTORY, INDEX_FILE), 'utf8').catch(
     () => undefined,
-  ); // the job had no such files
+  ); // the index is missing if the job had no read-write files
   return text === undefined ? EMPTY_SNAPSHOT : (JSON.parse(text) as ReadWriteSnapshot);
 }
 

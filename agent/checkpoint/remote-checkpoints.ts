@@ -214,7 +214,7 @@ export async function acceptCheckpoint(
   const missingFileReason = await (node === agent.peers.self.id
     ? backUpOpenFiles(agent, paths.complete, description.user)
     : backUpServedFiles(agent, paths.complete, description.user, homeFacts.fileServer));
-  // a killed tree has no other state left than this checkpoint
+  // With `kill`, keep the checkpoint anyway, because no other copy of the tree's state remains.
   if (missingFileReason !== undefined && !kill)
     return refuse('open-file-backup-failed', { error: missingFileReason });
   await commitCheckpoint(paths);

@@ -313,7 +313,7 @@ export async function unsharedBytes(directory: string): Promise<number> {
 }
 
 async function statFilesIn(directory: string): Promise<Stats[]> {
-  // the checkpoint is being deleted
+  // readdir fails if the checkpoint is being deleted.
   const names = await readdir(directory, { recursive: true }).catch(() => []);
   const files = await Promise.all(names.map((name) => lstat(join(directory, name))));
   return files.filter((file) => file.isFile());

@@ -12,7 +12,7 @@ import type { AgentContext } from '../context';
 import type { DiskCapacity } from './disk-capacity';
 import { unsharedBytes, TEMPORARY_DIRECTORY, temporaryArchivePath, type CheckpointPaths } from './store';
 
-// not /dev/shm, whose contents are meant to stay off the disk
+// /dev/shm is excluded, because its contents are meant to stay off the disk
 const TEMPORARY_DIRECTORIES = ['/tmp', '/var/tmp'];
 const TMPDIR_PREFIX = 'TMPDIR=';
 const ARCHIVE_FILE = 'files'; // kept in a subdirectory, which is never sent to other nodes

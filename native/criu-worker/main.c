@@ -5,7 +5,7 @@
  * responses to standard output. Each message has a u32 length prefix.
  *
  *   krg-criu-worker [--env NAME=VALUE ...] [--clocks-of PID] [--freezer CGROUP]
- *                   [--place DIRECTORY [--user CREDENTIALS] [--sandbox PID]] -- CRIU [ARGS...]
+ *                   [--images DIRECTORY [--user CREDENTIALS] [--sandbox PID]] -- CRIU [ARGS...]
  *
  * End of input before a request kills CRIU. End of input after a request does not, because CRIU must not be
  * killed while its parasite code is inside the dumped process. A request of length 0 kills CRIU at any time.

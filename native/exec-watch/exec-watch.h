@@ -73,8 +73,8 @@ int start_watchdog(void);
 void answer_watchdog(int watchdog_fd);
 
 /*
- * exit-accounting.c: reports each program's CPU time when the program exits, using one pidfd per process
- * whose execve was allowed.
+ * exit-accounting.c: reports each tracked program's CPU time when the program exits, using one pidfd per
+ * tracked process.
  */
 
 /*
@@ -173,8 +173,8 @@ const char *base_name(const char *path);
  */
 
 /*
- * Marks every mount in this mount namespace that can hold executables, and returns the number of marked
- * mounts. Call again whenever the mount table changes.
+ * Marks every mount in this mount namespace that can hold executables, except FUSE mounts, and returns the
+ * number of marked mounts. Call again whenever the mount table changes.
  */
 int mark_mounts(int fanotify);
 

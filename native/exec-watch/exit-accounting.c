@@ -1,7 +1,7 @@
 /*
- * Part of krg-exec-watch: reports each program's CPU time to the agent when the program exits. The agent uses
- * these times to decide which programs are worth launching on another node. Each process is watched through a
- * pidfd from the moment when its execve is allowed.
+ * Part of krg-exec-watch: reports each tracked program's CPU time to the agent when the program exits. The
+ * agent uses these times to decide which programs are worth launching on another node. Each process is
+ * watched through a pidfd from the moment when its execve is allowed.
  */
 #include "exec-watch/exec-watch.h"
 

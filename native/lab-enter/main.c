@@ -101,8 +101,8 @@ static const int RELAYED_SIGNALS[] = {SIGINT,  SIGTERM, SIGHUP,  SIGQUIT,  SIGUS
                                       SIGUSR2, SIGCONT, SIGTSTP, SIGWINCH, SIGCHLD};
 
 /*
- * Index into the array of outside descriptors. Entries 0 to 2 are the standard streams; OUTSIDE_SCREEN is the
- * terminal on descriptor 0, reopened for writing.
+ * Index into the array of outside descriptors. Entries 0 to 2 are the standard streams; OUTSIDE_TERMINAL is
+ * the terminal on descriptor 0, reopened for writing.
  */
 enum { OUTSIDE_TERMINAL = 3, OUTSIDE_COUNT };
 

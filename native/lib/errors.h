@@ -11,7 +11,7 @@
 
 enum exit_code { EXIT_REFUSED = 1, EXIT_USAGE = 2 };
 
-/* The prefix of every message. Each main() sets this name. */
+/* The prefix of every message. Set by main(); the default is "krg". */
 extern const char *program_name;
 
 /*
@@ -27,8 +27,8 @@ _Noreturn void die(int code, const char *format, ...) __attribute__((format(prin
 void warn(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 /*
- * The recorded failure reason. A function documented to return false "after fail()" has recorded a reason,
- * which the caller can read with failure() after cleaning up.
+ * The recorded failure reason. A function documented to return false "after fail()" or "after calling fail()"
+ * has recorded a reason, which the caller can read with failure() after cleaning up.
  */
 
 /*

@@ -11,9 +11,9 @@
 enum { MAX_USER_GROUPS = 1024 };
 
 /*
- * The user of the endpoints on the remote node. Not `nobody`: other services run as `nobody` and could kill
- * the FUSE server, cutting every user's migrated processes off from their files. Distributions leave this UID
- * unassigned.
+ * The user that krg-homefs and krg-netproxy run as on the remote node. Not `nobody`: other services run as
+ * `nobody` and could kill the FUSE server, cutting every user's migrated processes off from their files.
+ * Distributions leave this UID unassigned.
  */
 enum { UNPRIVILEGED_UID = 65533 };
 

@@ -1,7 +1,7 @@
 /*
  * Stops all threads of a process with ptrace, runs injected code in the process, and temporarily patches the
- * process's memory. krg-inject, for example, uses these functions to make a migrated process's original
- * execute the deputy, the small relay program that stays on the home node.
+ * process's memory. krg-inject, for example, uses these functions after a migration to make the original
+ * process execute the deputy, the small relay program that stays on the home node.
  */
 #include "lib/traced-process.h"
 

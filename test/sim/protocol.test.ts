@@ -98,7 +98,7 @@ test('tolerates messages from earlier attempts that arrive seconds late or twice
   expect(total(results, 'commits')).toBeGreaterThan(500);
 });
 
-test('loses no process when freeze, dump, restore, commit or deputy injection fails', () => {
+test('loses no process when freeze, dump, restore, commit or conversion to a deputy fails', () => {
   const results = runSeeds(6, { faultRates: { ...NO_FAULTS, workFails: 0.1 } });
   for (const work of ['freeze', 'dump', 'restore', 'commit', 'become-deputy'])
     expect(countersOf(results).get(`${work} fails`)).toBeGreaterThan(10);

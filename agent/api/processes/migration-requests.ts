@@ -129,7 +129,7 @@ export class MigrationRequests implements Migrator {
     if (refusal !== undefined) return { cantmove: formatRefusal(refusal) };
     if (!this.isTask(pid)) return listDestinations(this.agent, pid);
     const otherNodes = peers.members.filter(({ id }) => id !== this.agent.tasks.nodeOf(pid));
-    // a node checks a task only when the task arrives
+    // List every other member, because a node checks a task only when the task arrives.
     return { nodes: otherNodes.map(({ id }) => ({ node: id })) };
   }
 

@@ -18,8 +18,8 @@ type RootOnlyRule<Method> =
       : never);
 
 /**
- * The rule for every call. Permissions for calls about a process are checked later, on the process's home
- * node (agent/platform/native/may-signal.ts).
+ * The rule for every call. Permissions for calls about a process are checked later, on the node that performs
+ * the call (agent/platform/native/may-signal.ts).
  */
 const ROOT_ONLY: { readonly [Name in keyof LocalMethods]: RootOnlyRule<LocalMethods[Name]> } = {
   ListProcesses: undefined,

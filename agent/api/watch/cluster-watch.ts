@@ -94,11 +94,9 @@ class WatchAggregator {
   /** By node ID, the function that cancels the node's stream. */
   private readonly streams = new Map<number, () => void>();
   private readonly firstUpdateWaiters = new Map<number, () => void>();
-  /**
-   * By node ID: the rows received since the last poll, and (next field) the time until which the node is
-   * ignored.
-   */
+  /** By node ID, the number of rows charged to the node since the last poll. */
   private readonly rowCounts = new Map<number, number>();
+  /** By node ID, the monotonic time until which the node is ignored. */
   private readonly mutedUntilMs = new Map<number, number>();
 
   constructor(

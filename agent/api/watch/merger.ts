@@ -24,7 +24,7 @@ interface NodeState {
 }
 
 export class UpdateMerger {
-  // each node has already applied the thresholds
+  // Every change counts, because each node has already applied change-thresholds.ts to its processes.
   readonly store = new VersionedStore((before, now) => before !== now);
   private readonly nodeStates = new Map<number, NodeState>();
   private readonly arriving = new Map<number, { readonly process: Process; readonly untilMs: number }>();

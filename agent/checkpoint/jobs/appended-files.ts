@@ -76,8 +76,8 @@ export async function findAppendedFilesRemote(
  * Builds the krg-restart arguments that truncate the files. The offsets in the CRIU images account for data
  * appended between the scan that produced `files` and the freeze.
  *
- * @param bootedMs the Unix time in ms at which this node booted. Data appended after that time came from
- *   other programs and must be kept.
+ * @param bootedMs the Unix time in ms of this node's first boot after the job died. Data appended after that
+ *   time came from other programs and must be kept.
  */
 export function truncationArguments(
   images: string,

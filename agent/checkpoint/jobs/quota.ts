@@ -1,5 +1,5 @@
 // Enforces a user's disk quota before a job's periodic checkpoint. The quota covers both the user's job
-// checkpoints and manual checkpoints. To make room, the oldest job checkpoints are deleted, but never the
+// checkpoints and manual checkpoints. To free space, the oldest job checkpoints are deleted, but never the
 // newest checkpoint of a job.
 import { ok, refuse, type Result } from '../../../proto';
 import { formatBytes } from '../../../scheduler/state/format';

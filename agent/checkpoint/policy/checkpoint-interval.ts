@@ -11,7 +11,7 @@ const MAX_INTERVAL_MS = 30 * 60_000;
 /** A node's uptime and failure count, accumulated over all boots. */
 export interface NodeHistory {
   readonly upMs: number;
-  /** Number of unannounced failures, such as a power loss, a kernel crash or a permanent network loss. */
+  /** Number of unclean shutdowns, such as a power loss or a kernel crash. */
   readonly failures: number;
 }
 

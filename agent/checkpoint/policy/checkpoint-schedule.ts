@@ -13,7 +13,7 @@ export interface CheckpointSchedule {
   readonly failures: number;
 }
 
-/** The result of a checkpoint attempt. `busy` means that the job was migrating at the time. */
+/** The result of a checkpoint or restart. `busy` means a temporary obstacle, such as a migration. */
 export type CheckpointOutcome = 'saved' | 'failed' | 'busy';
 
 /** Returns a job's schedule after a checkpoint attempt that ended at `nowMs`. */

@@ -7,7 +7,8 @@ import type { GossipMessage__Output } from '../../../proto';
 const MAX_CLOCK_SKEW_S = 86_400;
 
 /**
- * Returns the message without the node facts, SWIM rumors and load reports that have a future epoch.
+ * Returns the message without the node facts (see load-reports.ts), SWIM rumors and load reports that have a
+ * future epoch.
  *
  * @param nowS the current Unix time in seconds, from which agents derive epochs
  *   (agent/platform/daemon/epoch.ts)

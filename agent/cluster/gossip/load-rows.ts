@@ -2,7 +2,7 @@
 // messages with named fields. Rows go only to peers whose hello sets `acceptsRows`.
 //
 // A row omits the epoch (the run number of the reporting agent). The receiver takes the epoch from the node
-// facts that arrived earlier on the same stream.
+// facts (see load-reports.ts) that arrived earlier on the same stream.
 import type {
   GossipMessage__Output,
   LoadReport,

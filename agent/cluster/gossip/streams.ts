@@ -169,7 +169,7 @@ export class GossipStreams extends EventEmitter<StreamsEvents> implements Stream
     else if (!isInView && nowMs - stream.lastUsedMs > IDLE_TIMEOUT_MS) this.release(stream.peer);
   }
 
-  /** Gracefully closes all streams. Later calls to `accept` and `send` have no effect. */
+  /** Gracefully closes all streams. Afterwards, no stream is dialed and incoming streams are rejected. */
   close(): void {
     this.isClosed = true;
     for (const stream of [...this.streams.values(), ...this.awaitingHello]) stream.close();

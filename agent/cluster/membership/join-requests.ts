@@ -50,7 +50,7 @@ interface Waiting {
 }
 
 /**
- * The details of one approval. `recordMachine` remembers the machine's TPM key for later automatic approval.
+ * The details of one approval. `remember` stores the machine's TPM key for later automatic approval.
  */
 interface Approval {
   /** How the machine was approved, for the journal. */

@@ -48,7 +48,7 @@ export class CertificateRenewal {
   }
 
   private async renew(nowMs: number): Promise<Result<string>> {
-    // Loaded lazily, because the X.509 libraries use memory and an agent needs them only once a year.
+    // Loaded lazily, because the X.509 libraries use memory and an agent needs them only for a renewal.
     // oxlint-disable-next-line typescript/no-require-imports
     const certificates = require('../rpc/certificates') as typeof import('../rpc/certificates');
     const { identity, roster } = this.agent;

@@ -2,8 +2,8 @@
 // the private key with its TPM, through systemd-creds. Only the same TPM can unseal the key, and only after
 // booting the same software.
 //
-// The first node stores the sealed key, which is no secret, and the public key. After a reboot, the machine
-// receives the sealed key, unseals the key, and signs a challenge.
+// The first node, which holds the cluster's certificate authority, stores the sealed key (no secret) and the
+// public key. After a reboot, the machine receives the sealed key, unseals the key, and signs a challenge.
 import { execFile } from 'node:child_process';
 import {
   createPrivateKey,

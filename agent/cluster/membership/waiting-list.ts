@@ -10,7 +10,7 @@ const MAX_WAITING = 60;
 const MAX_PER_ADDRESS = 4;
 const CODE_COUNT = 10_000;
 
-/** The result of adding a machine. `number` is the machine's approval code. */
+/** The result of adding a machine. */
 export interface WaitingSlot<Entry> {
   readonly approvalCode: string;
   /** The machine that was evicted to make space, if any. */

@@ -1,6 +1,6 @@
 // Checks that run before `krgadm netboot start` starts any server: the boot image and dnsmasq must exist, the
 // ports must be free, and the network must have a DHCP server but no other PXE server. Each check returns a
-// message for the administrator, or undefined on success.
+// refusal for the administrator, or undefined on success.
 import { existsSync, statSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
@@ -51,7 +51,7 @@ export async function checkPrerequisites(
 }
 
 /**
- * Returns a message if the boot image or dnsmasq is missing. An empty image file, which a power loss can
+ * Returns a refusal if the boot image or dnsmasq is missing. An empty image file, which a power loss can
  * leave behind, counts as missing.
  */
 export function missingFilesReason(imageDirectory: string): Refusal | undefined {
@@ -71,7 +71,7 @@ async function listListeningSockets(): Promise<string> {
 }
 
 /**
- * Returns a message if another program has bound one of the ports. Sockets bound to a different interface or
+ * Returns a refusal if another program has bound one of the ports. Sockets bound to a different interface or
  * address do not conflict.
  *
  * @param sockets the output of ss(8)
@@ -94,7 +94,7 @@ export function portConflictReason(
   return undefined;
 }
 
-/** Returns a message if no DHCP server offers addresses, or if another server already offers a boot file. */
+/** Returns a refusal if no DHCP server offers addresses, or if another server already offers a boot file. */
 export function dhcpProblemReason(
   offers: readonly DhcpOffer[],
   bootInterface: BootInterface,

@@ -11,10 +11,10 @@ type Method = keyof MethodsOf<PeerHandlers>;
 
 /**
  * The role that a caller must have.
- * - `every`: any member.
+ * - `any`: any member.
  * - `home`: the home node of the process tree that the request names.
  * - `source`, `target`: that end of the tree's current migration.
- * - `itself`: the node that the request's `from` field names.
+ * - `sender`: the node that the request's `from` field names.
  */
 type CallerRole = 'any' | 'home' | 'source' | 'target' | 'sender';
 

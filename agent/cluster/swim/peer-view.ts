@@ -94,7 +94,7 @@ export function reviewPeers(
 
 /**
  * Decides whether to keep a stream that another node has opened. If `admitted` is false, this node has no
- * capacity and the caller must close the stream gracefully.
+ * capacity and the stream stays outside the view. The caller closes such a stream once it is idle.
  */
 export function admitPeer(
   view: PeerView,

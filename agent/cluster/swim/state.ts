@@ -10,7 +10,7 @@ import type { RingSuccessor } from './probe-ring';
 /** The identity that a node announces to other nodes. */
 export interface Identity {
   readonly nodeId: number;
-  /** A positive number that increases at each start of the agent, such as the wall-clock time in ms. */
+  /** A positive number that increases at each start of the agent, such as the Unix time in seconds. */
   readonly bootEpoch: number;
   readonly bootId: string;
 }

@@ -182,7 +182,7 @@ export class Coordinator {
         ? new RunningTreeSource(this.agent, plan)
         : new CheckpointSource(this.agent, plan, checkpoint);
     const text = `migrating ${pid} to ${target.name} (${request.reason})`;
-    this.agent.log.info({ pid, move: formatMigrationId(migrationId), target: target.name }, text);
+    this.agent.log.info({ pid, migration: formatMigrationId(migrationId), target: target.name }, text);
     try {
       return ok(
         await new TreeMigration(

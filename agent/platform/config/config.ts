@@ -103,9 +103,9 @@ const configSchema = v.strictObject({
   ),
   limits: v.optional(
     v.strictObject({
-      // Seconds without contact before a node is considered dead. remote_timeout_s applies to a remote node
-      // that runs processes of this node. home_timeout_s applies to the home node of a process that migrated
-      // here.
+      // Seconds without contact. After remote_timeout_s, a remote node that runs processes of this node is
+      // declared dead. After home_timeout_s without contact with its home node, a guest on this node is
+      // frozen.
       remote_timeout_s: v.optional(integerBetween(1, 86_400), defaults.limits.remote_timeout_s),
       home_timeout_s: v.optional(integerBetween(1, 86_400), defaults.limits.home_timeout_s),
       // The share of this node's memory that incoming migrations may use together. A single migration is

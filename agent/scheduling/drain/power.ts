@@ -1,5 +1,6 @@
 // Powers off or reboots one drained node or the whole cluster. For the whole cluster, a dry run first checks
-// every node, so that either all nodes shut down or none. The node that received the request shuts down last.
+// every node, and no node shuts down if a trusted node refuses. The node that received the request shuts down
+// last.
 import { setTimeout as pause } from 'node:timers/promises';
 import {
   type BalanceReply,

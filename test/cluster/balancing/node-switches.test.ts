@@ -42,7 +42,7 @@ test('stops automatic migration with stay, explains that in krgadm why, and resu
   const nodes = (): Promise<string[]> => Promise.all(loops.map((pid) => locateProcess(lab, pid)));
   const explanation = await eventually(
     () => run('n2', `krgadm why ${loops[0]}`),
-    (text) => text.includes('keeps'),
+    (text) => text.includes('pins all'),
   );
   expect(explanation).toContain(
     'n1 pins all processes (stay): run `krgadm node nostay n1`, or migrate the process manually.',

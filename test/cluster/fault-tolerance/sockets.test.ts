@@ -70,7 +70,7 @@ test('restores ports and resets connections after the remote node fails', async 
   await lab.kill('n2');
   const reasonPattern =
     /n2 is not responding: the job will restart on another node from its last checkpoint in \d+ s/;
-  expect(await eventually(jobs, (text) => reasonPattern.test(text))).toMatch(/ waiting n2 does not/);
+  expect(await eventually(jobs, (text) => reasonPattern.test(text))).toMatch(/ waiting n2 is not responding/);
   const row = (await runInNode('krgps --no-headers -o pid,stat,node,cantmove')).split('\n');
   const [pid = ''] =
     row

@@ -57,7 +57,7 @@ test('makes each back-to-back migration wait for the previous memory transfer', 
 test('includes the memory transfer in --trace, and preserves a program that changes its mappings', async () => {
   const fixture = await LazyFixture.start(lab, program, 'surgery', MIB);
   const traced = lab.output('n1', ['migrate', '--trace', '--mode', 'postcopy', String(fixture.pid), 'n2']);
-  expect(await traced).toMatch(/\njoin .*\nmemory +n2 +[\d.]+/);
+  expect(await traced).toMatch(/\nrelay .*\nmemory +n2 +[\d.]+/);
   expect(await fixture.check()).toMatch(/right 0$/);
   await migrateTo(lab, fixture.pid, 'n3');
   expect(await fixture.check()).toMatch(/right 0$/);

@@ -93,14 +93,21 @@ test('preserves thread IDs across a migration', async () => {
   await run.result();
 });
 
-test('does not reuse, after a reboot, a PID that a migrated process still has on another node', async () => {
-  // Choose a PID near the start of the range, which the rebooted node would soon allocate again.
+/**
+ * Reboots n1 while one of its processes runs on n2. `offset` selects the PID within n1's range.
+ *
+ * After the boot, n1's query for surviving guests races with n2, which kills the orphaned guest. If n2 wins,
+ * the PID is really free and there is nothing to check.
+ *
+ * @returns the PID of the guest if n1 has reserved it, or undefined if n2 killed the guest first
+ */
+async function rebootWithSurvivingGuest(offset: number): Promise<number | undefined> {
   const run = lab.spawn(
     'n1',
     [
       'bash',
       '-c',
-      `echo ${localRange(1).low + 200} >/proc/sys/kernel/ns_last_pid; sleep 1000 & until grep -qx sleep /proc/$!/comm; do :; done; echo $!; wait $!`,
+      `echo ${localRange(1).low + offset} >/proc/sys/kernel/ns_last_pid; sleep 1000 & until grep -qx sleep /proc/$!/comm; do :; done; echo $!; wait $!`,
     ],
     { stdin: '' },
   );
@@ -110,13 +117,21 @@ test('does not reuse, after a reboot, a PID that a migrated process still has on
   await run.result();
   expect(await locateProcess(lab, pid, 'n2')).toBe('n2');
   await lab.boot('n1');
-  await eventually(
+  const isReserved = (log: string): boolean => /other nodes still run \d+ processes from before n1/.test(log);
+  const log = await eventually(
     () => shell('n1', 'krgadm log'),
-    // Either n1 has reserved the PID, or the guest was killed before n1 queried the other nodes.
-    (log) =>
-      /other nodes still run \d+ processes from before n1 started/.test(log) ||
-      log.includes(`${pid} (sleep) was killed:`),
+    (text) => isReserved(text) || text.includes(`${pid} (sleep) was killed:`),
   );
+  return isReserved(log) ? pid : undefined;
+}
+
+test('does not reuse, after a reboot, a PID that a migrated process still has on another node', async () => {
+  // Choose a PID near the start of the range, which the rebooted node would soon allocate again.
+  const pid =
+    (await rebootWithSurvivingGuest(200)) ??
+    (await rebootWithSurvivingGuest(250)) ??
+    (await rebootWithSurvivingGuest(300));
+  expect(pid).toBeDefined();
   const newPids = (await shell('n1', 'for i in $(seq 600); do sh -c "echo \\$\\$"; done'))
     .split('\n')
     .map(Number);

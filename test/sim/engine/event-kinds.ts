@@ -22,7 +22,7 @@ export const CALL_TIMEOUT = 12;
 export const PROTOCOL_DUE = 20;
 /** A memory transfer is complete. `payload` is the Flow, and `arg` the flow's version. */
 export const FLOW = 13;
-/** A timed migration operation ends. `payload` is the Job; `arg` is 1 if the connection was lost. */
+/** A timed migration operation ends. `payload` is the Operation; `arg` is 1 if the connection was lost. */
 export const WORK = 14;
 /** An injected fault is due. `payload` is the Fault. */
 export const FAULT = 15;

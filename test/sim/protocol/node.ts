@@ -272,9 +272,9 @@ export class SimulatedNode {
       this.handle({ kind: 'done', work, tree, ok, ...(ok ? {} : { reason: `${work} failed` }) });
   }
 
-  // Applies the result of an operation, and returns whether the operation succeeded. A freeze or a deputy
-  // injection is the agent's own work, and so fails if the agent has restarted. A restore also fails if its
-  // migration was aborted, because the abort kills CRIU.
+  // Applies the result of an operation, and returns whether the operation succeeded. Every operation except
+  // a dump fails if the agent has restarted. A restore also fails if its migration was aborted, because the
+  // abort kills CRIU.
   private completeWork(work: Exclude<Work, 'commit'>, tree: TreeRef, isSameAgent: boolean): boolean {
     const state = this.copy(tree)?.state;
     if (work === 'dump') return state === 'frozen';

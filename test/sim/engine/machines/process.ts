@@ -25,7 +25,7 @@ export interface ProcessSpec {
   readonly name?: string;
   /**
    * Whether the process is started through krgrun, so that the scheduler chooses its node. Otherwise the
-   * process starts on its parent's node.
+   * process starts where the workload creates it (see `Arrival` in api.ts).
    */
   readonly placed?: boolean;
   readonly burst?: Burst;

@@ -19,7 +19,7 @@ import type { Process } from '../machines/process';
 import type { Rng } from '../random';
 import type { World } from '../world';
 
-const TRACE_EFFECT = 14;
+const TRACE_EFFECT = 14; // identifies a protocol effect in the trace hash (World.record)
 
 interface CrashInjector {
   agentDies(node: number): void;
@@ -185,7 +185,7 @@ export class ProtocolDriver {
       this.applyStep(node, runningNode, protocolStep(runningNode.state, event, this.now(node)));
   }
 
-  // Returns the node's protocol state, creating the state on first use. Returns undefined if the agent is
+  // Returns the node's ProtocolNode, creating its `state` on first use. Returns undefined if the agent is
   // down.
   private runningNode(node: number): (ProtocolNode & { state: ProtocolState }) | undefined {
     const runningNode = this.node(node);

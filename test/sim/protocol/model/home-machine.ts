@@ -235,7 +235,7 @@ function finishAttempt(draft: Draft, attempt: Attempt, succeeded: boolean): void
   );
   const tree = draft.state.homes.get(pid);
   if (tree?.record === undefined) return draft.set('homes', pid, undefined);
-  // if so, the remote node's silence must not count toward the timeout
+  // While `join` requests were suspended, the remote node's silence must not count toward the timeout.
   const wasSuspended = tree.nextJoinMs === Infinity;
   draft.set('homes', pid, {
     ...tree,

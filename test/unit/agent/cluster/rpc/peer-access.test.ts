@@ -90,8 +90,8 @@ const ROOTLESS_METHODS = [
   'AwaitExit',
 ];
 /**
- * The methods that an untrusted node may always call. Such a node may also call `GUEST_METHODS`, but only for
- * processes that this home node has sent to that node.
+ * The methods that an untrusted node may call whatever PID the request names. Such a node may also call
+ * `GUEST_METHODS`, but only for processes that this home node has sent to that node.
  */
 const UNTRUSTED_METHODS = [
   'Gossip',

@@ -17,7 +17,7 @@ test('refutes a suspicion of itself immediately with a higher incarnation, and b
   expect(selfUpdate(driver.state)).toMatchObject({ status: 'alive', incarnation: 1 });
   expect(driver.sent('rumors')[0]?.updates[0]).toMatchObject({ nodeId: 1, status: 'alive', incarnation: 1 });
   expect(isDegraded(driver.state)).toBe(true);
-  // about the old incarnation, so already refuted
+  // This update concerns the old incarnation, so it is already refuted.
   driver.receive(2, rumor(anUpdate(1, { status: 'dead', by: 2 })));
   expect(selfUpdate(driver.state).incarnation).toBe(1);
 });

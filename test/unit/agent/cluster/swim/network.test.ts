@@ -148,7 +148,7 @@ test('declares a node dead that can receive but not send, and revives it when th
 test.each([
   [3, 1],
   [50, 25],
-])('reunites %d nodes after a partition behind node %d heals', (size, at) => {
+])('reunites %d nodes after a partition between the first %d and the rest heals', (size, at) => {
   const network = settledNetwork({ size });
   network.isPartitioned = (from, to) => from <= at !== to <= at;
   network.run(40_000);

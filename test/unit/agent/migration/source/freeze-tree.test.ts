@@ -30,6 +30,6 @@ test('waits for an exiting child that needs CPU time to finish', async () => {
   const exitAtMs = performance.now() + 500;
   const exitingProcesses = [{ outerPid: process.pid } as NodeProcess];
   const frozen = freeze(OWN_START_TICKS, () => (performance.now() < exitAtMs ? exitingProcesses : []));
-  // the next step, which freezes the nonexistent cgroup
+  // This error shows that the wait has ended: the next step tries to freeze the nonexistent cgroup.
   await expect(frozen).rejects.toThrow(/ENOENT.*\/nowhere/);
 });
