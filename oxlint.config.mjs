@@ -180,7 +180,11 @@ const onRootsOwnFiles = [
 const noDirectFileAccess = restrictImports(
   [],
   [
-    ...['node:fs', 'fs'].map((name) => ({ name, allowImportNames: ['constants'], message: useUserFilesMessage })),
+    ...['node:fs', 'fs'].map((name) => ({
+      name,
+      allowImportNames: ['constants'],
+      message: useUserFilesMessage,
+    })),
     ...['node:fs/promises', 'fs/promises'].map((name) => ({ name, message: useUserFilesMessage })),
   ],
 );
@@ -254,7 +258,11 @@ export default {
   categories: { correctness: 'off' },
   options: { typeAware: true, denyWarnings: true, reportUnusedDisableDirectives: 'error' },
   ignorePatterns: ['dist/', 'native/', 'proto/generated/', 'coverage/', 'bench/results/', 'test/fixtures/'],
-  rules: { ...baseRules, 'import/no-cycle': ['error', { ignoreTypes: false }], 'import/no-self-import': 'error' },
+  rules: {
+    ...baseRules,
+    'import/no-cycle': ['error', { ignoreTypes: false }],
+    'import/no-self-import': 'error',
+  },
   overrides: [
     { files: ['**/*.ts', '**/*.tsx'], rules: typescriptRules },
     { files: [...typescriptIn(pure), 'agent/platform/daemon/awake-time.ts'], rules: purity },

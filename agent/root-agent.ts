@@ -363,9 +363,10 @@ async function recover({
     (record, shim) => incomingMigrations.adoptRunning(record, shim),
   );
   // After frozenTrees, postcopyServer and guests, because this step kills the shims, guests and krg-pages
-  // processes that none of the three knows.
+  // processes that none of the three knows, and thaws guests that are frozen without a record.
   await removeLeftovers(agent, { frozen: frozenTrees, postcopyServer });
-  // After guests, because this step thaws guests that are frozen without a record.
+  // After frozenTrees and postcopyServer, because this step reconnects only to the krg-pages processes that
+  // the post-copy server does not own.
   await inDoubtResolver.adopt();
   return ReservedPids.start(agent); // avoids this node's PIDs that are still in use on other nodes
 }
@@ -528,7 +529,8 @@ function periodicWork(
     { intervalMs: 2000, work: () => homeLimits.poll(), isActive: () => remoteTrees.all().length > 0 },
     { intervalMs: 1000, work: () => remoteTrees.check(awakeMs()) },
     { intervalMs: 1000, work: () => orphans.check(awakeMs()) },
-    // Releases post-copy memory that is no longer needed, in case the notification was lost.
+    // Post-copy: the client detects that a source has lost the memory. The server releases memory that is no
+    // longer needed, in case the notification was lost.
     { intervalMs: 1000, work: () => postcopyClient.check(awakeMs()) },
     { intervalMs: 1000, work: () => postcopyServer.check() },
     // Stops the file servers that no migrated process needs any more.
@@ -543,7 +545,7 @@ function periodicWork(
       isActive: () => sandboxes.count > 0,
     },
     { intervalMs: 1000, work: () => sandboxes.sampleFileWaits(), isActive: () => sandboxes.count > 0 },
-    // After a node has started, polls the other nodes until they report which PIDs are in use.
+    // After this agent has started, polls the other nodes until they report which PIDs are in use.
     {
       intervalMs: 1000,
       work: () => reservedPids.poll(awakeMs(), (id, sinceMs) => balancer.guestCountOf(id, sinceMs)),

@@ -1,6 +1,6 @@
 // Creates the Linux namespaces and the virtual network of a lab, a cluster of virtual nodes on one machine.
 // Each node has a veth link to a bridge, which lives in a separate network namespace called the hub. This is
-// the only file that builds command lines for unshare, nsenter, taskset and ip.
+// the only file in lab/ that builds command lines for unshare, nsenter, taskset and ip.
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import type { Readable } from 'node:stream';

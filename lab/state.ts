@@ -1,6 +1,6 @@
 // The persistent state of a lab (a cluster of virtual nodes on one machine), stored in files under /run: the
-// plan, written once at start; one file per init process; and one file per network partition. No two commands
-// modify the same file, so krglab needs no locks.
+// plan, written once at start; one file per init process; and one file per network partition. No command has
+// to read a file and write it back, so krglab needs no locks.
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { refusal } from '../proto/errors';

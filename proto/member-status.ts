@@ -7,7 +7,7 @@
 export type MemberStatus = 'alive' | 'suspect' | 'dead' | 'left';
 
 /**
- * Exclusive upper bound of node IDs in SWIM and load gossip. A real cluster has at most 63 nodes
+ * Exclusive upper bound of node IDs in SWIM and load gossip. A real cluster has at most 255 nodes
  * (proto/pid.ts), but the simulator runs both protocols with 20,000.
  */
 export const MAX_NODE_ID = 65_536;

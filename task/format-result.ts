@@ -17,7 +17,8 @@ const jsonReplacer = (_key: string, value: unknown): unknown => {
 
 /**
  * Formats a task's result. Strings are unchanged, numbers and bigints become digits, objects become one line
- * of JSON, and undefined becomes ''. Values that JSON cannot represent are formatted by util.inspect.
+ * of JSON, and undefined becomes ''. Other non-objects, and objects with a cycle, are formatted by
+ * util.inspect.
  */
 export function formatResult(result: unknown): string {
   if (result === undefined) return '';

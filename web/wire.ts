@@ -1,6 +1,6 @@
 // The JSON types and header names that krgview's page (web/page/) and server (web/server/) exchange. The
 // fields `node`, `home`, `source` and `target` hold node IDs unless noted otherwise; `home` is the node where
-// a process started.
+// a process started. The feed is the stream of cluster updates that the page polls (web/server/feed.ts).
 
 /** The status of a node. Memory is in MiB. */
 export interface NodeRow {

@@ -217,9 +217,7 @@ export class Checkpoints {
           await this.checkpointWithQuota(request, root, capacity),
         );
       const sendResult = await this.checkpointAndSendHome(request, root);
-      return sendResult.ok
-        ? sendResult.value
-        : { refusal: toRefusalMessage(sendResult.error) };
+      return sendResult.ok ? sendResult.value : { refusal: toRefusalMessage(sendResult.error) };
     } catch (error) {
       return { refusal: toRefusalMessage(failure(`checkpointing ${pid} failed`, error)) };
     }
@@ -268,20 +266,26 @@ export class Checkpoints {
     );
     const checkpointPaths = { version: 0, images, complete, directory: finalDirectory };
     try {
-      return await this.writer.write(checkpointPaths, request, root, await readDiskCapacity(directory, undefined), {
-        allowSeparateBase: false,
-        linkBaseCheckpoint: () => this.sentCheckpoints.useAsBase(pid, request.previousToken, images),
-        snapshotFiles: async () =>
-          requestFileSavepoint(
-            this.agent,
-            request,
-            isJobCheckpoint(request) ? await collectJobFileNames(this.agent, root, images) : undefined,
-          ),
-        commit: async () => {
-          await sendCheckpoint(this.agent, request, complete);
-          await this.sentCheckpoints.retainHashes(pid, request.token, complete);
+      return await this.writer.write(
+        checkpointPaths,
+        request,
+        root,
+        await readDiskCapacity(directory, undefined),
+        {
+          allowSeparateBase: false,
+          linkBaseCheckpoint: () => this.sentCheckpoints.useAsBase(pid, request.previousToken, images),
+          snapshotFiles: async () =>
+            requestFileSavepoint(
+              this.agent,
+              request,
+              isJobCheckpoint(request) ? await collectJobFileNames(this.agent, root, images) : undefined,
+            ),
+          commit: async () => {
+            await sendCheckpoint(this.agent, request, complete);
+            await this.sentCheckpoints.retainHashes(pid, request.token, complete);
+          },
         },
-      });
+      );
     } finally {
       removePrivateDirectory(directory);
     }

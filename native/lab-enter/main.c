@@ -204,7 +204,8 @@ static void open_outside(struct fdio *outside) {
      * this process held a write end.
      */
     outside[OUTSIDE_TERMINAL] = (struct fdio){.fd = -1, .private_fd = -1};
-    if (isatty(0)) fdio_open(&outside[OUTSIDE_TERMINAL], fcntl(0, F_DUPFD_CLOEXEC, 3), FDIO_READ | FDIO_WRITE);
+    if (isatty(0))
+        fdio_open(&outside[OUTSIDE_TERMINAL], fcntl(0, F_DUPFD_CLOEXEC, 3), FDIO_READ | FDIO_WRITE);
 }
 
 static void connect_streams(struct terminal_relay *relay, const struct ends *ends,

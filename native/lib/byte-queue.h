@@ -47,9 +47,9 @@ void ring_shrink(struct ring *ring);
 bool ring_can_shrink(const struct ring *ring);
 
 /*
- * Kills this process with SIGKILL. Called on a fatal lack of memory (or of a socket address) in programs such
- * as the deputy and the shim, which relay a migrated program's streams. A relay must not continue with bytes
- * missing, and must not exit with a status that the parent would mistake for the program's own. SIGKILL is
- * the signal that the kernel's OOM killer would have sent.
+ * Kills this process with SIGKILL. Called on an unrecoverable error, usually a lack of memory, in programs
+ * such as the deputy and the shim, which relay a migrated program's streams. A relay must not continue with
+ * bytes missing, and must not exit with a status that the parent would mistake for the program's own. SIGKILL
+ * is the signal that the kernel's OOM killer would have sent.
  */
 _Noreturn void kill_self(void);

@@ -15,8 +15,8 @@
 int create_loop(message_handler *message, frame_handler *frame);
 
 /*
- * Runs the loop forever. `tick` is a periodic callback that returns the milliseconds until its next call, or
- * NULL for no callback.
+ * Runs the loop forever. `tick` is a periodic callback that returns the milliseconds until its next call.
+ * Pass NULL for no callback.
  */
 _Noreturn void run_loop(int (*tick)(void));
 

@@ -53,7 +53,7 @@ bool have_ports_changed(void) {
 }
 
 /*
- * Recognizes the port reservations of remote/port-reservations.c, which are bound to the loopback device.
+ * Recognizes the UDP port reservations of remote/port-reservations.c, which are bound to the loopback device.
  * Real traffic arrives through the TUN device instead.
  */
 static bool is_port_placeholder(const struct inet_diag_msg *socket) {

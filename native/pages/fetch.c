@@ -1,7 +1,8 @@
 /*
  * `krg-pages fetch`, which the agent (krgd) starts on the target node of a migration. It receives CRIU's
  * image files from `krg-pages serve` on the source node, and then installs the memory of the restored process
- * tree (the guest) through userfaultfd.
+ * tree (the guest) through userfaultfd. If the agent sets a quota, the images are only stored and not
+ * restored, so no memory follows.
  *
  * The guest must never run with zeros in place of missing pages: if this process fails, the guard (guard.c)
  * kills the guest. See docs/design/memory-transfer.md.
@@ -43,7 +44,7 @@ static bool handle_message(void *context, const struct message *message, const u
         return true;
     case MESSAGE_END_IMAGES:
         store_end(&fetch->store, message);
-        if (fetch->store.quota_bytes != 0) /* images with a quota are only stored, so no memory follows */
+        if (fetch->store.quota_bytes != 0) /* with a quota, the images are not restored; no memory follows */
             fetch->fill_allowed = fetch->ranges_known = true;
         fetch_handle_frame(fetch, &(struct frame){.type = FRAME_IMAGES_RECEIVED});
         return true;
@@ -193,7 +194,7 @@ _Noreturn void fetch_run(void) {
     for (;;) handle_events(&fetch, wait_for_events(&fetch));
 }
 
-/* ---- frames from and to the agent; an invalid request is fatal ---- */
+/* ---- frames from and to the agent; an invalid payload is fatal, and an unknown type is ignored ---- */
 
 _Noreturn void fetch_abort(struct fetch *fetch, const char *reason) {
     agent_send_final(&fetch->agent, FRAME_FATAL, reason);

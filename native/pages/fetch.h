@@ -41,7 +41,7 @@ struct fetch {
     uint64_t installed_bytes, acked_bytes; /* chunk bytes installed and acknowledged on this connection */
     bool complete;
     bool shutdown_requested; /* exit once CRIU has disconnected, so that CRIU never finds the socket closed */
-    uint8_t outcome;
+    uint8_t outcome;         /* once complete: 1 if all processes have exited, else 0 */
     long long deadline_ms, progress_ms, check_ms;
 };
 

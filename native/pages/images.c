@@ -1,7 +1,7 @@
 /*
  * Transfer of CRIU's image files in krg-pages. The `images_` functions send the files from the source node:
- * pages-*.img while CRIU is still writing them, and all other files after the dump. The `store_` functions
- * write the files on the target node.
+ * pages-*.img while CRIU is still writing them, and the other image files after the dump. The `store_`
+ * functions write the files on the target node.
  */
 #include "pages/images.h"
 

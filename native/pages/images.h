@@ -1,7 +1,7 @@
 /*
  * Transfer of CRIU's image files in krg-pages. `struct images` sends the files from the source node:
- * pages-*.img while CRIU is still writing them, and all other files after the dump. `struct store` writes the
- * files on the target node.
+ * pages-*.img while CRIU is still writing them, and the other image files after the dump. `struct store`
+ * writes the files on the target node.
  */
 #pragma once
 #include "pages/link.h"

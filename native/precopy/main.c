@@ -4,12 +4,12 @@
  * for checkpoints. The program exits at the end of its input, and the processes are not harmed if it stops
  * early. See docs/design/memory-transfer.md.
  *
- *   krg-precopy DIRECTORY SKIPFILE [BEFORE] < COMMANDS
+ *   krg-precopy DIRECTORY SKIPFILE [PREVIOUS_ROUNDS] < COMMANDS
  *   krg-precopy check      exits with 0 if the kernel supports write tracking
  *
- * SKIPFILE receives the address ranges that the preloaded library krg-skip.so hides from CRIU's dump. BEFORE
- * is the number of the subdirectory of DIRECTORY that holds the previous checkpoint, or 0 for none. The
- * rounds go into the subdirectories with the following numbers.
+ * SKIPFILE receives the address ranges that the preloaded library krg-skip.so hides from CRIU's dump.
+ * PREVIOUS_ROUNDS is the number of the subdirectory of DIRECTORY that holds the previous checkpoint, or 0 for
+ * none. The rounds go into the subdirectories with the following numbers.
  *
  * Each command line is answered with "ok NUMBER", or with "failed MESSAGE", after which the program exits.
  */
@@ -48,7 +48,7 @@ static bool drop_if_exited(int index) {
 }
 
 /*
- * Command "member PID OUTER_PID TID ASLEEP_MS": adds a process that will be dumped. PID is its PID in the
+ * Command "process PID OUTER_PID TID ASLEEP_MS": adds a process that will be dumped. PID is its PID in the
  * images, and OUTER_PID is its PID in our namespace. TID is the thread that is borrowed to set up write
  * tracking, or 0 if tracking is not worthwhile. ASLEEP_MS is how long that thread has been in its current
  * system call.
@@ -84,7 +84,7 @@ static bool copy_round(uint64_t *bytes) {
     return true;
 }
 
-/* Command "look": copies the smaps file of each process, just before the freeze. */
+/* Command "smaps": copies the smaps file of each process, just before the freeze. */
 static bool snapshot_all_smaps(void) {
     for (int i = 0; i < process_count;)
         if (skipped_snapshot_smaps(&processes[i], skip_file)) i++;
@@ -131,8 +131,8 @@ static void stop_all_tracking(void) {
 }
 
 /*
- * Command "refer": after CRIU's dump, makes the images refer to the rounds for the pre-copied pages. The
- * processes are frozen at this point, and tracking continues until they have migrated or resumed.
+ * Command "link-parents": after CRIU's dump, makes the images refer to the rounds for the pre-copied pages.
+ * The processes are frozen at this point, and tracking continues until they have migrated or resumed.
  */
 static bool link_parents(void) {
     for (int i = 0; i < process_count; i++)
@@ -141,9 +141,9 @@ static bool link_parents(void) {
 }
 
 /*
- * Command "complete [apart]": after CRIU's dump, merges the rounds into the images and deletes the rounds.
- * With "apart", and if no previous checkpoint exists, a large first round is kept as the parent of the
- * images. The result is the number of bytes that the images leave to their parent.
+ * Command "complete [separate-base]": after CRIU's dump, merges the rounds into the images and deletes the
+ * rounds. With "separate-base", and if no previous checkpoint exists, a large first round is kept as the
+ * parent of the images. The result is the number of bytes that the images leave to their parent.
  */
 static bool merge_rounds(const char *args, uint64_t *parent_bytes) {
     stop_all_tracking();

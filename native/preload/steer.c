@@ -31,12 +31,11 @@ static const int NICE_OFFSET = 20;
 
 static int helper_fd = -1; /* socket to the helper; -1: not started */
 static char script[4096];  /* path of the helper's script */
-static id_t
-    /*
-     * The process that was reniced last. The cluster's /proc lags by 200 ms, and htop accepts a change only
-     * if it can read the new value immediately.
-     */
-    reniced_pid;
+/*
+ * The process that was reniced last. The cluster's /proc lags by 200 ms, and htop accepts a change only if it
+ * can read the new value immediately.
+ */
+static id_t reniced_pid;
 static int reniced_priority; /* new nice value of reniced_pid */
 
 /*

@@ -213,7 +213,7 @@ int read_node(struct node node, char *buffer, size_t size, const char **text, si
  * the link target.
  */
 static int read_descriptor_link(const struct view_row *row, uint32_t number, uint32_t uid, char *target,
-                             size_t size) {
+                                size_t size) {
     uint32_t owner, group;
     const char *list = live_descriptors(row, &owner, &group);
     if (list == NULL) return ENOENT;

@@ -217,7 +217,7 @@ static void dispatch_request(int device, const struct fuse_in_header *request, c
     case FUSE_BATCH_FORGET:
     case FUSE_INTERRUPT:
         return; /* the server keeps no per-inode state, and no request takes long */
-    /* the kernel does not repeat the request type */
+    /* after ENOSYS, the kernel stops sending this request type */
     default: reply(device, request, ENOSYS, NULL, 0); return;
     }
 }

@@ -18,7 +18,10 @@
  */
 
 enum node_kind {
-    /* A process directory, a thread directory if `tid` is set, or a shared path if `pid` is 0. */
+    /*
+     * A process directory, a thread directory if `tid` is set, or, if `pid` is 0, a shared path: a path that
+     * belongs to no process, such as meminfo.
+     */
     NODE_DIRECTORY = 1,
     NODE_TASKS,
     NODE_DESCRIPTORS,

@@ -9,7 +9,7 @@
  *       [user=UID:GID:BOUNDING:GROUPS clocks=US:US [filter=1]] [leader=1]
  *       [sched=TID:NICE:POLICY:PRIORITY:OOM]... [stream=FD:KIND:DIRECTION:ORIGINAL_FD]...
  *       [root-opened=FILE]... [directory=FD] [lost=PID:FD]... [report=FD]
- *       [truncate=INODE:SIZE:SINCE:FILE]... [copies=DIR booted=MS rollback=COPY:MODE:FILE...]
+ *       [truncate=INODE:SIZE:SINCE:FILE]... [copies=DIR changed-since=MS rollback=COPY:MODE:FILE...]
  *       [pids=HIGHEST:USUAL] request=HEX -- CRIU [ARGS...]
  *
  * An ordinary user runs the first form, which requests that the agent run the second form as root (caller.c).

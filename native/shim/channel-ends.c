@@ -2,8 +2,9 @@
  * Creates the local ends of the shim's channels, and hands their state over when the guest migrates again.
  *
  * The shim is the parent of a migrated process tree (the guest) on the remote node. A channel is a pipe,
- * socket or terminal that the shim relays to the home node. The shim keeps one end of each channel, and CRIU
- * installs the other end in the guest.
+ * socket or terminal that the shim relays to the home node, or a shared file whose offset the shim reports.
+ * The shim keeps one end of each pipe, socket and terminal, and the guest gets the other end. The plan
+ * (plan.h) lists the channels, as the agent sent them in the PLAN and START frames.
  */
 #include "shim/channel-ends.h"
 
@@ -174,8 +175,8 @@ enum { STATE_IN_EOF = 1, STATE_IN_READER_CLOSED = 2, STATE_OUT_EOF = 4, STATE_OU
 /* The maximum size of a pipe (fs.pipe-max-size). Socket buffers are smaller. */
 static const size_t UNREAD_MAX_BYTES = 1 << 20;
 /*
- * The maximum stream data in one entry of a STATE frame. Two such entries and the signal counts fit in one
- * frame.
+ * The maximum stream data in one entry of a STATE frame. Two such entries and the signal sequence numbers of
+ * all processes (struct signal_count) fit in one frame.
  */
 static const size_t PIECE_MAX_BYTES = 400000;
 static const size_t ENTRY_BYTES = 27;

@@ -1,7 +1,9 @@
 /*
  * The local ends of the shim's channels. The shim is the parent of a migrated process tree (the guest) on the
- * remote node. A channel is a pipe, socket or terminal that the shim relays to the home node. The shim keeps
- * one end of each channel, and CRIU installs the other end in the guest.
+ * remote node. A channel is a pipe, socket or terminal that the shim relays to the home node, or a shared
+ * file whose offset the shim reports. The shim keeps one end of each pipe, socket and terminal, and the guest
+ * gets the other end. The plan (plan.h) lists the channels, as the agent sent them in the PLAN and START
+ * frames.
  */
 #pragma once
 #include "shim/plan.h"
@@ -31,8 +33,8 @@ struct ends {
 };
 
 /*
- * Creates both ends of every channel in the plan and adds the channels to `streams`. Returns false after
- * calling fail().
+ * Adds the plan's channels to `streams`, creates both ends of each open pipe, socket and terminal, and opens
+ * the root-opened files. Returns false after calling fail().
  */
 bool make_ends(struct ends *ends, const struct plan *plan, struct streams *streams);
 
@@ -71,7 +73,8 @@ void adopt_guest_files(const struct plan *plan, struct streams *streams);
 
 /*
  * A state that is too large for one STATE frame is split. Every frame except the last starts with this u32
- * instead of the signal counts. A channel that continues in the next frame gets another entry in that frame.
+ * instead of the signal counts, which give the last signal sequence number of each process (struct
+ * signal_count). A channel that continues in the next frame gets another entry in that frame.
  */
 #define STATE_CONTINUES 0xffffffffU
 
@@ -81,7 +84,10 @@ void adopt_guest_files(const struct plan *plan, struct streams *streams);
  */
 void drain_streams(struct ends *ends, const struct plan *plan, struct streams *streams);
 
-/* Queues the STATE frames that describe all channels and signal counts. */
+/*
+ * Queues the STATE frames that describe the relayed channels and the last signal sequence number of each
+ * process.
+ */
 void send_state(struct relay *relay);
 
 /* The STATE frames that arrived before START. The frames are stored until the channels exist. */

@@ -19,8 +19,8 @@ bool may_user_signal(uid_t user, pid_t pid);
 bool is_descendant(uint32_t pid, uint32_t ancestor);
 
 /*
- * Duplicates the socket `inode` from any process of the guest that has the socket open. Returns -1 if no
- * process does.
+ * Duplicates the socket `inode` from any process listed in the plan that has the socket open. Returns -1 if
+ * no process does.
  */
 int copy_guest_socket(const struct plan *plan, ino_t inode);
 

@@ -117,5 +117,5 @@ void guest_record_output_ends(struct guest *guest, struct ends *ends, struct str
  */
 bool is_output_sent(const struct guest *guest, const struct streams *streams);
 
-/* Queues an OFFSET frame for every channel of kind file. */
+/* Queues an OFFSET frame for each open channel of kind file. */
 void send_offsets(struct relay *relay);

@@ -106,8 +106,8 @@ int start_launch(const struct plan *plan, struct ends *ends) {
         return -1;
     }
     /*
-     * A background program that reads the terminal immediately must be stopped, so the state has to be
-     * correct before the program starts.
+     * A background program that reads the terminal immediately must be stopped, so the terminal's foreground
+     * flag has to be correct before the program starts.
      */
     if (next_value(&spec, "background", NULL) != NULL) ends->pty.foreground = false;
     pid_t helper = fork();

@@ -34,7 +34,7 @@ struct shim {
     struct demands demands;
     struct lease lease;
     struct saved_state saved;
-    int child_signalfd;                 /* signalfd for SIGCHLD */
+    int child_signalfd;           /* signalfd for SIGCHLD */
     long long deadline_ms;        /* when the current phase times out; 0: never */
     long long next_root_check_ms; /* when to check again whether CRIU waits for a dead root */
     bool root_dead;               /* the root process was a zombie at the last check */

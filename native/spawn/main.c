@@ -64,8 +64,8 @@ static bool plan_stream(posix_spawn_file_actions_t *files, int stream, bool pipe
 }
 
 /*
- * Reads `count` strings into a NULL-terminated array and appends `suffix`. For the environment, the agent's
- * variables thus come first and take precedence in getenv(3).
+ * Reads `count` strings into a NULL-terminated array and appends `suffix`. For the environment, the variables
+ * from the SPAWN frame thus come first and take precedence in getenv(3).
  */
 static char **read_strings(struct reader *reader, size_t count, char **suffix) {
     size_t suffix_count = 0;

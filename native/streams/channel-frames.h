@@ -50,8 +50,8 @@ struct channel *add_channel(struct streams *streams, unsigned id, enum channel_k
                             int send_directions);
 
 /*
- * Writes the signal counts of a HELLO or STATE frame: a u16 count, then a u32 PID and a u32 sequence number
- * for each entry. Returns the position after the counts.
+ * Writes `signal_counts`, the last signal sequence number of each process, into a HELLO or STATE frame: a u16
+ * count, then a u32 PID and a u32 sequence number for each entry. Returns the position after the last entry.
  */
 unsigned char *write_signal_counts(unsigned char *at, const struct streams *streams);
 

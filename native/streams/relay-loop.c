@@ -52,7 +52,8 @@ static void handle_frame(void *context, const struct frame *frame) {
     struct relay *relay = context;
     struct hello_result result = {.received = false};
     /*
-     * While the relay is paused, drop all end-to-end frames. The peer retransmits them after the next HELLO.
+     * While the relay is paused, drop the frames that travel between the deputy and the shim (the types below
+     * FRAME_LINK). The relay at the other end retransmits them after the next HELLO.
      */
     if (relay->paused && frame->type < FRAME_LINK) return;
     if (!handle_stream_frame(&relay->streams, frame, relay->own_pid, &result))

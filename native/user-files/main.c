@@ -3,26 +3,26 @@
  * this itself, because an access can hang or may need the user's credentials. See user-files.h for the
  * argument formats. USER is UID:GID:GROUP,... and TREE is the root PID of a process tree.
  *
- *   answer                             answer queries from standard input (queries.c)
- *   append PID FD                      set O_APPEND and print "appending"; clear the flag on any input
- *   locks TO FROM LOCK...              hand over the file locks of migrating processes
- *   take DATABASE...                   lock an LMDB database exclusively
- *   share DATABASE...                  allow other processes into the LMDB database again
- *   forget PID...                      clear the robust futex lists of frozen processes
- *   lend TO TREE SOCKET...             hand a migrating tree's sockets to krg-netproxy at home
- *   leave TO TREE SOCKET...            hand over the sockets of a tree that leaves a remote node
- *   pass FROM TO TREE                  move a tree's sockets from one krg-netproxy to the next
- *   bring TO TREE SOCKET...            reconnect restored sockets to services in /run
- *   connect SOCKET LOCAL REMOTE...     reconnect restored network sockets
- *   options SOCKET OPTIONS...          set the socket options that CRIU does not restore
- *   disconnect SOCKET...               disconnect syslog sockets
- *   cut USER INODE:SIZE:FILE...        truncate files
- *   keep USER DIRECTORY FILE...        back up files for a checkpoint
- *   copy USER DIRECTORY SIZE:FILE...   snapshot the files of a frozen tree
- *   make USER DIRECTORY MODE:SIZE:FILE...          recreate missing files from their backups
- *   save-temporary USER ARCHIVE SINCE ARG...       archive a job's temporary files
- *   restore-temporary USER ARCHIVE IMAGES          recreate a job's missing temporary files
- *   fetch PID UID GID                              prefetch file ranges into the page cache
+ *   serve                                      answer queries from standard input (queries.c)
+ *   append PID FD                              set O_APPEND, print "appending"; clear the flag on any input
+ *   locks TO FROM LOCK...                      hand over the file locks of migrating processes
+ *   lock-exclusive DATABASE...                 lock an LMDB database exclusively
+ *   lock-shared DATABASE...                    allow other processes into the LMDB database again
+ *   clear-robust-lists PID...                  clear the robust futex lists of frozen processes
+ *   hand-over-local TO TREE SOCKET...          hand a migrating tree's sockets to krg-netproxy at home
+ *   hand-over-remote TO TREE SOCKET...         hand over the sockets of a tree that leaves a remote node
+ *   forward FROM TO TREE                       move a tree's sockets from one krg-netproxy to the next
+ *   hand-over-services TO TREE SOCKET...       reconnect restored sockets to services in /run
+ *   connect SOCKET LOCAL REMOTE...             reconnect restored network sockets
+ *   options SOCKET OPTIONS...                  set the socket options that CRIU does not restore
+ *   disconnect SOCKET...                       disconnect syslog sockets
+ *   truncate USER INODE:SIZE:FILE...           truncate files
+ *   backup USER DIRECTORY FILE...              back up files for a checkpoint
+ *   snapshot USER DIRECTORY SIZE:FILE...       snapshot the files of a frozen tree
+ *   recreate USER DIRECTORY MODE:SIZE:FILE...  recreate missing files from their backups
+ *   save-temporary USER ARCHIVE SINCE ARG...   archive a job's temporary files
+ *   restore-temporary USER ARCHIVE IMAGES      recreate a job's missing temporary files
+ *   prefetch PID UID GID                       prefetch file ranges into the page cache
  */
 #include "lib/append-mode.h"
 #include "lib/errors.h"

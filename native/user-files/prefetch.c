@@ -1,6 +1,6 @@
 /*
- * The `fetch` command of krg-user-files. Reads file ranges through a sandbox's FUSE mount of the home node's
- * files and discards the data, so that the pages are cached when a migrated process needs them.
+ * The `prefetch` command of krg-user-files. Reads file ranges through a sandbox's FUSE mount of the home
+ * node's files and discards the data, so that the pages are cached when a migrated process needs them.
  */
 #include "lib/errors.h"
 #include "user-files/user-files.h"

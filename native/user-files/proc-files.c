@@ -1,7 +1,7 @@
 /*
- * The `texts` query of krg-user-files, which reads /proc files that the kernel generates from a process's
- * memory, such as maps. The agent does not read these files itself, because any process that shares the
- * memory can hold the memory lock indefinitely and block the reader.
+ * The `proc-files` query of krg-user-files, which reads /proc files that the kernel generates from a
+ * process's memory, such as maps. The agent does not read these files itself, because any process that shares
+ * the memory can hold the memory lock indefinitely and block the reader.
  */
 #include "user-files/user-files.h"
 

@@ -1,5 +1,5 @@
 /*
- * The query loop of `krg-user-files answer`, a long-lived helper that makes potentially blocking file system
+ * The query loop of `krg-user-files serve`, a long-lived helper that makes potentially blocking file system
  * calls for the agent. Reads queries from standard input and dispatches them by name. Each query and each
  * reply is a list of NUL-terminated strings, ended by an empty string.
  */

@@ -1,7 +1,8 @@
 /*
- * The `forget` command of krg-user-files, which clears the robust futex lists of frozen processes. When a
- * thread exits, the kernel marks its robust mutexes in shared memory as abandoned (set_robust_list(2)). That
- * must not happen when a migration kills the old copy of a process that continues elsewhere.
+ * The `clear-robust-lists` command of krg-user-files, which clears the robust futex lists of frozen
+ * processes. When a thread exits, the kernel marks its robust mutexes in shared memory as abandoned
+ * (set_robust_list(2)). That must not happen when a migration kills the old copy of a process that continues
+ * elsewhere.
  */
 #include "lib/text-files.h"
 #include "user-files/user-files.h"

@@ -1,5 +1,5 @@
 /*
- * The `same` query of krg-user-files. Uses kcmp(2) to tell the agent which descriptors, across several
+ * The `same-files` query of krg-user-files. Uses kcmp(2) to tell the agent which descriptors, across several
  * processes, refer to the same open file description.
  */
 #include "lib/errors.h"

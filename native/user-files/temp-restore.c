@@ -25,7 +25,8 @@ enum { NICE_LEVEL = 10 };
 
 /*
  * Marks a file that was restored on a guess, because the job knew only the stem of the file's numbered series
- * (see image-search.c). The copy of a job that knows the exact path replaces a marked file.
+ * (see image-search.c). If a job that knows the exact path restarts later, that job's archived copy replaces
+ * the marked file.
  */
 static const char GUESSED_XATTR[] = "user.krg.guessed";
 

@@ -1,6 +1,6 @@
 /*
- * The `cut` command of krg-user-files, which truncates files to their length at a checkpoint, because the
- * restarted process appends the same data again. Also defines drop_to_user(), which other commands share.
+ * The `truncate` command of krg-user-files, which truncates files to their length at a checkpoint, because
+ * the restarted process appends the same data again. Also defines drop_to_user(), which other commands share.
  */
 #include "lib/errors.h"
 #include "lib/truncate-file.h"

@@ -62,8 +62,8 @@ static bool is_socket(int directory, const char *name) {
 }
 
 /*
- * Renames a socket file to a parking name ('a'), renames the file back ('b'), or removes the parked file.
- * Returns 0 or an errno. The last two actions succeed if no parked file exists.
+ * Renames a socket file to a parking name (`action` 'p'), renames the file back ('r'), or removes the parked
+ * file ('u'). Returns 0 or an errno. The last two actions succeed if no parked file exists.
  */
 static int change_socket_file(char action, int directory, const char *name) {
     char parked_name[NAME_MAX + 1];
@@ -92,9 +92,9 @@ static long long run_socket_action(long pid, char action, char *path) {
 }
 
 /*
- * Each argument is "PID ACTION PATH" and gets a number as its reply. For the action `look`, the reply is the
- * result of private_directory_btime_ms() for the socket's directory. For `aside`, `back` and `end`, the reply
- * is the result of change_socket_file().
+ * Each argument is "PID ACTION PATH" and gets a number as its reply. For the action `inspect`, the reply is
+ * the result of private_directory_btime_ms() for the socket's directory. For `park`, `restore` and `unlink`,
+ * the reply is the result of change_socket_file().
  */
 void query_socket_files(void) {
     for (const char *arg; (arg = next_arg()) != NULL; putchar('\0')) {

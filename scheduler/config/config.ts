@@ -216,8 +216,8 @@ export interface GossipConfig {
    */
   readonly windowSize: number;
   /**
-   * Maximum number of reports in the load table. 64 entries cover the largest cluster that the PID layout
-   * allows.
+   * Maximum number of reports in the load table. 64 entries cover a cluster of up to 63 nodes. In a larger
+   * cluster, the table keeps only the freshest reports.
    */
   readonly tableSize: number;
   /**

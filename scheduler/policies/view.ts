@@ -29,7 +29,7 @@ export interface ClusterView extends CandidateInput, TargetInput {
 }
 
 /**
- * Why no process migrates. The code stays the same while the numbers in the reason text change, so that
+ * Why no process migrates. The cause stays the same while the numbers in the reason text change, so that
  * repeated log messages can be suppressed.
  */
 export type StayCause =

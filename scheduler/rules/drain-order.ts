@@ -10,13 +10,13 @@ export interface DrainCandidate {
   readonly parent: number | undefined;
   /** ID of the node where the process started. */
   readonly home: number;
-  /** The process belongs to a tree that came from another node. */
+  /** The process is a task, or the root of a tree, whose home is another node. */
   readonly isGuest: boolean;
   /** The process can migrate without its parent. False for the descendants within a guest tree. */
   readonly isTreeRoot: boolean;
   /**
-   * Whether the drain should migrate the process. True for all guests, and for local processes that may
-   * migrate automatically.
+   * Whether the drain should migrate the process. Always true if `isGuest` is set. For other processes, the
+   * value depends on the scope of the drain.
    */
   readonly mustLeave: boolean;
   /** CPUs used by the process and its descendants over the last second. */

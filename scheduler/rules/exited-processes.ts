@@ -1,4 +1,4 @@
-// Updates the scheduler's state when a local process exits, without waiting for the next sample.
+// Updates the scheduler's state when a process on this node exits, without waiting for the next sample.
 import { withChanges, type SchedulerState } from '../state/state';
 import { pruneBackoffs } from '../state/backoff';
 import type { ExitedEvent } from '../state/events';

@@ -8,11 +8,11 @@ import { withReducedMean, withDepartureDecided, withoutProcess } from '../load/l
 import type { ProcessSample } from '../load/samples';
 
 /**
- * Refusal codes that say more about the target than about the process, and so put the target into backoff.
+ * Refusal kinds that say more about the target than about the process, and so put the target into backoff.
  */
 const NODE_BACKOFF_KINDS: ReadonlySet<string> = new Set(['unreachable', 'busy', 'no-room']);
 /**
- * Refusal codes that do not put the process into backoff, because another target may accept the process.
+ * Refusal kinds that do not put the process into backoff, because another target may accept the process.
  * `busy` is not listed: an overloaded target reports its load instead, so a plain `busy` means that the
  * process was busy. Retrying that process would delay other processes.
  */
@@ -128,7 +128,8 @@ export function expireMigrations(state: SchedulerState, now: number): SchedulerS
 
 /**
  * Records that a target refused or did not reply. If the target reported its load (`targetRunnable`), only
- * that load is recorded. Otherwise `code` determines whether the process, the target or both go into backoff.
+ * that load is recorded. Otherwise `refusalKind` determines whether the process, the target or both go into
+ * backoff.
  */
 export function withRefusal(
   state: SchedulerState,

@@ -88,7 +88,7 @@ export interface MigrationFinishedEvent {
   readonly ok: boolean;
   /**
    * Why the migration failed. `unreachable` puts the target into backoff. `busy` and `no-room` put both the
-   * target and the process into backoff, and all other codes only the process.
+   * target and the process into backoff, and all other kinds only the process.
    */
   readonly refusalKind?: RefusalKind | undefined;
   /**
@@ -119,8 +119,8 @@ export interface ArrivedEvent {
 }
 
 /**
- * A local process has exited, and the agent noticed before the next sample. The node can then request work
- * and announce a free CPU up to one sample period earlier.
+ * A process on this node has exited, and the agent noticed before the next sample. The node can then request
+ * work and announce a free CPU up to one sample period earlier.
  */
 export interface ExitedEvent {
   readonly kind: 'ended';
@@ -151,7 +151,7 @@ export interface ReserveRequestEvent extends ResourceRequest {
 
 /**
  * The reply to a `reserve` decision. If the node does not reply within about a second, the agent sends this
- * event with `granted: false` and `code: 'unreachable'`.
+ * event with `granted: false` and `refusalKind: 'unreachable'`.
  */
 export interface ReserveReplyEvent {
   readonly kind: 'reserve-response';

@@ -1,8 +1,8 @@
 // Authorization probe for security tests. Usage: node local-calls.cjs PID MS
 //
-// Calls every RPC of the local agent's Local service (the API of the command-line tools) on the process PID.
-// The requests falsely claim to come from root. Prints as JSON whether each call was permitted. MS is how
-// long to wait for a reply to AwaitExit.
+// Calls most RPCs of the local agent's Local service (the API of the command-line tools). Requests about a
+// process name PID, and requests with an `actor` field falsely claim to come from root. Prints as JSON
+// whether each call was permitted. MS is how long to wait for a reply to AwaitExit.
 'use strict';
 
 const { connect } = require('../../dist/cli/standalone/client');

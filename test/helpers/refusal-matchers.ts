@@ -5,7 +5,7 @@ import { REFUSALS } from '../../proto/refusals/table';
 
 type Value = string | number | RegExp;
 
-/** A pattern for one value. A value that starts or ends with a digit does not match inside a longer number. */
+/** A pattern for one value. A value that starts or ends with a digit never matches inside a longer number. */
 function patternOf(value: Value): string {
   if (value instanceof RegExp) return `(?:${value.source})`;
   const text = String(value);
@@ -33,7 +33,7 @@ export function refusalStderr(command: string, code: RefusalCode, ...values: rea
   return new RegExp(`^${command}: .*${refusalText(code, ...values).source}\n$`);
 }
 
-/** Matches the entire output of a refused command followed by `[1]`, as tests that echo the exit status get it. */
+/** Matches the entire output of a refused command followed by `[1]`, the exit status that the test echoes. */
 export function refusalTranscript(command: string, code: RefusalCode, ...values: readonly Value[]): RegExp {
   return new RegExp(`^${command}: .*${refusalText(code, ...values).source}\n\\[1\\]$`);
 }

@@ -69,7 +69,7 @@ const rename = async (from: string, name: string, to: string, newName: string): 
     Buffer.concat([encodeUint32s(await nodeIdOf(to), 0), names(name, newName)]),
   );
 
-test('grants full access to the exported working directory, and read access only to other world-readable files', async () => {
+test('grants full access to the exported working directory, and read-only access to world-readable files', async () => {
   expect([await open('anna/job/result', WRITE), await create('anna/job', 'new')]).toEqual([0, 0]);
   expect(existsSync(join(userHome, 'job/new'))).toBe(true);
   expect([await open('public', READ), await open('public', WRITE)]).toEqual([0, EROFS]);

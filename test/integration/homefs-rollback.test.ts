@@ -105,7 +105,10 @@ test.each(SEEDS)('rolls back a random sequence of changes (seed %i)', async (see
     snapshots.push(snapshotOf(directory));
     await setSavepoint(savepoint);
     expect(
-      await run('/', `${PYTHON} ${HOMEFS_FIXTURES}/changes.py ${directory} ${100 * savepoint + seed} ${STEPS}`),
+      await run(
+        '/',
+        `${PYTHON} ${HOMEFS_FIXTURES}/changes.py ${directory} ${100 * savepoint + seed} ${STEPS}`,
+      ),
     ).toBe('');
   }
   const savepoint = 1 + (seed % 2);

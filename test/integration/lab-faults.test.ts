@@ -1,5 +1,5 @@
 // Tests the faults that krglab can inject into its virtual nodes and their network: power loss, reboot, and
-// network partitions (`krglab cut` and `krglab heal`).
+// network partitions (`krglab partition` and `krglab heal`).
 import { readFileSync, readlinkSync } from 'node:fs';
 import { eventually } from '../helpers/eventually';
 import { startLab, type Lab } from '../helpers/lab';

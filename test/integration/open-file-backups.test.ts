@@ -1,5 +1,6 @@
-// Tests the `keep` and `make` commands of krg-user-files. A checkpoint copies the files that the process has
-// open for writing, so that a restart can recreate any such file that has since been renamed or deleted.
+// Tests the `backup` and `recreate` commands of krg-user-files. A checkpoint copies the files that the
+// process has open for writing, so that a restart can recreate any such file that has since been renamed or
+// deleted.
 import { spawnSync } from 'node:child_process';
 import { chownSync, mkdirSync, readFileSync, renameSync, statSync, unlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,5 +1,5 @@
-// Takes screenshots of krgview (krg's web UI) with simulated clusters. Run through `scripts/pictures FOLDER
-// [NAME...]`.
+// Takes screenshots of krgview (krg's web UI) with simulated clusters. Run through
+// `scripts/screenshots FOLDER [NAME...]`.
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';

@@ -27,7 +27,8 @@ const TOAST_MS = 6_000;
 const UNDO_MS = 12_000;
 const ERROR_TOAST_MS = 10_000;
 /**
- * After a successful migration, the pending target is kept this long, until the feed reports the new node.
+ * After a successful migration, the page keeps drawing the process on the target node for this long, so that
+ * the server's feed of cluster updates has time to report the new node.
  */
 const ARRIVAL_GRACE_MS = 3_000;
 

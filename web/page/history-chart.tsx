@@ -1,5 +1,6 @@
 // The chart of the last hour in the footer of krgview's page, drawn with uPlot. The line is the mean load per
 // CPU, the band spans from the least to the most loaded node, and the bars along the bottom count migrations.
+// With more than ten nodes, the band omits the top and bottom 10% of the nodes.
 import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import uPlot from 'uplot';

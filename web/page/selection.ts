@@ -1,5 +1,5 @@
-// The selection state of krgview's page, which determines the side panel: some processes, one node, or a
-// search.
+// The selection state of krgview's page, which determines the side panel: some processes, one node, a
+// search, or the event log.
 import { useRef, useState } from 'preact/hooks';
 import type { Picked } from './stage/drag';
 
@@ -27,8 +27,8 @@ const EMPTY_SELECTION: State = { picked: new Set(), hasJournal: false };
 
 export function useSelection(): Selection {
   const [state, setState] = useState(EMPTY_SELECTION);
-  // The callbacks must not change between renders, because the stage's event listeners keep the callbacks
-  // from the first render.
+  // The callbacks must not change between renders, because the event listeners of the cluster drawing
+  // (stage/) keep the callbacks from the first render.
   const { current: actions } = useRef({
     pick: (picked: Picked) => setState((before) => pickedFrom(before, picked)),
     search: (query: string) => setState({ ...EMPTY_SELECTION, query }),

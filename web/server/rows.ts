@@ -11,7 +11,7 @@ import type { EntryRow, NodeLoads, NodeRow, ProcessRow, SpanRow, ViewerRow } fro
 
 const MIB = 2 ** 20;
 
-/** Converts a node's status. `idle` is the number of processes on the node that the feed omits. */
+/** Converts a node's status. `idle` is the number of its idle processes, which the feed (feed.ts) omits. */
 export function nodeRow(node: NodeStatus__Output, idle: number): NodeRow {
   const { id, name, address, state, cpus, admission, memTotalBytes, memFreeBytes } = node;
   return {

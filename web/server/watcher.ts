@@ -1,5 +1,6 @@
 // Keeps the krgview server's ClusterState up to date by subscribing to the change events of the agent (krgd).
-// The subscription exists only while a page is polling the feed, and is retried if the agent disconnects.
+// The subscription exists while a page is polling the feed (feed.ts) and for LINGER_MS afterwards, and is
+// retried if the agent disconnects.
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ViewAgent } from '../view-agent';
 import { ClusterState } from './cluster-state';

@@ -31,10 +31,7 @@ const queues = new Map<string, UserQueue>();
 const serializedReplies = new WeakMap<object, Buffer>();
 
 /** Wraps a service so that the user's expensive calls are queued and merged. Root's calls are not queued. */
-export function limitExpensiveCalls(
-  { service, handlers }: ServiceBinding,
-  uid: number,
-): ServiceBinding {
+export function limitExpensiveCalls({ service, handlers }: ServiceBinding, uid: number): ServiceBinding {
   const expensive = EXPENSIVE_METHODS.filter(
     (name) => handlers[name] !== undefined && service[name] !== undefined,
   );

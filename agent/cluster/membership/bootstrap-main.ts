@@ -30,8 +30,7 @@ const writeJson = (value: object): boolean => process.stdout.write(`${JSON.strin
 async function bootstrap(request: BootstrapRequest): Promise<Result<Config['node']>> {
   const { seed, token, asking, name, port, address, user, size = 63 } = request;
   const paths = user === true ? rootlessPaths(process.env) : systemPaths;
-  if (seed === undefined)
-    return initCluster(paths, { name, port, address: address ?? '', size }, new Date());
+  if (seed === undefined) return initCluster(paths, { name, port, address: address ?? '', size }, new Date());
   if (asking !== undefined)
     return requestJoin(
       paths,

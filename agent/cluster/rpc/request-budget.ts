@@ -50,10 +50,7 @@ export class RequestBudget {
     return {
       service: Object.fromEntries(methods) as ServiceBinding['service'],
       handlers: Object.fromEntries(
-        Object.entries(handlers).map(([name, handler]) => [
-          name,
-          rejectOverBudget(handler as Handler),
-        ]),
+        Object.entries(handlers).map(([name, handler]) => [name, rejectOverBudget(handler as Handler)]),
       ),
     };
   }

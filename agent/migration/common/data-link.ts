@@ -74,8 +74,8 @@ export async function connectSender(agent: Dependencies, link: DataLink): Promis
 
 /**
  * Has krg-pages open the memory of the processes whose pages the target will request. The target names a
- * process by `pid`, the PID in the images. krg-pages reads the pages from the local process `outerPid`, a PID
- * in the agent's own namespace.
+ * process by `pid`, the PID in the images. krg-pages reads the pages from this node's process `outerPid`, a
+ * PID in the agent's own namespace.
  */
 export async function openMemory(
   pages: PagesLink,

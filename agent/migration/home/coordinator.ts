@@ -48,8 +48,8 @@ const SYSTEM_REQUEST_DEFAULTS = {
 };
 
 /**
- * Chooses the node for the target name `balance`. Resolves with undefined if no node is better than the
- * current node.
+ * Chooses the node for the target name `balance`. The result may be the tree's current node. Resolves with
+ * undefined if no node is eligible.
  */
 export type TargetChooser = (pid: number) => Promise<ClusterNode | undefined>;
 

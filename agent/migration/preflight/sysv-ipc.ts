@@ -17,7 +17,7 @@ interface TreeIpc {
 /**
  * Returns a refusal if System V IPC prevents the tree's migration, and undefined otherwise.
  *
- * @param reference a process in the default IPC namespace of the tree's environment
+ * @param reference a process in the IPC namespace that the tree would have without a private namespace
  */
 export function ipcReason(
   tree: TreeIpc,

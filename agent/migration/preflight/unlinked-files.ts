@@ -1,6 +1,6 @@
-// Preflight check for deleted files that a process tree has open or mapped. CRIU copies such files into its
-// images, and the restore recreates them with the tree's user as owner. The user must therefore already have
-// read permission.
+// Preflight check for deleted files ("ghost" files in CRIU) that a process tree has open or mapped. CRIU
+// copies such files into its images, and the restore recreates them with the tree's user as owner. The user
+// must therefore already have read permission.
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import { mayOwnGhost, unreadableReason } from '../../platform/criu/image-ghosts';
 import type { ProcMap } from '../../platform/linux/proc/proc';

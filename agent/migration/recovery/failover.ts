@@ -17,7 +17,7 @@ interface RestartBackoff {
   readonly nextMs: number;
 }
 
-/** Returns the ID of the eligible node with the most free capacity, or undefined if there is none. */
+/** Returns the ID of the least loaded eligible node, or undefined if there is none. */
 type NodeChooser = (isEligible: (node: number) => boolean) => number | undefined;
 
 /** Restarts lost trees from their checkpoints, with exponential backoff. */

@@ -20,8 +20,8 @@ type Dependencies = Pick<
 >;
 
 const IMAGES_TIMEOUT_MS = 300_000;
-// The threshold in copy mode, where the tree is stopped for the whole transfer anyway. Less memory is sent in
-// the images faster than CRIU can be told to skip the ranges.
+// The threshold in copy mode, where the tree is stopped for the whole transfer anyway. Below the threshold,
+// sending the memory in the images is faster than making CRIU skip the ranges.
 const MIN_LAZY_BYTES = 4 << 20;
 
 /**

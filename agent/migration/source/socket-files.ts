@@ -25,8 +25,9 @@ export async function moveSocketFilesAside(
 }
 
 /**
- * Restores the original names after a rollback (`back`), or removes the renamed files after a commit (`end`).
- * Retries on failure, because clients cannot find a renamed socket. Logs a warning if the retries time out.
+ * Restores the original names after a rollback (`restore`), or removes the renamed files after a commit
+ * (`unlink`). Retries on failure, because clients cannot find a renamed socket. Logs a warning if the retries
+ * time out.
  */
 export async function settleSocketFiles(
   { files, log }: Pick<AgentContext, 'files' | 'log'>,

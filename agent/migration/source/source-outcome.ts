@@ -1,6 +1,7 @@
 // Applies the home node's decision to a process tree that is frozen on this source node. After a rollback,
 // the tree resumes here. After a commit, original processes become deputies (relays that keep the PIDs on the
-// home node), and a guest is killed. The caller must already know the decision.
+// home node), and a guest is killed. The caller must already know the decision. If a step fails, the in-doubt
+// resolver (../recovery/in-doubt-resolver.ts) queries the home node and applies the decision again.
 import type { TreeRef__Output } from '../../../proto';
 import { acceptsDiscard, acceptsThaw } from '../protocol/source-copy';
 import type { AgentContext } from '../../context';

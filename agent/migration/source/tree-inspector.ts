@@ -34,7 +34,12 @@ import { transferableLockFilter, classifyPersistentLocks, canLeaveLocksAtHome } 
 import type { FrozenTrees } from './frozen-trees';
 import { processRelationsOf } from '../trees/process-relations';
 import { enclosingGuestOf, isNestedRoot } from '../trees/nested-trees';
-import { foreignSandboxOf, hasHomeFiles, namespaceReferenceOf, whyRootCannotUseHomefs } from '../trees/tree-sandbox';
+import {
+  foreignSandboxOf,
+  hasHomeFiles,
+  namespaceReferenceOf,
+  whyRootCannotUseHomefs,
+} from '../trees/tree-sandbox';
 import type { CgroupLimits } from '../../platform/linux/cgroup-limits';
 import { encodeCodeMappings, requiredCpuFeatures } from './required-cpu-features';
 import { localCpuFeatures } from '../../platform/linux/cpu-features';

@@ -11,7 +11,7 @@ import { pagesId } from '../../platform/native/native-link';
 import type { GuestRecord } from '../../platform/daemon/record-store';
 
 const RPC_TIMEOUT_MS = 2000;
-// the longest time that a home node waits for the memory before migrating the guest again
+// The longest wait in the AwaitMemory RPC. Matches MEMORY_TIMEOUT_MS in ../home/coordinator.ts.
 const COMPLETE_TIMEOUT_MS = 300_000;
 const SOURCE_POLL_INTERVAL_MS = 1000; // applies while the data connection is down
 

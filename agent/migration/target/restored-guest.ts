@@ -1,5 +1,5 @@
 // Inspects and configures a restored process tree on the target node while the tree is still paused. Finds
-// the processes' local PIDs, assigns their cgroups, and identifies their channels (relayed descriptors).
+// the processes' outer PIDs, assigns their cgroups, and identifies their channels (relayed descriptors).
 import type { TreeDescription__Output } from '../../../proto';
 import { Cgroups } from '../../platform/linux/cgroups';
 import { channelKey } from '../preflight/plan-descriptors';
@@ -48,8 +48,8 @@ export function assignCapabilityCgroups(cgroups: Cgroups, tree: RestoredTree): v
 }
 
 /**
- * Returns the tree's channels with updated keys. The keys change because the shim has created new pipes and
- * terminals.
+ * Returns the tree's channels with updated keys. A key is CRIU's name for the underlying pipe, socket,
+ * terminal or file (see `channelKey`). The keys change because the shim has created new pipes and terminals.
  */
 export async function channelsAfterRestore(
   { cgroups, files }: Pick<AgentContext, 'cgroups' | 'files'>,
@@ -75,8 +75,7 @@ export async function channelsAfterRestore(
   });
 }
 
-// Treats unreadable descriptors as an error, because CRIU could not have restored a file that cannot be
-// inspected here.
+// CRIU has just opened these files, so a failure to inspect them is unexpected and throws.
 async function readDescriptors(
   files: UserFiles,
   outerPids: readonly number[],

@@ -1,6 +1,6 @@
 // Finds the job to which a process belongs. A job is a process tree with the SURVIVE capability, which krg
 // checkpoints periodically and restarts after a failure. A job cannot be checkpointed while some of its
-// processes run on another node, so those processes are never sent away separately.
+// processes run on another node, so a job's processes never migrate separately.
 import { hasCapability } from '../../../proto/capabilities';
 import type { NodeProcess, ProcessTable } from '../../platform/linux/process-table';
 import type { CapabilityStore } from './capability-store';

@@ -208,7 +208,10 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   private linkDeputy(link: NativeLink): void {
     const { restarted } = this.record;
     if (restarted !== undefined)
-      link.send(FRAME.checkpoint, encodeCheckpointEvent('restarted', restarted.generation, restarted.streams));
+      link.send(
+        FRAME.checkpoint,
+        encodeCheckpointEvent('restarted', restarted.generation, restarted.streams),
+      );
     link.send(FRAME.link);
   }
 

@@ -297,8 +297,8 @@ export class RemoteTrees {
   }
 
   // Reports ended deputies to the remote node. An unreachable node is notified later. After the last deputy
-  // has ended, the record is removed, and the remote node kills the whole tree when it next queries this
-  // node.
+  // has ended, the record is removed, and a remote node that missed the report kills the whole tree when it
+  // next queries this node.
   private async reportExits(tree: RemoteTree): Promise<void> {
     for (const processPid of tree.record.unreportedKills ?? []) {
       const { node, pid, generation, killedGroups } = tree.record;

@@ -74,8 +74,8 @@ export function foreignSandboxOf(
 }
 
 /**
- * Returns why these root processes cannot use a file server from another node. Returns an empty string if
- * they can, or if `user` is not root (null).
+ * Returns why these processes of root cannot use a file server from another node. Returns an empty string if
+ * they can, or if `user` is an ordinary user. A null `user` means root.
  */
 export function whyRootCannotUseHomefs(outerPids: readonly number[], user: FileUser | null): string {
   const statuses = user === null ? outerPids.flatMap((outerPid) => readStatusText(outerPid) ?? []) : [];

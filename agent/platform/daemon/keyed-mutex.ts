@@ -1,4 +1,4 @@
-// An asynchronous mutex per PID. The agent uses the mutex to serialize operations on the same process.
+// An asynchronous mutex per numeric key. The key is usually a PID, to serialize operations on one process.
 
 export class KeyedMutex {
   private readonly tails = new Map<number, Promise<unknown>>();

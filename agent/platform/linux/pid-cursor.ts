@@ -72,9 +72,7 @@ export function wantedPidMax(range: PidRange, isPerNamespace: boolean, current: 
 export function largestFreeRange(range: PidRange, taken: readonly number[]): PidRange {
   const boundaries = [
     range.low - 1,
-    ...taken
-      .filter((pid) => pid >= range.low && pid <= range.high)
-      .sort((left, right) => left - right),
+    ...taken.filter((pid) => pid >= range.low && pid <= range.high).sort((left, right) => left - right),
     range.high + 1,
   ];
   const parts = boundaries

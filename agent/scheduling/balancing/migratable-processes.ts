@@ -280,8 +280,7 @@ export class MigratableProcesses {
         const traffic = { atMs: nowMs, bytes: socketBytes };
         const trafficReason = root.kind === 'local' ? trafficBlocker(cached?.traffic, traffic) : undefined;
         const isInspected = trafficReason !== NOT_INSPECTED_YET;
-        const text =
-          (reason && formatRefusal(reason)) ?? trafficReason ?? this.fileLockBlocker(root);
+        const text = (reason && formatRefusal(reason)) ?? trafficReason ?? this.fileLockBlocker(root);
         storeBlocker(text, nowMs + (isInspected ? BLOCKER_TTL_MS : TRAFFIC_RECHECK_MS), traffic);
       },
       () => storeBlocker('it could not be inspected', nowMs + BLOCKER_TTL_MS),

@@ -101,7 +101,7 @@ export class PreExecMigrations {
     await this.lockAndNotify(record, refusal);
   }
 
-  // Applies `--lock` only after the migration, because a locked process cannot migrate. An empty `message`
+  // Applies `--lock` only after the migration, because a locked process cannot migrate. An undefined `reason`
   // means success.
   private async lockAndNotify(record: WaitingRecord, reason: Refusal | undefined): Promise<void> {
     if (reason !== undefined || !record.locked) return this.notify(record, reason);

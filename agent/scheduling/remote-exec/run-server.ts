@@ -187,7 +187,7 @@ export class RunServer {
     if (process === undefined || !isOwnedByCaller(process, caller) || !sharePidNamespace(process, helper))
       return answerOf(refuse('unregistered-process-not-found', { pid }).error);
     const filtered = await this.isFiltered(runRequest, process, caller);
-    // sudo may have made some descendants root's
+    // Skip descendants that belong to another user, such as those started through sudo.
     const callerProcesses = table.treeOf(process).filter((process) => isOwnedByCaller(process, caller));
     const nodes = this.capabilities.nodeSets(process);
     const isAdopted = this.capabilities.adopt(callerProcesses, { locked, filtered, nodes }, capabilities);

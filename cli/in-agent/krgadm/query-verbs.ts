@@ -22,7 +22,7 @@ export type AddVerbs = (command: Command, selectVerb: SelectVerb) => void;
 
 /**
  * Parses the arguments, runs the selected krgadm verb, and returns the exit status. Without arguments, prints
- * the help and succeeds, as krgadm always has.
+ * the help and succeeds.
  */
 export async function runVerb(
   argv: readonly string[],

@@ -13,7 +13,7 @@ interface OutcomeLabels {
   readonly migratedVerb: string;
   readonly done: string;
   readonly notDone: string;
-  /** Returns the phrase for `count` processes that did not migrate. */
+  /** The phrase that follows the number of migratable processes that did not migrate. */
   readonly staying: string;
 }
 

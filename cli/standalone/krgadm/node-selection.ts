@@ -22,7 +22,7 @@ export type AwaitedNodes = { readonly ids: readonly number[] } | { readonly onli
 const MAX_LIST_LENGTH = 4096;
 
 /**
- * Returns an error message in Kerrighed's wording if the options are not a valid selection, otherwise
+ * Returns a refusal in Kerrighed's wording if the options are not a valid selection, otherwise
  * undefined.
  */
 export function validateSelection({ nodes, count, total, all }: NodeSelection): Refusal | undefined {

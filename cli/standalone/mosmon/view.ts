@@ -107,8 +107,8 @@ export function changeView(view: View, key: string, window: Window): View {
 }
 
 /**
- * Returns the scroll offset closest to `first` at which the item at `index` is visible (-1 for no such item).
- * The list has `count` items, of which `capacity` fit on the screen.
+ * Returns the scroll offset closest to `first` at which the item at `index` is visible. An `index` of -1
+ * means that no item needs to be visible. The list has `count` items, of which `capacity` fit on the screen.
  */
 export function firstShown(first: number, index: number, capacity: number, count: number): number {
   const near = index < 0 ? first : Math.min(index, Math.max(first, index - capacity + 1));

@@ -12,7 +12,7 @@ const MPS_COLUMNS = 'pid,tty,node=NODE,stat,time,args';
 
 /**
  * The compatibility commands by name. Each prints shell code for its wrapper script, and returns exit status
- * 0 on success, 1 if the agent is unreachable or the tool does not exist, and 2 for invalid arguments.
+ * 0 on success, 1 if the agent is unreachable or the request is refused, and 2 for invalid arguments.
  */
 export const CLASSIC_NAMES: Readonly<Record<string, Tool>> = {
   mosrun: (argv, terminal) =>

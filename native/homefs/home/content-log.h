@@ -41,7 +41,7 @@ void finish_file_change(uint32_t tree_pid, int file);
 
 /*
  * Call before a tree appends to a file or sets the file's mtime. Returns false if this log does not track the
- * file's length, in which case the append log must (append-log.h).
+ * file's length, in which case the append log (append-log.h) must track the length.
  */
 bool log_growth(uint32_t tree_pid, int file);
 

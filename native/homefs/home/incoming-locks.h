@@ -1,7 +1,8 @@
 /*
  * Transfer of file locks during a migration, in the homefs file server on the home node. Tracks the processes
  * that are being restored on the remote node, and the locks that they bring along. Each lock arrives as a
- * copy of the descriptor that holds the lock at the migration's source.
+ * copy of the descriptor that has held the lock so far on the home node: the original process's descriptor,
+ * or that of the file server for the source node.
  */
 #pragma once
 #include "lib/lock-copies.h"

@@ -54,8 +54,8 @@ void handle_migration_frame(const struct frame *frame) {
 
 /*
  * Serves one client until the client disconnects. A message with a descriptor delivers a lock, and a message
- * without a descriptor requests a copy. A client other than root (krg-locks) may only deliver its own
- * process-associated locks.
+ * without a descriptor requests a copy. A client that is not root may only deliver its own process-associated
+ * locks. That client is krg-locks, the helper that holds the locks that a process took before it left home.
  */
 static void exchange_lock_copies(int peer, bool is_root) {
     struct lock_copy lock;

@@ -39,7 +39,7 @@ struct change {
     uint32_t tree_pid;
     uint64_t savepoint, ino; /* `ino`: the file's inode number, but its size for CHANGE_REMOVED */
     uint32_t pinned;         /* node ID of the removed file, which stays open; 0: too large to keep */
-    int64_t btime_ns;         /* birth time of the created file; 0: unknown */
+    int64_t btime_ns;        /* birth time of the created file; 0: unknown */
     struct location location, to;
     bool is_monitored; /* fanotify reports other processes' changes to the created file */
 };

@@ -64,7 +64,7 @@ static struct {
 
 static struct cache_entry *buckets[BUCKETS];
 static uint32_t first_free;
-static uint64_t link_epoch;
+static uint64_t link_epoch; /* counts links, unlinks and renames, which invalidate all cached attributes */
 /* The changed_sequence of files without a cache entry, hashed by node ID. */
 static uint64_t uncached_changed[UNCACHED_SLOTS];
 static pthread_mutex_t state_lock = PTHREAD_MUTEX_INITIALIZER;

@@ -198,7 +198,7 @@ static int mount_home_root(int mount) {
 static void pivot_to_home(int mount, int read_ahead) {
     int root = mount_home_root(mount);
     if (root < 0) die(EXIT_REFUSED, "cannot mount the home node's file system: %m");
-    int shm_mount = clone_mount(root, "dev/shm", false); /* the home's, on top of the local /dev */
+    int shm_mount = clone_mount(root, "dev/shm", false); /* the home's /dev/shm covers the local one */
     attach_layers(root);
     if (shm_mount >= 0 && !attach_mount(shm_mount, open_mount_point(root, "dev/shm")))
         die(EXIT_REFUSED, "cannot mount /dev/shm: %m");

@@ -1,7 +1,7 @@
 // Tests node sets: the lists of nodes on which a user allows or forbids a process to run. The tests set the
 // lists at launch (krgrun --allow and --deny) and later (krgadm allow and deny). The lists must be inherited
-// by children, follow the process through migrations, survive agent restarts, and be respected by every way
-// of moving a process.
+// by children, follow the process through migrations, survive agent restarts, and be respected by launches,
+// manual migrations and drains.
 import { connectTo } from '../../helpers/node-client';
 import { CrashLab } from '../../helpers/crash-lab';
 import { eventually, PRINT_NODE } from '../../helpers/migration';

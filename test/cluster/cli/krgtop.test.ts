@@ -42,7 +42,7 @@ test('handles top’s keys, shows a process that starts later on another node, a
   expect(terminal.modes()).toMatch(/^second screen 0, cursor 1/);
 });
 
-test('runs htop with the processes and CPUs of both nodes for --htop', async () => {
+test('runs htop with the processes and CPUs of the whole cluster for --htop', async () => {
   await terminal.run('krgtop --htop');
   const screen = await terminal.waitForScreen(
     (text) =>

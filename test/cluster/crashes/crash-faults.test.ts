@@ -164,10 +164,9 @@ describe.each<[MigrationKind]>([['first'], ['onward']])('%s migration', (migrati
 
   test('rolls back when the source agent is killed during the dump and CRIU keeps running', async () => {
     const node = nodeOf(migration, 'source');
-    const [started, pauseFile] = ['started', 'held'].map((name) => join(scratch.path, `${migration}-${name}`)) as [
-      string,
-      string,
-    ];
+    const [started, pauseFile] = ['started', 'held'].map((name) =>
+      join(scratch.path, `${migration}-${name}`),
+    ) as [string, string];
     const slow = wrapper(
       `${migration}-slow`,
       `touch ${started}; while [ -e ${pauseFile} ]; do sleep 0.01; done; exec "$REAL" "$@"`,

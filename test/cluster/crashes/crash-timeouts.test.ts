@@ -12,7 +12,7 @@ import { compileFixture, eventually, migrateTo, pidOf, scratchDirectory } from '
 import { sample } from '../../helpers/sample';
 
 const TIMEOUT_S = 5;
-const DETECTION_S = 10; // time for pings to go unanswered before the silence is examined
+const DETECTION_S = 10; // time that an agent needs to notice that its pings go unanswered
 const EXIT_TIMEOUT_MS = 60_000;
 
 const scratch = scratchDirectory();

@@ -130,7 +130,7 @@ test('lets machines join, after which every node sees all nodes', async () => {
   );
 });
 
-test('creates, lists and revokes tokens on the authority node, and points to that node elsewhere', async () => {
+test('creates, lists and revokes tokens on the first node, and points to that node elsewhere', async () => {
   expect(await lab.exec('n2', ['krgadm', 'token', 'create'])).toMatchObject({
     code: 1,
     stderr: expect.stringMatching(refusalStderr('krgadm', 'not-first-node', 'n1')) as string,

@@ -1,4 +1,4 @@
-// Tests that the Debian package alone turns a machine into a node. The virtual machines cannot reach a
+// Tests that the Debian package alone turns a machine into a node. The virtual nodes cannot reach a
 // package archive and have no other part of krg installed.
 import { execFileSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';

@@ -4,7 +4,7 @@ import type { Lab } from '../../helpers/lab';
 import { eventually, migrateTo, pidOf, locateProcess } from '../../helpers/migration';
 import { sharedLab } from '../../helpers/shared-lab';
 
-// awk finally blocks until its input is closed, so it stays alive however long the agents take to restart.
+// After its loop, awk blocks until its input is closed, so awk outlasts even a slow restart of the agents.
 const SCRIPT =
   'awk "BEGIN{for(i=0;i<150;i++){for(j=0;j<4e6;j++);print i};getline}" | md5sum; echo ${PIPESTATUS[@]}';
 let lab: Lab;

@@ -216,7 +216,7 @@ test('kills the program when the worker is killed, before the program can read a
   });
 });
 
-test('kills the program first when END arrives while memory is missing', async () => {
+test('kills the program before exiting when told to shut down while memory is missing', async () => {
   await withSlowLink(50, async () => {
     const transfer = await startPostCopy('watch', 64, 'random');
     await transfer.sendSignal('USR1');

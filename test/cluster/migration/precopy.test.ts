@@ -88,7 +88,8 @@ test('migrates a program out, onward and home with pre-copy', async () => {
   expect(first.stdout).toMatch(
     /\nprecopy: requested explicitly; expected downtime: .*precopy \d+ ms; round 2 sent [\d.]+ [KM]?i?B \([\d.]+ ms of transfer\)\n/,
   );
-  const [, downtimeMs, totalMs] = /frozen for ([\d.]+) ms of ([\d.]+) ms/.exec(first.stdout)?.map(Number) ?? [];
+  const [, downtimeMs, totalMs] =
+    /frozen for ([\d.]+) ms of ([\d.]+) ms/.exec(first.stdout)?.map(Number) ?? [];
   const roundsMs = [...first.stdout.matchAll(/^round \d +n1 +([\d.]+)/gm)].reduce(
     (total, match) => total + Number(match[1]),
     0,

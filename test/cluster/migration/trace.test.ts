@@ -32,8 +32,8 @@ async function trace(pid: number, target: string): Promise<Trace> {
   const shares = rows.slice(0, -1).reduce((sum, row) => sum + Number(row[3]), 0);
   expect(lines.at(-2)).toMatch(/^copy: .*; expected downtime: copy \d+ ms/);
   expect(lines.at(-1)).toMatch(new RegExp(`^${pid} runs on ${target}, frozen for [\\d.]+ ms of [\\d.]+ ms$`));
-  // Ignore this step, which occurs only if the home node was delayed before the commit and had to check the
-  // target again.
+  // Ignore the step "recheck", which occurs only if the home node was delayed before the commit and had to
+  // check the target again.
   const usual = steps.filter((row) => row[0] !== 'recheck');
   return {
     names: usual.map((row) => row[0]).join(', '),

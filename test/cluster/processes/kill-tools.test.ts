@@ -296,7 +296,7 @@ const SETS = /^Permitted Capabilities: 011067\n/;
 // The second PID lies in the range of node 12. A machine that ran for months before krg was installed has
 // such PIDs.
 test.each([3000, 812_300])(
-  'every tool accepts and shows the alias of PID %i, which predates krg and cannot migrate',
+  'the tools accept and show the alias of PID %i, which predates krg and cannot migrate',
   async (before) => {
     const limit = (await shell('n2', 'cat /proc/sys/kernel/pid_max')).stdout.trim();
     const old = lab.spawn(

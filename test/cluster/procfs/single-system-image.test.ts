@@ -103,7 +103,9 @@ afterAll(async () => {
 test("lists the same processes on every node, each once, matching the nodes' kernels", async () => {
   const union = await Promise.all(
     NODES.map(async (node) =>
-      (await shellOf(node).run(`python3 -c "${LIST_LOCAL_PROCESSES_SCRIPT.replaceAll('"', '\\"')}"`)).split('\n'),
+      (await shellOf(node).run(`python3 -c "${LIST_LOCAL_PROCESSES_SCRIPT.replaceAll('"', '\\"')}"`)).split(
+        '\n',
+      ),
     ),
   );
   const users = new Map(union.flat().map((line) => line.split(' ').map(Number) as [number, number]));

@@ -234,7 +234,7 @@ test('refuses a working directory that is local to the node, and falls back to h
   expect(done.stderr).toMatch(refusalStderr('krgrun', 'file-node-local', 'working directory /run/only-here'));
 });
 
-test('leaves only a busy node with --best, and does the same by default when balancing is on', async () => {
+test('launches remotely with --best only if the home node is busy, and by default if balancing is on', async () => {
   rmSync(`${scratch.path}/busy`, { force: true });
   const loops = lab.exec(
     'n1',

@@ -112,8 +112,8 @@ for _ in range(5):
     with socket.create_server(('127.0.0.1', 7006)): there.stdout.readline()
     since = time.monotonic(); there.stdout.readline(); waited.append(time.monotonic() - since)
 there.kill(); print(sorted(waited)[2])`;
-  // The median delay in seconds. The delay would be 2 if n2 relied on the list of ports that is sent every 2
-  // s.
+  // The median delay in seconds. The delay would be 2 s if n2 relied on the list of ports that the home node
+  // sends every 2 s.
   expect(Number(await lab.output('n1', python(driver, probe)))).toBeLessThan(1);
 });
 

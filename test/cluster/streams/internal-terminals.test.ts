@@ -65,7 +65,7 @@ async function listDescendants(node: string, root: number): Promise<string[]> {
   return rows.filter(([pid]) => pid !== String(root) && found.has(pid ?? '')).map((row) => row.join(' '));
 }
 
-test('preserves sessions, groups, sizes, a detached process and an unopened slave in every mode', async () => {
+test('preserves sessions, groups, sizes, a detached process and an unopened slave in three modes', async () => {
   const { running, pid } = await start([compileFixture('terminals', scratch.path)], /ready\n/);
   for (const [node, mode] of [
     ['n2', 'copy'],

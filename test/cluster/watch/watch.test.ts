@@ -48,9 +48,7 @@ function startLoop(): TestProcess {
   return running;
 }
 
-const waitForLoops = async (
-  predicate: (loops: Process__Output[]) => boolean,
-): Promise<Process__Output[]> =>
+const waitForLoops = async (predicate: (loops: Process__Output[]) => boolean): Promise<Process__Output[]> =>
   eventually(
     async () => [...clusterState.processes.values()].filter(({ comm }) => comm === 'awk'),
     predicate,
@@ -110,7 +108,10 @@ test('reports a full CPU of demand for each of four loops that share a CPU, keep
   const report = JSON.parse(stdout) as { viewer: Viewer; observed: string[]; open: number; refused: string };
   expect(report.viewer).toMatchObject({ uid: ANNA, node: 2 });
   expect(report.observed.filter((comm) => comm === 'awk')).toHaveLength(4);
-  expect(report).toMatchObject({ open: 15, refused: expect.stringMatching(/has reached the limit of 16/) as string });
+  expect(report).toMatchObject({
+    open: 15,
+    refused: expect.stringMatching(/has reached the limit of 16/) as string,
+  });
   expect(report.viewer.refused).toContainEqual({ call: 'Drain', message: 'only root may drain a node' });
 });
 

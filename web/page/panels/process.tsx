@@ -186,7 +186,8 @@ function Sparkline({ points }: { readonly points: string }): JSX.Element {
 
 const MAX_RELATIVES = 12;
 
-// Lists the ancestors and children. The list is fetched on demand, because the feed omits idle processes.
+// Lists the ancestors and children. The list is fetched on demand, because the server's feed of cluster
+// updates omits idle processes.
 function Family({ process, cluster, color, pick }: PanelProps & TimelineProps): JSX.Element | null {
   const { pid, ppid } = process;
   const [reply, setReply] = useState<readonly ProcessRow[]>([]);

@@ -1,5 +1,5 @@
-// DOM helpers for krgview's stage. Text is always set through textContent, never as HTML, because any user
-// can choose the name of a process.
+// DOM helpers for the stage, krgview's drawing of the cluster (stage.ts). Text is always set through
+// textContent, never as HTML, because any user can choose the name of a process.
 
 export function element<K extends keyof HTMLElementTagNameMap>(
   tag: K,

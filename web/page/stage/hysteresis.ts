@@ -1,6 +1,6 @@
-// Hysteresis for the sizes on krgview's stage. An urgent change applies immediately. Any other change applies
-// only after the value has differed from the displayed value for SETTLE_MS. Without the delay, every burst of
-// load would rescale the whole stage.
+// Hysteresis for the sizes on the stage, krgview's drawing of the cluster (stage.ts). An urgent change
+// applies immediately. Any other change applies only after the value has differed from the displayed value
+// for SETTLE_MS. Without the delay, every burst of load would rescale the whole stage.
 const SETTLE_MS = 10_000;
 
 export class Hysteresis<T> {

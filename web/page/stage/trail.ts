@@ -1,4 +1,5 @@
-// The thin arc that krgview's stage draws behind a migrating process, from the source node to the target.
+// The thin arc behind a migrating process, from the source node to the target, in krgview's drawing of the
+// cluster (stage.ts).
 const SVG = 'http://www.w3.org/2000/svg';
 const TRAIL_DURATION_MS = 1_700;
 

@@ -83,8 +83,8 @@ export interface ProcFd {
   readonly mode: number;
   readonly flags: number;
   /**
-   * The file offset. For a TCP connection, the bytes transferred, with each short segment weighted as many
-   * bytes.
+   * The file offset. For a TCP connection, the bytes transferred, plus a penalty for each small segment
+   * (native/user-files/inet-sockets.c).
    */
   readonly pos: number;
   /**

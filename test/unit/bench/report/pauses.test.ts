@@ -13,7 +13,7 @@ const pause = (endMs: number, realMs: number, monotonicMs = realMs): Pause => ({
   monotonicMs,
 });
 
-// Encodes pauses in the binary format that bench/fixtures/downtime.c writes.
+// Encodes pauses in the binary format that bench/fixtures/gap.c writes.
 function encodePauseLog(entries: readonly Pause[], first = 0): Buffer {
   const buffer = Buffer.alloc(24 + 24 * 4096);
   [65600, 500, first + entries.length].forEach((value, index) =>

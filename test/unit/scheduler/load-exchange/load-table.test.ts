@@ -220,7 +220,13 @@ test('underestimates the age of a report by at most the network transit time, on
         );
         now += delayMs;
         transitMs += delayMs;
-        loadTables[to] = mergeLoadTable(loadTables[to] ?? new Map(), sent, to + 1, clock(to, now), DEFAULT_GOSSIP);
+        loadTables[to] = mergeLoadTable(
+          loadTables[to] ?? new Map(),
+          sent,
+          to + 1,
+          clock(to, now),
+          DEFAULT_GOSSIP,
+        );
         for (const entry of loadTables[to]?.values() ?? []) {
           const late = entry.sampledAtMs - clock(to, sampledAt.get(`${entry.nodeId} ${entry.seq}`) ?? 0);
           expect(late).toBeGreaterThanOrEqual(0);

@@ -131,7 +131,7 @@ test('picks a node with a degraded agent only when there is no other target', ()
 
 test('treats a node with an interactive user as slower by the configured factor', () => {
   const interactivePeer = aView(busyProcesses(2), [peerEntry(2, 0, { interactive: true })]);
-  // Target stretch 1.25 * factor 1.5 < local stretch 2
+  // The target's stretch (wall time per second of work) is 1.25 * 1.5, which is below the local 2.
   expect(decide(interactivePeer, { interactiveFactor: 1.5 }).kind).toBe('move');
   expect(decide(interactivePeer, { interactiveFactor: 2 }).kind).toBe('stay');
   expect(

@@ -52,7 +52,9 @@ describe('the cluster model', () => {
 
   test('gives stable colors to the home nodes with the most remote load in a large cluster', () => {
     const cluster = clusterOf(20);
-    const remoteProcesses = [9, 8, 7, 6, 5, 4, 3].map((home) => process(home, { home, node: 1, demand: home }));
+    const remoteProcesses = [9, 8, 7, 6, 5, 4, 3].map((home) =>
+      process(home, { home, node: 1, demand: home }),
+    );
     expect([...cluster.colors(remoteProcesses).keys()]).toEqual([9, 8, 7, 6, 5, 4]);
     const hue = cluster.colors(remoteProcesses).get(4);
     expect([...cluster.colors(remoteProcesses.slice(1)).keys()]).toEqual([8, 7, 6, 5, 4, 3]);

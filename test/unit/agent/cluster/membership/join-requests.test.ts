@@ -350,7 +350,9 @@ test('remembers across agent restarts whether join requests are allowed', async 
   await runAction('forbid');
   expect(restarted()).toBe(false);
   expect(await waiting.completion).toMatchObject({ ok: false });
-  expect(await (await startJoin('m3')).completion).toMatchObject({ error: { message: JOIN_DISABLED_MESSAGE } });
+  expect(await (await startJoin('m3')).completion).toMatchObject({
+    error: { message: JOIN_DISABLED_MESSAGE },
+  });
 });
 
 test('gives each waiting request a unique code, and lets no address crowd out the others', () => {

@@ -353,7 +353,7 @@ test('restricts a rootless agent to its permitted methods and to the identity of
   expect(actors.at(-1)).toEqual({ uid: 0, gid: 0, pid: 1 });
 });
 
-test('lets an untrusted node make calls only about itself and the processes sent to it', async () => {
+test('restricts an untrusted node to its permitted methods and to the processes sent to it', async () => {
   const host = tlsOptionsOf(await certificateOf(clusterCa, UNTRUSTED_NODE, now, { isUntrusted: true }));
   const deniedMethodsFor = async (pid: number): Promise<string[]> =>
     deniedMethods(await callEveryMethod(host, { pid, from: UNTRUSTED_NODE })).sort();

@@ -27,10 +27,7 @@ test('refuses a request over the budget for both unary and streaming methods', (
   } as unknown as ServiceBinding;
   const { service, handlers } = new RequestBudget().withRateLimit(offer, 1000);
   const request = service['Watch']?.requestDeserialize(Buffer.alloc(5 << 20)) as unknown;
-  const handle = handlers['Watch'] as unknown as (
-    call: object,
-    callback?: (error: object) => void,
-  ) => void;
+  const handle = handlers['Watch'] as unknown as (call: object, callback?: (error: object) => void) => void;
   const errors: unknown[] = [];
   const recordError = (error: object): void => void errors.push(error);
   handle({ request }, recordError);

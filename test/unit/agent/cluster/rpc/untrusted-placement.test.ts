@@ -24,13 +24,21 @@ const [trustedNode, untrustedNode] = [nodes[0]!, nodes[2]!];
 test('excludes untrusted nodes from automatic migration only for processes owned by root', () => {
   const sets = { allow: [2, 3], deny: [5] };
   expect(
-    applyUntrustedRestrictions(sets, { nodes, self: trustedNode }, { pid: pidWithHome(1), isRootOwned: true }),
+    applyUntrustedRestrictions(
+      sets,
+      { nodes, self: trustedNode },
+      { pid: pidWithHome(1), isRootOwned: true },
+    ),
   ).toEqual({
     allow: [2, 3],
     deny: [5, 3, 4],
   });
   expect(
-    applyUntrustedRestrictions(sets, { nodes, self: trustedNode }, { pid: pidWithHome(1), isRootOwned: false }),
+    applyUntrustedRestrictions(
+      sets,
+      { nodes, self: trustedNode },
+      { pid: pidWithHome(1), isRootOwned: false },
+    ),
   ).toEqual(sets);
   expect(
     applyUntrustedRestrictions(
@@ -43,12 +51,20 @@ test('excludes untrusted nodes from automatic migration only for processes owned
 
 test('lets a guest leave an untrusted node only for its home, and keeps local processes in place', () => {
   expect(
-    applyUntrustedRestrictions({}, { nodes, self: untrustedNode }, { pid: pidWithHome(1), isRootOwned: false }),
+    applyUntrustedRestrictions(
+      {},
+      { nodes, self: untrustedNode },
+      { pid: pidWithHome(1), isRootOwned: false },
+    ),
   ).toEqual({
     allow: [3, 1],
   });
   expect(
-    applyUntrustedRestrictions({}, { nodes, self: untrustedNode }, { pid: pidWithHome(3), isRootOwned: false }),
+    applyUntrustedRestrictions(
+      {},
+      { nodes, self: untrustedNode },
+      { pid: pidWithHome(3), isRootOwned: false },
+    ),
   ).toEqual({ allow: [3] });
 });
 
@@ -58,12 +74,8 @@ test('refuses a forbidden target with the matching refusal code', () => {
     target: typeof trustedNode,
     isRootOwned: boolean,
   ): Refusal | undefined => untrustedTargetRefusal({ self }, target, isRootOwned);
-  expect(refusalFor(trustedNode, untrustedNode, true)).toEqual(
-    refusalLike('root-on-untrusted-node', 'n3'),
-  );
-  expect(refusalFor(untrustedNode, trustedNode, false)).toEqual(
-    refusalLike('source-untrusted', 'n3', 'n1'),
-  );
+  expect(refusalFor(trustedNode, untrustedNode, true)).toEqual(refusalLike('root-on-untrusted-node', 'n3'));
+  expect(refusalFor(untrustedNode, trustedNode, false)).toEqual(refusalLike('source-untrusted', 'n3', 'n1'));
   expect([
     refusalFor(trustedNode, untrustedNode, false),
     refusalFor(trustedNode, nodes[1]!, true),

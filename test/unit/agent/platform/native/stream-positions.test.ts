@@ -1,7 +1,10 @@
 // Tests extracting the stream positions at a checkpoint from the STATE frames of the shim, the process that
 // relays the streams of a migrated process on the remote node.
 import { encodeFrame, FRAME, STATE_CONTINUES } from '../../../../../agent/platform/native/frames';
-import { encodeCheckpointEvent, readStreamPositions } from '../../../../../agent/platform/native/stream-positions';
+import {
+  encodeCheckpointEvent,
+  readStreamPositions,
+} from '../../../../../agent/platform/native/stream-positions';
 
 const u16 = (value: number): Buffer => Buffer.from(Uint16Array.of(value).buffer);
 const u32 = (value: number): Buffer => Buffer.from(Uint32Array.of(value).buffer);
@@ -11,7 +14,13 @@ const u64 = (value: number): Buffer => Buffer.from(BigUint64Array.of(BigInt(valu
  * Builds one entry of a STATE frame, with the input that was received but not read, and the output that was
  * written but not acknowledged.
  */
-const entry = (channel: number, received: number, unread: string, acknowledged: number, unsent: string): Buffer =>
+const entry = (
+  channel: number,
+  received: number,
+  unread: string,
+  acknowledged: number,
+  unsent: string,
+): Buffer =>
   Buffer.concat([
     ...[u16(channel), Buffer.of(0), u64(received), u32(unread.length), Buffer.from(unread)],
     ...[u64(acknowledged), u32(unsent.length), Buffer.from(unsent)],
