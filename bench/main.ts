@@ -1,5 +1,5 @@
-// Entry point of `npm run bench [-- NAME...]`. Runs the named benchmarks, or the default set, which omits the
-// slowest benchmarks. Prints a table of all results. See docs/reference/performance.md.
+// Entry point of `npm run bench [-- NAME...]`. Runs the named benchmarks, or else those marked
+// `runsByDefault`. Prints a summary of the results. See docs/reference/performance.md.
 import { benchGossip } from './measures/gossip';
 import { benchDistantFork } from './measures/remote-exec';
 import { benchDirtying, dirtyingTargetRow } from './measures/dirtying';
@@ -31,7 +31,7 @@ interface Benchmark {
   readonly run: (budgetMs: number) => Promise<void> | void;
   /**
    * The benchmark's time budget, out of about 40 minutes for the default set. The budget is soft: a round in
-   * progress is completed, and at least one round always runs.
+   * progress is completed, and at least one round always runs. Some benchmarks ignore the budget.
    */
   readonly seconds: number;
   readonly runsByDefault: boolean;

@@ -14,7 +14,7 @@ const PREFIX = 'krglab-';
 // A lab's name becomes part of directory and cgroup names, and the length limit is safe for both.
 const LAB_NAME = /^[A-Za-z0-9][A-Za-z0-9_-]{0,31}$/;
 
-/** Returns `name` if it is a valid lab name, and otherwise throws a `bad-input` refusal. */
+/** Returns `name` if it is a valid lab name, and otherwise throws a `lab-invalid-name` refusal. */
 export function checkLabName(name: string): string {
   if (LAB_NAME.test(name)) return name;
   throw new LabRefusal(refusal('lab-invalid-name', { name }));
@@ -40,8 +40,8 @@ export function nodeFiles(lab: string, node: string): string {
 
 /**
  * Returns the directory of the data that survives a node's power loss. `krg` holds the node's /run/krg/lib,
- * and `disk` holds the changes to the node's own disk. A bare node without its own disk keeps its changes to
- * /etc in `etc`, and those to /var/lib in `lib`.
+ * and `disk` holds the changes to the node's own disk. A node that starts without a krg configuration
+ * (`--bare`) and has no disk of its own keeps its changes to /etc in `etc`, and those to /var/lib in `lib`.
  */
 export function nodePersistentDir(lab: string, node: string): string {
   return join(nodeFolder(lab, node), 'kept');
@@ -63,7 +63,7 @@ export function labCgroup(cgroup2: string, lab: string, node?: string): string {
   return join(cgroup2, `${PREFIX}${lab}`, ...(node === undefined ? [] : [node]));
 }
 
-/** Returns a path in the krg tree that contains krglab, whether krglab runs from source or from dist/. */
+/** Returns a path in the source tree that contains krglab, whether krglab runs from source or from dist/. */
 export function treeFile(...parts: string[]): string {
   return join(treeRoot(), ...parts);
 }

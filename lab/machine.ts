@@ -20,7 +20,7 @@ export function usableCpus(): number[] {
   return expandCpus(list);
 }
 
-/** Expands a CPU list such as `0-2,5`. Throws a `bad-input` refusal for an invalid list. */
+/** Expands a CPU list such as `0-2,5`. Throws a `lab-invalid-cpu-list` refusal for an invalid list. */
 export function expandCpus(list: string): number[] {
   const cpus = list.split(',').flatMap((item) => {
     const [, low, high] = /^(\d{1,5})(?:-(\d{1,5}))?$/.exec(item) ?? [];

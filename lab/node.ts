@@ -142,9 +142,9 @@ function initCommand(lab: Lab, node: LabNode): string[] {
   ];
 }
 
-// Returns the paths that a node with its own disk bind-mounts from the machine. The krg tree is always
-// mounted, so that a rebuild takes effect immediately. A node with a different root file system also needs
-// Node.js and CRIU.
+// Returns the paths that a node with its own disk bind-mounts from the machine. The krg source tree is always
+// mounted, so that a rebuild takes effect immediately. A node with a different root file system also gets
+// Node.js, and CRIU's directory unless that directory is below /usr.
 function bindMountsOf({ disk, shares }: LabNode): string[] {
   if (disk === undefined) return [];
   const criu = dirname(criuCommand());

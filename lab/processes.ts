@@ -43,7 +43,8 @@ export function killProcess(identity: ProcessIdentity): void {
 
 /**
  * Waits until none of the processes is running, and returns false on timeout. The init of a PID namespace
- * finishes exiting only after all other processes in the namespace.
+ * finishes exiting only after all other processes in the namespace, so waiting for a node's init covers the
+ * whole node.
  */
 export async function haveEnded(identities: readonly ProcessIdentity[]): Promise<boolean> {
   return (await waitFor(() => !identities.some(isRunning), { timeoutMs: END_TIMEOUT_MS })) === true;

@@ -13,8 +13,8 @@ import { claimLab, runningInit, writeLab, type Lab, type LabNode } from './state
 import { stopLab } from './stop';
 
 /**
- * Nodes boot in batches of this size. Starting agents have CPU priority over the processes that boot further
- * nodes, so without batches the last nodes would time out.
+ * Nodes boot in batches of this size. Agents that are starting have CPU priority over the processes that boot
+ * further nodes, so without batches the last nodes would time out.
  */
 const MAX_CONCURRENT_BOOTS = 8;
 

@@ -1,6 +1,6 @@
-// The entry point of the code shared by the agent and the tools. Exports the TypeScript types of all protobuf
-// messages and services, and `packageDefinition`, from which clients and servers load the services into
-// grpc-js.
+// The entry point of the code shared by the agent and the tools. Exports the TypeScript types of the protobuf
+// services and of most messages (the rest are in generated/krg/), and `packageDefinition`, from which clients
+// and servers load the services into grpc-js.
 import type { MethodDefinition, ServiceDefinition } from '@grpc/grpc-js';
 import {
   BufferReader,

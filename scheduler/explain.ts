@@ -40,7 +40,7 @@ interface ExplainInput {
  * Explains a process's location: how long the process has been on this node, the node's load, and why the
  * process stays or leaves.
  *
- * @returns human-readable sentences without final periods
+ * @returns human-readable messages without final periods
  */
 export function explainPlacement(state: SchedulerState, pid: number, now: number): string[] {
   const { nodeName } = state.config;

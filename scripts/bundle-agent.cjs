@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 // Build step that shortens the startup of the agent (krgd). Bundles dist/agent/krgd.js and its dependencies
-// into one file, and writes a V8 code cache for that file. agent/bundle.ts loads both.
+// into a single file, and writes a V8 code cache for the bundle. agent/bundle.ts loads both.
 'use strict';
 
 const { execFileSync } = require('node:child_process');

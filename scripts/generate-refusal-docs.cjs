@@ -1,5 +1,5 @@
 // Generates docs/reference/refusal-codes.md from the table in proto/refusals/ (`npm run docs:refusals`).
-// With --check it writes nothing, and exits with status 1 if the page is out of date.
+// With --check, the script writes nothing, and exits with status 1 if the page is out of date.
 const { readFileSync, writeFileSync } = require('node:fs');
 const { join } = require('node:path');
 const { runInNewContext } = require('node:vm');

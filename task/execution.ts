@@ -38,7 +38,7 @@ export class TaskExecution {
   private precopiedState: Buffer | undefined;
   /** On a migration's source: the checkpoint sent ahead, against which the final delta is computed. */
   private deltaBase: Buffer | undefined;
-  private hasBegun = false;
+  private hasStarted = false;
   private pendingRequest: CheckpointRequest | undefined;
   private signal: NodeJS.Signals | undefined;
   private reportedProgress = 0;
@@ -86,7 +86,7 @@ export class TaskExecution {
     });
     this.worker.on('message', (message: FromWorker) => this.handleWorkerMessage(message));
     this.worker.on('error', ({ message, stack = message }) =>
-      this.fail({ message, stack, began: this.hasBegun }),
+      this.fail({ message, stack, began: this.hasStarted }),
     );
     this.worker.on('exit', (code) => this.handleWorkerExit(code));
     setInterval(() => this.reportStatus(), POLL_INTERVAL_MS).unref();
@@ -100,7 +100,7 @@ export class TaskExecution {
   private begin({ sealed }: ToRunner['begin']): void {
     const verified = sealed === undefined ? undefined : this.openCheckpoint(sealed);
     if (verified?.ok === false) return this.failToStart(verified.error.message);
-    this.hasBegun = true;
+    this.hasStarted = true;
     if (verified === undefined) {
       this.requestCheckpoint('start', false);
       return this.postToWorker({ begin: undefined });
@@ -206,7 +206,7 @@ export class TaskExecution {
 
   private abort({ signal, graceMs = GRACE_MS }: ToRunner['abort']): void {
     // Die immediately on a second signal, or if the task is not running and so cannot react.
-    if (this.signal !== undefined || !this.hasBegun || this.isStopped) return this.raiseSignal(signal);
+    if (this.signal !== undefined || !this.hasStarted || this.isStopped) return this.raiseSignal(signal);
     this.signal = signal;
     this.shared.abort(constants.signals[signal]);
     this.postToWorker('abort');
@@ -236,9 +236,9 @@ export class TaskExecution {
       code === 0
         ? 'the task exited without a result: run() awaits a promise that can never settle'
         : `the task called process.exit(${code})`;
-    if (code === 0) this.fail({ message, stack: message, began: this.hasBegun });
+    if (code === 0) this.fail({ message, stack: message, began: this.hasStarted });
     else
-      this.end({ type: 'failed', message, stack: message, began: this.hasBegun }, () => process.exit(code));
+      this.end({ type: 'failed', message, stack: message, began: this.hasStarted }, () => process.exit(code));
   }
 
   private end(message: Message<FromRunner>, onSent: () => void): void {

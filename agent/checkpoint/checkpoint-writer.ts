@@ -1,6 +1,6 @@
 // Writes a checkpoint of a process tree that runs on this node: pre-copies the memory while the tree runs,
-// freezes the tree, has CRIU dump the rest, and resumes the tree. Called by checkpoints.ts, which chooses the
-// destination.
+// freezes the tree, has CRIU dump the rest, and resumes the tree (or kills it, if the request says so).
+// Called by checkpoints.ts, which chooses the destination.
 import { dirname } from 'node:path';
 import {
   ok,
@@ -86,8 +86,8 @@ const NO_DATA_ENDPOINT = { id: '', target: 0, port: 0, token: '' };
 /** Where a checkpoint is stored: on this node's disk, or on the home node of the process tree. */
 export interface CheckpointDestination {
   /**
-   * Whether a large first pre-copy round may stay a separate layer, instead of being merged into the final
-   * images.
+   * Whether a large first pre-copy round may stay in its own subdirectory (see incremental.ts), instead of
+   * being merged into the final images.
    */
   readonly allowSeparateBase: boolean;
   /**
@@ -356,8 +356,8 @@ export class CheckpointWriter {
     if (refusal !== undefined) return { ok: false, error: refusal };
     if (!tree.record.isOriginal) await this.writeDescription(tree, root, facts, streams);
     const manifest = { ...this.buildManifest(tree, root, facts, version), rootOpened: files.rootOpened };
-    // CRIU has inspected the mapped files by now, which has flushed the tree's changes to those files to the
-    // home node.
+    // The snapshot follows the dump, because CRIU's inspection of the mapped files flushes the tree's changes
+    // to those files to the home node.
     await snapshotFiles?.(manifest);
     return ok(manifest);
   }

@@ -149,8 +149,8 @@ export class Checkpoints {
   ): Promise<CheckpointReply> {
     const { config, peers } = this.agent;
     const nodeRequest = { ...request, port: 0, token: '', previousToken: '' };
-    // Only an explicitly named directory can be shared by both nodes. For any other directory, the images
-    // must be sent to the home node.
+    // The default directory, and any other below `paths.lib`, is on the home node's own disk, so the images
+    // must be sent there. Other directories are written by the node where the tree runs.
     const isManagedDirectory =
       request.directory === '' || request.directory.startsWith(`${config.paths.lib}/`);
     if (node !== undefined && isManagedDirectory) return this.checkpointRemote(nodeRequest, node, capacity);
@@ -291,7 +291,8 @@ export class Checkpoints {
     }
   }
 
-  // Writes a checkpoint to this node's disk. Users other than root are subject to a disk quota.
+  // Writes a checkpoint to this node's disk. In the default directory, users other than root are subject to a
+  // disk quota.
   private checkpointWithQuota(
     request: CheckpointRequest__Output,
     root: NodeProcess,

@@ -17,7 +17,7 @@ export interface DiskCapacity {
 }
 
 /**
- * Returns the capacity of the file system that holds `directory`. `quota` is undefined if no quota applies.
+ * Returns the space available for a new checkpoint in `directory`. `quota` is undefined if no quota applies.
  */
 export async function readDiskCapacity(
   directory: string,

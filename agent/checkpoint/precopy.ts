@@ -12,7 +12,7 @@ const TARGET_FINAL_COPY_MS = 5;
 const PRECOPY_TIMEOUT_MS = 60_000; // the limit for a program that dirties memory too quickly
 
 /**
- * Copies a tree's memory in rounds until little remains.
+ * Copies a tree's memory in rounds until little remains, the rounds stop shrinking, or a limit is reached.
  *
  * @param tracksWrites false to skip the rounds, for example after a failed attempt; all memory is then
  *   written during the freeze
@@ -34,7 +34,8 @@ export async function precopyMemory(
   }
 }
 
-// Runs rounds until so little memory changes between rounds that the final copy causes hardly any downtime.
+// Runs rounds for as long as `decideNextRound` asks for more. The goal is a final copy, during the freeze,
+// that takes at most TARGET_FINAL_COPY_MS.
 async function runRounds({ failpoints }: Dependencies, memory: PrecopyHelper): Promise<void> {
   const startMs = performance.now();
   const rounds: Round[] = [];

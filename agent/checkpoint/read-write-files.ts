@@ -81,8 +81,8 @@ export async function collectJobFileNames(
 }
 
 /**
- * Returns the path of the database to which a SQLite journal belongs. Any other path is returned unchanged.
- * Pure.
+ * Returns the path of the database to which a SQLite -journal, -wal or -shm file belongs. Any other path is
+ * returned unchanged. Pure.
  */
 export function databaseOf(path: string): string {
   return path.replace(SQLITE_SIDECAR_SUFFIX, '');
@@ -168,8 +168,8 @@ export class JobFileSnapshotter {
   }
 
   /**
-   * Moves the copies into the completed checkpoint, if the capacity suffices for both. The job may already be
-   * running again.
+   * Moves the copies into the completed checkpoint, if the capacity suffices for the images and the copies.
+   * The job may already be running again.
    */
   async addToCheckpoint(): Promise<void> {
     await this.close();

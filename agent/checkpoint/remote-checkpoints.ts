@@ -67,9 +67,9 @@ type Dependencies = Pick<
 
 // Covers the whole operation. The home node's disk may be slow, and the tree runs during most of this time.
 const CHECKPOINT_TIMEOUT_MS = 600_000;
-const ARRIVAL_TIMEOUT_MS = 5000; // the sender has already been told that all data arrived
-const SAVEPOINT_TIMEOUT_MS = 5000; // the tree is frozen meanwhile
-// Replaces SAVEPOINT_TIMEOUT_MS if the home node also copies files. Must exceed the timeout of
+const ARRIVAL_TIMEOUT_MS = 5000; // short, because the sender has already been told that all data arrived
+const SAVEPOINT_TIMEOUT_MS = 5000; // short, because the tree is frozen meanwhile
+// Replaces SAVEPOINT_TIMEOUT_MS if the home node also copies read-write files. Must exceed the timeout of
 // krg-user-files.
 const FILE_COPY_TIMEOUT_MS = 15_000;
 const SEND_TIMEOUT_MS = 500_000;
@@ -309,7 +309,7 @@ function sanitizeImages(images: string, home: HomeFacts): TreeDescription__Outpu
   return description;
 }
 
-// Rejects images that claim a root-opened file or a privileged scheduling priority. Root would grant both
+// Refuses images that claim a root-opened file or a privileged scheduling priority. Root would grant both
 // again at a restart, and an untrusted node could claim anything.
 async function findPrivilegeEscalation(
   { files }: Pick<AgentContext, 'files'>,

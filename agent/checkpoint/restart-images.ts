@@ -9,7 +9,7 @@ import { changeEntries, changeImage, entriesOf, numberIn, withFields } from '../
 import { removeCopyOnError, removeCopy, makeDecompressedCopy } from '../platform/criu/compressed-memory';
 import { prepareImagesForUser } from '../platform/criu/unprivileged-images';
 
-const FIRST_EXTERNAL_ID = 2; // a low ID that no restored process has
+const FIRST_EXTERNAL_ID = 2; // the first ID that `renumberExternalLeaders` assigns
 const THREAD_IMAGE_PATTERN = /^core-(\d+)\.img$/;
 
 /**

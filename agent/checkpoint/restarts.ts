@@ -84,7 +84,7 @@ interface ClusterListing {
 export class Restarts {
   /**
    * The users with a restart in progress. Each user may have only one copy of images at a time, because a
-   * user can stop the CRIU process that reads the copy.
+   * user can stop the CRIU process that reads the copy, and so keep the copy on disk.
    */
   private readonly restartingUids = new Set<number>();
 
@@ -252,8 +252,7 @@ export class Restarts {
       : undefined;
   }
 
-  // Checks that the checkpoint's PIDs are free in the whole cluster. Also refuses if the PIDs belong to
-  // another node that is up, because that home node could assign them again.
+  // Checks that the checkpoint's PIDs are free in the whole cluster.
   private async checkPidConflicts({ pid, comm, members }: Manifest): Promise<Refusal | undefined> {
     const { peers } = this.agent;
     const takenPid = members.find((treePid) => readStat(treePid) !== undefined);
@@ -280,8 +279,13 @@ export class Restarts {
         holder: conflicting.comm ?? '',
         node: peers.name(conflicting.node ?? 0),
       });
+    return this.checkHomeNode(pid, comm);
+  }
+
+  // Refuses if the PID belongs to another node that is up, because that node could assign the PID again.
+  private checkHomeNode(pid: number, comm: string): Refusal | undefined {
     const home = this.processes.nodes().nodes?.find(({ id }) => id === homeNode(pid));
-    if (home === undefined || home.id === peers.self.id || DOWN_STATES.has(home.state ?? ''))
+    if (home === undefined || home.id === this.agent.peers.self.id || DOWN_STATES.has(home.state ?? ''))
       return undefined;
     return refusal('restart-on-wrong-node', { pid, comm, node: home.name ?? '', state: home.state ?? '' });
   }

@@ -141,7 +141,7 @@ export async function commitCheckpoint({ complete, directory }: CheckpointPaths)
   for (const ancestor of ['..', '../..']) await sync(join(directory, ancestor));
 }
 
-/** Removes the temporary directories of a checkpoint, and the PID's directory if that is empty. */
+/** Removes the files of an unfinished checkpoint, and the PID's directory if that is empty. */
 export async function removeUnfinished({ images, complete, directory }: CheckpointPaths): Promise<void> {
   for (const path of [images, complete, fileCopiesPath({ complete }), temporaryArchivePath({ complete })])
     await remove(path);
@@ -198,8 +198,8 @@ export function isVisibleTo(uid: number): (found: StoredCheckpoint) => boolean {
 }
 
 /**
- * Returns a user's checkpoints of a PID, oldest first: the given version, or all versions for 0. The result
- * reveals nothing about other users' checkpoints.
+ * Returns the checkpoints of a PID that are visible to a user, oldest first: the given version, or all
+ * versions for 0. The result reveals nothing about checkpoints that the user may not see.
  */
 export async function findUserCheckpoints(
   base: string,
@@ -324,7 +324,7 @@ function allocatedBytes({ size, blocks }: Pick<Stats, 'size' | 'blocks'>): numbe
   return Math.min(size, 512 * blocks);
 }
 
-/** Returns the disk space that a user's checkpoints use below a directory. */
+/** Returns the disk space of the checkpoints below `base` that are visible to a user (see `isVisibleTo`). */
 export async function userCheckpointBytes(base: string, uid: number): Promise<number> {
   return bytesOnDisk((await listAllCheckpoints(base)).filter(isVisibleTo(uid)));
 }

@@ -48,7 +48,8 @@ export function selectTemporaryVariables(
   const tmpdir = validVariables
     .find((text) => text.startsWith(`${TMPDIR_PREFIX}/`))
     ?.slice(TMPDIR_PREFIX.length);
-  // Test a dotfile, because dotfiles in a user's home directory are not exported to an untrusted node.
+  // Keep TMPDIR only if the job may write any file there. The test uses a dotfile, because an untrusted node
+  // may write other files in a user's home directory, but not dotfiles.
   const writableTmpdirs = tmpdir !== undefined && mayWrite(join(tmpdir, '.any')) ? [tmpdir] : [];
   const referencingVariables = validVariables.filter(
     (text) =>

@@ -9,8 +9,8 @@ export interface AgentCost {
   /** The anonymous (not file-backed) part of the RSS. */
   readonly ownMb: number;
   /**
-   * Bytes per second on the node's network interface, including headers. No other process on the node uses
-   * the network during the measurement.
+   * Bytes per second on the node's network interface, including headers. The counts cover the whole node, not
+   * only the measured process.
    */
   readonly sentPerS: number;
   readonly receivedPerS: number;

@@ -29,7 +29,7 @@ export function fixtureArguments({
   return [String(sizeMib), String(dirtyMbS), order === 'random' ? 'r' : 's', String(nonZeroPageInterval)];
 }
 
-/** A running fixture process that logs every interval in which it did not run. */
+/** A running fixture process that logs its own pauses. */
 export class DowntimeFixture {
   private constructor(
     readonly pid: number,
@@ -85,7 +85,9 @@ export class DowntimeFixture {
     return 1024 * Number(await this.lab.shell(node, `awk '/^VmRSS/ {print $2}' /proc/${this.pid}/status`));
   }
 
-  /** Kills the fixture from its home node, n1, and waits until the PID has disappeared on n1. */
+  /**
+   * Kills the fixture from n1, which must be the home node, and waits until the PID has disappeared on n1.
+   */
   async kill(): Promise<void> {
     await this.lab.shell('n1', `kill -9 ${this.pid}; while [ -e /proc/${this.pid} ]; do sleep 0.1; done`);
   }

@@ -11,7 +11,8 @@ import { describeConditions, publish, publishPicture } from '../report/results';
 import { formatFailure } from '../report/rows';
 
 const SIZES_MIB = [16, 256, 1024, 4096]; // the slowest size runs last
-// Podman needs four times the memory size for archives and directories, and takes five times as long.
+// Podman is skipped above this size, because it is slow and needs four times the memory size for archives and
+// directories.
 const MAX_PODMAN_MIB = 1024;
 
 interface Tools {

@@ -8,7 +8,7 @@ import { pollUntil, type BenchLab } from './lab';
 import { criuCommandOf, dumpAndRestoreScript } from '../peers/plain-criu';
 
 const COUNT = 50;
-const SETTLE_MS = 1000; // each process writes its PID before it executes the final command
+const SETTLE_MS = 1000; // time for each process to execute its command after writing its PID
 
 /** The duration of each method, in seconds. */
 export type DrainTimes = Readonly<Record<'expel' | 'migrate' | 'plain', number>>;

@@ -1,5 +1,5 @@
 // Part of the `overhead` benchmark: the CPU speed of a guest (a migrated process). A process migrated to n2
-// and a process started on n2 take turns running the same work on the same CPU.
+// and a process started on n2 take turns running the same work.
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { spreadOf, type Spread } from '../report/format';

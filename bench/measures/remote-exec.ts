@@ -10,7 +10,7 @@ import { describeConditions, publish } from '../report/results';
 import { formatFailure, type Baseline, type Row } from '../report/rows';
 
 const COUNT = 40; // consecutive runs per round
-const ROUNDS = 7; // the variants alternate, so all see the same machine load
+const ROUNDS = 7;
 const WORK_MS = 400; // CPU time of the command that is launched remotely
 const PACKAGE = 'lua5.4'; // about 30 files, built by plain make without a configure script
 const BUILD = 'make -s -j8 posix';

@@ -31,7 +31,7 @@ export const tasksTargetRows: readonly Row[] = [dueTargetRow, ...taskMigrationTa
 
 const states: Readonly<Record<string, () => unknown>> = {
   '200,000 small objects': () =>
-    Array.from({ length: 200_000 }, (_, id) => ({ id, name: `n${id}`, liveConfig: true })),
+    Array.from({ length: 200_000 }, (_, id) => ({ id, name: `n${id}`, live: true })),
   'a Map of 200,000': () => new Map(Array.from({ length: 200_000 }, (_, id) => [`n${id}`, id])),
   'a Float64Array of 64 MB': () => new Float64Array(8 * MB).fill(1.5),
   '1,000,000 numbers': () => Array.from({ length: MB }, (_, id) => id + 0.5),

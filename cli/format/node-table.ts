@@ -54,7 +54,7 @@ export function isRootlessNode({ admission }: Pick<NodeStatus, 'admission'>): bo
  * reports zero load and all memory free to its peers, but the node's own agent returns the real values.
  */
 export function hidesLoad({ admission, load, memFreeBytes, memTotalBytes }: NodeStatus): boolean {
-  // nodes report memory in whole MiB
+  // Allow a difference of 1 MiB, because nodes report memory in whole MiB.
   return admission === 'quiet' && load === 0 && memFreeBytes >= memTotalBytes - 2 ** 20;
 }
 
@@ -85,8 +85,8 @@ function cells(node: NodeStatus): string[] {
   return [String(node.id), node.name, node.address, stateText(node), ...shown];
 }
 
-// Returns the STATE cell. A node that admits no guests, for example during a drain, shows its admission mode.
-// Such a node is still online, and its processes keep running.
+// Returns the STATE cell. A node that restricts new guests, for example during a drain, shows its admission
+// mode. Such a node is still online, and its processes keep running.
 function stateText({ state, admission, untrusted }: NodeStatus): string {
   if (state !== 'online') return state;
   return admission !== 'open' && admission !== '' ? admission : untrusted ? 'untrusted' : state;

@@ -136,7 +136,7 @@ export interface Deadlines {
 }
 
 const DEADLINES: Deadlines = {
-  listMs: 3_000, // A user is waiting for the list, so a slower node is treated as unreachable.
+  listMs: 3_000, // Short, because a user is waiting for the process list.
   // As long as the agent's own migration timeout. A shorter deadline would report a failure while the
   // migration is still running.
   migrateMs: 600_000,
@@ -318,8 +318,8 @@ function toRefusal(error: ServiceError | null, socketPath: string, timeoutMs: nu
   switch (error?.code) {
     case status.UNAVAILABLE:
       return unavailableRefusal(socketPath, error.details);
-    // This client does not cancel its requests. CANCELLED means that the server is shutting down and has
-    // aborted the pending calls.
+    // Only `watch` cancels a call, and ignores the resulting error. So CANCELLED here means that the server
+    // is shutting down and has aborted the pending calls.
     case status.CANCELLED:
       return refuse('agent-disconnected', { socketPath });
     case status.DEADLINE_EXCEEDED:

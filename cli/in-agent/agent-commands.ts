@@ -1,5 +1,6 @@
 // The table of commands that the agent (krgd) runs in its own process on a user's behalf; see
-// agent/api/services/command-server.ts. These commands only call the agent's API and print the result.
+// agent/api/services/command-server.ts. A command that needs more than the agent's API is rerun in its own
+// process (see `Terminal.standalone` in command.ts).
 import type { Tool } from './command';
 import { krgadmInAgent } from './krgadm/query-verbs';
 import { krgcapset } from './krgcapset';

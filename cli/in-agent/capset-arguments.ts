@@ -15,7 +15,7 @@ export interface CapsetRequest {
   readonly changes: readonly SetChange[];
   /** True to lock the process to its current node, false to unlock the process, undefined for no change. */
   readonly lock: boolean | undefined;
-  /** Warnings about repeated options, in Kerrighed's wording. */
+  /** Warnings about repeated flags, in Kerrighed's wording. */
   readonly notices: readonly string[];
 }
 
@@ -49,7 +49,7 @@ interface ParsedOption {
 const takesValue = (option: Option): boolean => option.meaning === 'pid' || 'set' in option.meaning;
 const nameOf = (option: Option): string => `-${option.short} (--${option.long})`;
 
-/** Parses krgcapset's arguments. An invalid command line yields a `bad-input` refusal. */
+/** Parses krgcapset's arguments. An invalid command line yields a refusal of kind `bad-input`. */
 export function parseCapsetArguments(argv: readonly string[]): Result<CapsetRequest> {
   const args = [...argv];
   const parsed: ParsedOption[] = [];

@@ -52,7 +52,7 @@ const WITHOUT_EFFECT: Partial<Record<CapabilityName, string>> = {
   SYSCALL_EXIT_HOOK: 'krg does not run in the kernel',
 };
 
-/** Returns a warning for each capability that the changes grant and that has no effect in krg. */
+/** Returns a warning for each capability that the changes grant by name and that has no effect in krg. */
 export function ineffectiveWarnings(changes: readonly SetChange[]): readonly string[] {
   const granted = new Set(
     changes

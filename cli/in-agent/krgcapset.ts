@@ -1,5 +1,5 @@
-// krgcapset: shows and changes the Kerrighed capabilities (such as CAN_MIGRATE) of a process and its
-// children. The options, output and prompts are those of Kerrighed's tool.
+// krgcapset: shows and changes the Kerrighed capabilities (such as CAN_MIGRATE) of a process, including the
+// capabilities that its future children inherit. The options, output and prompts follow Kerrighed's tool.
 import { printable } from '../format/printable';
 import {
   applyChanges,

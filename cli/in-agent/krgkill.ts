@@ -70,8 +70,8 @@ function translateAll(args: readonly string[]): Result<string> {
 }
 
 /**
- * Splits the arguments into the signal and the targets. A first argument that starts with `-` names the
- * signal; any later argument that starts with `-` names a process group.
+ * Splits the arguments into the signal and the targets. The signal, if given, comes first (`-s SIGNAL` or
+ * `-SIGNAL`), so a later `-NUMBER` names a process group.
  */
 export function parseKill(argv: readonly string[]): Result<Request> {
   const [first = '', ...rest] = argv;

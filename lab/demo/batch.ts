@@ -29,9 +29,9 @@ export interface Batch {
   elapsedMs: number;
 }
 
-/** Short enough to see every node that a loop visits, even if the loop migrates twice in a second. */
+/** Short enough to follow a loop that migrates twice in a second. */
 const POLL_INTERVAL_MS = 250;
-/** A run has failed if it takes this many times as long as running the loops sequentially would. */
+/** A run times out after this multiple of the total CPU time of the loops, plus 30 s. */
 const TIMEOUT_FACTOR = 3;
 
 /**

@@ -52,8 +52,7 @@ export async function demonstrate(
   }
 }
 
-// Uses one node per CPU. Migration needs at least two nodes, and six loops would not keep more than four
-// busy.
+// Uses one node per CPU, but at most four nodes, and at least the two that a migration needs.
 function chooseNodes(): number {
   return Math.min(4, Math.max(2, usableCpus().length));
 }

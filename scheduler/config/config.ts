@@ -150,7 +150,7 @@ export interface PolicyConfig {
    */
   readonly maxInbound: number;
   /**
-   * How long a target keeps reserved capacity for a process that has not begun to arrive, in ms. A larger
+   * How long a target keeps reserved capacity for a process that has not started to arrive, in ms. A larger
    * value blocks the capacity for longer when the source fails.
    */
   readonly reservationMs: number;

@@ -45,7 +45,7 @@ export interface ProcessSample {
   /** CPU use over the period, where 1 is a whole CPU. */
   readonly load: number;
   readonly migratable: boolean;
-  /** One sentence that explains why `migratable` is false. */
+  /** A message that explains why `migratable` is false. */
   readonly blockedReason?: string | undefined;
   readonly rssBytes: number;
   /**

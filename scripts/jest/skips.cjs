@@ -14,7 +14,7 @@ const reasonOf = (test, consoleLines) => {
 
 class SkipReporter {
   constructor(globalConfig) {
-    // With -t, Jest reports all deselected tests as "pending". Those skips need no explanation.
+    // With -t, Jest reports all deselected tests as "pending". Such skips need no explanation.
     this.enabled = !globalConfig.testNamePattern;
     this.unexplained = [];
   }

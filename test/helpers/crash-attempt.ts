@@ -34,7 +34,7 @@ export async function attemptMigration(
     mkdtempSync(join(scratch, 'attempt-')),
     ['one'],
   );
-  if (fixture === undefined) throw new Error('no victim was started');
+  if (fixture === undefined) throw new Error('no fixture was started');
   if (migration === 'onward') await migrateToSource(crashLab, [fixture]);
   await before(fixture);
   try {

@@ -144,7 +144,7 @@ export async function startConnected(address = '127.0.0.1'): Promise<ConnectedPr
  * Hands the program's socket `it` to the home end of `network`, which keeps the real connection open while
  * the program runs in that network.
  */
-export const lendSocket = async (program: Program, network: ProxiedNetwork): Promise<unknown> =>
+export const shareSocket = async (program: Program, network: ProxiedNetwork): Promise<unknown> =>
   runUserFiles(
     'hand-over-local',
     network.homeSockets,

@@ -21,7 +21,7 @@ export async function startFixture(lab: Lab, argv: readonly string[]): Promise<F
     (output) => /^ready \d+$/m.test(output) || child.stderr !== '',
   );
   const pid = Number(/^ready (\d+)$/m.exec(text)?.[1]);
-  if (!(pid > 0)) throw new Error(`the victim did not become ready: ${text}`);
+  if (!(pid > 0)) throw new Error(`the fixture did not become ready: ${text}`);
   return { pid, child };
 }
 

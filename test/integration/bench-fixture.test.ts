@@ -9,7 +9,7 @@ import { readPausesFrom, readPauseLogHeader } from '../../bench/report/pauses';
 import { pollUntil } from '../../bench/measures/lab';
 
 const STOP_MS = 5; // the fixture ignores pauses below 2 ms
-const folder = mkdtempSync(join(tmpdir(), 'krg-victim-'));
+const folder = mkdtempSync(join(tmpdir(), 'krg-fixture-'));
 const program = join(folder, 'gap');
 const recordPath = join(folder, 'notes');
 

@@ -96,7 +96,7 @@ test('withholds login scripts such as .profile when the home directory is export
 });
 
 test('prevents new files from reusing the inode number, and so the export, of a deleted exported file', async () => {
-  createOwned('log', 0o600, 'lent\n');
+  createOwned('log', 0o600, 'data\n');
   await home.request(FRAME.exportPaths, encodeStrings(`path=${scratch.path}/log`));
   const { ino } = statSync(join(scratch.path, 'log'));
   rmSync(join(scratch.path, 'log'));

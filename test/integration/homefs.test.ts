@@ -335,7 +335,7 @@ test('hands over the locks of a migrating process only after the server has ackn
       peers: { self: { id: 1, name: 'n1', address: '', port: 0 } },
     },
     {
-      pendingServerOf: () => ({ id: 'room', number: 1, link: home.link }),
+      pendingServerOf: () => ({ id: 'sbox', number: 1, link: home.link }),
       findServer: none,
       serverOf: none,
       sandboxIdOf: () => undefined,
@@ -350,7 +350,7 @@ test('hands over the locks of a migrating process only after the server has ackn
   signal('SIGCONT');
   await taken;
   expect(early).toBe(0);
-  expect(handedOver).toEqual([['locks', 'homefs-locks-room', '', '70001:1']]);
+  expect(handedOver).toEqual([['locks', 'homefs-locks-sbox', '', '70001:1']]);
 });
 
 test('lets a blocked process be killed while the home node is unreachable, and resumes the others afterwards', async () => {

@@ -16,7 +16,7 @@ import {
   startConnected,
   takeOverSocket,
   detachSocket,
-  lendSocket,
+  shareSocket,
   ProxiedNetwork,
   Program,
   runUserFiles,
@@ -53,7 +53,7 @@ async function migrateRepeatedly(
   atEachStop: (at: Program) => Promise<unknown>,
 ): Promise<Program> {
   const [firstNode] = nodes;
-  await lendSocket(program, firstNode);
+  await shareSocket(program, firstNode);
   let current = await takeOverSocket(program, firstNode, addresses);
   firstNode.settle(true);
   for (let migration = 0; migration < count; migration++) {
@@ -190,7 +190,7 @@ withTun('lets a server rebind the port of a migrated connection', async () => {
   const caller = connect(Number(port), '127.0.0.1');
   await once(caller, 'connect');
   await first.evaluate('it = s.accept()[0]; s.close()');
-  await lendSocket(first, firstNode);
+  await shareSocket(first, firstNode);
   const second = await takeOverSocket(first, firstNode, [
     `127.0.0.1:${port}`,
     `127.0.0.1:${caller.localPort}`,
@@ -203,7 +203,7 @@ withTun('lets a server rebind the port of a migrated connection', async () => {
 
 withTun('migrates again immediately after a commit, even if the home endpoint is slow', async () => {
   const connection = await startConnected();
-  await lendSocket(connection.program, nodes[0]);
+  await shareSocket(connection.program, nodes[0]);
   let last = await takeOverSocket(connection.program, nodes[0], connection.addresses);
   for (let migration = 0; migration < 6; migration++) {
     const [from, to] = migration % 2 === 0 ? nodes : [nodes[1], nodes[0]];
@@ -229,7 +229,7 @@ withTun('migrates again immediately after a commit, even if the home endpoint is
 withTun('resumes a connection immediately when the migration is refused halfway', async () => {
   const [firstNode] = nodes;
   const { program, addresses, peerSocket } = await startConnected();
-  await lendSocket(program, firstNode);
+  await shareSocket(program, firstNode);
   const second = await takeOverSocket(program, firstNode, addresses);
   firstNode.settle(true);
   await second.evaluate('strange = socket.socket()');

@@ -11,7 +11,7 @@ import {
   startConnected,
   takeOverSocket,
   detachSocket,
-  lendSocket,
+  shareSocket,
   ProxiedNetwork,
   Program,
   runUserFiles,
@@ -48,7 +48,7 @@ withTun.each(['127.0.0.1', '::1'])(
     expect(await first.evaluate('hashlib.md5(it.recv(100, socket.MSG_WAITALL)).hexdigest()')).not.toBe('');
 
     const [firstNode, secondNode] = nodes;
-    await lendSocket(first, firstNode);
+    await shareSocket(first, firstNode);
     const second = await takeOverSocket(first, firstNode, addresses);
     firstNode.settle(true);
     await second.evaluate("it.sendall(b'two ')");
@@ -77,7 +77,7 @@ withTun.each(['127.0.0.1', '::1'])(
 withTun('keeps the connection open when the copy on the source node exits', async () => {
   const [firstNode, secondNode] = nodes;
   const { program: first, addresses, peerSocket } = await startConnected();
-  await lendSocket(first, firstNode);
+  await shareSocket(first, firstNode);
   const second = await takeOverSocket(first, firstNode, addresses);
   firstNode.settle(true);
   await detachSocket(second, firstNode, secondNode);
@@ -101,7 +101,7 @@ withTun('delivers pending connections to a server after the server has migrated'
   await first.evaluate(listen('0'));
   const port = await first.evaluate('it.getsockname()[1]');
   const early = [sendHello(Number(port)), sendHello(Number(port))];
-  await lendSocket(first, firstNode);
+  await shareSocket(first, firstNode);
   const second = await Program.start(firstNode);
   await second.evaluate(listen(port));
   firstNode.settle(true);
@@ -134,10 +134,10 @@ withTun('loses no data when a migration is rolled back', async () => {
     next.end();
     await last.evaluate("it.sendall(b'here ')");
   };
-  await lendSocket(first, firstNode);
+  await shareSocket(first, firstNode);
   await abortMigration(first, firstNode);
   expect(await first.evaluate('it.recv(2)')).toBe("b'ab'");
-  await lendSocket(first, firstNode);
+  await shareSocket(first, firstNode);
   const second = await takeOverSocket(first, firstNode, addresses);
   firstNode.settle(true);
   peerSocket.write('def');
@@ -158,7 +158,7 @@ withTun('loses no data when a migration is rolled back', async () => {
 withTun('refuses to migrate a member of a multicast group', async () => {
   const [firstNode] = nodes;
   const program = await Program.start();
-  const handOver = (): Promise<unknown> => lendSocket(program, firstNode);
+  const handOver = (): Promise<unknown> => shareSocket(program, firstNode);
   for (const [family, group] of [
     [
       'AF_INET',
@@ -196,7 +196,7 @@ withTun('delivers datagrams to a process across migrations', async () => {
   await first.evaluate(bind('0'));
   const port = await first.evaluate('it.getsockname()[1]');
   client.send('early', Number(port), '127.0.0.1');
-  await lendSocket(first, firstNode);
+  await shareSocket(first, firstNode);
   const second = await Program.start(firstNode);
   await second.evaluate(bind(port));
   firstNode.settle(true);

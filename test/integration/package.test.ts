@@ -71,11 +71,11 @@ test('installs every command, and the commands find their helpers and print thei
   const { version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { version: string };
   for (const name of ['krgadm', 'migrate', 'krgsh', 'mosmon', 'krgview'])
     expect(run(commandPath(name), '--version').stdout).toContain(version);
-  expect(run(commandPath('krgps'), '-o', 'nonsense,node')).toMatchObject({
+  expect(run(commandPath('krgps'), '-o', 'nonesuch,node')).toMatchObject({
     status: 2,
-    stderr: expect.stringContaining('nonsense') as string,
+    stderr: expect.stringContaining('nonesuch') as string,
   }); // krgps runs the C program krg-proc-view, which in turn has to find the JavaScript in dist/.
-  expect(run(commandPath('krgrun'), '--nonsense').stderr).toMatch(/^krgrun: unknown option --nonsense/);
+  expect(run(commandPath('krgrun'), '--nonesuch').stderr).toMatch(/^krgrun: unknown option --nonesuch/);
   expect(run(commandPath('krgd'), '--config', join(folder, 'none.toml')).stderr).toContain('none.toml');
   expect(
     run('node', join(prefix, 'lib/node_modules/krg/dist/cli/standalone/shell/exec-plan-main.js'), 'mtop')

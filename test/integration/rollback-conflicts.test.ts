@@ -28,7 +28,7 @@ const [JOB, OTHER, UNKNOWN] = [11, 22, 2 ** 31 - 1];
 const SAVEPOINT = 1;
 const ORIGINAL_TEXT = 'as it was before\n';
 const scratch = scratchDirectory();
-const exportedDir = join(scratch.path, 'lent');
+const exportedDir = join(scratch.path, 'export');
 let home: SandboxEndpoint;
 let fuse: RawFuse;
 
@@ -127,14 +127,14 @@ async function awaitInvalidation(file: string): Promise<void> {
 }
 
 test('restores data that the job overwrote', async () => {
-  const file = createOwnedFile('lent/own');
+  const file = createOwnedFile('export/own');
   expect(await write(JOB, file, READ_WRITE, 0, 'JOB')).toBe(0);
   expect(await rollBack(encodeSavepoint(SAVEPOINT, JOB))).toBe(0);
   expect(readFileSync(file, 'utf8')).toBe(ORIGINAL_TEXT);
 });
 
 test("does not mistake the job's concurrent writes for changes by other processes", async () => {
-  const file = createOwnedFile('lent/busy');
+  const file = createOwnedFile('export/busy');
   const node = await fuse.lookupPath(file);
   const handle = await open(node, READ_WRITE);
   const count = 5000;
@@ -151,7 +151,7 @@ test("does not mistake the job's concurrent writes for changes by other processe
 });
 
 test('keeps the writes of another process tree to the same file', async () => {
-  const [overwritten, log] = [createOwnedFile('lent/shared'), createOwnedFile('lent/log')];
+  const [overwritten, log] = [createOwnedFile('export/shared'), createOwnedFile('export/log')];
   for (const [index, pid] of [OTHER, JOB, OTHER].entries()) {
     expect(await write(pid, overwritten, READ_WRITE, 3 * index, `-${pid}`)).toBe(0);
     expect(await write(pid, log, READ_WRITE | APPEND, 0, `${pid}\n`)).toBe(0);
@@ -170,7 +170,7 @@ function changeByMapping(file: string): void {
 }
 
 test('keeps changes that another process made through a mapping', async () => {
-  const file = createOwnedFile('lent/mapped');
+  const file = createOwnedFile('export/mapped');
   expect(await write(JOB, file, READ_WRITE, 3, 'JOB')).toBe(0);
   changeByMapping(file);
   expect(await write(JOB, file, READ_WRITE, 3, 'BOJ')).toBe(0);
@@ -188,7 +188,7 @@ test('rolls nothing back in a file that the remote node may only read', async ()
 });
 
 test('keeps lines that another process appended before a later savepoint', async () => {
-  const log = createOwnedFile('lent/log');
+  const log = createOwnedFile('export/log');
   const append = (): Promise<number> => write(JOB, log, READ_WRITE | APPEND, 0, 'JOB\n');
   await append();
   appendFileSync(log, 'others\n');
@@ -221,7 +221,7 @@ test("restores another process's data in a file that the job created and then ov
 });
 
 test('keeps data that another process wrote after the job had migrated away', async () => {
-  const file = createOwnedFile('lent/config');
+  const file = createOwnedFile('export/config');
   await write(JOB, file, READ_WRITE, 0, 'JOB');
   const left = BigInt(Date.now());
   appendFileSync(file, 'others\n');
@@ -231,7 +231,7 @@ test('keeps data that another process wrote after the job had migrated away', as
 });
 
 test('rolls nothing back if a change cannot be attributed to a process tree', async () => {
-  const files = ['one', 'two'].map((name) => createOwnedFile(join('lent', name)));
+  const files = ['one', 'two'].map((name) => createOwnedFile(join('export', name)));
   for (const [index, file] of files.entries())
     await write(index === 0 ? JOB : UNKNOWN, file, READ_WRITE, 0, 'JOB');
   expect(await rollBack(encodeSavepoint(SAVEPOINT, JOB))).toBe(1);
@@ -239,7 +239,7 @@ test('rolls nothing back if a change cannot be attributed to a process tree', as
 });
 
 test('rolls back one of two failed process trees even if the other tree has a conflict', async () => {
-  const [jobFile, touched] = [createOwnedFile('lent/of-job'), createOwnedFile('lent/of-other')];
+  const [jobFile, touched] = [createOwnedFile('export/of-job'), createOwnedFile('export/of-other')];
   await setSavepoint(SAVEPOINT + 1, OTHER);
   await write(JOB, jobFile, READ_WRITE, 0, 'JOB');
   await write(OTHER, touched, READ_WRITE, 0, 'TWO');
@@ -255,7 +255,7 @@ test('rolls back one of two failed process trees even if the other tree has a co
 });
 
 test('does not report a complete rollback for a process tree without a savepoint', async () => {
-  await write(OTHER, createOwnedFile('lent/unmarked'), READ_WRITE, 0, 'TWO');
+  await write(OTHER, createOwnedFile('export/unmarked'), READ_WRITE, 0, 'TWO');
   expect(await rollBack(encodeSavepoint(SAVEPOINT, OTHER))).toBe(1);
 });
 
@@ -267,7 +267,7 @@ test('replies with the newer savepoint when asked to set an older savepoint', as
 test.each([0, APPEND])(
   'does not truncate a file whose node ID was sent with a write to another file (flags %i)',
   async (flag) => {
-    const [thesis, jobFile] = [createOwnedFile('thesis'), createOwnedFile('lent/empty')];
+    const [thesis, jobFile] = [createOwnedFile('thesis'), createOwnedFile('export/empty')];
     truncateSync(jobFile);
     const claimedNode = await fuse.lookupPath(thesis);
     expect(
@@ -279,7 +279,7 @@ test.each([0, APPEND])(
 );
 
 test('keeps a file that another process has moved and then changed', async () => {
-  const [file, folder] = [createOwnedFile('lent/moved'), join(scratch.path, 'kept')];
+  const [file, folder] = [createOwnedFile('export/moved'), join(scratch.path, 'kept')];
   expect(await write(JOB, file, READ_WRITE, 0, 'JOB')).toBe(0);
   mkdirSync(folder);
   renameSync(file, join(folder, 'moved'));
@@ -290,9 +290,9 @@ test('keeps a file that another process has moved and then changed', async () =>
 });
 
 test("skips the rollback of all the job's overwrites if another process has replaced one of the files", async () => {
-  const [config, data] = [createOwnedFile('lent/replaced'), createOwnedFile('lent/data')];
+  const [config, data] = [createOwnedFile('export/replaced'), createOwnedFile('export/data')];
   for (const file of [config, data]) await write(JOB, file, READ_WRITE, 0, 'JOB');
-  renameSync(createOwnedFile('lent/edited'), config);
+  renameSync(createOwnedFile('export/edited'), config);
   expect(await rollBack(encodeSavepoint(SAVEPOINT, JOB))).toBeGreaterThan(0);
   expect([config, data].map((file) => readFileSync(file, 'utf8'))).toEqual([
     ORIGINAL_TEXT,
@@ -301,9 +301,9 @@ test("skips the rollback of all the job's overwrites if another process has repl
 });
 
 test('reports appended lines as not rolled back if another process copied them into a replacement file', async () => {
-  const log = createOwnedFile('lent/rewritten');
+  const log = createOwnedFile('export/rewritten');
   expect(await write(JOB, log, READ_WRITE | APPEND, 0, 'JOB\n')).toBe(0);
-  const edited = createOwnedFile('lent/edited');
+  const edited = createOwnedFile('export/edited');
   writeFileSync(edited, readFileSync(log));
   renameSync(edited, log);
   expect(await rollBack(encodeSavepoint(SAVEPOINT, JOB))).toBe(1);
@@ -311,7 +311,7 @@ test('reports appended lines as not rolled back if another process copied them i
 });
 
 test('keeps the changes of other processes when the fanotify queue overflows', async () => {
-  const file = createOwnedFile('lent/changed');
+  const file = createOwnedFile('export/changed');
   expect(await write(JOB, file, READ_WRITE, 0, 'JOB')).toBe(0);
   const maxQueuedEvents = Number(readFileSync('/proc/sys/fs/fanotify/max_queued_events', 'utf8'));
   const signalHome = (signal: NodeJS.Signals): void =>

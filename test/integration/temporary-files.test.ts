@@ -120,7 +120,7 @@ test("recreates the job's $TMPDIR together with its files", () => {
   );
 });
 
-test.each(['mkdir -m 777 a', 'mkdir -m 777 his; ln -s his a'])(
+test.each(['mkdir -m 777 a', 'mkdir -m 777 bobs; ln -s bobs a'])(
   'does not restore into a $TMPDIR path that another user has taken: %s',
   (attackerScript) => {
     expect(runScript(`${IN_TMPDIR}; bob '${attackerScript}'; restore; grep -r secret .`)).toMatch(
@@ -165,7 +165,7 @@ test("does not let another program's large file crowd the job's files out of the
 test.each([
   ['a file', ': > own', ': > own; chmod 666 own'],
   ['a directory', 'mkdir own; echo secret > own/file', 'mkdir -m 777 own'],
-  ['a link', 'mkdir own; echo secret > own/file', 'mkdir -m 777 his; ln -s his own'],
+  ['a link', 'mkdir own; echo secret > own/file', 'mkdir -m 777 bobs; ln -s bobs own'],
 ])(
   'refuses to restore when another user has created %s under the same name',
   (_kind, jobScript, attackerScript) => {

@@ -69,7 +69,7 @@ const blockedReasonOf = async (pid: number): Promise<string | undefined> => {
 };
 
 test("refuses to reopen root's file in place of the attacker's file with the same name, size, mode and inode", async () => {
-  const rootFile = '/dev/shm/victim';
+  const rootFile = '/dev/shm/target';
   const inode = await lab.output('n1', [
     'bash',
     '-c',

@@ -107,7 +107,7 @@ function useCluster(): readonly [Cluster, ConnectionState] {
       for (;;) {
         const hasKeys = await authenticate().catch(() => false);
         if (hasKeys) await followFeed(onMessage, onStateChange);
-        else setConnection('stranger');
+        else setConnection('unauthenticated');
         await nextHashChange();
       }
     };

@@ -11,9 +11,9 @@ import { PAGE_KEY, SERVER_KEY, type Reply, type DrainProgress, type FeedMessage,
  * - `live`: the feed is responding
  * - `lost`: the feed failed, and the page is retrying
  * - `ended`: the server that issued the session keys has exited
- * - `stranger`: the page has no session keys
+ * - `unauthenticated`: the page has no session keys
  */
-export type ConnectionState = 'asking' | 'live' | 'lost' | 'ended' | 'stranger';
+export type ConnectionState = 'asking' | 'live' | 'lost' | 'ended' | 'unauthenticated';
 
 const STORAGE_KEY = 'krg';
 const RETRY_DELAY_MS = 1_000;

@@ -14,7 +14,7 @@ interface EmptyProps {
 
 /** Explains why the page is empty and what to do next. Renders nothing if no hint applies. */
 export function Empty({ connection, agentError, nodes, isQuiet }: EmptyProps): JSX.Element | null {
-  if (connection === 'stranger')
+  if (connection === 'unauthenticated')
     return (
       <EmptyState title="Open the URL that krgview prints">
         Each URL works once and expires after a minute. Press Enter in the krgview terminal for a new URL.

@@ -123,7 +123,7 @@ export abstract class ClusterRequests {
   }
 
   /**
-   * Turns automatic migration on or off on all nodes.
+   * Turns automatic migration on or off on all root agents. A rootless agent changes only its own setting.
    *
    * @returns the names of the nodes that did not reply
    */

@@ -1,7 +1,7 @@
 // Builds this node's process list as `Process` messages for krgps. Processes appear under their cluster-wide
-// PIDs. Deputies (the relays that replace migrated processes on their home node) are omitted, and guests
-// (processes that migrated to this node) are included. The reasons why a process cannot migrate are computed
-// only on request.
+// PIDs. Deputies (the relays that replace migrated processes on their home node) are listed only while the
+// remote node is unreachable. Guests (processes that migrated to this node) are included. The reasons why a
+// process cannot migrate are computed only on request.
 import {
   homeNode,
   homeOf,
@@ -73,8 +73,9 @@ export class ProcessListing {
   ) {}
 
   /**
-   * Lists all processes of this node, or only `request.pids` if given. With `withReasons`, every file
-   * descriptor is inspected too, which costs about 1 ms per process.
+   * Lists all processes of this node, or only `request.pids` if given (and their relatives, with
+   * `withRelatives`). With `withReasons`, every file descriptor is inspected too, which costs about 1 ms per
+   * process.
    */
   async list(request: ListRequest__Output): Promise<Process[]> {
     this.agent.table.refresh();
@@ -172,7 +173,10 @@ export class ProcessListing {
     return stat.state === 'Z' && guests.ofCgroup(cgroups.nameOf(outerPid)) === undefined;
   }
 
-  /** Returns the process's cluster-wide PID, or an alias if its PID is outside the cluster's ranges. */
+  /**
+   * Returns the process's cluster-wide PID. A process whose PID is outside the cluster's ranges gets an
+   * alias: a number that encodes the node and the outer PID.
+   */
   clusterPid(process: Pick<NodeProcess, 'pid' | 'outerPid'>): number {
     return clusterVisiblePid(this.agent, process);
   }

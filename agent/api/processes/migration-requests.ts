@@ -1,6 +1,6 @@
-// The entry point for all requests to migrate a process or task, from users and from the scheduler. A request
-// is forwarded to the process's home node (the node where the process started), because the home node knows
-// where the process runs and whether the process is the root of a tree that can migrate on its own.
+// A root agent's entry point for requests to migrate a process or task, from users and from the scheduler. A
+// request is forwarded to the process's home node (the node where the process started), because the home node
+// knows where the process runs and whether the process is the root of a tree that can migrate on its own.
 import {
   homeNode,
   homeOf,
@@ -93,7 +93,7 @@ export class MigrationRequests implements Migrator {
     const { self, nodes, members } = this.agent.peers;
     if (this.isTask(pid)) return ok(self.id);
     const rootlessAgent = members.find(({ id, owner }) => owner !== undefined && id === homeOf(pid));
-    // A rootless agent knows its own tasks, and every task may migrate.
+    // A PID in a rootless agent's range can only be a task, so the checks for processes below do not apply.
     if (rootlessAgent !== undefined) return ok(rootlessAgent.id);
     const home = homeNode(pid);
     if (home === undefined || parseAlias(pid) !== undefined)

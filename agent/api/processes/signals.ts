@@ -1,5 +1,5 @@
 // Sends signals to, and changes the priority of, processes anywhere in the cluster on behalf of the calling
-// user. Each operation runs on the process's home node, in the helper krg-procctl with that user's
+// user. An operation normally runs on the process's home node, in the helper krg-procctl with that user's
 // credentials, so the kernel checks the permission. If the process has migrated, the operation reaches its
 // deputy (the stand-in on the home node) and is forwarded from there.
 import { constants } from 'node:os';
@@ -116,7 +116,7 @@ export class Signals {
       : new Map(targets.map((target) => [target, { message: answer.error.message }]));
   }
 
-  /** Performs a kill or renice request for the targets whose home is this node. */
+  /** Performs a kill or renice request on this node, without searching other nodes for the targets. */
   async actLocally(request: ControlRequest__Output): Promise<ControlReply> {
     const { targets, actor, action } = request;
     if (actor === null)

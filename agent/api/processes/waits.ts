@@ -1,6 +1,6 @@
-// Lets a caller other than the parent wait for a process or task to exit (krgwait). The wait takes place on
-// the home node, where the exit status is always visible: either the process itself exits there, or its
-// stand-in does (the deputy of a migrated process, or the krgrun process of a task).
+// Lets a caller other than the parent wait for a process or task to exit (krgwait). The wait normally takes
+// place on the home node, where the exit is visible: either the process itself exits there, or its stand-in
+// does (the deputy of a migrated process, or the krgrun process of a task).
 import type { sendUnaryData, ServerUnaryCall, ServiceError } from '@grpc/grpc-js';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -62,7 +62,7 @@ export class ProcessWaits {
     awaitOnNode(peers, node, call.request.pid, actor, call, respond);
   }
 
-  /** Waits for a process whose home is this node. */
+  /** Waits for a process that runs on this node or has a deputy here. */
   waitLocally(call: AwaitCall, actor: Actor__Output | null, respond: AwaitCallback): void {
     const { pid } = call.request;
     const outerPid = outerPidOf(this.agent, pid);
@@ -117,7 +117,7 @@ export function awaitTask(tasks: HomeTasks, pid: number, call: AwaitCall, respon
 
 /**
  * Forwards a wait to another node, normally the home node of the process or task. The call has no deadline,
- * because a job may take weeks. The connection's keepalive pings detect a dead peer.
+ * because a program may run for weeks. The connection's keepalive pings detect a dead peer.
  */
 export function awaitOnNode(
   peers: Peers,

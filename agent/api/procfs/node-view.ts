@@ -1,6 +1,8 @@
 // Produces this node's part of the cluster-wide /proc, on demand: one encoded row per process
 // (row-format.ts), and single files of a process. The callers are cluster-view.ts on this node and, through
-// the Peer service, on other nodes.
+// the Peer service, on other nodes. "Kinds" are the optional items, mostly file names, that a reader
+// requests. A "series" is the sequence of snapshots that one delta encoder (row-deltas.ts) produces for a set
+// of kinds.
 import { setImmediate as breathe } from 'node:timers/promises';
 import {
   parseAlias,
@@ -55,7 +57,7 @@ const ENOENT = 2;
 const ESRCH = 3;
 const EINVAL = 22;
 
-/** The /proc data of a process, which can be reused as long as the process has not run. */
+/** The /proc data of a process, which is reused while `isCacheFresh` holds. */
 interface CachedProcess {
   readonly schedstat: string;
   readonly startTicks: number;
@@ -363,8 +365,8 @@ export class ViewSource {
   }
 }
 
-// Returns true if the process has not been scheduled since the cache entry was made. The values that only the
-// process itself can change are then still valid.
+// Returns true if the cache entry is recent, and the process is single-threaded and has not run since then.
+// The values that only the process itself can change are then still valid.
 function isCacheFresh({ schedstat, stat }: NodeProcess, previous: CachedProcess | undefined): boolean {
   return (
     previous !== undefined &&

@@ -1,6 +1,7 @@
 // Rewrites one node's /proc/PID/stat and /proc/PID/status for the cluster-wide /proc: cluster-wide PIDs, the
-// parent on the home node, and the CPU time used on all nodes. The start time and the processor number depend
-// on the reader's clock and CPU numbering, so those two fields are passed on separately. Pure functions.
+// parent on the home node, and the CPU time used on all nodes. The start time and the processor number must
+// still be converted to the cluster-wide clock and CPU numbering, so those two fields are passed on
+// separately. Pure functions.
 
 /** The cluster-wide values that replace the kernel's values for one process or thread. */
 export interface Relations {

@@ -8,13 +8,13 @@ import { attempt, readProcLink } from '../../platform/linux/proc/proc';
 // IDs from this value upward belong to no user. Linux systems avoid them because old programs treat them as
 // negative.
 const FIRST_UNUSED_ID = 2 ** 31;
-const MAX_MAPPED_IDS = FIRST_UNUSED_ID - 1; // the highest 32-bit ID means "no ID"
+const MAX_MAPPED_IDS = FIRST_UNUSED_ID - 1; // keeps the mapped IDs below 2^32 - 1, which means "no ID"
 const EPERM = 1;
 const EINVAL = 22;
 
 /**
- * Builds the text of a uid_map or gid_map in which `id` maps to itself, and every other ID maps to an unused
- * ID that owns nothing.
+ * Builds the text of a uid_map or gid_map in which `id` maps to itself, and every other ID below
+ * MAX_MAPPED_IDS maps to an unused ID that owns nothing.
  *
  * @returns undefined if `id` is too large for such a map
  */

@@ -38,8 +38,8 @@ export class CommandServer {
   private readonly budget = new RequestBudget();
   private readonly formattingBudget = new RequestBudget();
   /**
-   * By UID, the monotonic time in ms until which a user who exceeded the budget must run every command in a
-   * separate process.
+   * By UID, the monotonic time in ms until which a user who exceeded MAX_REPLY_BYTES or the formatting budget
+   * must run every command in a separate process.
    */
   private readonly backoffUntilMs = new Map<number, number>();
 
@@ -48,7 +48,7 @@ export class CommandServer {
     private readonly socketPath: string,
   ) {}
 
-  /** Rejects a connection from a user who has too many, by sending `reason` and exit status 1. */
+  /** Rejects a connection from a user who has too many connections, by sending `reason` and exit status 1. */
   refuse(socket: Socket, reason: string): void {
     socket.write(encodeMessage(MESSAGE_TYPE.alive));
     socket.write(encodeMessage(MESSAGE_TYPE.error, `krg: ${reason}\n`));

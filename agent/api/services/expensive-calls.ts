@@ -1,7 +1,7 @@
 // Limits the calls of the Local gRPC service whose replies are expensive to compute and serialize, such as
-// the list of all processes. Each user has only a few such calls running at a time, across all connections.
-// That user's further calls wait in a queue, where identical requests are merged, and other users are not
-// delayed.
+// the list of all processes. Each user except root has only a few such calls running at a time, across all
+// connections. That user's further calls wait in a queue, where identical requests are merged, and other
+// users are not delayed.
 import { status, type MethodDefinition, type UntypedHandleCall } from '@grpc/grpc-js';
 import type { ServiceBinding } from '../../cluster/rpc/handlers';
 import { enqueueFairly } from '../../cluster/rpc/fair-queue';
@@ -90,7 +90,8 @@ function executeCall(caller: string, queue: UserQueue, { handle, waiters }: Coal
   queue.running += 1;
   const complete: Callback = (error, reply) => {
     for (const { callback } of waiters) callback(error, reply);
-    // Free the slot through the fair queue, so that the replies queued above are written first.
+    // Free the slot through the fair queue (fair-queue.ts), so that the replies queued above are written
+    // first.
     enqueueFairly(caller, () => {
       queue.running -= 1;
       dispatchQueue(caller, queue);

@@ -34,7 +34,7 @@ const types = requestTypes('Local');
 /**
  * Creates a client that calls the service's handlers directly.
  *
- * @param caller the key under which the calls are scheduled in the fair queue
+ * @param caller the key under which the calls are scheduled in the fair queue (fair-queue.ts)
  * @param disconnected resolves when nobody waits for replies any longer; open calls are then cancelled
  * @param isAffordable decides whether a reply of that size may be delivered; if not, the call's callback is
  *   never invoked

@@ -55,7 +55,8 @@ const ROOT_ONLY: { readonly [Name in keyof LocalMethods]: RootOnlyRule<LocalMeth
   Restart: ({ directory }) => (directory === '' ? undefined : 'only root may specify a checkpoint directory'),
 };
 
-// Streaming calls go through the same wrapper, but have neither a request nor a callback.
+// `guardRootOnly` wraps streaming calls under this type too. Those calls have neither a request nor a
+// callback, so their rules cannot be functions.
 type Handler = handleUnaryCall<never, never>;
 
 /** Lists the calls that a user may never make, whatever the request, with the reason for each. */

@@ -1,6 +1,6 @@
-// Logs each migration-related call that this node serves as the source or target of a migration. Every line
-// carries the migration ID, which all messages of one attempt share, so that an attempt can be traced across
-// nodes.
+// Logs the main calls (those in SUCCESS_TEXT) that this node serves as the source or target of a migration.
+// Every line carries the migration ID, which is the same on all nodes, so that a migration attempt can be
+// traced.
 import type { handleUnaryCall } from '@grpc/grpc-js';
 import type { PeerHandlers, TreeRef__Output } from '../../../proto';
 import { formatMigrationId, type Logger } from '../../platform/daemon/log';
@@ -24,7 +24,7 @@ interface Refusable {
   readonly refusal?: { readonly message?: string } | null;
 }
 
-/** Wraps the Peer service's handlers so that each migration-related call writes a log line. */
+/** Wraps the Peer service's handlers so that each call in SUCCESS_TEXT writes a log line. */
 export function withTrace(handlers: PeerHandlers, log: Logger): PeerHandlers {
   const { Describe, Dump, Thaw, Discard, Prepare, FinishTransfer, AwaitPaused, StillPaused, Resume, Abort } =
     handlers;

@@ -34,7 +34,7 @@ const NODE_TOLERANCES: Partial<Record<keyof NodeStatus, Tolerance>> = {
 const SETTLE_TIME_MS = 5000; // after this long, smaller changes are sent too
 const SETTLED_TOLERANCE_SCALE = 0.4;
 
-const STABLE_STATE_LETTERS = /[FTXZm]/g; // R and S are ignored: they alternate constantly
+const STABLE_STATE_LETTERS = /[FTXZm]/g; // other letters are ignored: R and S alternate constantly
 
 /**
  * Returns true if a process has changed enough to be sent again. `ageMs` is the time since `previous` was

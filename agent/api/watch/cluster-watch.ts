@@ -1,6 +1,6 @@
 // Serves the Watch stream of the Local service: live updates of the whole cluster's nodes, processes,
 // migrations and journal. While at least one client watches, this agent keeps one stream open to each other
-// node (node-watch.ts) and merges the updates. All clients share those streams.
+// reachable node (node-watch.ts) and merges the updates. All clients share those streams.
 import { setTimeout as delay } from 'node:timers/promises';
 import { status, type ServiceError } from '@grpc/grpc-js';
 import type { ClusterChange__Output, Viewer } from '../../../proto';
@@ -28,7 +28,7 @@ const LINGER_MS = 10_000;
  */
 const MAX_ROWS_PER_POLL = 20_000;
 const ROW_COST_PER_UPDATE = 500;
-const MAX_ROOTLESS_TASKS = 1000; // per rootless agent, since one user can run many agents
+const MAX_ROOTLESS_TASKS = 1000; // per rootless agent; low, since one user can run many agents
 const MUTE_DURATION_MS = 60_000; // for a node that exceeds the limit or sends invalid data
 
 export class ClusterWatch {

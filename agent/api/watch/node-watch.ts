@@ -1,5 +1,5 @@
-// Produces this node's part of the cluster watch (cluster-watch.ts): its processes that use CPU or come from
-// another home node, its migrations, and its journal. Nothing is scanned while there are no subscribers.
+// Produces this node's part of the cluster watch (cluster-watch.ts): its processes (as selected by a
+// `ProcessSource`), its migrations, and its journal. Nothing is scanned while there are no subscribers.
 import type { ActiveMigration, Process } from '../../../proto';
 import { every } from '../../platform/daemon/ticker';
 import type { ClusterContext } from '../../cluster/membership/cluster-context';

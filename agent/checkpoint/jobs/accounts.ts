@@ -5,7 +5,7 @@ import { execFile, ProgramFailure } from '../../platform/linux/child-process';
 import { userNames } from '../../platform/linux/user-names';
 
 const LOOKUP_TIMEOUT_MS = 15_000; // a directory service may be slow to respond
-const NO_ACCOUNT_NAME = '-'; // see reportedUserName
+const NO_ACCOUNT_NAME = '-'; // what `reportedUserName` records without a local account
 const GETENT_NOT_FOUND = 2;
 
 /**
@@ -19,7 +19,7 @@ export async function revalidateCredentials(
 ): Promise<Result<UserCredentials__Output>> {
   const { uid, gid } = user;
   const name = await lookUpUserName(uid);
-  if (name === undefined && recordedName === NO_ACCOUNT_NAME) return ok(user); // the UID never had an account
+  if (name === undefined && recordedName === NO_ACCOUNT_NAME) return ok(user); // no name then or now
   if (name === undefined) return refuse('job-account-removed', { name: recordedName });
   if (recordedName !== NO_ACCOUNT_NAME && name !== recordedName)
     return refuse('job-account-changed', { uid, recordedName, name });

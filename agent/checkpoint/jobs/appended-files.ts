@@ -12,7 +12,7 @@ const MAX_FILES = 256; // the same limit as in krg-restart
 export interface AppendedFile {
   readonly path: string;
   readonly inode: number;
-  /** The size just before the checkpoint. */
+  /** The size at the checkpoint, or just before. */
   readonly sizeBytes: number;
   /** True if another process had the file open for writing. */
   readonly isShared: boolean;
@@ -77,7 +77,7 @@ export async function findAppendedFilesRemote(
  * appended between the scan that produced `files` and the freeze.
  *
  * @param bootedMs the Unix time in ms of this node's first boot after the job died. Data appended after that
- *   time came from other programs and must be kept.
+ *   time came from other programs and must be kept. Ignored for a file with `wasRemote`.
  */
 export function truncationArguments(
   images: string,

@@ -81,7 +81,7 @@ export async function restartJob(
     ]);
   });
   if (report === undefined) return refuse('job-restart-stalled');
-  // krg-restart, which removes the copy, may not have run
+  // `images` is a temporary copy. krg-restart normally removes the copy, but may not have run.
   if (!SUCCESS_PATTERN.test(report)) await removeCopy(images);
   const reportText = report
     .replace(SUCCESS_PATTERN, '')

@@ -22,7 +22,7 @@ type Dependencies = Pick<
 >;
 
 const TIMESTAMP_TOLERANCE_MS = 2000; // file times and process start times are imprecise
-const RETAINED_VERSIONS = 2; // in addition to the new version
+const RETAINED_VERSIONS = 2; // earlier checkpoints whose lists of appended files stay in the record
 
 export interface JobCheckpointResult {
   readonly record: JobRecord;

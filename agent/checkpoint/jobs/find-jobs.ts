@@ -1,6 +1,6 @@
 // Finds the jobs of this home node. A job is a process tree that krg checkpoints periodically because the
 // tree has the capability SURVIVE. If `survive.after` is configured, processes that have used that much CPU
-// time are given SURVIVE automatically.
+// time can get SURVIVE automatically (see `LongRunningJobDetector`).
 import { basename } from 'node:path';
 import { decodeSets, effectiveSetsFor } from '../../../proto/capability-cgroup';
 import { hasCapability } from '../../../proto/capabilities';
@@ -93,8 +93,8 @@ export class LongRunningJobDetector {
   ) {}
 
   /**
-   * Promotes processes with at least `afterMs` of CPU time, if a scan is due. `jobs` holds the PIDs of
-   * existing jobs.
+   * Grants SURVIVE to eligible processes with at least `afterMs` of CPU time, if a scan is due. `jobs` holds
+   * the PIDs of existing jobs.
    */
   async scan(nowMs: number, afterMs: number, jobs: { has(pid: number): boolean }): Promise<void> {
     if (nowMs < this.nextScanMs) return;

@@ -1,6 +1,6 @@
 // Stores jobs (periodically checkpointed process trees) on disk, so that they can be restarted after a
-// reboot. Each job has a directory named after the boot ID and the job's start time, because PIDs are reused.
-// The directory holds job.json and the job's checkpoints, in the layout of ../store.ts.
+// reboot. Each job has a directory named after the boot ID, the job's start time and its PID, because PIDs
+// alone are reused. The directory holds job.json and the job's checkpoints, in the layout of ../store.ts.
 import { readdirSync, readFileSync } from 'node:fs';
 import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -48,7 +48,7 @@ export class JobStore {
     return join(this.baseDirectory, id);
   }
 
-  /** Returns all jobs that have been checkpointed and have not ended. Unreadable records are skipped. */
+  /** Returns the stored jobs, some of which may not have a checkpoint yet. Unreadable records are skipped. */
   readAll(): JobRecord[] {
     return (attempt(() => readdirSync(this.baseDirectory)) ?? []).flatMap((id) => {
       const record = attempt(

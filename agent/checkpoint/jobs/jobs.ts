@@ -57,7 +57,7 @@ const EXCLUSIVE_SLOT_MS = 10_000;
 const SHUTDOWN_POLL_INTERVAL_MS = 100;
 const INITIAL_COST_ESTIMATE_MS = 200; // until a checkpoint has been measured
 const SHUTDOWN_CHECKPOINT_TIMEOUT_MS = 60_000; // a shutdown must not be delayed for long
-const FIRST_CHECKPOINT_DELAY_MS = 10_000; // shorter-lived processes are never checkpointed
+const FIRST_CHECKPOINT_DELAY_MS = 10_000; // at most; spares short-lived processes a checkpoint
 
 interface Job {
   record: JobRecord;
@@ -76,7 +76,7 @@ interface Job {
   wasMissing: boolean;
   /** Whether the job is running, is being checkpointed, or is waiting to be restarted. */
   state: 'running' | 'checkpointing' | 'pending';
-  /** Why the job has not been restarted or checkpointed, or empty if there is no problem. */
+  /** Why the job has not been restarted or checkpointed, or the last checkpoint's warnings, or empty. */
   reason: string;
 }
 

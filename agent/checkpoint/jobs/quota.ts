@@ -18,7 +18,10 @@ export interface JobCapacity {
   readonly note: string;
 }
 
-/** Frees enough quota for a checkpoint of about `neededBytes`. Refuses if the quota cannot be met. */
+/**
+ * Frees enough quota for a checkpoint of about `neededBytes`. Refuses if the quota cannot be met. Root has no
+ * quota.
+ */
 export async function ensureQuota(
   { config }: Pick<AgentContext, 'config'>,
   store: JobStore,

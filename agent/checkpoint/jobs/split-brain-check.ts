@@ -9,8 +9,8 @@ const RPC_TIMEOUT_MS = 2000;
 
 /**
  * Asks all other nodes whether they still run any of `pids`. An unreachable node stops counting once this
- * agent has been up for longer than the lease, because a node without contact to the home node freezes its
- * guests by then (agent/migration/protocol/lease.ts).
+ * agent has been up for longer than both the lease and `limits.remote_timeout_s`, because a node without
+ * contact to the home node freezes its guests by then (agent/migration/protocol/lease.ts).
  *
  * @returns a message naming a node that has or may have a copy, or undefined if the restart is safe
  */

@@ -30,12 +30,12 @@ export function scheduleAfter(
 }
 
 /**
- * Picks the next job to checkpoint among the jobs that are due. The user who has waited longest is served
- * first, however many jobs other users have. Ties go to the most overdue job.
+ * Picks the next job to checkpoint or restart among the jobs that are due. The user who has waited longest is
+ * served first, however many jobs other users have. Ties go to the most overdue job.
  *
- * @param lastServedByUser for each UID, when a job of that user was last checkpointed; Infinity while one is
- *   being checkpointed, which excludes the user's other jobs
- * @returns undefined if no job can be checkpointed now
+ * @param lastServedByUser for each UID, when the user's last checkpoint or restart ended; Infinity while one
+ *   is in progress, which excludes the user's other jobs
+ * @returns undefined if no job can be served now
  */
 export function pickNextJob<
   Job extends { readonly plan: CheckpointSchedule; readonly record: { readonly uid: number } },

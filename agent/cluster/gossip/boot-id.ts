@@ -1,7 +1,7 @@
 // Converts a kernel boot ID between its UUID text form and the 16 bytes that gossip messages carry. Nodes
 // compare boot IDs to distinguish a peer's reboot from a restart of the peer's agent.
 
-/** Returns the 16 bytes of a boot ID, or an empty buffer if the text is empty or not hexadecimal. */
+/** Returns the 16 bytes of a boot ID, or an empty buffer if the text is empty. */
 export function encodeBootId(text: string): Buffer {
   return Buffer.from(text.replace(/-/g, ''), 'hex');
 }

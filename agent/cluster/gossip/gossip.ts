@@ -16,7 +16,8 @@ import { FailureDetector } from './failure-detector';
 import type { Peers } from '../rpc/peers';
 import { filterMembershipMessage } from '../rpc/untrusted-filter';
 
-// Load reports older than about half a second cost more in bad decisions than frequent messages cost.
+// The time between load exchanges. Short, because reports older than about half a second lead to bad
+// scheduling decisions.
 const GOSSIP_INTERVAL_MS = 200;
 // Used while the cluster is idle, when no scheduling decision depends on load reports.
 const IDLE_INTERVAL_MS = 1000;
@@ -154,8 +155,8 @@ export class Gossip extends EventEmitter<GossipEvents> {
     }
     if (message.swim.length > 0) this.armTimer();
     if (message.window === null) return;
-    // An exchange that an untrusted peer starts does not count, because other nodes discard the reports that
-    // such a peer relays about this node.
+    // An exchange that an untrusted peer starts does not postpone this node's next exchange, because other
+    // nodes discard the reports that such a peer relays about this node.
     if (message.window.wantsReply && isTrusted) this.deferIdleGossip(performance.now());
     this.emit('loads', from, message);
   }

@@ -28,8 +28,8 @@ type Outbox = { -readonly [Part in 'facts' | 'swim']-?: NonNullable<GossipMessag
 /**
  * How a stream ended.
  * - `graceful`: the peer closed the stream on purpose.
- * - `broken`: the stream failed or the connection was refused, as when an agent dies.
- * - `no-response`: the peer never responded.
+ * - `broken`: an open stream failed or the connection was refused, as when an agent dies.
+ * - `no-response`: the stream failed before the peer's hello, or this node gave the stream up (`abandon`).
  */
 export type StreamEndReason = 'graceful' | 'broken' | 'no-response';
 
@@ -167,8 +167,8 @@ export class GossipStream implements ExistingStream {
   }
 
   /**
-   * Gives up on an unresponsive stream. Sends `bye` first, so that a peer that is merely slow does not
-   * suspect a failure.
+   * Gives up on a stream, such as an unresponsive one. Sends `bye` first, so that a peer that is merely slow
+   * does not suspect a failure.
    */
   abandon(): void {
     if (!this.isClosed) this.call.write({ bye: true });

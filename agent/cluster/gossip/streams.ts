@@ -34,8 +34,7 @@ interface StreamsEvents {
   /** A stream that had completed its handshake has closed. */
   closed: [peer: number, isTrouble: boolean];
   /**
-   * A stream ended without a `bye` message, or the connection was refused. The peer's agent or machine has
-   * most likely died.
+   * A stream broke, or the connection was refused. The peer's agent or machine has most likely died.
    */
   reset: [peer: number];
 }
@@ -157,7 +156,7 @@ export class GossipStreams extends EventEmitter<StreamsEvents> implements Stream
     }
   }
 
-  // The dial timeout grows with each failed attempt, in case the timeout was too short for a slow machine.
+  // The dial timeout grows with the peer's backoff, in case the timeout was too short for a slow machine.
   private handshakeTimeoutMs({ isConnected, peer }: GossipStream): number {
     return isConnected
       ? HELLO_TIMEOUT_MS

@@ -28,7 +28,7 @@ import { deriveTokenKey, computeProof, parseToken, type Token } from './token-fo
 const CONNECT_TIMEOUT_MS = 5000;
 const JOIN_TIMEOUT_MS = 15_000;
 
-/** The join port of the cluster's first node, which runs the CA. */
+/** The host and join port of the cluster's first node, which runs the CA. */
 export interface Seed {
   readonly host: string;
   readonly port: number;
@@ -164,7 +164,8 @@ async function sendJoinRequest(
   const client = createJoinClient(seed, caPem, checkServerIdentity);
   const endpoint = `${seed.host}:${seed.port}`;
   try {
-    // Connect first, because the proof covers the fingerprint of the certificate that the server presents.
+    // Connect first, because the proof that this machine knows the token covers the fingerprint of the
+    // certificate that the server presents.
     await new Promise<void>((resolve, reject) =>
       client.waitForReady(Date.now() + CONNECT_TIMEOUT_MS, (error) =>
         error === undefined ? resolve() : reject(error),

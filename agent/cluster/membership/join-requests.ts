@@ -78,7 +78,7 @@ interface ApprovalWindow {
   readonly remember: boolean;
 }
 
-const MAX_FIELD_LENGTH = 64; // for each string that a machine reports
+const MAX_FIELD_LENGTH = 64; // for the model, UUID and MAC address that a machine reports
 const MAX_WINDOW_SECONDS = 86_400;
 const CLOSED_WINDOW: ApprovalWindow = { machines: 0, left: 0, untilMs: 0, remember: false };
 
@@ -111,7 +111,10 @@ export class JoinRequests {
     return this.allowed;
   }
 
-  /** Executes an administrator's action, and returns the current status, including the waiting machines. */
+  /**
+   * Executes an administrator's action, and returns the current status. The reply lists the waiting machines,
+   * or, after an approval by code, the approved machine.
+   */
   async handle(request: PendingJoinsRequest__Output): Promise<Result<PendingJoinsReply>> {
     const { action, approvalCode, machineCount, seconds, remember } = request;
     if (action === 'allow' || action === 'forbid') this.allow(action === 'allow');
@@ -277,8 +280,8 @@ export class JoinRequests {
   // Approves a machine that has a valid TPM proof or falls within the approval window. On failure the machine
   // keeps waiting, and root sees the reason on a manual approval.
   //
-  // Approvals are serialized, so that a machine that disconnects before its turn gets no node ID. A machine
-  // that disconnects during its turn still counts against the window, because its ID has been assigned.
+  // Automatic approvals are serialized, so that a machine that disconnects before its turn gets no node ID. A
+  // machine that disconnects during its turn counts against the window, because its ID has been assigned.
   private autoApprove(number: string): Promise<void> {
     return this.mutex.runExclusive(0, async () => {
       const { approvalWindow } = this;

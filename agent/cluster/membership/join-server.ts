@@ -84,7 +84,7 @@ export class JoinServer {
    */
   async syncPort(): Promise<void> {
     const shouldListen = this.joinRequests.isAllowed || this.authority.tokens.hasValidToken(Date.now());
-    // the certificate was renewed
+    // After a certificate renewal, close the port, so that the port reopens with the new certificate.
     if (!this.certificateFingerprint.equals(fingerprintOf(this.tls.cert.toString()))) this.close();
     if (shouldListen && this.server === undefined) await this.open();
     else if (!shouldListen) this.close();

@@ -1,5 +1,5 @@
-// The store of valid join tokens on the first node, which holds the cluster's certificate authority. Records
-// survive a power loss, so a token stays valid until it expires or is revoked.
+// The store of join tokens on the first node, which holds the cluster's certificate authority. Records
+// survive a power loss, and are kept until the token expires or is revoked, even if the token is used up.
 import { kindOf, type MemberKind, type Owner } from '../rpc/member-names';
 import { RecordStore } from '../../platform/daemon/record-store';
 import { deriveTokenKey, newToken, formatToken } from './token-format';
@@ -74,7 +74,7 @@ export class JoinTokens {
     return ok(formatToken(token));
   }
 
-  /** Lists the valid tokens. */
+  /** Lists the unexpired tokens, including those that are used up. */
   list(nowMs: number): TokenStatus[] {
     this.expire(nowMs);
     return this.tokens.map(({ id, expiresMs, once, used: useCount, owner, isUntrusted }) => ({
@@ -87,7 +87,7 @@ export class JoinTokens {
     }));
   }
 
-  /** Returns the HMAC key that verifies proofs of the token, or undefined if the token is not valid. */
+  /** Returns the HMAC key that verifies proofs of the token, or undefined for an unknown or expired ID. */
   keyOf(id: string, nowMs: number): Buffer | undefined {
     const found = this.find(id, nowMs);
     return found === undefined ? undefined : Buffer.from(found.key, 'hex');
@@ -101,8 +101,8 @@ export class JoinTokens {
   /**
    * Durably records that a new member has joined with the token.
    *
-   * @returns false if the token is invalid, is a single-use token that another key has used, or has reached
-   *   `MAX_AGENTS_PER_TOKEN`
+   * @returns false if the token is unknown or expired, is a single-use token that another key has used, or is
+   *   a token for rootless agents that has reached `MAX_AGENTS_PER_TOKEN`
    */
   use(id: string, keyFingerprint: string, nowMs: number): boolean {
     const token = this.find(id, nowMs);

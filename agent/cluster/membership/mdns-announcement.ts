@@ -1,5 +1,5 @@
 // The multicast DNS responder that lets `krgadm discover` find a cluster. Runs on the first node while the
-// join port is open.
+// join port is open, if `join.announce` is enabled in the configuration.
 import { X509Certificate } from 'node:crypto';
 import { createSocket, type RemoteInfo } from 'node:dgram';
 import { isIPv4 } from 'node:net';
@@ -89,7 +89,7 @@ export class Announcement {
     });
     responder.on('error', (error) => {
       this.onError(error);
-      responder.destroy(); // Not reopened, because another program holds the mDNS port exclusively.
+      responder.destroy(); // Not retried, because another program may hold the mDNS port exclusively.
     });
     responder.on('warning', () => undefined); // ignore malformed messages from other machines
     return responder;

@@ -99,9 +99,9 @@ export async function startMembership(
     ),
   );
   const renewal = new CertificateRenewal(agent, authorityServices?.authority);
+  // Check at startup, because the machine may have been off for months.
   renewal
     .renewIfDue(Date.now())
-    // Check at startup, because the machine may have been off for months.
     .catch((error: unknown) => log.error({ error: String(error) }, 'certificate renewal check failed'));
   const loops = [every(RENEWAL_INTERVAL_MS, log, () => renewal.renewIfDue(Date.now()))];
   if (roster !== undefined)

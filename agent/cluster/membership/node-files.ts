@@ -67,8 +67,8 @@ export interface NodeSecrets {
 }
 
 /**
- * Returns a refusal if the caller lacks root privileges or the machine is already a node, otherwise
- * undefined.
+ * Returns a refusal if the configuration file already exists, or if a user other than root is setting up the
+ * machine's root agent. Otherwise returns undefined.
  */
 export function checkCanBecomeNode({ config, isSystemWide }: NodePaths): Refusal | undefined {
   if (isSystemWide && process.getuid?.() !== 0) return refusal('node-setup-needs-root');

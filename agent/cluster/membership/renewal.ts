@@ -48,7 +48,7 @@ export class CertificateRenewal {
   }
 
   private async renew(nowMs: number): Promise<Result<string>> {
-    // Loaded lazily, because the X.509 libraries use memory and an agent needs them only for a renewal.
+    // Loaded lazily, because the X.509 libraries use memory and most agents need them only for a renewal.
     // oxlint-disable-next-line typescript/no-require-imports
     const certificates = require('../rpc/certificates') as typeof import('../rpc/certificates');
     const { identity, roster } = this.agent;
@@ -62,7 +62,7 @@ export class CertificateRenewal {
 
   private async requestRenewal(requestPem: string, nowMs: number): Promise<Result<string>> {
     const { peers } = this.agent;
-    // this is the first node
+    // The first node holds the certificate authority itself, and needs no remote call.
     if (this.authority !== undefined) return this.authority.renew(peers.self.id, requestPem, new Date(nowMs));
     const reply = await peers.call(1, 'Renew', { csr: requestPem }, RENEW_TIMEOUT_MS);
     if (!reply.ok) return reply;

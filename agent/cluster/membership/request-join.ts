@@ -101,8 +101,8 @@ async function awaitApproval(
   return refusal === undefined ? ok(joined) : { ok: false, error: refusal };
 }
 
-// Answers the TPM challenge if the first node remembers this machine. A valid answer admits the machine
-// before any approval code is displayed.
+// Answers the TPM challenge if the first node remembers this machine. A valid answer replaces root's manual
+// approval.
 async function proveTpmIdentity(
   client: JoinClient,
   reply: ApprovalReply__Output,

@@ -21,8 +21,8 @@ const STDERR_TAIL_LENGTH = 500;
 export interface BootSetup {
   readonly bootInterface: BootInterface;
   /**
-   * The directory's files are world-readable, but unprivileged users cannot traverse the path to the
-   * directory.
+   * The files that the file server serves. They are world-readable, but unprivileged users cannot traverse
+   * the path to the directory, so the server enters the directory before dropping its privileges.
    */
   readonly imageDirectory: string;
   readonly bootDirectory: string;

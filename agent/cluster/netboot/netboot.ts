@@ -116,7 +116,7 @@ export class Netboot {
   }
 
   /**
-   * Stops the servers at agent shutdown. The setting stays on, so the next agent starts the servers again.
+   * Stops the servers without changing the setting, so that the next agent resumes them after a shutdown.
    */
   async close(): Promise<void> {
     await this.servers?.stop();

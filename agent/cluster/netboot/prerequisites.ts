@@ -11,7 +11,7 @@ import { DNSMASQ } from './boot-servers';
 import { probeDhcp, type DhcpOffer } from './dhcp-probe';
 
 const SS_TIMEOUT_MS = 2000;
-const REQUIRED_PORTS = [67, FILE_PORT, 4011]; // DHCP, TFTP and HTTP, proxy DHCP
+const REQUIRED_PORTS = [67, FILE_PORT, 4011]; // 67: DHCP; FILE_PORT: TFTP and HTTP; 4011: proxy DHCP
 
 /**
  * Finds the IPv4 interface named `wanted`. If `wanted` is empty, finds the interface with `ownAddress`, the
@@ -61,7 +61,7 @@ export function missingFilesReason(imageDirectory: string): Refusal | undefined 
   return existsSync(DNSMASQ) ? undefined : refusal('dnsmasq-missing');
 }
 
-// Returns the empty string if ss(8) fails. A port conflict then surfaces later, as a dnsmasq error.
+// Returns the empty string if ss(8) fails. A port conflict then surfaces later, when a server starts.
 async function listListeningSockets(): Promise<string> {
   const result = execFile('ss', ['-H', '-t', '-u', '-l', '-n', '-p'], { timeout: SS_TIMEOUT_MS });
   return result.then(

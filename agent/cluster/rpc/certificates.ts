@@ -44,7 +44,7 @@ const SIGNATURE = { name: 'ECDSA', hash: 'SHA-256' } as const;
 
 /**
  * Creates the self-signed CA of a new cluster, valid for ten years from `now`. The certificate records
- * `size`, the maximum number of nodes.
+ * `size`, the maximum number of nodes, unless `size` is the default of 63.
  */
 export async function createAuthority(
   name: string,

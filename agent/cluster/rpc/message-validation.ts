@@ -28,7 +28,7 @@ export type Authorizer = (
 /**
  * Creates the interceptor for one service, for use in a server's `interceptors` option.
  *
- * @param self this node's ID; calls from this node to itself are fully trusted, even on an untrusted node
+ * @param self this node's ID; a call from this node to itself always counts as a call from a trusted node
  */
 export function guardMessages(
   service: 'Peer' | 'TaskHost' | 'Local' | 'Tasks' | 'Join',

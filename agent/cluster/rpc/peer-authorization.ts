@@ -75,7 +75,7 @@ export const ALLOWED_CALLERS: Readonly<Record<Method, CallerRole>> = {
 
 /**
  * The methods that a rootless agent may call: membership, read-only queries, and actions in its owner's name.
- * The owner is an ordinary user who can make the agent send any message.
+ * Other methods are denied, because the owner is an ordinary user who can make the agent send any message.
  */
 export const ROOTLESS_METHODS: ReadonlySet<string> = new Set<Method>([
   'Gossip',

@@ -114,8 +114,8 @@ export function certificateCheck(
 }
 
 /**
- * Makes one unary call with a timeout. Never rejects for a gRPC error: the error becomes an `unreachable`
- * refusal that names the node.
+ * Makes one unary call with a timeout. Never rejects for a gRPC error: the error becomes a refusal that names
+ * the node (see `callRefusal`).
  */
 export function callWithDeadline<Reply>(
   start: (options: { deadline: number }, done: UnaryCallback<Reply>) => unknown,

@@ -150,7 +150,7 @@ export class Peers extends EventEmitter<PeersEvents> {
    * Calls a unary method of proto/peer.proto on a node, which may be this node. Example: `call(3, 'Locate', {
    * pid }, 2000)`.
    *
-   * @returns the reply, or an `unreachable` refusal if the call fails
+   * @returns the reply, or a refusal if the call fails (see `callRefusal` in peer-client.ts)
    * @throws if the ID has never belonged to the cluster
    */
   async call<Name extends PeerCallName>(

@@ -12,8 +12,9 @@ export const RELAY_PROTOCOL = 'krg-relay';
 // The kernel can take up to a minute to retransmit a SYN that was lost in a network partition, so
 // reconnecting is faster.
 const CONNECT_TIMEOUT_MS = 3000;
-// A dead link is detected within about the sum of these two values, instead of TCP's minutes. An outage of a
-// few seconds goes unnoticed. gRPC calls use a similar keepalive (peer-client.ts).
+// A ping is sent after a whole idle period without data, and the connection closes if no data follows in
+// time. A dead link is thus detected in 8 to 13 s, instead of TCP's minutes. gRPC calls use a similar
+// keepalive (peer-client.ts).
 const PING_AFTER_IDLE_MS = 5000;
 const PONG_TIMEOUT_MS = 3000;
 

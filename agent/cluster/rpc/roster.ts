@@ -21,7 +21,10 @@ interface RemovalRecord {
   readonly signature: string;
 }
 
-/** A grow-only set of certificates and removals. Rosters therefore converge after merging, in any order. */
+/**
+ * Keeps every removal, and the newest certificate of each node. Rosters therefore converge after merging, in
+ * any order.
+ */
 export class Roster extends EventEmitter<RosterEvents> {
   private readonly members = new Map<number, Member>();
   private readonly removals = new Map<number, SignedRemoval>();

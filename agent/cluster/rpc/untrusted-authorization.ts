@@ -1,6 +1,7 @@
 // The allowlist of RPC methods for untrusted nodes, which run other nodes' processes as guests but must not
 // control the cluster. Anyone with physical access to such a node may be root there and send arbitrary
-// requests. The rules allow read-only queries, and calls about the node's own guests.
+// requests. The rules allow membership calls, read-only queries, requests for work, and calls about the
+// node's own guests.
 import { homeNode } from '../../../proto/pid';
 import { PRIVATE_FILES, VIEW_FILES } from '../../platform/linux/proc/view-files';
 
@@ -23,8 +24,8 @@ type Rule = (request: UntrustedRequest, runsOnCaller: boolean) => boolean;
 
 const always: Rule = () => true;
 const onlyForItsGuests: Rule = (_, runsOnCaller) => runsOnCaller;
-// Only a process's owner may read the other /proc files, and an untrusted node could lie about which user is
-// reading.
+// The /proc files that an untrusted node may read. The other files are for a process's owner only, and an
+// untrusted node could lie about which user is reading.
 const PUBLIC_PROC_FILES: ReadonlySet<string> = new Set([
   'threads',
   'machine',

@@ -20,8 +20,8 @@ import type { ClusterNode } from './member-names';
  */
 const MAX_ROW_LENGTH = 4000;
 
-// Limits rumors about this node. To refute a rumor, this node must exceed the rumor's SWIM incarnation
-// number, which has only 32 bits on the wire.
+// Rumors about this node with a higher SWIM incarnation are dropped. To refute a rumor, this node must exceed
+// the rumor's incarnation, which has only 32 bits on the wire.
 const MAX_INCARNATION = 1 << 20;
 
 /**
@@ -76,8 +76,9 @@ export function filterHistory(
 }
 
 /**
- * Filters an update from a member's `Watch` stream. Keeps the processes that run on the member or have their
- * home there, and the member's own log entries. Returns undefined for an invalid message.
+ * Filters an update from a member's `Watch` stream. Applies `filterProcesses` and `filterLog`, and also drops
+ * oversized rows, processes that neither run on the member nor have their home there, and the migrations of
+ * processes with another home. Returns undefined for an invalid message.
  */
 export function filterChange(
   node: ClusterNode,
@@ -126,8 +127,8 @@ export function filterMembershipMessage(
 }
 
 /**
- * Keeps only the sender's own facts and load report, so that monitoring tools can still display the sender's
- * load.
+ * Drops the load reports and node facts (CPU count, speed, memory) that describe nodes other than the sender.
+ * The sender's own data stays, so that monitoring tools can still display the sender's load.
  */
 export function filterLoadReports(
   from: number,

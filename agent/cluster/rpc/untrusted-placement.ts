@@ -9,8 +9,8 @@ import type { Peers } from './peers';
 type Cluster = Pick<Peers, 'nodes' | 'self'>;
 
 /**
- * Narrows a process's node sets (the allow and deny lists that its user chose) by the rules for untrusted
- * nodes.
+ * Applies the rules for untrusted nodes to a process's node sets (the allow and deny lists that its user
+ * chose). On an untrusted node, the allow list is replaced with this node and the process's home node.
  */
 export function applyUntrustedRestrictions(
   sets: NodeSets,

@@ -100,7 +100,7 @@ export interface MembershipConfig {
   readonly deadProbeIntervalMs: number;
   /**
    * A step that runs more than this many ms after its due time means that this node itself stalled (see
-   * stall.ts). The value must exceed the agent's tick interval, or ordinary ticks would count as stalls.
+   * stall.ts). The value must exceed the ordinary lateness of a tick, or such ticks would count as stalls.
    */
   readonly stallToleranceMs: number;
   /**

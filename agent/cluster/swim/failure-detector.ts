@@ -95,8 +95,8 @@ function handleTick(context: StepContext): void {
   syncWhenDue(context);
 }
 
-// Each timer starts with a random fraction of its interval, so that nodes that start together do not stay
-// synchronized.
+// The timers start with a random fraction of their intervals, so that nodes that start together do not stay
+// synchronized. The exception is the first full state exchange, which starts immediately.
 function startTimers(context: StepContext): void {
   const { draft, now, rng } = context;
   draft.probeAtMs = now + rng() * draft.config.probeIntervalMs;

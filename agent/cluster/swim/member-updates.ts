@@ -12,8 +12,8 @@ const MAX_INCARNATION = 2 ** 32 - 1; // limit of the wire format
 
 export interface UpdateOrigin {
   /**
-   * Human-readable explanation. Nodes must be written as "node 7", because the agent replaces that pattern
-   * with the node's name.
+   * Human-readable explanation. The agent replaces each "node 7" with the node's name. Lists such as
+   * "nodes 4 and 7" keep their IDs.
    */
   readonly reason: string;
   /** Whether to gossip the update to other nodes. */

@@ -88,8 +88,8 @@ export type MembershipEvent =
   | { readonly kind: 'tick' }
   | { readonly kind: 'message'; readonly from: number; readonly message: MembershipMessage }
   /**
-   * The connection to the node was reset or refused, as opposed to closed gracefully. The node is immediately
-   * suspected and probed.
+   * The connection to the node was reset or refused, as opposed to closed gracefully. Unless the node is
+   * dead or has left, the node is immediately suspected and probed.
    */
   | { readonly kind: 'reset'; readonly nodeId: number }
   /** The complete list of configured nodes. New nodes count as alive until a probe fails. */
@@ -118,6 +118,6 @@ export type MembershipEffect =
       readonly previous: MemberStatus | undefined;
       /** True if the node's boot ID has changed since the previous update. */
       readonly rebooted: boolean;
-      /** Human-readable explanation without a final period. Nodes are written as "node 7". */
+      /** Human-readable explanation without a final period. Nodes appear by ID, as in "node 7". */
       readonly reason: string;
     };

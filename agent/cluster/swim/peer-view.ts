@@ -1,11 +1,11 @@
-// Chooses the peers to which this node keeps a gossip stream: every node in a small cluster, or a slowly
-// rotating subset in a large cluster. The functions are pure; agent/cluster/gossip/gossip.ts opens and closes
-// the streams. If both ends open a stream simultaneously, the stream from the lower node ID survives.
+// Chooses the *view*, the peers to which this node keeps a gossip stream: every node in a small cluster, or a
+// slowly rotating subset in a large cluster. The functions are pure; agent/cluster/gossip/gossip.ts opens and
+// closes the streams.
 
 export interface PeerViewConfig {
   /**
-   * Maximum number of streams, inbound and outbound together. A cluster with at most this many other nodes
-   * forms a full mesh. Each stream costs memory at both ends.
+   * Maximum number of streams in the view, inbound and outbound together. A cluster with at most this many
+   * other nodes forms a full mesh. Each stream costs memory at both ends.
    */
   readonly maxStreams: number;
   /**
@@ -41,7 +41,7 @@ export interface Candidates {
   readonly size: number;
   /** Returns the node ID at a position from 0 to `size - 1`. */
   idAt(position: number): number;
-  /** Whether a stream to the node is useful. False for this node, dead nodes and nodes that have left. */
+  /** Whether a stream to the node is useful. False for this node and for nodes known to be gone. */
   isWanted(nodeId: number): boolean;
 }
 

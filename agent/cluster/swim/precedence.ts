@@ -9,7 +9,8 @@ const RANK: Readonly<Record<MemberStatus, number>> = { alive: 0, suspect: 1, dea
  * Compares two updates about the same node: by agent epoch, then by incarnation number, then by status (alive
  * < suspect < dead < left).
  *
- * @returns a positive number if `left` takes precedence, a negative number if `right` does, and 0 for a tie
+ * @returns a positive number if the first update takes precedence, a negative number if the second does, and
+ *   0 for a tie
  */
 export function comparePrecedence(left: MemberUpdate, right: MemberUpdate): number {
   return (

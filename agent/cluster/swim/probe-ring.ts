@@ -1,6 +1,6 @@
-// Arranges all nodes in a fixed ring for the SWIM failure detector. Each node sends every second probe to its
-// successor in the ring. This bounds the time until a node is probed, which random selection alone cannot
-// guarantee.
+// Arranges all nodes in a fixed ring for the SWIM failure detector. Except in small clusters (see
+// small-cluster.ts), each node sends every second probe to its successor in the ring. This bounds the time
+// until a node is probed, which random selection alone cannot guarantee.
 import { memberAt, type MemberTable } from './member-table';
 
 /**
@@ -13,8 +13,8 @@ export interface RingSuccessor {
   readonly nodeId: number;
 }
 
-// Number of IDs in one chunk of the member table. The ring grows by whole chunks, so that a joining node
-// rarely changes the order.
+// Number of IDs in one chunk of the member table. The ring starts at this size and grows by doubling, so that
+// a joining node rarely changes the order.
 const CHUNK_SIZE = 64;
 const GOLDEN_RATIO_CONJUGATE = (Math.sqrt(5) - 1) / 2;
 

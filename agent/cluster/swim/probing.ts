@@ -1,5 +1,6 @@
 // The probing side of the SWIM failure detector. This module chooses the node to ping in each period,
-// requests indirect probes when an ack is late, and suspects the target when a probe fails.
+// requests indirect probes when an ack is late, and suspects the target when a probe fails. In an indirect
+// probe, another node (a helper) pings the target, and replies with a nack if the target is silent.
 import {
   adjustHealthScore,
   isAliveOrSuspect,
@@ -110,8 +111,8 @@ export function sendUntrackedPing(context: StepContext, target: number): void {
 
 /**
  * Pings each suspect one last time shortly before it would be declared dead. Gossip does not always reach
- * every node, so this node may have missed a refutation. Suspects without an open stream are skipped; in that
- * case this node relies on gossip from its many other peers.
+ * every node, so this node may have missed a refutation. If this node has open streams to peers, suspects
+ * without a stream are skipped, and this node relies on gossip from those peers.
  */
 export function pingSuspectsBeforeDeadline(context: StepContext): void {
   const { draft, now } = context;

@@ -26,7 +26,7 @@ export interface Probe {
   /** When the probe counts as failed. */
   readonly failsAtMs: number;
   readonly helpers: readonly number[];
-  /** The helpers that reported that they cannot reach the target either. */
+  /** The `helpers` (nodes asked for an indirect probe) that cannot reach the target either. */
   readonly nacks: readonly number[];
 }
 

@@ -8,8 +8,8 @@ const PTY_MASTER_PATTERN = /^\/dev\/(pts\/)?ptmx$/; // the devices that create p
 
 /**
  * Returns a copy of `reported` in which the user and the cgroup limits are replaced by the home node's own
- * values, given in the second argument. Also drops invalid capability names, pty masters with an unexpected
- * path, and any claim to a sandbox.
+ * values, given in the second argument. Also drops capability sets that cannot be decoded, pty masters with
+ * an unexpected path, and any claim to a sandbox.
  */
 export function sanitizeDescription(
   reported: TreeDescription__Output,

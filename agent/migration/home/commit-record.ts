@@ -15,8 +15,8 @@ import { outerPidsOf } from '../trees/nested-trees';
 type Dependencies = Pick<AgentContext, 'peers' | 'remoteTrees' | 'table'>;
 
 /**
- * The homefs server that the tree uses on the target. `fileServer` is undefined if the tree uses the target's
- * own file systems.
+ * The homefs server that the tree uses on the target. `fileServer` is undefined if the target needs no server
+ * from this node.
  */
 interface TargetFileServer {
   readonly fileServer: number | undefined;

@@ -28,8 +28,8 @@ const POSTCOPY_WAIT_TIMEOUT_MS = 60_000;
 const POSTCOPY_POLL_INTERVAL_MS = 100;
 
 /**
- * Holds a process tree before a migration, and releases the tree only after the commit. A method that fails
- * rejects with the reason.
+ * Holds a process tree before a migration, and releases the tree only after the commit. If `describe` or
+ * `dump` fails, the promise rejects with the reason.
  */
 export interface MigrationSource {
   /** The ID of the node that sends the images and the memory. */
@@ -91,8 +91,8 @@ export class RunningTreeSource implements MigrationSource {
     this.node = plan.source;
   }
 
-  // The source replies `busy` while the post-copy of the previous migration is in progress. Poll until the
-  // post-copy has finished.
+  // The source replies with a refusal of kind `busy` while the post-copy of the previous migration is in
+  // progress. Poll until the post-copy has finished.
   async describe(): Promise<TreeDescription__Output> {
     const { peers } = this.agent;
     const { before } = this.plan;

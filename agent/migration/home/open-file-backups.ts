@@ -9,7 +9,8 @@ const MAX_FILES = 64; // must match native/user-files/file-backups.c
 const NOT_ON_DISK = /^\/(dev|proc|sys|run)\//;
 
 /**
- * Copies the tree's writable files into the image directory `directory`, with the credentials of `user`.
+ * Copies up to `MAX_FILES` of the tree's writable files into the image directory `directory`, with the
+ * credentials of `user`.
  *
  * @returns undefined on success, or an error message. An error, such as an already deleted file, makes the
  *   checkpoint unusable.
@@ -86,7 +87,7 @@ function listWritableFiles(directory: string): ReturnType<typeof writtenFiles> {
     .slice(0, MAX_FILES);
 }
 
-/** Returns whether a file with this path can survive a reboot. */
+/** Returns whether `path` is absolute and outside /dev, /proc, /sys and /run, which a reboot clears. */
 export function isOnDisk(path: string): boolean {
   return path.startsWith('/') && !NOT_ON_DISK.test(path);
 }

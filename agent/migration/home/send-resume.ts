@@ -1,5 +1,5 @@
 // The Resume step of a migration. After the commit, the home node tells the target node to let the restored,
-// paused process tree run. Retries until the target acknowledges or the user's request must be answered.
+// paused process tree run. Retries until the target acknowledges or `RESUME_TIMEOUT_MS` has passed.
 import type { TreeRef } from '../../../proto';
 import type { ClusterContext } from '../../cluster/membership/cluster-context';
 import type { ClusterNode } from '../../cluster/rpc/member-names';

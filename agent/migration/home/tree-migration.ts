@@ -42,7 +42,8 @@ type Dependencies = Pick<
 const RPC_TIMEOUT_MS = 5_000;
 // In copy mode, the wait includes the transfer of all of the tree's memory.
 const AWAIT_PAUSED_TIMEOUT_MS = 420_000;
-// The age at which the target's vote is checked again before the commit. The extra RPC takes about this long.
+// If the target's report that the tree is paused is at least this old, the home node asks again before the
+// commit. The extra RPC takes about this long.
 const PAUSED_RECHECK_AFTER_MS = 5;
 
 /** Access to the frozen original processes of a tree that leaves its home node for the first time. */
@@ -275,10 +276,10 @@ export class TreeMigration {
   private async resumeTargetAndEndSource(): Promise<void> {
     const startMs = performance.now();
     const elapsedMs = (): number => performance.now() - startMs;
-    const [{ isHeard: isAcknowledged, goMs: resumeMs }, endMs] = await Promise.all([
+    const [{ isAcknowledged, resumeMs }, endMs] = await Promise.all([
       sendResume(this.agent, this.target, this.plan.after).then((isAcknowledged) => ({
-        isHeard: isAcknowledged,
-        goMs: elapsedMs(),
+        isAcknowledged,
+        resumeMs: elapsedMs(),
       })),
       yieldToSend()
         .then(() => (this.previousRecord === undefined ? this.becomeDeputies() : this.source.discard()))

@@ -14,7 +14,7 @@ const MAX_LOSSES = 5; // by then the task itself is probably crashing its nodes
 
 /**
  * Returns why the task cannot restart from its latest checkpoint, or undefined if it can. The text completes
- * a sentence that starts with "the task".
+ * a message that starts with "the task".
  */
 export function whyNotRestartable({ deliveredSinceCheckpoint, losses }: LostTask): string | undefined {
   if (losses >= MAX_LOSSES) return `was lost ${losses} times without making progress`;

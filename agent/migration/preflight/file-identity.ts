@@ -215,7 +215,8 @@ function restrictedFileReason(
 ): Refusal | undefined {
   if (file.use === 'mapped' && (file.mode & EXECUTE_BITS) !== 0)
     return refusal('file-not-readable', { file: describeFile(file) });
-  // CRIU opens a shared mapping's file for reading
+  // Root never opens an executable or a shared mapping's file for the user. Both are refused, because CRIU
+  // would open the file for reading.
   const isOpened = file.use !== 'executed' && file.use !== 'shared';
   if (!isOpened || !(isWritten(file.use) ? stat.mayWrite : stat.mayRead)) return restrictedFileRefusal(file);
   const isSameFile = fileSystemOf(stat, mountView) === file.fileSystem && stat.inode === file.inode;

@@ -103,7 +103,7 @@ export async function runDump(
     tree.directory,
     processes.map((process) => process.pid),
   );
-  // Remove the locks that do not migrate from the images. Processes on the home node keep holding those
+  // Remove from the images the locks that do not migrate. Processes on the home node keep holding those
   // locks, so the restore would block forever trying to acquire them.
   const isTransferable = (holderPid: number, fd: number): boolean =>
     transferredLocks.some((descriptor) => descriptor.pid === holderPid && descriptor.fd.fd === fd) &&
@@ -123,9 +123,9 @@ export async function runDump(
 }
 
 // Sends the dump request, and resolves with CRIU's exit status once the images are in the tree's directory.
-// In a sandbox, CRIU runs with the credentials of the sandbox's user. CRIU then writes to a directory that
-// the user can access, and needs ownership of the freezer because CRIU insists on being able to freeze the
-// tree.
+// A worker with a `sandbox` writes to a directory of its own, from which the images are collected. If
+// `sandbox.user` is set, CRIU runs with that user's credentials, and needs ownership of the freezer because
+// CRIU insists on being able to freeze the tree.
 async function requestDump(
   frozen: FrozenTrees,
   criu: CriuWorker,

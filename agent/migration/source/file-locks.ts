@@ -1,7 +1,7 @@
 // Migrates the file locks of a process tree, on the source node. Decides which locks the tree must release
 // before the freeze, and hands the other locks over. Locks can migrate only if the tree uses homefs (the FUSE
-// mount of its home node's files), because the home node's file server then holds the locks. Nodes that
-// merely share a file system do not see each other's locks.
+// mount of its home node's files) while remote, because the home node's file server then holds the locks.
+// Nodes that merely share a file system do not see each other's locks.
 import { constants } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import {

@@ -34,8 +34,8 @@ const POLL_DELAY_MS = 1;
 const SLEEP_CELL = new Int32Array(new SharedArrayBuffer(4));
 const MAX_STATE_POLLS = 50;
 const MAX_FREEZE_ROUNDS = 50;
-// A vfork child usually executes within a fraction of this delay. The delay grows with each round, for slower
-// children.
+// A vfork child usually calls exec within a fraction of this delay. The delay grows with each round, for
+// slower children.
 const RETRY_DELAY_MS = 4;
 
 /**

@@ -146,8 +146,8 @@ export interface FrozenTree {
   /** The number of pre-copy rounds that the images depend on. */
   precopyRounds: number;
   /**
-   * The krg-precopy helper that copied the rounds. Undefined if CRIU's pre-dump was used, or if there is no
-   * helper.
+   * The running krg-precopy helper, if any, which copies the rounds or reads the memory mappings before the
+   * freeze. Undefined if CRIU's pre-dump copies the rounds.
    */
   precopyTracker: PrecopyHelper | undefined;
 }

@@ -19,7 +19,7 @@ import { SANDBOX_PROGRAM_DIRECTORY } from '../../platform/linux/process-table';
 
 const INJECT_TIMEOUT_MS = 10_000;
 const EXIT_NO_MEMORY_HOLDER = 3; // exit status of krg-inject
-// Retrying is safe: if krg-inject is killed, the process cannot run by itself and can be injected again.
+// Retrying is safe: if krg-inject is killed, the process cannot resume unaided and can be injected again.
 const MAX_ATTEMPTS = 3;
 
 /** The parts of the agent that are needed to run krg-inject. */

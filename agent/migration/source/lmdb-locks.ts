@@ -20,7 +20,7 @@ export interface LmdbLockHolder extends Pick<NodeProcess, 'pid' | 'outerPid'> {
 
 /**
  * Locks the tree's LMDB databases exclusively, before the freeze. Skips databases whose locks cannot migrate
- * according to `isTransferable`.
+ * according to `isTransferable`. Locks nothing if the tree already uses homefs.
  *
  * @throws {RefusalError} if another process has one of the databases open
  */

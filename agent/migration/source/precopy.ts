@@ -108,7 +108,7 @@ export async function runPrecopy(
 /**
  * Reads a large tree's memory mappings before the freeze, for a migration without pre-copy. CRIU would
  * otherwise read `smaps` during the downtime, which is slow. This is only an optimization, so errors are
- * ignored.
+ * ignored. Skips a tree in a sandbox.
  */
 export async function prescanMappings(
   agent: Dependencies,

@@ -26,8 +26,8 @@ export async function moveSocketFilesAside(
 
 /**
  * Restores the original names after a rollback (`restore`), or removes the renamed files after a commit
- * (`unlink`). Retries on failure, because clients cannot find a renamed socket. Logs a warning if the retries
- * time out.
+ * (`unlink`). Retries on failure, because clients cannot find a renamed socket. Gives up with a warning after
+ * a timeout, or once no process of the tree is alive.
  */
 export async function settleSocketFiles(
   { files, log }: Pick<AgentContext, 'files' | 'log'>,

@@ -330,7 +330,7 @@ export class HomeTask extends EventEmitter<HomeTaskEvents> {
     this.close(waitStatusOf(message));
   }
 
-  /** Discards the task and emits `ended`. `status` is the wait(2) status, if the task ended by itself. */
+  /** Discards the task and emits `ended`. `status` is the wait(2) status, if the task itself exited. */
   close(status?: number): void {
     if (this.hasEnded) return;
     this.hasEnded = true;

@@ -13,7 +13,7 @@ import type { RunAsCommand } from './task-credentials';
 // Under a rootless agent, tasks run at a lower priority than the machine's user and the agent. Without root,
 // the agent has no other way to get priority over its tasks.
 const NICE_INCREMENT = 5;
-const GRACE_MS = 2000; // time for a signaled task to exit by itself
+const GRACE_MS = 2000; // time for a signaled task to exit voluntarily
 const EMPTY = Buffer.alloc(0);
 const MAX_FIRST_MESSAGE_BYTES = 1 << 20; // the first message identifies the user whose quota applies
 const UNKNOWN_UID = -1;
@@ -181,8 +181,8 @@ export class HostedTask {
       this.send({ kind: 'late', value: ms });
     });
     runner.on('done', () => (this.finalMessage = { kind: 'done' }));
-    runner.on('failed', ({ message, began: hasBegun, signal }) => {
-      if (hasBegun)
+    runner.on('failed', ({ message, began: hasStarted, signal }) => {
+      if (hasStarted)
         // The runner has already written the error to stderr.
         this.finalMessage = signal === undefined ? { kind: 'failed' } : { kind: 'ended', signal };
       else this.send({ kind: 'refused', text: message });

@@ -18,8 +18,8 @@ export function clusterVisiblePid(
 }
 
 /**
- * Returns the values for `ps -o pgid,sid,tty,tpgid`. A guest shows the group and session that the guest had
- * on the home node before migrating, together with the current foreground group.
+ * Returns the values for `ps -o pgid,sid,tty,tpgid`. Where a guest's group or session has no visible leader
+ * on this node, the result has the value from the home node.
  */
 export function processRelationsOf(
   agent: Pick<AgentContext, 'guests' | 'cgroups' | 'table' | 'peers'>,
@@ -47,7 +47,8 @@ export function processRelationsOf(
 
 // The shim puts the guest's group in the foreground of the local pty while the deputy's group is in the
 // foreground on the home node. Otherwise the shim takes the foreground itself (native/shim/terminal.c), and
-// the result falls back to the foreground group recorded when the guest left home.
+// the result falls back to the foreground group recorded when the guest left home, or to the home session's
+// leader if the recorded group is the guest's own.
 function processRelationsOfGuest(
   agent: Pick<AgentContext, 'table' | 'peers'>,
   { pgrp, session, ttyNr, tpgid }: ProcStat,

@@ -178,7 +178,7 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     for (const { pid } of onePerProcessGroup(processes)) {
       const deputyLink = this.deputies.get(pid);
       if (deputyLink === undefined || this.withSentinel.has(pid)) continue;
-      deputyLink.send(FRAME.watchGroup); // the first deputy starts its sentinel unasked
+      deputyLink.send(FRAME.watchGroup); // asks the deputy to start a sentinel
       this.withSentinel.add(pid);
     }
   }
@@ -338,7 +338,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
   }
 
   private connectRelay(): void {
-    // A fenced generation is never reconnected, and counts as lost once the guest is certain to be frozen.
+    // Never reconnect to a generation whose node was declared dead. checkNodeFailure() reports the guest as
+    // gone once the guest is certain to be frozen.
     if (this.record.fencedGeneration === this.record.generation) return;
     const relay = this.peers.relay(this.record.node, this.record);
     this.relay = relay;

@@ -210,8 +210,8 @@ export class RemoteTrees {
   }
 
   /**
-   * Fences these trees after their node was declared dead. The fenced generations are never reconnected, even
-   * if the node returns a moment later.
+   * Disconnects these trees after their node was declared dead. Their current generations are recorded as
+   * fenced and are never reconnected, even if the node returns a moment later.
    */
   abandonNode(trees: readonly RemoteTree[]): void {
     for (const tree of trees) {

@@ -45,7 +45,7 @@ export class StoppedDeputies {
         samples.set(outerPid, sample);
         if (sample.stopId === undefined) continue;
         if (tree.takeContinued(processPid, sample.stopId)) this.continueDeputy(outerPid);
-        // repeated, in case the frame was lost
+        // runs at every poll, so that a stop is sent again after the relay reconnects
         else tree.forwardStop(processPid, sample.stopId, sample.withGroup);
       }
     }

@@ -20,7 +20,7 @@ export class ThreadResolver {
 
   /**
    * Resolves each ID on this node. A thread ID yields the PID of its process. The ID of a guest process or of
-   * a guest's process group yields itself. An unknown ID yields 0.
+   * a guest's process group yields itself. Any other ID, including the PID of a local process, yields 0.
    */
   resolveLocally({ tids = [] }: ThreadsRequest): ThreadsReply {
     const { table } = this.agent;

@@ -169,8 +169,8 @@ export type Config = v.InferOutput<typeof configSchema>;
  * Parses and validates the text of a krg.toml, and fills in the defaults. `fileName` is used only in error
  * messages.
  *
- * @returns the configuration, or a refusal for the first problem found. The message names the file, the line,
- *   the key if there is one, and the expected value.
+ * @returns the configuration, or a refusal for the first problem found. The message names the file and, where
+ * known, the line and the key.
  */
 export function parseConfig(toml: string, fileName: string): Result<Config> {
   const table = parseToml(toml, fileName);

@@ -1,6 +1,6 @@
-// The default value of each key of krg.toml, the agent's configuration file, with the reason for that
-// default. This table feeds the schema (config.ts), the commented file that krgadm writes (template.ts) and
-// `krgadm config show`. Units are part of the key names.
+// The default values in krg.toml, the agent's configuration file, each with an explanation. This table feeds
+// the schema (config.ts), the commented file that krgadm writes (template.ts) and `krgadm config show`. A
+// suffix such as `_ms` or `_mib` gives the unit of a key.
 
 interface Default<Value> {
   readonly value: Value;

@@ -1,5 +1,6 @@
 // Generates the initial krg.toml of a node that has just created or joined a cluster. The file contains the
-// node's own settings, followed by every default as a commented-out line with its reason.
+// node's own settings, followed on a system-wide node by the defaults of `SECTIONS`, as commented-out lines
+// with their reasons.
 import type { Config } from './config';
 import { defaultReason, defaults } from './defaults';
 

@@ -27,7 +27,7 @@ const MIN_FREE_BYTES = 64 << 20; // left free for other users of the disk
 const HEAD_BYTES = 14;
 const RESTART_COPY = /^\.v\d+\.restart-/;
 const MAX_COPY_AGE_MS = 24 * 3_600_000; // far longer than CRIU needs to read a copy
-// The checkpoint is not valid until compression ends, so zstd cannot wait for an idle CPU.
+// Lowers zstd's priority only moderately, because the checkpoint is not valid until compression ends.
 const NICE_INCREMENT = '10';
 
 /** The disk space reserved by running zstd processes, by device number. */

@@ -143,7 +143,7 @@ function inheritKey(kind: string, key: string): string {
 
 /**
  * Returns the first error line of a CRIU log, without its timestamp and source position, or undefined if the
- * log has no error.
+ * log has no error other than `HARMLESS_ERROR`.
  */
 export function firstError(log: string): string | undefined {
   const line = log.split('\n').find((text) => /Error \(/.test(text) && !HARMLESS_ERROR.test(text));

@@ -11,7 +11,7 @@ import { readLastPid } from './proc/machine';
  * - `local`: an ordinary process that started on this node.
  * - `guest`: a process in the guest PID namespace, where migrated processes run.
  * - `deputy`: the relay that replaces a process which has migrated away.
- * - `krg`: one of krg's own helpers.
+ * - `krg`: one of krg's own helpers, a CRIU process that krg started, or a post-copy memory holder.
  * - `task`: a Node.js child of the agent that runs a task (a JavaScript program that migrates without CRIU).
  *   The cluster instead shows the krgrun process that represents the task on its home node.
  */
@@ -57,11 +57,11 @@ const USER_OWNED_HELPERS: ReadonlySet<string> = new Set(['krg-restart', 'krg-par
 
 const CRIU = /\/criu( \(deleted\))?$/;
 
-// A new process is reread for this long. A process that starts as root and switches to another user does so
-// early, often without changing its name.
+// The cached facts of a new process are not trusted for this long. A process that starts as root and switches
+// to another user does so early, often without changing its name.
 const RECHECK_PERIOD_MS = 5000;
 const MAX_HELPER_DEPTH = 16;
-const MAX_SKIPPED_LISTINGS = 5; // refreshes between listings of /proc, at most
+const MAX_SKIPPED_LISTINGS = 5; // /proc is listed at least once in this many refreshes
 
 // The name of a remotely launched process that is paused before its execve (native/shim/launch.c). Such a
 // process already counts as a guest.
@@ -118,8 +118,8 @@ export class ProcessTable {
   }
 
   /**
-   * Rereads only the processes that have run since the last refresh. An idle process costs about 3 µs and
-   * keeps the identical `NodeProcess` object, so callers can cache data by object identity.
+   * Skips the processes that provably have not run since the last refresh. Such an idle process costs about
+   * 3 µs and keeps the identical `NodeProcess` object, so callers can cache data by object identity.
    *
    * An idle entry is correct in every field that only the process itself can change, and in its parent. The
    * priority, the terminal's foreground group and the resident size can be stale, because other processes or

@@ -6,7 +6,7 @@ import { attempt } from './proc/proc';
 
 /** A user who has not typed for this long counts as absent. */
 const IDLE_THRESHOLD_MS = 5 * 60_000;
-/** Polling can be slow, because a person who sits down does not notice background load within seconds. */
+/** Polls can be rare, because a person who sits down does not notice background load within seconds. */
 const POLL_INTERVAL_MS = 10_000;
 
 const RECORD_BYTES = 384; // size of struct utmp on 64-bit Linux; see utmp(5)

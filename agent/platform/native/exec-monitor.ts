@@ -23,9 +23,9 @@ interface ExecMonitorEvents {
   /** A program started on another node, `costMs` after the placement query. */
   launched: [pid: number, costMs: number];
   /** A program that was placed on another node runs locally after all, for the given reason. */
-  stayed: [pid: number, sentence: string];
+  stayed: [pid: number, reason: string];
   /** The helper has exited. `wasReady` is true if the helper had started to intercept. */
-  close: [sentence: string, wasReady: boolean];
+  close: [reason: string, wasReady: boolean];
 }
 
 /** One running krg-exec-watch, which the constructor starts. */

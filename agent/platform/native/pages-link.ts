@@ -35,7 +35,7 @@ interface PagesContext {
 export type PagesRole = 'serve' | 'fetch';
 
 /**
- * A connection to one krg-pages process. The public fields mirror the state that the process has reported.
+ * A connection to one krg-pages process. The public fields are updated from the frames of that process.
  */
 export class PagesLink extends EventEmitter<PagesEvents> {
   port: number | undefined;
@@ -44,7 +44,7 @@ export class PagesLink extends EventEmitter<PagesEvents> {
   isOpened = false;
   completion: Completion | undefined;
   missingBytes: number | undefined;
-  /** The reason why the transfer failed. Once this field is set, krg-pages has exited or is about to exit. */
+  /** Why the transfer cannot continue: krg-pages reported a fatal error, or the link was ended or closed. */
   failure: string | undefined;
 
   private constructor(private readonly link: NativeLink) {

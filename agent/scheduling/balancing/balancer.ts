@@ -313,7 +313,7 @@ export class Balancer {
     this.step({ kind: 'configure', policy: policyName, options: policy, switches });
   }
 
-  /** Returns the reasons why a process is on this node, as sentences without final periods. */
+  /** Returns the reasons why a process is on this node, as messages without final periods. */
   explain(pid: number): string[] {
     return explainPlacement(this.state, pid, performance.now());
   }

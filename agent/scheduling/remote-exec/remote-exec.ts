@@ -172,7 +172,7 @@ export class RemoteExec {
     if (recheckRefusal !== undefined) return recheckRefusal;
     if (!launch.client.isConnected || readStat(process.outerPid)?.startTicks !== process.stat.startTicks)
       return clientGoneRefusal(launch);
-    // krgrun timed out and has started the program locally.
+    // If the process is no longer krgrun, then krgrun has timed out and started the program locally.
     if (!isKrgrun(process.outerPid)) return clientGoneRefusal(launch);
     this.agent.remoteTrees.commitMigration(launch.plan, this.buildHomeRecord(launch, fileServer));
     return undefined;

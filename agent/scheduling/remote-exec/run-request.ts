@@ -54,7 +54,7 @@ export function parseRunRequest(fields: ReadonlyMap<string, string>): RunRequest
 
 /**
  * Returns the program's node sets (allow and deny lists): the inherited sets, overridden by `--allow` and
- * `--deny`. An unknown node yields a `bad-input` refusal that lists the known nodes.
+ * `--deny`. An unknown node yields a refusal of kind `bad-input` that lists the known nodes.
  */
 export function requestedNodeSets(
   { allow, deny }: Pick<RunRequest, 'allow' | 'deny'>,
@@ -125,8 +125,8 @@ export function choosePlacementSource(
 }
 
 /**
- * Refuses a node that the user named if the program's node sets exclude that node. The refusal is `bad-input`
- * if the same command line gave the sets, and `not-permitted` if the sets were inherited.
+ * Refuses a node that the user named if the program's node sets exclude that node. The refusal is of kind
+ * `bad-input` if the command line has `--allow` or `--deny`, and otherwise of kind `not-permitted`.
  */
 export function checkNamedNodeAllowed(
   { placement, allow, deny }: RunRequest,

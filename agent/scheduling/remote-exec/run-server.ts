@@ -71,8 +71,8 @@ interface Placement {
 }
 
 /**
- * The reason why remote exec failed. `needsMigration` means that no launch was attempted, because the process
- * has state that only CRIU can carry.
+ * The reason why remote exec failed. `needsMigration` means that no launch was attempted, for example because
+ * the process has state that only CRIU can carry.
  */
 interface LaunchFailure {
   readonly needsMigration: boolean;
@@ -118,7 +118,7 @@ export class RunServer {
     );
   }
 
-  /** Rejects a connection with a `busy` refusal. */
+  /** Rejects a connection with a `krgrun-connection-limit` refusal. */
   refuse(socket: Socket, message: string): void {
     new RunClient(socket).end(answerOf(refuse('krgrun-connection-limit', { limit: message }).error));
   }
@@ -297,7 +297,7 @@ export class RunServer {
       await this.balancer.placeProgram({ mode, pid, rssBytes: UNKNOWN_BYTES, ...sets }),
     );
     if (mayRunOn(sets, placement.node.id)) return ok(placement);
-    // The scheduler uses only load reports from the last two seconds. A program that may not run here falls
+    // The scheduler uses only recent load reports. A program that may not run here falls
     // back to older reports, and lets the chosen node accept or refuse.
     const best = findLeastLoadedNode(this.balancer, (id) => mayRunOn(sets, id));
     const node = peers.nodes.find(({ id }) => id === best);

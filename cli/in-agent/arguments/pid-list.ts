@@ -7,7 +7,7 @@ import { ok, refuse, type Result } from '../../../proto/errors';
  */
 const MAX_PID = 2 ** 32 - 1;
 
-/** Parses one cluster-wide PID. Invalid text yields a `bad-input` refusal. */
+/** Parses one cluster-wide PID. Invalid text yields an `invalid-pid` refusal. */
 export function parsePid(text: string): Result<number> {
   const pid = /^\d{1,10}$/.test(text) ? Number(text) : Number.NaN;
   if (pid >= 1 && pid <= MAX_PID) return ok(pid);

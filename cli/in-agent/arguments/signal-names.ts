@@ -54,7 +54,7 @@ export function signalName(number: number): string {
   return NAMES.get(number) ?? String(number);
 }
 
-/** Returns all signal names in the format of `kill -l`. */
+/** Returns the names of the standard (not real-time) signals in the format of `kill -l`. */
 export function listSignals(): string {
   const names = [...NAMES.values()];
   return Array.from(
@@ -63,7 +63,7 @@ export function listSignals(): string {
   ).join('');
 }
 
-/** Returns all signal numbers and names in the format of `kill -L`. */
+/** Returns the numbers and names of the standard (not real-time) signals in the format of `kill -L`. */
 export function formatSignalTable(): string {
   const cells = [...NAMES].map(([number, name]) => `${String(number).padStart(2)} ${name.padEnd(7)}`);
   return Array.from(

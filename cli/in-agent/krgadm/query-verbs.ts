@@ -1,5 +1,5 @@
-// Defines the krgadm subcommands (verbs) that only call the agent and print the reply. These verbs can run
-// either inside the agent or in a standalone krgadm process (cli/standalone/krgadm).
+// Defines the krgadm subcommands (verbs) that can run either inside the agent or in a standalone krgadm
+// process (cli/standalone/krgadm). Of the `nodes` actions, only `status` runs inside the agent.
 import { Argument, type Command } from 'commander';
 import type { Terminal } from '../command';
 import { newCommand, parseArguments } from '../command-line';
@@ -60,8 +60,8 @@ function rejectForeignOptions(subcommand: Command): void {
 }
 
 /**
- * The entry point of krgadm inside the agent. Any verb that is not defined in this file makes the command
- * rerun in its own process.
+ * The entry point of krgadm inside the agent. Any verb that is not defined in this file, and any `nodes`
+ * action other than `status`, makes the command rerun in its own process.
  */
 export async function krgadmInAgent(argv: readonly string[], terminal: Terminal): Promise<number> {
   if (!/^(nodes|scheduler|allow|deny|config|why|log|jobs)$/.test(argv[0] ?? '')) terminal.standalone();

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { ok, refuse, type Result } from '../../../proto/errors';
 
-/** Resolves a list such as `ann,1001` to UIDs. An unknown name yields a `bad-input` refusal. */
+/** Resolves a list such as `ann,1001` to UIDs. An unknown name yields an `invalid-user` refusal. */
 export function parseUsers(list: string): Result<readonly number[]> {
   const uids: number[] = [];
   for (const user of list.split(',')) {

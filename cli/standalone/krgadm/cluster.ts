@@ -1,5 +1,5 @@
 // `krgadm cluster status`, `start` and `stop --stay`: report whether the cluster is up, and turn automatic
-// migration on or off. The output matches Kerrighed's exactly.
+// migration on or off. The text output follows Kerrighed's.
 import { refusal, type Refusal } from '../../../proto/errors';
 import { withAgent } from '../connection';
 import { awaitNodes } from './add';

@@ -23,8 +23,8 @@ export type KrgshRequest =
   | { readonly form: 'help' | 'version' }
   /**
    * Runs a command, or a login shell if `command` is empty, on one node. If `node` is undefined, the
-   * scheduler chooses the node. With `isRemote`, the arguments are joined and interpreted by a shell, as with
-   * rsh.
+   * scheduler chooses the node for a command, and a login shell stays on the caller's node. With `isRemote`,
+   * the arguments are joined and interpreted by a shell, as with rsh.
    */
   | (ResourceSources & {
       readonly form: 'one';
@@ -56,7 +56,7 @@ interface ParsedOptions {
   isSequential: boolean;
 }
 
-/** Parses krgsh's arguments. An invalid command line yields a `bad-input` refusal. */
+/** Parses krgsh's arguments. An invalid command line yields a refusal. */
 export function parseKrgsh(argv: readonly string[], nodes: readonly AddressedNode[]): Result<KrgshRequest> {
   if (/^(-h|--help)$/.test(argv[0] ?? '')) return ok({ form: 'help' });
   if (argv[0] === '--version') return ok({ form: 'version' });

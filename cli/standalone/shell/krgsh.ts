@@ -37,8 +37,9 @@ const CLOSE_FDS_AND_EXEC =
 const PARENT = join(__dirname, '../../../../native/build/krg-parent');
 
 /**
- * Prints the shell code for the wrapper script. Returns exit status 0 on success, 1 if the agent is
- * unreachable, and 2 for invalid arguments.
+ * Prints the shell code for the wrapper script. Returns exit status 0, or the status for the refusal if the
+ * arguments are invalid or the agent is unreachable. A login shell (no arguments) starts even without an
+ * agent.
  */
 export async function krgsh(argv: readonly string[], terminal: Terminal): Promise<number> {
   return withAgent(async (agent) => {

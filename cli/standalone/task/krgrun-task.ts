@@ -1,6 +1,6 @@
 // `krgrun --task`: runs a task, a JavaScript program that declares its state and migrates without CRIU. This
 // module bundles the program into one file, submits the bundle to the agent, and then acts as the task's
-// local proxy. The task has this process's PID, signals to this process are forwarded to the task, and this
+// local proxy. The task has this process's PID, signals such as SIGINT are forwarded to the task, and this
 // process exits with the task's status.
 import { basename } from 'node:path';
 import { Option } from 'commander';
@@ -36,8 +36,9 @@ interface TaskOptions {
 }
 
 /**
- * Runs a task. Returns exit status 0 if the task returned normally, 1 if the task failed or was refused, and
- * 2 for invalid arguments. If a signal terminates the task, the same signal terminates this process.
+ * Runs a task. Returns exit status 0 if the task returned normally, 2 for invalid arguments, and another
+ * nonzero status if the task failed or was refused. If a signal terminates the task, the same signal
+ * terminates this process.
  */
 export async function krgrunTask(argv: readonly string[], terminal: Terminal): Promise<number> {
   const at = argv.indexOf('--task');

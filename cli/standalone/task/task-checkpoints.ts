@@ -1,6 +1,6 @@
 // On-disk storage for the checkpoint (serialized state) of a JavaScript task, used by `krgrun --task
-// --checkpoint-dir`. The directory must be private to the user, and also holds the key with which checkpoints
-// are signed.
+// --checkpoint-dir`. The directory must be writable only by the user, and also holds the key with which
+// checkpoints are signed.
 import { randomBytes } from 'node:crypto';
 import {
   closeSync,

@@ -1,5 +1,5 @@
 /*
- * FUSE handlers for directory listings, in the homefs file server on the home node. See replies.h for the
+ * FUSE handler for directory listings, in the homefs file server on the home node. See replies.h for the
  * calling convention.
  */
 #pragma once

@@ -23,8 +23,8 @@
 static const uint64_t LONG_TTL_S = 3600;
 /*
  * For two cases in which changes can go unnoticed. A file with several hard links may be changed through an
- * unwatched directory. A directory may have a parent that the user can search but not read, and therefore
- * cannot watch, as is common for home directories.
+ * unwatched directory. A directory or its parent may be unwatched because the user can search but not read
+ * that directory, as is common for the parents of home directories.
  */
 static const uint64_t SHORT_TTL_S = 1;
 

@@ -64,8 +64,8 @@ size_t list_export_descriptors(int *into, size_t count) {
 }
 
 /*
- * Whether `path` is / or an ancestor of the user's home directory. A process whose working directory is / or
- * /home, as is usual for services, does not work with the files below.
+ * Whether `path` is / or an ancestor of the user's home directory. Such a path is not exported: a process
+ * whose working directory is / or /home, as is usual for services, rarely needs the files below.
  */
 static bool is_above_home(const char *path) {
     size_t length = strlen(path);

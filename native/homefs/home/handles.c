@@ -34,7 +34,7 @@ void init_handles(void) {
 void recover_handles(void) {
     struct rlimit limit = {0};
     getrlimit(RLIMIT_NOFILE, &limit);
-    /* Half of the descriptor limit is reserved for the inode table (inodes.c). */
+    /* At most a quarter of the descriptor limit, because the inode table (inodes.c) may use half. */
     open_soft_limit = limit.rlim_cur / 4 < MAX_HANDLES / 2 ? (int)(limit.rlim_cur / 4) : MAX_HANDLES / 2;
     for (uint32_t i = MAX_HANDLES - 1; i > 0; i--) {
         struct handle *handle = &handles[i];

@@ -13,7 +13,7 @@ enum { MAX_HIDDEN = 256 };
 void init_hidden_paths(void);
 
 /*
- * Resolves the symbolic links in `path`, which the user may have created. The last component need not exist.
+ * Resolves the symbolic links in the absolute `path`. The last component need not exist.
  * Returns false if the parent directory does not exist.
  */
 bool resolve_hidden_path(const char *path, char resolved[PATH_MAX]);

@@ -11,7 +11,7 @@
 #include <stdint.h>
 #include <sys/stat.h>
 
-/* Records that the restore of `pid` has begun. */
+/* Records that the restore of `pid` has started. */
 void add_incoming_process(uint32_t pid);
 
 /* Records that the restore of `pid` has ended, and closes the process's unclaimed lock descriptors. */

@@ -54,7 +54,7 @@ void handle_migration_frame(const struct frame *frame) {
 
 /*
  * Serves one client until the client disconnects. A message with a descriptor delivers a lock, and a message
- * without a descriptor requests a copy. A client that is not root may only deliver its own process-associated
+ * without a descriptor requests a copy. A client that is not root may only deliver process-associated
  * locks. That client is krg-locks, the helper that holds the locks that a process took before it left home.
  */
 static void exchange_lock_copies(int peer, bool is_root) {

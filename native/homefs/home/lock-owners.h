@@ -1,7 +1,7 @@
 /*
  * Table of lock owners in the homefs file server on the home node. Each owner, usually a remote process, has
  * its own open file description here. The home's kernel therefore arbitrates among the owners, and between
- * owners and local processes. Used by locks.c and database-locks.c, one thread at a time. Every `node` is a
+ * owners and local processes. Not thread-safe. Every `node` is a
  * FUSE node ID.
  */
 #pragma once
@@ -39,8 +39,8 @@ struct owner {
      */
     bool awaits_handover, is_delegated;
     /*
-     * `is_exclusive` (OWNER_SQLITE_SHM): no process at home can use the database. `is_migrating`: a copy of
-     * `fd` was handed out, so the locks are expected to leave with a migrating process.
+     * `is_exclusive` (OWNER_SQLITE_SHM): no process at home can use the database. `is_migrating`: another
+     * holder may share the locks because of a migration, so dropping this owner must not unlock them.
      */
     bool is_exclusive, is_migrating;
     bool is_returned_home; /* OWNER_LMDB: handed to a process that migrates home */

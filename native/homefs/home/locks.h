@@ -17,7 +17,9 @@ void start_lock_retries(void);
 /* Releases the locks of a FUSE lock owner that has closed the file with this node ID. */
 void drop_locks(uint64_t node, uint64_t owner);
 
-/* Releases the locks that were taken through a file handle that is being closed. */
+/*
+ * Call when a file handle is closed. Releases all locks of the owners that first locked through the handle.
+ */
 void drop_handle_locks(uint64_t handle);
 
 /*

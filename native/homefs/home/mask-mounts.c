@@ -26,8 +26,8 @@ static const char *const NODE_LOCAL_PATHS[] = {"/sys", "/dev", "/run"};
 static const char SHM_PATH[] = "/dev/shm";
 
 /*
- * Creates an empty tmpfs. Each mask gets its own, because a shared tmpfs would be one directory with several
- * names.
+ * Creates an empty tmpfs. Each masked directory gets its own, because a shared tmpfs would be one directory
+ * with several names.
  */
 static int make_empty_mount(void) {
     return make_mount("tmpfs", MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV | MOUNT_ATTR_NOEXEC,

@@ -2,7 +2,7 @@
  * Undo log for file names, in the homefs file server on the home node. At each checkpoint of a remote process
  * tree, the agent sets a savepoint (see savepoints.h). This module records the names that the tree creates,
  * renames and removes afterward, and reverses those changes in a rollback. Removed files are kept open
- * ("pinned"), so that they can be recreated.
+ * ("pinned"), up to a limit, so that they can be recreated.
  */
 #include "homefs/home/name-log.h"
 
@@ -38,7 +38,7 @@ struct change {
     enum { CHANGE_NONE, CHANGE_CREATED, CHANGE_REMOVED, CHANGE_RENAMED } kind;
     uint32_t tree_pid;
     uint64_t savepoint, ino; /* `ino`: the file's inode number, but its size for CHANGE_REMOVED */
-    uint32_t pinned;         /* node ID of the removed file, which stays open; 0: too large to keep */
+    uint32_t pinned;         /* node ID of the removed file, which stays open; 0: the file was not kept */
     int64_t btime_ns;        /* birth time of the created file; 0: unknown */
     struct location location, to;
     bool is_monitored; /* fanotify reports other processes' changes to the created file */

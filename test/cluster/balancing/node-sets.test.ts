@@ -42,7 +42,7 @@ const run = (node: string, command: string): Promise<string> =>
 const runRemotely = (command: string): Promise<string> =>
   eventually(
     () => run('n1', command),
-    (text) => !text.includes('no node that it may run on takes it now'),
+    (text) => !text.includes('no allowed node can accept the program now'),
   );
 const listPlacement = async (pid: number): Promise<string> =>
   (await crashLab.shell('n1').run(`krgps --no-headers -o node,allow,deny -p ${pid}`)).replaceAll(/ +/g, ' ');

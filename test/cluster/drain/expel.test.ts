@@ -164,10 +164,10 @@ test('upgrades one node at a time, the local node last, and stops at the first f
   const upgrade = (command: string, ...options: string[]): ReturnType<Lab['exec']> =>
     lab.exec('n1', ['krgadm', 'cluster', 'upgrade', '--command', command, ...options], { timeoutMs: 60_000 });
   const upgrading = upgrade(
-    'readlink /run/krg/node; [ ! -e /run/reboot-required ] || { touch /run/begun; until [ -e /run/renewed ]; do sleep 0.1; done; sleep 2; }',
+    'readlink /run/krg/node; [ ! -e /run/reboot-required ] || { touch /run/upgrade-started; until [ -e /run/renewed ]; do sleep 0.1; done; sleep 2; }',
   );
   await eventually(
-    () => lab.exec('n3', ['test', '-e', '/run/begun']),
+    () => lab.exec('n3', ['test', '-e', '/run/upgrade-started']),
     ({ code }) => code === 0,
     60_000,
   );
@@ -198,7 +198,7 @@ test('upgrades one node at a time, the local node last, and stops at the first f
 }, 90_000);
 
 test("finishes the current node's upgrade after the administrator's connection is lost", async () => {
-  const command = 'echo begun; until [ -e /run/go ]; do sleep 0.1; done; echo ended';
+  const command = 'echo started; until [ -e /run/go ]; do sleep 0.1; done; echo ended';
   const upgrading = lab.spawn('n1', [
     'sh',
     '-c',
@@ -206,7 +206,7 @@ test("finishes the current node's upgrade after the administrator's connection i
     command,
   ]);
   const [, krgadm = ''] = await upgrading.waitForOutput(/^pid (\d+)$/m);
-  await upgrading.waitForOutput(/^begun$/m, 40_000);
+  await upgrading.waitForOutput(/^started$/m, 40_000);
   await lab.output('n1', ['kill', '-HUP', krgadm]);
   await lab.output('n2', ['touch', '/run/go']);
   expect((await upgrading.result()).code).toBe(1);

@@ -267,12 +267,12 @@ test(
   LONG ? 1_800_000 : 150_000,
 );
 
-// Reads one of the job's output files. The fixture reopens the file `anew` for each line, and a restart after
-// a home node reboot does not roll back such a file (see docs/guide/fault-tolerance.md). Duplicate lines in
-// that file are therefore expected and removed.
+// Reads one of the job's output files. The fixture reopens the file `appended` for each line, and a restart
+// after a home node reboot does not roll back such a file (see docs/guide/fault-tolerance.md). Duplicate
+// lines in that file are therefore expected and removed.
 function readOutputFile(directory: string, name: string): string {
   const text = readFileSync(join(directory, name), 'utf8');
-  return name === 'anew' ? [...new Set(text.split('\n'))].join('\n') : text;
+  return name === 'appended' ? [...new Set(text.split('\n'))].join('\n') : text;
 }
 
 // Joins the output from successive boots of the home node. After each reboot, the job repeats the output

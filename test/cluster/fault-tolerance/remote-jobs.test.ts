@@ -84,10 +84,10 @@ test('runs a child of a remote program that requests SURVIVE, and reports that i
 
 test('rolls files back correctly if the remote node fails while the home node is storing a checkpoint', async () => {
   const failpoint = '/run/krg/failpoints/checkpoint-arrived';
-  const job = 'cd /srv/jobs; i=0; while sleep 0.1; do i=$((i + 1)); echo $i >> anew; done';
+  const job = 'cd /srv/jobs; i=0; while sleep 0.1; do i=$((i + 1)); echo $i >> appended; done';
   await runInNode(`krgrun --node n2 --survive sh -c '${job}' > /dev/null 2>&1 &`);
   const numbers = async (): Promise<number[]> =>
-    (await runInNode('cat /srv/jobs/anew || :')).split('\n').map(Number);
+    (await runInNode('cat /srv/jobs/appended || :')).split('\n').map(Number);
   await eventually(numbers, ({ length }) => length > 10);
   await runInNode(`echo pause > ${failpoint}; until [ -e ${failpoint}.reached ]; do sleep 0.1; done`);
   const checkpointed = await numbers();

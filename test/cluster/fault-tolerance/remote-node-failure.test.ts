@@ -23,7 +23,7 @@ const JOB = `
   $| = 1; open my $log, ">>", "log"; $log->autoflush;
   while (<STDIN>) {
     chomp; $sum += $_; print "$_\\n"; print $log "$_\\n";
-    open my $anew, ">>", "anew"; print $anew "$_\\n"; close $anew;
+    open my $appended, ">>", "appended"; print $appended "$_\\n"; close $appended;
     system "echo $_ >> by-child";
   }
   print "sum $sum\\n"; exit 7`;
@@ -97,7 +97,7 @@ test('finishes a job correctly when its remote nodes lose power at arbitrary tim
   const length = Number(readFileSync(join(directory, 'fed'), 'utf8'));
   const numbers = Array.from({ length }, (_, index) => `${index + 1}\n`).join('');
   expect(stdout).toBe(`${numbers}sum ${(length * (length + 1)) / 2}\nexit 7\n`);
-  for (const file of ['log', 'anew', 'by-child'])
+  for (const file of ['log', 'appended', 'by-child'])
     expect([file, readFileSync(join(directory, file), 'utf8')]).toEqual([file, numbers]);
   expect(await lab.output('n1', ['krgps', '-o', 'args'])).not.toContain('sleep 1077');
   await lab.boot('n2');
@@ -328,7 +328,7 @@ import mmap, sys
 size = 100 << 20
 file = open('mapped', 'w+b'); file.truncate(size); memory = mmap.mmap(file.fileno(), size)
 for at in range(0, size, 1 << 20): memory[at:at + (1 << 20)] = b'x' * (1 << 20)
-print('begun', flush=True)
+print('started', flush=True)
 for line in sys.stdin: print(sum(memory[at] == 120 for at in range(0, size, 4096)), flush=True)`;
 
 test('keeps data that was written through a file mapping before the checkpoint', async () => {
@@ -336,9 +336,9 @@ test('keeps data that was written through a file mapping before the checkpoint',
   const run = lab.spawn('n1', ['krgrun', '--node', 'n3', '--survive', 'python3', '-c', MAPS], {
     cwd: directory,
   });
-  await run.waitForOutput(/begun/);
+  await run.waitForOutput(/started/);
   await lab.output('n1', ['checkpoint', String(await pidOf(lab, 'python3'))]);
   await rebootN3();
   run.stdin.end('1\n');
-  expect((await run.result(90_000)).stdout).toBe('begun\n25600\n');
+  expect((await run.result(90_000)).stdout).toBe('started\n25600\n');
 }, 120_000);

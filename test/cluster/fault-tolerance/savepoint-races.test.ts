@@ -14,7 +14,7 @@ const JOB = `
   for ($i = 1; $i <= ${MIN_LINES} || !-e "lost"; $i++) {
     open my $file, ">>", "lines"; print $file "$i\\n"; close $file;
     open my $count, "+<", "count"; $before = <$count>; seek $count, 0, 0; printf $count "%04d", $before + 1; close $count;
-    print "begun\\n" if $i == 5; select undef, undef, undef, 0.1;
+    print "started\\n" if $i == 5; select undef, undef, undef, 0.1;
   }
   printf "%d lines\\n", $i - 1`;
 
@@ -42,7 +42,7 @@ async function start(name: string): Promise<Job> {
   writeFileSync(join(directory, 'count'), '0000');
   const command = ['krgrun', '--node', 'n2', '--survive', 'perl', '-e', JOB];
   const run = crashLab.lab.spawn('n1', command, { cwd: directory });
-  await run.waitForOutput(/begun/);
+  await run.waitForOutput(/started/);
   const pid = await pidOf(crashLab.lab, 'perl');
   await eventually(
     () => crashLab.lab.output('n1', ['krgadm', 'jobs']),
@@ -70,7 +70,7 @@ async function expectExactlyOnce({ run, directory }: Job): Promise<void> {
   writeFileSync(join(directory, 'lost'), '');
   const { code, stdout } = await run.result(90_000);
   expect(code).toBe(0);
-  const length = Number(/^begun\n(\d+) lines\n$/.exec(stdout)?.[1]);
+  const length = Number(/^started\n(\d+) lines\n$/.exec(stdout)?.[1]);
   expect(length).toBeGreaterThanOrEqual(MIN_LINES);
   const numbers = Array.from({ length }, (_, index) => `${index + 1}\n`).join('');
   expect(readFileSync(join(directory, 'lines'), 'utf8')).toBe(numbers);

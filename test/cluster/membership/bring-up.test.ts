@@ -47,7 +47,7 @@ test('reports the cluster as down and fails to join before a cluster exists', as
     code: 1,
     stderr: expect.stringMatching(refusalText('join-port-unreachable', '10.77.0.1:7701')) as string,
   });
-  expect(await lab.exec('n2', ['krgadm', 'join', '10.77.0.1:7701', '--token', 'nonsense'])).toMatchObject({
+  expect(await lab.exec('n2', ['krgadm', 'join', '10.77.0.1:7701', '--token', 'garbage'])).toMatchObject({
     code: 2,
     stderr: expect.stringMatching(refusalText('malformed-token')) as string,
   });

@@ -116,8 +116,8 @@ test('finishes the migration after the agent crashes after the commit and again 
 }, 120_000);
 
 test('keeps the capability cgroup of a frozen program until the program resumes', async () => {
-  await lab.exec('n1', ['mkfifo', '/dev/shm/door']);
-  const running = lab.exec('n1', ['krgrun', 'bash', '-c', 'read -r line < /dev/shm/door; echo $line'], {
+  await lab.exec('n1', ['mkfifo', '/dev/shm/gate']);
+  const running = lab.exec('n1', ['krgrun', 'bash', '-c', 'read -r line < /dev/shm/gate; echo $line'], {
     timeoutMs: 60_000,
   });
   const caps = async (): Promise<string> =>
@@ -149,7 +149,7 @@ test('keeps the capability cgroup of a frozen program until the program resumes'
   expect((await migration).stderr).toMatch(/failpoint source-sent/);
   rmSync(failpoint('n1', 'source-sent'));
   expect((await lab.exec('n1', ['cat', `${ownCgroup}cgroup.procs`])).stdout).toBe(`${pid}\n`);
-  await lab.exec('n1', ['bash', '-c', 'echo through > /dev/shm/door']);
+  await lab.exec('n1', ['bash', '-c', 'echo through > /dev/shm/gate']);
   expect((await running).stdout).toBe('through\n');
 }, 90_000);
 

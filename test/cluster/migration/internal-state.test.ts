@@ -147,8 +147,8 @@ test('preserves job control in a shell whose terminal is owned by a process in t
   ); // script(1) starts $SHELL
   const send = (text: string): void => void running.stdin.write(text);
   const pid = Number((await running.waitForOutput(/^(\d+)\n/))[1]);
-  send('echo be"gun"\n');
-  await running.waitForOutput(/begun\r\n/);
+  send('echo sta"rted"\n');
+  await running.waitForOutput(/started\r\n/);
   await migrateTo(lab, pid, 'n2');
   send('sleep 1000\n');
   await eventually(

@@ -141,11 +141,11 @@ test('neither repeats nor skips a count across migrations, and forwards SIGTERM 
   const running = lab.exec('n1', [
     'bash',
     '-c',
-    `${fixture} ${file} & echo $! > ${scratch.path}/victim; wait $!; echo status $?`,
+    `${fixture} ${file} & echo $! > ${scratch.path}/fixture-pid; wait $!; echo status $?`,
   ]);
   const pid = Number(
     await eventually(
-      () => Promise.resolve(readFileOrEmpty(`${scratch.path}/victim`)),
+      () => Promise.resolve(readFileOrEmpty(`${scratch.path}/fixture-pid`)),
       (text) => text.endsWith('\n'),
     ),
   );

@@ -50,7 +50,7 @@ const TERMINALS = withOrphan(
 const cases: readonly Case[] = [
   {
     name: 'an io_uring',
-    script: '$VICTIM',
+    script: '$FIXTURE',
     message: refusalText('uses-io-uring'),
   },
   {
@@ -82,7 +82,7 @@ test.each(cases)(
     const child = lab.spawn('n1', [
       'bash',
       '-c',
-      `echo $$; exec bash -c '${script.replace('$VICTIM', fixture).replaceAll("'", `'\\''`)}'`,
+      `echo $$; exec bash -c '${script.replace('$FIXTURE', fixture).replaceAll("'", `'\\''`)}'`,
     ]);
     const pid = Number(
       (

@@ -41,7 +41,7 @@ interface Family {
 async function familyOnN2(work: string, after = 'wait $!; echo child $?'): Promise<Family> {
   const directory = `${scratch.path}/${++runs}`;
   mkdirSync(directory);
-  const script = `echo $$ > parent; until [ -e born ]; do sleep 0.05; done; (echo $BASHPID > child; ${work}) & ${after}; echo end`;
+  const script = `echo $$ > parent; until [ -e fork-now ]; do sleep 0.05; done; (echo $BASHPID > child; ${work}) & ${after}; echo end`;
   const running = lab.exec(
     'n1',
     ['bash', '-c', `cd ${directory}; bash -c '${script}' 2>&1 | cat; echo "\${PIPESTATUS[0]}"`],
@@ -49,7 +49,7 @@ async function familyOnN2(work: string, after = 'wait $!; echo child $?'): Promi
   );
   const parent = Number(await waitForFileLine(`${directory}/parent`));
   await migrateTo(lab, parent, 'n2');
-  writeFileSync(`${directory}/born`, '');
+  writeFileSync(`${directory}/fork-now`, '');
   const child = Number(await waitForFileLine(`${directory}/child`));
   expect(child >> 16).toBe(2);
   return { directory, running, parent, child };

@@ -20,10 +20,10 @@ afterAll(async () => {
 // subdirectory for its marker files and its output.
 const COMMON = `
 import os, pty, subprocess, sys, time
-victim, top = sys.argv[1:3]
+fixture, top = sys.argv[1:3]
 def place(name):
     os.makedirs(top + "/" + name); return top + "/" + name
-def command(name): return "%s %s > %s/out" % (victim, place(name), top + "/" + name)
+def command(name): return "%s %s > %s/out" % (fixture, place(name), top + "/" + name)
 def ready(*names):
     while not all(os.path.exists("%s/%s/ready" % (top, name)) for name in names): time.sleep(0.01)
 def lines(name): return open("%s/%s/out" % (top, name)).read().splitlines()
@@ -67,7 +67,7 @@ stop(*"abcd")`,
 
 test('delivers group signals, but not signals for the parent alone, to children forked on a remote node', async () => {
   const output = await runDriver(
-    'born-away',
+    'forked-remotely',
     `
 # First digit of the argument of sleep: 1 = forked at home, 2 = forked remotely, 3 = remotely in a new session
 SCRIPT = "trap 'sleep 2$$ & setsid sleep 3$$ &' USR1; sleep 1$$ & while :; do sleep 0.05; done"
@@ -104,9 +104,9 @@ subprocess.run(["prlimit", "--pid", str(shell.pid), "--nproc=0"], check=True, **
 subprocess.run(["pkill", "-KILL", "-x", "krg-sentinel", "-g", str(shell.pid)], check=True)
 send(shell, 15, "3")
 timed = subprocess.Popen(["timeout", "60", "krgrun", "--node", "n2", "sh", "-c", "sleep 2%d; :" % os.getpid()])
-begun = wait(os.getpid(), "2")
+launched = wait(os.getpid(), "2")
 timed.send_signal(14) # SIGALRM, as if the timeout had expired
-print(begun, timed.wait(), wait(os.getpid(), ""))`,
+print(launched, timed.wait(), wait(os.getpid(), ""))`,
   );
   expect(output).toBe('19 122\n18 \n15 33\n9 33\n-15 123\n15 3\n2 124 \n');
 });

@@ -24,9 +24,9 @@ afterAll(async () => {
 // with the driver's PID replaced by S.
 const DRIVER = `
 import ctypes, os, select, subprocess, sys, time
-victim, directory, moves, mode = sys.argv[1:5]
+fixture, directory, moves, mode = sys.argv[1:5]
 libc = ctypes.CDLL(None)
-child = subprocess.Popen([victim, directory] + ([mode] if mode == "blocked" else []), stdout=subprocess.PIPE, bufsize=0)
+child = subprocess.Popen([fixture, directory] + ([mode] if mode == "blocked" else []), stdout=subprocess.PIPE, bufsize=0)
 pid = child.pid
 ALL = [n for n in range(1, 65) if n not in (9, 19)]
 def say(line):

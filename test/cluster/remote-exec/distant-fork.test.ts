@@ -242,9 +242,9 @@ test('runs all commands and restarts krg-exec-watch when it is killed during lau
   // krg-exec-watch runs only while some process has the capability.
   const capabilityHolder = lab.spawn('n1', ['bash', '-c', `${GRANT_CAPABILITIES}; sleep 300; true`]);
   const killedPid = await execMonitorPid();
-  const running = shell(`${GRANT_CAPABILITIES}; echo begun >> begun; ${SIX_JOBS}`);
+  const running = shell(`${GRANT_CAPABILITIES}; echo started >> started; ${SIX_JOBS}`);
   await eventually(
-    () => lab.exec('n1', ['cat', join(scratch.path, 'begun')]),
+    () => lab.exec('n1', ['cat', join(scratch.path, 'started')]),
     ({ code }) => code === 0,
   );
   await lab.exec('n1', ['kill', '-9', killedPid]);
@@ -266,7 +266,7 @@ test('runs all commands when the agent is killed during launches', async () => {
   const agent = (
     await lab.exec('n1', ['pgrep', '-o', '-f', '^[^ ]*/node .*dist/agent/main.js --config'])
   ).stdout.trim();
-  const running = shell(`${GRANT_CAPABILITIES}; echo begun >> again; ${SIX_JOBS}`);
+  const running = shell(`${GRANT_CAPABILITIES}; echo started >> again; ${SIX_JOBS}`);
   await eventually(
     () => lab.exec('n1', ['cat', join(scratch.path, 'again')]),
     ({ code }) => code === 0,

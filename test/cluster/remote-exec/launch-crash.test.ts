@@ -47,7 +47,7 @@ interface Fixture {
 
 /** Starts a program that records its node in the file `ran`, reads one line and exits with status 7. */
 function start(placement: string): Fixture {
-  const directory = mkdtempSync(join(scratch.path, 'birth-'));
+  const directory = mkdtempSync(join(scratch.path, 'launch-'));
   const program = `${PRINT_NODE} >> ${directory}/ran; read -r line; echo "got $line"; exit 7`;
   const child = crashLab.lab.spawn('n1', [
     'bash',

@@ -59,7 +59,7 @@ test('stops a program every time it is continued in the background and reads the
 });
 
 test('lets a program read when fg arrives before the home node learns of its background read', async () => {
-  const triggerFile = '/tmp/krg-born-cue';
+  const triggerFile = '/tmp/krg-exec-cue';
   await terminal.run(
     `krgrun --node n2 perl -e 'sleep 1 until -e "${triggerFile}"; $| = 1; print while <STDIN>' &`,
   );
@@ -87,7 +87,7 @@ test('lets a program read when fg arrives before the home node learns of its bac
 
 test('passes the window size and Ctrl-C to a remote program', async () => {
   await terminal.run(
-    'for i in $(seq 1000); do echo "row $i end"; done > /tmp/krg-born-rows; krgrun --node n2 less /tmp/krg-born-rows',
+    'for i in $(seq 1000); do echo "row $i end"; done > /tmp/krg-exec-rows; krgrun --node n2 less /tmp/krg-exec-rows',
   );
   await terminal.waitForScreen(/row 1 end\n(row \d+ end\n){21,}/);
   expect(await locateProcess(lab, await pidOf(lab, 'less'))).toBe('n2');
@@ -97,7 +97,7 @@ test('passes the window size and Ctrl-C to a remote program', async () => {
   await terminal.waitForScreen(/^(row \d+ end\n){23}/);
   terminal.type('q');
   await terminal.waitForPrompt();
-  await terminal.run('rm /tmp/krg-born-rows; krgrun --node n2 sh -c "stty size; tty; exec sleep 12347"');
+  await terminal.run('rm /tmp/krg-exec-rows; krgrun --node n2 sh -c "stty size; tty; exec sleep 12347"');
   await terminal.waitForScreen(/24 90\n\/dev\/pts\/\d+\n/);
   terminal.type('C-c');
   await terminal.waitForPrompt();

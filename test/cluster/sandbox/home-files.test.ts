@@ -292,22 +292,22 @@ test('migrates a child forked on a remote node without its parent, and keeps its
     'until [ -e end ]; do sleep 0.1; done; readlink /run/krg/node',
   ];
   const parent = "krgrun --node n2 sh -c 'sh child.sh >>out & wait; echo ended >>out'";
-  const run = runAsAlice('born', `cat >child.sh <<'END'\n${child.join('\n')}\nEND\n${parent}`);
-  const pid = await readPidFile('born/child');
+  const run = runAsAlice('forked', `cat >child.sh <<'END'\n${child.join('\n')}\nEND\n${parent}`);
+  const pid = await readPidFile('forked/child');
   await migrateTo(lab, pid, 'n3');
-  await runAsAlice('born', 'touch go').result();
+  await runAsAlice('forked', 'touch go').result();
   await eventually(
-    () => runAsAlice('born', '[ -e locked ]').result(),
+    () => runAsAlice('forked', '[ -e locked ]').result(),
     ({ code }) => code === 0,
   );
   const refusal = async (target: string): Promise<string> => {
     const moved = await tryMigrate(lab, pid, target);
     return moved.ok ? 'it moved' : formatRefusal(moved.error);
   };
-  expect(await refusal('n1')).toMatch(refusalText('lock-cannot-migrate', pid, `${HOME}/born/lock`));
-  await runAsAlice('born', 'touch free').result();
+  expect(await refusal('n1')).toMatch(refusalText('lock-cannot-migrate', pid, `${HOME}/forked/lock`));
+  await runAsAlice('forked', 'touch free').result();
   await eventually(
-    () => runAsAlice('born', '[ -e freed ]').result(),
+    () => runAsAlice('forked', '[ -e freed ]').result(),
     ({ code }) => code === 0,
   );
   // Retry, because close(2) returns before the home node has released the lock.
@@ -317,9 +317,9 @@ test('migrates a child forked on a remote node without its parent, and keeps its
   );
   expect(answer).toBe('it moved');
   expect(await refusal('n3')).toMatch(refusalText('runs-at-file-server'));
-  await runAsAlice('born', 'touch end').result();
+  await runAsAlice('forked', 'touch end').result();
   expect(await run.result()).toEqual(success(''));
-  expect(await read('born/out')).toBe('n3\nn1\nended');
+  expect(await read('forked/out')).toBe('n3\nn1\nended');
 });
 
 test('shows a new mount to the next program, and releases the mount as soon as it is unmounted', async () => {

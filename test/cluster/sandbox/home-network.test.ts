@@ -289,7 +289,7 @@ connect = lambda: socket.create_connection(('10.77.0.3', 7010), 20)
 one = connect(); print(os.getpid(), flush=True)
 try: one.recv(1)
 except OSError as error: print('lost', error.errno, flush=True)
-connect(); print('anew', flush=True)`;
+connect(); print('reconnected', flush=True)`;
   const server = lab.spawn('n3', python(keep));
   await eventually(
     () => lab.exec('n3', ['ss', '-ltnH', 'sport = :7010']),
@@ -299,7 +299,7 @@ connect(); print('anew', flush=True)`;
   await run.waitForOutput(/^\d+\n/);
   await migrateTo(lab, Number(run.stdout), 'n2');
   await lab.output('n1', ['pkill', '-KILL', '-x', 'krg-netproxy']);
-  await run.waitForOutput(/lost 104\nanew\n$/);
+  await run.waitForOutput(/lost 104\nreconnected\n$/);
   server.kill();
 });
 
@@ -333,17 +333,17 @@ import os, socket, time
 IP_RECVERR = 11
 idle = [socket.socket(), socket.socket(type=socket.SOCK_DGRAM), socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, 0)]
 idle[2].bind((0, 1)); idle[1].setsockopt(0, IP_RECVERR, 1)
-begun = socket.socket(); begun.setblocking(False); begun.connect_ex(('10.77.0.3', 7000)); time.sleep(0.2)
+started = socket.socket(); started.setblocking(False); started.connect_ex(('10.77.0.3', 7000)); time.sleep(0.2)
 print(os.getpid(), flush=True)
 while os.readlink('/run/krg/node') != 'n2': time.sleep(0.05)
 idle[0].connect(('10.77.0.3', 7000)); idle[1].sendto(b'x', ('10.77.0.3', 9))
 print(idle[0].recv(99).decode(), idle[2].getsockname()[1], idle[1].getsockopt(0, IP_RECVERR), flush=True)
-print('begun', begun.connect_ex(('10.77.0.3', 7000)), begun.connect_ex(('10.77.0.3', 7000)), flush=True)`;
+print('started', started.connect_ex(('10.77.0.3', 7000)), started.connect_ex(('10.77.0.3', 7000)), flush=True)`;
   const run = lab.spawn('n1', python(open));
   await run.waitForOutput(/^\d+\n/);
   await migrateTo(lab, Number(run.stdout), 'n2');
   await run.waitForOutput(/\n10\.77\.0\.1 1 1\n/);
-  await run.waitForOutput(/begun 0 106\n$/); // connected; then EISCONN
+  await run.waitForOutput(/started 0 106\n$/); // connected; then EISCONN
 });
 
 withTun('migrates a connection to a service in /run, wherever it was opened', async () => {
@@ -458,11 +458,11 @@ while True: syslog.syslog('from ' + os.readlink('/run/krg/node')); time.sleep(0.
   run.kill();
   const last = `
 import syslog, time
-print('begun', flush=True); time.sleep(2)
+print('started', flush=True); time.sleep(2)
 for number in range(2000): syslog.syslog('nobody hears it')
 print('ended', flush=True)`;
   const orphaned = lab.spawn('n1', ['krgrun', '--node', 'n2', ...python(last)]);
-  await orphaned.waitForOutput(/begun\n$/);
+  await orphaned.waitForOutput(/started\n$/);
   await lab.output('n1', ['pkill', '-KILL', '-f', '[k]rg-netproxy home'], { cwd: '/' });
   const next = await lab.exec('n1', ['krgrun', '--node', 'n2', ...python(client)]);
   expect(next.stdout).toContain("b'hello you'"); // served by a new krg-netproxy

@@ -114,7 +114,7 @@ test('overwrites no line when concurrent remote launches share one output file',
   const done = await lab.exec('n1', [
     'bash',
     '-c',
-    `cd ${scratch.path}; seq 4 | xargs -P 4 -n 1 krgrun --node n2 sh -c 'sleep 0.5; echo $0' > born; sort born`,
+    `cd ${scratch.path}; seq 4 | xargs -P 4 -n 1 krgrun --node n2 sh -c 'sleep 0.5; echo $0' > launched; sort launched`,
   ]);
   expect(done.stdout).toBe('1\n2\n3\n4\n');
 });

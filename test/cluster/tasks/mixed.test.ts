@@ -238,7 +238,7 @@ test('balances tasks from an overloaded laptop to the other nodes, which can dra
   const started = [...Array.from({ length: 5 }, () => '--home'), '--best'].map((placement) =>
     lab.spawn(...atLaptop('krgrun', placement, '--task', BUSY, file)),
   );
-  for (const run of started) await run.waitForOutput(/begun\n/);
+  for (const run of started) await run.waitForOutput(/started\n/);
   const locations = async (): Promise<string[]> =>
     (await lab.output('n1', ['krgps', '-o', 'node=,args=']))
       .split('\n')

@@ -26,7 +26,7 @@ async function start(end: string, ...options: string[]): Promise<{ run: TestProc
     ['sh', '-c', 'echo $$ >&2; exec krgrun "$@"', 'sh', ...options, '--task', BUSY, join(scratch.path, end)],
     { stdin: '', cwd: '/' },
   );
-  await run.waitForOutput(/begun\n/);
+  await run.waitForOutput(/started\n/);
   return { run, pid: Number.parseInt(run.stderr, 10) };
 }
 
@@ -55,7 +55,7 @@ test('spreads tasks that all start on one node', async () => {
   for (const { run } of tasks)
     expect(await run.result()).toMatchObject({
       code: 0,
-      stdout: expect.stringMatching(/^begun\n\d+ rounds\n$/) as string,
+      stdout: expect.stringMatching(/^started\n\d+ rounds\n$/) as string,
     });
 }, 180_000);
 

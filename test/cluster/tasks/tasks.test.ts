@@ -80,7 +80,7 @@ test('shows a task in ps and pgrep as a running process named after its file', a
   const run = lab.spawn('n1', ['krgrun', '--node', 'n2', '--task', BUSY, join(scratch.path, 'end-3')], {
     stdin: '',
   });
-  await run.waitForOutput(/begun\n/);
+  await run.waitForOutput(/started\n/);
   const listProcess = (): Promise<string> =>
     lab.output('n2', ['krgps', '-C', 'busy-task.mjs', '-o', 'cputimes=,stat=,args=']);
   // krgrun itself uses less than a second of CPU time, so three seconds or more must come from the task.

@@ -23,7 +23,10 @@ export interface WorkloadOptions {
   readonly seconds?: number;
   /** The number of processes in a batch workload. */
   readonly count?: number;
-  /** The CPU seconds per process, in workloads whose processes all have the same length. */
+  /**
+   * In seconds. `awk` and `flashCrowd`: the CPU time of each process. `bursts`: twice the CPU time of each
+   * process. `borg`: the longest lifetime.
+   */
   readonly length?: number;
   /** For batch workloads: the time of the first start, and the interval between starts. Both default to 0. */
   readonly startMs?: number;

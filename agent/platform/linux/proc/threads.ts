@@ -1,5 +1,5 @@
-// Reads the per-thread files of /proc for the agent: CPU times, signal masks and the current system call. A
-// function returns undefined if the thread has exited.
+// Reads the per-thread files of /proc for the agent: CPU times, signal masks and the current system call. The
+// functions that read one thread return undefined if the thread has exited.
 import { readFileSync } from 'node:fs';
 import { attempt, listTasks, type ProcStat } from './proc';
 import { readProcFile } from './read-text';

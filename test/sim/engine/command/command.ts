@@ -121,8 +121,8 @@ function parseOptions(argv: readonly string[]): Values {
     return parseArgs({ args: [...argv], options: OPTIONS, strict: true, allowPositionals: false }).values;
   } catch (error) {
     const { message } = error as { readonly message: string };
-    const [sentence = ''] = message.split('. ');
-    throw new BadInput(`${sentence.replace(/\.$/, '')}; see --help`);
+    const [summary = ''] = message.split('. ');
+    throw new BadInput(`${summary.replace(/\.$/, '')}; see --help`);
   }
 }
 

@@ -124,7 +124,7 @@ test('prints a refusal from the agent and exits with the matching status', async
   });
 });
 
-test('krgadm why prints one sentence per line, or the refusal', async () => {
+test('krgadm why prints one message per line, or the refusal', async () => {
   whyReply = { reasons: ['It is here', 'It stays'] };
   expect(await runTool(krgadm, ['why', '65601'])).toEqual({
     status: 0,

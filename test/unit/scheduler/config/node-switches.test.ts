@@ -57,7 +57,7 @@ test('explains which switch keeps a process on the node and how to clear the swi
   expect(explain({ lstay: true }, LOCAL)).toContain(
     'n1 pins its local processes (lstay): run `krgadm node nolstay n1`, or migrate the process manually',
   );
-  expect(explain({ lstay: true }, GUEST)).not.toContain('keeps');
+  expect(explain({ lstay: true }, GUEST)).not.toContain('pins');
 });
 
 test('gives no local process to a work-stealing node with stay or lstay', () => {

@@ -126,7 +126,7 @@ test('considers a compiler short-lived, but not a simulation or an unknown progr
   const names = new ProgramLifetimes();
   names.recordExit('gcc', 4_000);
   names.recordExit('simulate', 7_200_000);
-  expect(['gcc', 'simulate', 'stranger'].map((name) => names.isShortLived(name))).toEqual([
+  expect(['gcc', 'simulate', 'unknown'].map((name) => names.isShortLived(name))).toEqual([
     true,
     false,
     false,

@@ -10,7 +10,7 @@ import { ensureQuota } from '../../../../../agent/checkpoint/jobs/quota';
 const USER = 51_000;
 const CHECKPOINT_BYTES = 1 << 17;
 let lib: string;
-beforeEach(() => (lib = mkdtempSync(join(tmpdir(), 'krg-ration-'))));
+beforeEach(() => (lib = mkdtempSync(join(tmpdir(), 'krg-quota-'))));
 afterEach(() => rmSync(lib, { recursive: true }));
 
 /**

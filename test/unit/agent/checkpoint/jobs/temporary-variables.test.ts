@@ -21,15 +21,15 @@ test('selects TMPDIR and the variables that mention a temporary directory', () =
 test.each([
   '/home/anna',
   'TMPDIR=/home/anna',
-  'TMPDIR=/lent/../home/anna',
-  'TMPDIR=/lent/\0',
-  'TMPDIR=lent',
-  'TMPDIR=/lent/home',
+  'TMPDIR=/data/../home/anna',
+  'TMPDIR=/data/\0',
+  'TMPDIR=data',
+  'TMPDIR=/data/home',
 ])('ignores a variable from an untrusted node that names no exported directory: %j', (text) =>
   expect(
     selectTemporaryVariables(
       [text],
-      (path) => isExported(path, ['/lent/home'], '/lent/home') || path.startsWith('/lent/.'),
+      (path) => isExported(path, ['/data/home'], '/data/home') || path.startsWith('/data/.'),
     ),
   ).toEqual([]),
 );

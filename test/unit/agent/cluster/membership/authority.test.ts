@@ -116,7 +116,7 @@ test.each([
   [{ address: 'x y' }, refusalText('invalid-node-endpoint')],
   [{ address: '::1' }, refusalText('invalid-node-endpoint')],
   [{ port: 0 }, refusalText('invalid-node-endpoint')],
-  [{ requestPem: 'nonsense' }, refusalText('invalid-signing-request')],
+  [{ requestPem: 'garbage' }, refusalText('invalid-signing-request')],
 ])('refuses %j without consuming an ID or the token', async (overrides, expectedMessage) => {
   const { authority } = startAuthority();
   const token = createToken(authority, true);

@@ -252,14 +252,14 @@ describe('a remembered machine', () => {
     expect(machine.first.sealedKey).toBe('');
     id = Number(await runAction('approve', machine.first.approvalCode, true));
 
-    const [again, impostor] = [await claimIdentity('sealed anew'), await claimIdentity()];
+    const [again, impostor] = [await claimIdentity('sealed again'), await claimIdentity()];
     expect(impostor.first.sealedKey).toBe('sealed');
     for (const signature of [again.sign(ownKeys), impostor.sign(foreignKeys), Buffer.alloc(0)])
       await impostor.prove(signature);
     expect(await isWaiting(impostor)).toBe(true);
     await again.prove(again.sign(ownKeys));
     expect(await again.joined).toBe(id);
-    expect((await claimIdentity()).first.sealedKey).toBe('sealed anew');
+    expect((await claimIdentity()).first.sealedKey).toBe('sealed again');
     await runAction('deny');
   });
 

@@ -79,7 +79,7 @@ describe('a member certificate', () => {
       badAddress.certPem,
       withoutPort.certPem,
       clusterCa.certPem,
-      'nonsense',
+      'garbage',
       'x'.repeat(10_000),
     ])
       expect(parseMemberCertificate(pem, authority)).toBeUndefined();

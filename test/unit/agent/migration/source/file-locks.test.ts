@@ -6,7 +6,7 @@ import type { AgentContext } from '../../../../../agent/context';
 
 test('queries the home node only once for the locks of a tree that is returning home', async () => {
   const call = jest.fn(() => Promise.resolve({ ok: true, value: { locks: [] } }));
-  const record = { home: 1, sandbox: { id: 'room', hasFiles: true } };
+  const record = { home: 1, sandbox: { id: 'sandbox', hasFiles: true } };
   const agent = {
     guests: { ofCgroup: () => ({ record }), cgroupOf: () => '' },
     cgroups: { nameOf: () => '' },

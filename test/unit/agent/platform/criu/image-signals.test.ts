@@ -29,7 +29,7 @@ const queue = (number: number, signals: readonly number[]): Uint8Array =>
   field(number, ...signals.map((signal) => field(1, field(1, Buffer.from([signal, 0, 0, 0, 9, 9, 9, 9])))));
 
 test("lists every pending signal, starting with the thread's signals, and ignores other fields", () => {
-  const comm = field(6, Buffer.from('victim'));
+  const comm = field(6, Buffer.from('fixture'));
   const core = Buffer.concat([
     varint(1, 1),
     field(3, comm, queue(10, [34, 34, 10])),

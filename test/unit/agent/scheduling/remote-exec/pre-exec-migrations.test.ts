@@ -11,7 +11,9 @@ test('migrates with the permissions of the caller, and does not signal a program
   const state = mkdtempSync(join(tmpdir(), 'krg-moves-'));
   const program = spawn('sleep', ['100']);
   const { pid = 0 } = program;
-  const migrateAs = jest.fn(() => Promise.resolve({ kind: 'not-permitted', message: 'not his' } as const));
+  const migrateAs = jest.fn(() =>
+    Promise.resolve({ kind: 'not-permitted', message: 'not the owner' } as const),
+  );
   const migrations = new PreExecMigrations(
     { config: { paths: { state } } } as never,
     { migrateAs },
