@@ -1,5 +1,5 @@
-// Builds, starts and stops the root agent, the daemon that migrates processes on a node. Every component is
-// constructed and wired here. krgd.ts is the caller.
+// Builds, starts and stops the root agent, the daemon that migrates processes on a node. The top-level
+// components are constructed and wired here. krgd.ts is the caller.
 //
 // A migrated process runs on the remote node as a guest, under a parent called the shim. A deputy replaces
 // the process on its home node, where the process started. A task is a JavaScript program that migrates by
@@ -162,13 +162,13 @@ async function openNode(config: Config, nativeDirectory: string) {
   };
 }
 
-// Step 2: constructs the components and injects their dependencies. Nothing is read, queried or started yet.
+// Step 2: constructs the components and injects their dependencies. Their periodic work starts in step 4.
 function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
   const { config, peers, journal, log, cgroups, failpoints, nativeSockets } = node;
   const frozenTrees = new FrozenTrees(config.paths, cgroups);
   const isOriginal = (pid: number): boolean => frozenTrees.hasOriginal(pid) || isKrgrun(pid);
-  // The scheduler and the other components depend on each other. Closures break the cycle, and are first
-  // called after the agent starts serving.
+  // The scheduler and the other components depend on each other. Closures break the cycle, and must not
+  // be called before this function returns.
   const taskMemory = new TaskMemoryQuota();
   const taskHost = new TaskHost(
     {
@@ -371,7 +371,7 @@ async function recover({
   return ReservedPids.start(agent); // avoids this node's PIDs that are still in use on other nodes
 }
 
-// Step 4: opens the listeners, starting with the listener for other agents, and starts the periodic work.
+// Step 4: opens the listeners for other agents and then for local users, and starts the periodic work.
 // Returns a function that stops both.
 async function serve(
   components: Components,
@@ -485,7 +485,7 @@ function reserveDirectories({ paths }: Config): string[] {
 interface PeriodicWork {
   readonly intervalMs: number;
   readonly work: () => void | Promise<void>;
-  /** While this function returns false, the work runs only once per second. */
+  /** While this function returns false, the work runs at most once per second. */
   readonly isActive?: () => boolean;
 }
 
@@ -550,7 +550,8 @@ function periodicWork(
       intervalMs: 1000,
       work: () => reservedPids.poll(awakeMs(), (id, sinceMs) => balancer.guestCountOf(id, sinceMs)),
     },
-    // Also keeps the awake clock ticking while the other loops wait for replies.
+    // awakeMs() counts a long gap between calls as a stall, so it is also called here, in case the other
+    // loops are waiting for replies.
     { intervalMs: 1000, work: () => void (awakeMs(), peers.dropStuckClients(performance.now())) },
     {
       intervalMs: USAGE_REPORT_INTERVAL_MS,
@@ -558,7 +559,7 @@ function periodicWork(
       isActive: () => taskHost.count > 0,
     },
     { intervalMs: 10_000, work: () => balancer.persistMacAddresses() },
-    // An empty capability cgroup costs only a name, so the cleanup can be infrequent.
+    // An empty capability cgroup uses almost no resources, so the cleanup can be infrequent.
     {
       intervalMs: 10_000,
       work: () => (capabilities.removeEmptyCgroups(frozenTrees.origins()), execPlacement.refresh()),

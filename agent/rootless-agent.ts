@@ -87,8 +87,8 @@ export async function startRootlessAgent(
   acquireInstanceLock(run);
   const context = createClusterContext(config);
   const { journal, peers, gossip, log } = context;
-  // The scheduler and the tasks depend on each other. Closures break the cycle, and are first called after
-  // the agent starts serving.
+  // The scheduler and the tasks depend on each other. Closures break the cycle, and must not be called
+  // before `balancer` and `requests` exist.
   const memory = new TaskMemoryQuota();
   const taskHost = new TaskHost(
     {

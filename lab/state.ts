@@ -43,7 +43,7 @@ export interface Lab {
    * and `krgadm join`.
    */
   readonly bare: boolean;
-  /** Whether the nodes boot systemd from their own disks, without this krg tree. Implies `bare`. */
+  /** Whether the nodes boot systemd from their own disks, without this krg source tree. Implies `bare`. */
   readonly systemd: boolean;
   readonly nodes: readonly LabNode[];
   /** The maximum number of nodes for which the cluster was created. */
@@ -62,7 +62,9 @@ export interface Partition {
  */
 export const HUB = 'hub';
 
-/** Creates the lab's state directory. Throws a `busy` refusal if a lab with that name exists. */
+/**
+ * Creates the lab's state directory. Throws a `lab-already-running` refusal if a lab with that name exists.
+ */
 export function claimLab(name: string): void {
   try {
     mkdirSync(labFolder(name), { mode: 0o700 });
@@ -86,14 +88,14 @@ export function findLab(name: string): Lab | undefined {
   return readJson<Lab>(join(labFolder(name), 'lab.json'));
 }
 
-/** Returns the plan of a running lab, or throws a `not-found` refusal. */
+/** Returns the plan of a running lab, or throws a `lab-not-running` refusal. */
 export function openLab(name: string): Lab {
   const lab = findLab(name);
   if (lab === undefined) throw new LabRefusal(refusal('lab-not-running', { name }));
   return lab;
 }
 
-/** Returns the node with the given name or ID, or throws a `not-found` or `bad-input` refusal. */
+/** Returns the node with the given name or ID, or else throws a refusal. */
 export function findNode(lab: Lab, text: string): LabNode {
   return unwrap(parseNode(text, lab.nodes));
 }

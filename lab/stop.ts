@@ -14,8 +14,7 @@ import { findLab, runningInit } from './state';
 /**
  * Stops and removes a lab.
  *
- * @throws {LabRefusal} `not-found` if the lab does not exist, or `failed` if some of its processes do not
- *   exit
+ * @throws {LabRefusal} if the lab does not exist, or if some of its processes do not exit
  */
 export async function stopLab(name: string): Promise<void> {
   const cgroup = labCgroup(findLab(name)?.cgroup2 ?? cgroup2Mount(), name);
@@ -30,8 +29,9 @@ export async function stopLab(name: string): Promise<void> {
   rmSync(labFolder(name), { recursive: true, force: true });
 }
 
-// Returns the names of the nodes and the hub. The names come from the lab's directory, because an interrupted
-// start may not have written the plan.
+// Returns the names of the lab's subdirectories, which include one for each node and one for the hub (the
+// holder of the lab's network). The plan in lab.json is not used, because an interrupted start may not have
+// written the plan.
 function readParts(name: string): string[] {
   try {
     const entries = readdirSync(labFolder(name), { withFileTypes: true });

@@ -55,8 +55,8 @@ const ALL: CapabilityMask = 2 ** NAMES.length - 1;
 
 /**
  * The capabilities that Kerrighed 3.x supported, plus SURVIVE. Only these are checked against the permitted
- * set. The others are obsolete names, which have no effect but are stored, inherited and shown so that old
- * scripts keep working, and HOLD_OUTPUT, which affects no other user.
+ * set. HOLD_OUTPUT needs no check, because it affects no other user. The remaining names are obsolete: they
+ * have no effect, but are stored, inherited and shown so that old scripts keep working.
  */
 export const SUPPORTED: CapabilityMask = maskOf([
   'CHANGE_KERRIGHED_CAP',

@@ -12,8 +12,8 @@ export interface CapabilityRecord {
   /** A locked process stays on its node, regardless of its capabilities. */
   readonly locked: boolean;
   /**
-   * True if krgrun's seccomp filter, and no other filter, was installed when the owner got this record. Like
-   * the record, the filter is inherited and cannot be removed.
+   * True if krgrun's seccomp filter, and no other filter, was installed when the owner got this record. The
+   * filter is inherited and cannot be removed, so the owner's later descendants have the filter too.
    */
   readonly filtered: boolean;
   /** The nodes on which the process may run. */

@@ -9,8 +9,9 @@ const SECTIONS: ReadonlyArray<readonly [title: string, which: SetName]> = [
   ['Inheritable Effective', 'inheritableEffective'],
 ];
 
-/** The width of a tab, and (below) the terminal width that the original tool assumed, in columns. */
+/** The width of a tab, in columns. */
 const INDENT = 8;
+/** The terminal width that the original tool assumed, in columns. */
 const WIDTH = 80;
 /**
  * The original tool counts two extra columns for every name, and two more for the preceding separator. The

@@ -14,7 +14,7 @@ export type RefusalFacts = Readonly<Record<string, string | number>>;
  */
 export interface Refusal {
   readonly kind: RefusalKind;
-  /** Identifies the specific refusal. Absent in legacy refusals, and when a newer peer sent an unknown code. */
+  /** Identifies the specific refusal. Absent if a peer sent no code, or a code unknown to this version. */
   readonly code?: RefusalCode;
   readonly message: string;
   /** The message without the prefix that `withContext` added. Absent when there is no prefix. */

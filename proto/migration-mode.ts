@@ -18,8 +18,8 @@ export const REQUESTED_MODES = ['auto', ...MIGRATION_MODES] as const;
 export type RequestedMode = (typeof REQUESTED_MODES)[number];
 
 /**
- * Parses a mode from a command line or message. An empty string means `auto`. Unknown names are refused with
- * `bad-input`.
+ * Parses a mode from a command line or message. An empty string means `auto`. An unknown name yields an
+ * `invalid-migration-mode` refusal.
  */
 export function parseRequestedMode(text: string): Result<RequestedMode> {
   const match = REQUESTED_MODES.find((mode) => mode === (text === '' ? 'auto' : text));

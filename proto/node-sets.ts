@@ -5,7 +5,7 @@ import { isNodeId } from './pid';
 
 /** Lists of node IDs. If both lists are given, a node must satisfy both. */
 export interface NodeSets {
-  /** The only nodes on which the process may run; undefined means all. Never empty. */
+  /** The only nodes on which the process may run; undefined means all. Only an intersection can be empty. */
   readonly allow?: readonly number[] | undefined;
   /** The nodes on which the process may not run; undefined means none. Never empty. */
   readonly deny?: readonly number[] | undefined;

@@ -35,8 +35,8 @@ export function readClusterSize(text: string): Result<ClusterSize> {
 }
 
 /**
- * Sets the cluster's maximum node count, which defaults to 63. Must be called before the other functions of
- * this module.
+ * Sets the cluster's maximum node count, which defaults to 63. For another size, call this function before
+ * any PID arithmetic.
  */
 export function setClusterSize(size: ClusterSize): void {
   localBits = PID_BITS - Math.log2(size + 1);
@@ -80,14 +80,14 @@ export function isNodeId(id: number): boolean {
 }
 
 /**
- * Returns true if the PID lies in some node's range. Returns false for PIDs that predate krg, and for invalid
- * numbers.
+ * Returns true if the PID lies in some node's range. Returns false for the lower PIDs, which the kernel
+ * assigned before krg started, and for invalid numbers.
  */
 export function isClusterPid(pid: number): boolean {
   return Number.isInteger(pid) && pid >= 2 ** localBits && pid < PIDS;
 }
 
-/** Returns the ID of the node that assigned the PID, or undefined if the PID predates krg. */
+/** Returns the ID of the node that assigned the PID, or undefined if the PID is in no node's range. */
 export function homeNode(pid: number): number | undefined {
   return isClusterPid(pid) ? pid >>> localBits : undefined;
 }
@@ -150,7 +150,7 @@ export function parseAlias(displayPid: number): NodePid | undefined {
   return isNodeId(node) ? { node, pid: displayPid % PIDS } : undefined;
 }
 
-/** Returns the home node of a PID or alias, or undefined for a plain PID that predates krg. */
+/** Returns the home node of a PID or alias, or undefined for a plain PID in no node's range. */
 export function homeOf(displayPid: number): number | undefined {
   return parseAlias(displayPid)?.node ?? homeNode(displayPid);
 }

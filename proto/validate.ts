@@ -1,6 +1,6 @@
 // Generic validation of incoming protobuf messages, applied whoever the sender is. Rejects non-finite
 // numbers, impossible PIDs and node IDs, and oversized strings and lists. The checks are derived from the
-// message definitions, so messages added later are covered automatically.
+// message definitions, so later messages are covered too. PIDs and node IDs are recognized by field name.
 import definitions from './generated/krg.json';
 import { MAX_NODE, DISPLAY_PID_LIMIT } from './pid';
 
@@ -15,9 +15,9 @@ type Message = Readonly<Record<string, unknown>>;
 /** Returns the reason why a value is invalid, or undefined if the value is valid. */
 type Validator = (value: unknown) => string | undefined;
 
-// The kernel's limit for one program argument. No other string in a message is as long.
+// The kernel's limit for one program argument, the longest kind of string expected in a message.
 const MAX_TEXT_LENGTH = 131_072;
-const MAX_ENTRIES = 65_536; // the number of PIDs per node
+const MAX_ENTRIES = 65_536; // the largest number of PIDs per node
 const PID_FIELDS = /^(pid|ppid|tid|pids|tids|group|session|detached|removedPids)$/;
 const NODE_FIELDS = /^(node|source|target|from|by)$/;
 /** The fields in which infinity is valid and means "no limit". */

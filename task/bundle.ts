@@ -1,6 +1,6 @@
 // Bundles a task's source files and npm dependencies into one file with esbuild, so that any node can run the
 // task. A task is a JavaScript program that migrates by serializing its state. `krgrun --task` calls this
-// module. Code that could not run on another machine is refused before the task starts.
+// module. Native addons are rejected, because they might not run on another machine.
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';

@@ -58,7 +58,8 @@ export interface TaskContext {
 export interface Task<State, Args extends readonly unknown[] = readonly never[], Outcome = unknown> {
   /**
    * Builds the initial state. Called only once, with the command-line arguments. An argument that parses as
-   * JSON is passed as the parsed value, and any other argument as a string.
+   * JSON is passed as the parsed value, and any other argument as a string. An integer that would lose digits
+   * also stays a string.
    */
   readonly init: (...args: Args) => State | Promise<State>;
   /**

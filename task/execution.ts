@@ -167,8 +167,9 @@ export class TaskExecution {
     }
   }
 
-  // For a migration, the task stays paused, so that the state cannot change after the checkpoint. For any
-  // other checkpoint, the task resumes immediately and does not wait for the signing.
+  // For the final checkpoint of a migration (`stop`), the task stays paused, so that the state cannot change
+  // after the checkpoint. For any other checkpoint, the task resumes immediately and does not wait for the
+  // signing.
   private sealCheckpoint({
     image,
     outputBytes,

@@ -8,7 +8,7 @@
 /**
  * Why a checkpoint is requested:
  *
- * - `start`: once at startup, to detect an unserializable state early
+ * - `start`: once, when the task starts with init(), to detect an unserializable state early
  * - `soon`: a migration is imminent, and the next checkpoint may be a delta against this one
  * - `move`: the final checkpoint of a migration
  * - `periodic`: a checkpoint for recovery after a failure
@@ -42,13 +42,15 @@ export interface ToRunner {
   resume: Record<never, never>;
   /** The task now runs elsewhere, so the runner exits silently with status 0. */
   leave: Record<never, never>;
-  /** Asks the task to end as if by this signal. The runner is killed after `graceMs` (default 2000). */
+  /**
+   * Asks the task to end as if by this signal. The runner ends at the latest after `graceMs` (default 2000).
+   */
   abort: { readonly signal: NodeJS.Signals; readonly graceMs?: number };
 }
 
 /** Messages from the runner. */
 export interface FromRunner {
-  /** Acknowledges `load` or `ahead`: the data has arrived, and the program has been evaluated. */
+  /** Acknowledges `load` once the program has been evaluated, and `ahead` once the checkpoint has arrived. */
   ready: Record<never, never>;
   /**
    * The program and the state are intact, and the task has started. If the start fails, the runner sends

@@ -134,7 +134,8 @@ export class TaskRunner extends EventEmitter<RunnerEvents> {
     for (const chunk of encodeMessage(message)) this.channel.write(chunk);
   }
 
-  // An invalid message means that the task's code has taken over the control socket, so the runner is killed.
+  // Kills the runner if a message is invalid or too large, because the task's code may have taken over the
+  // control socket.
   private parseMessages(chunk: Buffer): Array<Message<FromRunner>> {
     try {
       const messages = this.reader.push(chunk);

@@ -1,6 +1,6 @@
-// Serializes and deserializes a task's state with V8's serializer. Anything that V8 would lose silently is
-// either refused or preserved by fixups and codecs. Before deserializing, the caller must authenticate the
-// bytes (signed-checkpoint.ts).
+// Serializes and deserializes a task's state with V8's serializer. Values that V8 would silently lose or
+// change are refused, repaired after reading (`Fixups`), or converted by the task's codecs. Before
+// deserializing, the caller must authenticate the bytes (signed-checkpoint.ts).
 import { Deserializer, Serializer } from 'node:v8';
 import type { AnyCodec } from './define';
 import { restoreInstances, extractInstances, type ExtractedInstance } from './instances';

@@ -1,5 +1,5 @@
 // Walks a task's state before serialization, and finds the values that V8's serializer would silently lose or
-// change. The walk does not modify the state and calls no getters.
+// change. The walk does not modify the state.
 import { inspect, types } from 'node:util';
 import type { ValueClassifier } from './value-kinds';
 

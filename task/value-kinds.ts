@@ -51,7 +51,8 @@ const errorCodecs = ERRORS.map((type): AnyCodec => ({
   },
 }));
 
-// Small Buffers are slices of Node's shared pool, and V8 would serialize the whole pool.
+// Small Buffers are slices of Node's shared pool, and V8 would serialize the whole pool. Such Buffers are
+// therefore copied by `pooledBufferCodec`.
 const isPooled = ({ length, buffer: { byteLength } }: Buffer): boolean =>
   // Some Node.js versions pad the pool for alignment.
   length < byteLength && byteLength >= Buffer.poolSize && byteLength <= Buffer.poolSize + 4096;
@@ -150,7 +151,7 @@ function unsupportedKind(sample: object, prototype: object): ValueKind {
   };
 }
 
-/** Classifies objects, inspecting only one object per prototype. */
+/** Classifies objects. Except for Buffers, at most one object per prototype is inspected. */
 export class ValueClassifier {
   private readonly kindsByPrototype = new Map<object | null, ValueKind>([[null, { category: 'bare' }]]);
   private readonly pooledBufferKind: ValueKind | undefined;

@@ -1,5 +1,5 @@
-// Checks the Markdown documentation: links resolve, every page is in the index, prose is wrapped, and the
-// paths that comments and manual pages give for documentation pages exist.
+// Checks the Markdown documentation: links resolve, every page in docs/ is in the index, prose is wrapped,
+// and the paths that comments and manual pages give for documentation pages exist.
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
 
@@ -59,7 +59,7 @@ test('the link check reports a missing file and a missing heading', () => {
   ]);
 });
 
-test('the index links to every page', () => {
+test('the index links to every page in docs/', () => {
   const indexed = new Set(['docs/README.md', ...linksOf('docs/README.md').map(({ path }) => path)]);
   expect(pages.filter((page) => page.startsWith('docs/') && !indexed.has(page))).toEqual([]);
 });

@@ -164,7 +164,7 @@ const rules: Readonly<Record<string, Rule>> = {
   'has an Unreleased or version heading in CHANGELOG.md': changelogMissing,
   'has no skipped or focused tests': disabledTests,
   'has a manual page for every command': commandsWithoutManual,
-  'starts every source file with a comment': withoutOpeningComment,
+  'starts TypeScript, C and protobuf sources with a comment': withoutOpeningComment,
 };
 
 describe('the repository', () => {

@@ -26,7 +26,8 @@ const PAGE = join(__dirname, 'page');
 /**
  * Serves the page until the command is interrupted.
  *
- * @returns the exit status: 0 normally, 1 if the server cannot start, or 2 for invalid arguments
+ * @returns the exit status: 0 normally, 2 for invalid arguments, or another nonzero status if startup fails
+ *   or is interrupted
  */
 export async function krgview(argv: readonly string[], terminal: Terminal): Promise<number> {
   const command = krgviewCommand(terminal);

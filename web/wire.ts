@@ -89,7 +89,7 @@ export interface ViewerRow {
 /** A successful result, or an error message for display. */
 export type Reply<T> = ({ readonly ok: true } & T) | { readonly ok: false; readonly message: string };
 
-/** The reasons why nodes would refuse a process, by node ID. A node that is not listed would accept it. */
+/** The reasons why nodes would refuse a process, by node ID. Nodes without an objection are omitted. */
 export interface DestinationsResponse {
   /** The reason why the process cannot migrate at all. If empty, `reasons` applies. */
   readonly cantmove: string;
@@ -152,7 +152,7 @@ export interface MigrateResponse {
   readonly note: string;
 }
 
-/** One progress event of a drain, which migrates all migratable processes off a node. */
+/** One progress event of a drain, which migrates the automatically migratable processes off a node. */
 export interface DrainProgress {
   readonly treeCount: number;
   /** 0 if the event is not about a process. */

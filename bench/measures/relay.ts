@@ -209,7 +209,7 @@ async function measure(lab: BenchLab): Promise<{ text: string; rows: Row[] }> {
   };
 }
 
-/** Runs up to ROUNDS rounds within BUDGET_MS. Each round measures every transport once. */
+/** Runs up to ROUNDS rounds, and starts none after BUDGET_MS. Each round measures every transport. */
 export async function benchRelay(): Promise<void> {
   const runConditions = describeConditions();
   const { text, rows: compared } = await BenchLab.with(['--balance', 'off'], measure);

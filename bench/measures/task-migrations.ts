@@ -45,8 +45,8 @@ interface Downtimes {
 }
 
 /**
- * Starts `command` and migrates the process back and forth until `untilMs`. The command receives three more
- * arguments: the path of its pause log, the state size and the modified size.
+ * Starts `command` and migrates the process back and forth, starting no further round after `untilMs`. The
+ * command receives three more arguments: the path of its pause log, the state size and the modified size.
  */
 async function measureMigrations(
   lab: BenchLab,
@@ -89,7 +89,9 @@ async function measureMigrations(
   };
 }
 
-/** Measures all cases within `budgetMs`, and returns the result rows and a Markdown table. */
+/**
+ * Measures all cases, which share the soft budget `budgetMs`. Returns the result rows and a Markdown table.
+ */
 export async function measureTaskMigrations(
   budgetMs: number,
 ): Promise<{ readonly rows: Row[]; readonly text: string }> {

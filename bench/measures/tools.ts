@@ -1,5 +1,5 @@
 // Benchmark: the latency of everyday commands, from Enter to the next prompt. Covers query tools such as
-// krgps, and programs launched with krgrun. Each baseline is the equivalent command on a single machine.
+// krgps, and programs launched with krgrun. The baselines are plain `ps` and `true`.
 import { spreadOf } from '../report/format';
 import { describeConditions, publish } from '../report/results';
 import type { Row } from '../report/rows';

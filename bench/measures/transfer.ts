@@ -1,5 +1,5 @@
-// Benchmark: memory transfer throughput. Times the migration of 1 GiB from the request until the source has
-// released the memory. The result is relative to the throughput of one bare TLS socket in the same round.
+// Benchmark: memory transfer throughput. Times the migration of up to 1 GiB from the request until the source
+// has released the memory. The result is relative to the throughput of one bare TLS socket in the same round.
 import { formatSpread, spreadOf, formatTable } from '../report/format';
 import { DowntimeFixture } from './downtime-fixture';
 import { BenchLab } from './lab';

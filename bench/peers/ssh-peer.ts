@@ -55,7 +55,7 @@ function clientCommand(lab: BenchLab, port: number): string[] {
   ];
 }
 
-// Polls until an ssh login succeeds. An sshd that cannot start logs the reason to stderr and exits, which
+// Polls until an ssh login succeeds. An sshd that cannot start logs the reason to sshd.log and exits, which
 // ends the wait with an error.
 async function waitUntilReady(
   lab: BenchLab,

@@ -80,7 +80,7 @@ export function publish(name: string, body: string, rows: readonly Row[] = []): 
   writeFileSync(MARKDOWN_PATH, report(sections));
 }
 
-/** The order of the benchmarks in the summary table and in the sections of latest.md. */
+/** The order of the benchmarks in the summary table and sections of latest.md. Unlisted ones come last. */
 export const ORDER = [
   'tools',
   'small',

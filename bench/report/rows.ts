@@ -22,7 +22,7 @@ export interface Baseline {
 
 export interface Row {
   readonly what: string;
-  /** For example ms, s or MB/s; empty for a ratio. */
+  /** For example ms, s or MB/s; empty for a ratio or a count. */
   readonly unit: string;
   /** The measured value. If the value is missing, `why` gives the reason. */
   readonly value?: Spread;

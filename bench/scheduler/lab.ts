@@ -1,6 +1,6 @@
 // The part of the scheduler benchmark that is not simulated (`npm run bench:scheduler -- lab`). Uses two lab
-// nodes with one CPU each, real processes, CRIU and gossip. Compares krg's balancing of twelve loops with
-// static assignments, and measures the resource usage of an idle agent.
+// nodes, real processes, CRIU and gossip. Compares krg's balancing of twelve CPU-bound loops with other
+// strategies. Also measures the commit time of a migration and the resource usage of an idle agent.
 import { formatSpread, spreadOf, formatTable } from '../report/format';
 import { BenchLab } from '../measures/lab';
 import { measureAgentCost, type AgentCost } from '../measures/agent-cost';
@@ -23,8 +23,8 @@ interface Strategy {
 }
 
 /**
- * Runs each strategy once, one after another on the same nodes. The results are ratios, because the machine
- * may be busy. Takes about 8 minutes, and logs progress to stderr.
+ * Runs each strategy once, one after another on the same nodes. Then measures the idle agent. Takes about 8
+ * minutes, and logs progress to stderr.
  *
  * `scale` multiplies the loop lengths for a quick trial. The results are stored only if `scale` is 1.
  */

@@ -1,4 +1,4 @@
-// A metric is one row of the scheduler benchmark's table. A metric has a target for each cluster size, and a
+// A metric is one row of the scheduler benchmark's table. A metric has targets by cluster size, and a
 // function that computes the value from the simulation results. This module decides whether a target is met,
 // and formats the table entry. Does no I/O.
 import type { CellResult } from './cell';
@@ -57,8 +57,8 @@ export function formatCell(metric: Metric, nodes: number, measured: Estimate | u
 }
 
 /**
- * Formats a number without an exponent: four significant digits, three below 1, and a whole number from 1,000
- * upward.
+ * Formats a number without an exponent: up to four significant digits, up to three below 1, and a whole
+ * number from 1,000 upward.
  */
 export function formatNumber(value: number): string {
   if (value === Infinity) return '∞';

@@ -43,7 +43,7 @@ export interface LabSection {
 export function publishLab(section: LabSection): void {
   mkdirSync(RESULTS_DIR, { recursive: true });
   writeFileSync(LAB_PATH, `${JSON.stringify(section, null, 1)}\n`);
-  // publishAll() creates both files after the first simulations
+  // There is no report to update until publishAll() has created both files.
   if (!existsSync(REPORT_PATH) || !existsSync(DATA_PATH)) return;
   writeFileSync(REPORT_PATH, replaceLabSection(readFileSync(REPORT_PATH, 'utf8'), section));
   writeFileSync(

@@ -20,8 +20,8 @@ export interface Outcome {
 
 /**
  * Runs the cells that have no stored result, and adds the results to `store`. A cell is skipped if another
- * seed of the same setting took longer than the remaining time. A cell that has started always runs to
- * completion.
+ * seed of the same setting and cluster size took longer than the remaining time. A cell that has started
+ * always runs to completion.
  */
 export async function runCells(
   cells: readonly Cell[],

@@ -23,7 +23,7 @@ export type BenchPolicy = (typeof POLICIES)[number];
  */
 export const DOWNTIME_MS = 500;
 
-/** Twenty mean process lifetimes, which the cluster needs to reach a steady state. */
+/** Twenty mean process lifetimes, to reach a steady state. Clusters above 1,000 nodes get 60 s instead. */
 const WARM_UP_SECONDS = Math.ceil(20 * HBD.mean);
 
 /**
@@ -35,8 +35,9 @@ export function countedSeconds(nodes: number): number {
 }
 
 /**
- * Returns how long the run continues after the measurement window, so that the measured processes can finish
- * while new processes still arrive. The policy table reports the processes that did not finish as "missing".
+ * Returns how long the run continues after the measurement window, so that the measured processes can finish.
+ * New processes still arrive during the first half of that time. The policy table reports the processes that
+ * did not finish as "missing".
  */
 function tailSeconds(nodes: number): number {
   return nodes <= 100 ? 600 : nodes <= 1_000 ? 200 : 60;

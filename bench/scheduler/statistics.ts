@@ -2,13 +2,14 @@
 
 /**
  * A mean over runs that differ only in their seed, with a 95% confidence interval from Student's t
- * distribution. `low` and `high` are NaN for a single run.
+ * distribution. `low` and `high` are NaN for a single run. measures.ts also uses this type for maxima, rates
+ * and percentiles.
  */
 export interface Estimate {
   readonly mean: number;
   readonly low: number;
   readonly high: number;
-  /** The number of runs. */
+  /** The number of values behind the estimate. */
   readonly count: number;
 }
 

@@ -11,8 +11,8 @@ export const RESULTS_DIR = join(REPO_ROOT, 'bench', 'results');
 const CELLS_PATH = join(RESULTS_DIR, 'scheduler-cells.json');
 
 /**
- * The entry point that simulates a cell. A change to this file or to any of its imports invalidates the
- * stored results. Code that only presents results is not imported from here, and can change freely.
+ * The entry point that simulates a cell. A change to the entry point or to any of its imports invalidates the
+ * stored results.
  */
 const SIMULATION_ENTRY = 'bench/scheduler/one-cell.ts';
 const IMPORT_PATTERN = /^(?:import|export|}).* from '(\.[^']+)';/gm;

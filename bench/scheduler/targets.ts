@@ -1,5 +1,5 @@
-// The metrics of the scheduler benchmark: the target of each metric at 3, 100, 1,000 and 10,000 nodes, and
-// how the metric is computed from the simulation results.
+// The metrics of the scheduler benchmark: the targets at 3, 100, 1,000 and 10,000 nodes, and
+// how each metric is computed from the simulation results.
 import {
   meanMetric,
   maxMetric,

@@ -46,8 +46,8 @@ export class LogFollower {
   private readonly seen = new Map<number, ReadonlyMap<string, number>>();
 
   /**
-   * Returns the entries that were not in the previous reply. If a node is absent from this reply, the node's
-   * last entries are remembered for the next comparison.
+   * Returns the entries that were not in the same node's last reply, sorted by time. If a node is absent from
+   * this reply, the node's last entries are remembered for the next comparison.
    */
   takeNew(entries: readonly LogEntry[]): LogEntry[] {
     const counts = new Map<number, Map<string, number>>();

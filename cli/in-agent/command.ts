@@ -26,8 +26,9 @@ export interface Terminal {
   withAgent<T>(use: (agent: LocalAgent) => Promise<T>): Promise<T>;
   /**
    * Returns the features that require the command to run in its own process. Inside the agent, this method
-   * throws `NeedsStandaloneProcess`, and the command is rerun from the start in its own process. Therefore
-   * call this method before causing any side effect.
+   * throws `NeedsStandaloneProcess`, and the command is rerun from the start in its own process. Output
+   * printed so far is discarded, but other side effects would be repeated, so call this method before causing
+   * any.
    */
   standalone(): StandaloneFeatures;
 }

@@ -14,8 +14,7 @@
 enum { SECTION_NODE = 1, SECTION_TEXT = 2 };
 
 /*
- * The modes match the kernel's /proc. Files that the kernel protects with a ptrace access check are readable
- * only by the owner.
+ * The read permissions match the kernel's /proc. Mode 0777 marks a symbolic link.
  */
 const struct view_file view_files[PART_COUNT - PART_FILES] = {
     {"wchan", 0444},     {"cgroup", 0444},    {"loginuid", 0444},      {"sessionid", 0444},

@@ -92,8 +92,8 @@ size_t view_lower_bound(const struct view *view, uint32_t pid);
 const struct slice *view_text_at(const struct view *view, const char *path);
 
 /*
- * The following functions format a process's /proc files from its row. Each function writes at most `size`
- * bytes to `text` and returns the number of bytes written.
+ * The following five functions format a process's /proc files from its row. Each function writes at most
+ * `size` bytes to `text` and returns the number of bytes written.
  */
 
 /* Formats /proc/PID/stat. The state is '?' if the process's node is unresponsive. */

@@ -25,8 +25,8 @@ struct view_link {
 extern const struct view_link view_links[];
 
 /*
- * Contents of sys/kernel/pid_max: 2^28, for 64 nodes with 22-bit PIDs. The value exceeds every PID alias,
- * which is the number (node << 22 plus PID) shown for a process that predates krg.
+ * Contents of sys/kernel/pid_max: 2^28, which exceeds the PID aliases of node IDs up to 63. An alias is the
+ * number ((node << 22) + PID) shown for a process whose PID lies in the range of another node.
  */
 extern const char VIEW_PID_MAX[];
 

@@ -3,7 +3,7 @@
  * manages the helper. The deputy is the relay that replaces a migrated process on its home node.
  *
  * A process cannot tell whether a signal was sent to its PID or to its group. The sentinel is therefore a
- * second process in the deputy's group, which reports every signal that it receives to the deputy. A signal
+ * second process in the deputy's group, which reports the signals that it receives to the deputy. A signal
  * that reaches both processes was a group signal.
  *
  * The sentinel also reports the deputy's death to the agent. A surviving sentinel shows that SIGKILL targeted
@@ -32,8 +32,8 @@ static const int RESPAWN_DELAY_MS = 1000;
  */
 static const struct timespec SIGNAL_DELAY = {.tv_nsec = 1000000};
 /*
- * How long the sentinel stays in the group after the deputy has died. timeout(1) kills its command first and
- * the process group afterwards.
+ * How long the sentinel stays in the group after the deputy has died. The delay catches the group kill of
+ * timeout(1), which kills its command first and the process group afterwards.
  */
 static const int GROUP_KILL_GRACE_MS = 50;
 /*
@@ -153,8 +153,8 @@ static void close_sentinel(struct sentinel *sentinel) {
 void sentinel_work(struct sentinel *sentinel, struct signal_queue *signals, int listener) {
     if (!signals->represents_group) return;
     /*
-     * No sentinel was running when these signals arrived: either the migration was still in progress, or the
-     * user's process limit prevented the fork.
+     * No sentinel was running when these signals arrived, for example because the migration was still in
+     * progress or the user's process limit prevented the fork.
      */
     if (sentinel->fd < 0) signals_assume_group(signals);
     if (sentinel->fd < 0 && now_ms() >= sentinel->respawn_ms &&

@@ -13,7 +13,7 @@
  * - KRG_CHANNELS: the descriptors to relay.
  * - KRG_COMM: the process name.
  * - KRG_KEPT: descriptors with file locks, which stay open.
- * - KRG_LOCKED, KRG_LOCKS: descriptors with POSIX locks; see deputy/locks.h.
+ * - KRG_LOCKED, KRG_LOCKS: descriptors with POSIX locks, and krg-homefs's address; see deputy/locks.h.
  * - KRG_SEEN: signals that were pending at the dump; see signals_prepare().
  * - KRG_WOKEN: krg-inject has sent a SIGCONT that must not be relayed.
  * - KRG_OWN_GROUP: this deputy forwards the signals of its process group.

@@ -65,7 +65,10 @@ int exit_timeout_ms(const struct deputy *deputy);
  */
 void home_files_prepare(struct streams *streams);
 
-/* Handles an OFFSET frame: seeks the file to the guest's final position. Ignores files in append mode. */
+/*
+ * Handles an OFFSET frame: seeks the file to the guest's final position. Ignores a channel marked `shared`,
+ * which home_files_prepare() has put in append mode.
+ */
 void home_files_handle_offset(struct streams *streams, const struct frame *frame);
 
 /*

@@ -1,7 +1,8 @@
 /*
  * Signal forwarding in the deputy, the relay that replaces a migrated process on its home node. The deputy
- * blocks all signals, reads them from a signalfd, and sends each signal in a frame to the remote node. The
- * shim on that node delivers the signal to the migrated process (the guest).
+ * blocks all signals, reads them from a signalfd, and sends them in frames to the remote node (for the
+ * exceptions, see is_relayed() and signals_read()). The shim on that node delivers the signals to the
+ * migrated process (the guest).
  */
 #include "deputy/signals.h"
 

@@ -1,8 +1,8 @@
 /*
- * The signal queue of the deputy, the relay that replaces a migrated process on its home node. Signals do not
- * act on the deputy. Each signal is queued with a sequence number and sent to the shim, which delivers the
- * signal to the migrated process (the guest) and acknowledges it. A link is one connection between the deputy
- * and the shim, through the agents.
+ * The signal queue of the deputy, the relay that replaces a migrated process on its home node. The deputy
+ * blocks signals in order to forward them. Each forwarded signal is queued with a sequence number and sent to
+ * the shim, which delivers the signal to the migrated process (the guest) and acknowledges it. A link is one
+ * connection between the deputy and the shim, through the agents.
  */
 #pragma once
 #include "streams/relay-loop.h"

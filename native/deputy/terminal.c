@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 /*
- * Global because channel operations take no context argument. A process tree has at most one relayed
+ * Global because channel operations take no context argument. The deputy tracks the settings of only one
  * terminal.
  */
 static struct home_tty *active_tty;

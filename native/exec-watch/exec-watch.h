@@ -1,5 +1,5 @@
 /*
- * Internal interface of krg-exec-watch, which intercepts every execve on the node with fanotify. For a
+ * Internal interface of krg-exec-watch, which intercepts execve calls on the node with fanotify. For a
  * process with krg's DISTANT_FORK capability, krg-exec-watch asks the agent (krgd) whether the program should
  * start on another node. If so, the process is made to execute krgrun, which launches the program remotely.
  * See docs/design/remote-exec.md.
@@ -27,7 +27,7 @@ void open_agent_pipe(void);
  */
 void send_to_agent(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
-/* Queues a line until the next send_to_agent() or flush_agent_pipe(). */
+/* Queues a line until the next send_to_agent() or flush_agent_pipe(), or until the buffer is half full. */
 void queue_for_agent(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 bool has_queued_lines(void);
@@ -107,8 +107,9 @@ void report_process_exit(uint32_t index);
 enum file_kind { KIND_PROGRAM, KIND_SCRIPT, KIND_OTHER };
 
 /*
- * Returns whether the arguments and environment allow the program to run on another node. For a shell or
- * interpreter, also appends the command or script to `name`: "dash" becomes "dash:gcc".
+ * Returns whether the program may run on another node, judging by the arguments, the environment and
+ * should_query_agent(). For a shell or interpreter, also appends the command or script to `name`: "dash"
+ * becomes "dash:gcc".
  */
 bool inspect_execve(pid_t pid, enum file_kind kind, char name[NAME_BYTES]);
 

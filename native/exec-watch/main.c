@@ -1,5 +1,5 @@
 /*
- * krg-exec-watch KRGRUN: intercepts every execve on this node with fanotify, to start programs on other nodes
+ * krg-exec-watch KRGRUN: intercepts execve calls on this node with fanotify, to start programs on other nodes
  * transparently. The agent (krgd) starts this program and answers its placement queries on standard input. A
  * program chosen for another node is redirected to krgrun, which performs the remote launch.
  *
@@ -88,7 +88,7 @@ static bool handle_exec_event(pid_t pid, int event) {
     if (kind == KIND_SCRIPT) scripts[next_script++ % MAX_SCRIPTS] = pid;
     if (is_script_interpreter) return false;
     read_file_name(event, exec.name);
-    if (strcmp(exec.name, "krgrun") == 0) return false; /* krgrun's own execve is handled later */
+    if (strcmp(exec.name, "krgrun") == 0) return false; /* krgrun decides the placement itself */
     if (is_krgrun(pid)) return handle_exec_from_krgrun(pid, exec.name), false;
     exec.is_script = kind == KIND_SCRIPT;
     if (can_run_remotely(user, pid, kind, exec.name) && should_query_agent(exec.name) &&

@@ -1,5 +1,5 @@
 /*
- * Part of krg-exec-watch: subscribes to fanotify permission events for every execve from this node's mounts.
+ * Part of krg-exec-watch: subscribes to fanotify permission events for execve calls on this node's mounts.
  * Marks are placed on mounts rather than file systems, because other mount namespaces share the file systems.
  */
 #include "exec-watch/exec-watch.h"

@@ -33,9 +33,9 @@ struct hello {
 #define RESEND_BIT (1ULL << 63)
 
 /*
- * In a request that may change a file, the remote end replaces the PID with the root PID of the requesting
- * process tree (the processes that migrated together). All other requests carry NO_TREE, as do those of krg's
- * own helpers. UNKNOWN_TREE means that the tree could not be determined.
+ * In a request that may change a file (other than its extended attributes), the remote end replaces the PID
+ * with the root PID of the requesting process tree (the processes that migrated together). All other requests
+ * carry NO_TREE, as do those of krg's own helpers. UNKNOWN_TREE means that the tree could not be determined.
  */
 enum { NO_TREE = 0, UNKNOWN_TREE = INT32_MAX };
 

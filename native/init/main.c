@@ -101,7 +101,7 @@ static const char *CURSOR_FILE = "/proc/sys/kernel/ns_last_pid";
 static const int TICK_MS = 1000;
 /*
  * The longest interval between cursor checks while other processes exist, because a burst of forks can start
- * at any time. At 160 PIDs per millisecond, the reserved half of the range lasts this long.
+ * at any time. At 160 PIDs per millisecond, the reserved half of a range of 32,000 PIDs lasts this long.
  */
 static const int BUSY_POLL_INTERVAL_MS = 100;
 static const int MIN_POLL_INTERVAL_MS = 5;
@@ -159,7 +159,7 @@ static void raise_pid_max(long pid_max) {
     die(EXIT_REFUSED, "cannot set pid_max to %ld: %s", pid_max, strerror(saved_errno));
 }
 
-/* kill(-1, 0) addresses every process except PID 1. */
+/* kill(-1, 0) addresses every process except PID 1, so ESRCH means that no other process exists. */
 static bool is_only_process(void) {
     return kill(-1, 0) != 0 && errno == ESRCH;
 }
@@ -234,8 +234,8 @@ static void reap_all(struct init *init) {
 }
 
 /*
- * Returns when to restart the command, or LONG_MAX for never. The command restarts as soon as it exits, but
- * at most once per second.
+ * Returns when to restart the command, or LONG_MAX for never. With --respawn, the command restarts as soon as
+ * it exits, but at most once per second.
  */
 static long respawn_ms(const struct init *init) {
     return init->options.respawn && init->child == 0 ? init->started_ms + TICK_MS : LONG_MAX;

@@ -3,7 +3,7 @@
  * process has migrated away, so that the deputy (a relay) keeps the PID, the parent and the descriptors of
  * the original process.
  *
- * Either the execve succeeds, or the process is rolled back to its previous state and stays frozen. In both
+ * Either the execve succeeds, or the process is rolled back and stays frozen. In both
  * cases, the original program executes no instruction of its own.
  *
  *   krg-inject --pid PID --procs CGROUP_PROCS [--stay CGROUP_PROCS] [--holder CGROUP_PROCS]
@@ -92,7 +92,7 @@ struct injection {
     int memory;
     struct payload payload;
     char cgroups[8192]; /* the original contents of /proc/PID/cgroup */
-    pid_t holder;       /* the memory holder; 0: not requested or not yet created */
+    pid_t holder;       /* the memory holder; 0: not requested or not yet created; -1: failed */
     bool left_frozen_cgroup;
     bool leader_lost; /* control of the main thread was lost, so its memory must not be changed */
     bool stop_pending;
@@ -208,8 +208,9 @@ static void return_to_cgroups(const struct injection *injection) {
 }
 
 /*
- * Restores the original state of the process. All threads are stopped under ptrace when the process returns
- * to the frozen cgroup, so the threads are frozen as soon as they are detached.
+ * Restores the memory, threads, descriptor flags and cgroups of the process, but does not undo
+ * clear_exit_futexes(). All threads are stopped under ptrace when the process returns to the frozen cgroup,
+ * so the threads are frozen as soon as they are detached.
  */
 static void roll_back(struct injection *injection) {
     kill_memory_holder(injection->holder);

@@ -24,9 +24,10 @@ enum packet_type {
 };
 
 /*
- * Holds the other ends of the standard streams of `child` until the child exits, and serves clients on
- * `listener`, which is bound to `path`. In `ends`, a terminal's master appears once for each stream that uses
- * the terminal, and -1 means no stream. Defined in stream-holder.c.
+ * Holds the other ends of the standard streams of `child` until the child has exited and its output was
+ * collected or has expired. Serves clients on `listener`, which is bound to `path`. In `ends`, a terminal's
+ * master appears once for each stream that uses the terminal, and -1 means no stream. Defined in
+ * stream-holder.c.
  */
 _Noreturn void hold_streams(int listener, const char *path, const int ends[STREAM_COUNT], pid_t child);
 

@@ -17,7 +17,7 @@ enum { RETRY_INTERVAL_MS = 1000, MAX_RETRY_INTERVAL_MS = 60000 };
 
 /*
  * Retries until an agent accepts the request or the command exits. A refusal is retried with exponential
- * backoff, because the user may only have too many connections at the moment.
+ * backoff, because the cause may be temporary, such as too many connections from the user.
  */
 _Noreturn static void retry_registration(int pidfd, const char *request) {
     static struct agent_client client;

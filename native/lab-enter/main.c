@@ -130,8 +130,8 @@ static void make_ends(struct ends *ends, bool forced) {
     if (terminal) open_pty(&ends->master, &slave);
     for (int fd = 0; fd <= 2; fd++) {
         /*
-         * A stream that is redirected outside uses a pipe, so that no terminal line discipline alters the
-         * data.
+         * Without --tty, a stream that is not a terminal outside the node uses a pipe, so that no terminal
+         * line discipline alters the data.
          */
         ends->on_pty[fd] = terminal && (forced || isatty(fd));
         ends->inner[fd] = slave;

@@ -27,8 +27,8 @@ void agent_prepare(struct agent *agent) {
             errno == EADDRINUSE ? "another instance is already running" : strerror(errno));
     daemonize(agent->listener);
     /*
-     * poll(2) accepts at most RLIMIT_NOFILE entries, and each process that the migrated program forks needs a
-     * descriptor.
+     * Raise the limit, because poll(2) accepts at most RLIMIT_NOFILE entries, and krg-pages needs a
+     * descriptor for each process that a migrated program forks.
      */
     raise_descriptor_limit();
     signal(SIGPIPE, SIG_IGN);

@@ -100,8 +100,8 @@ static void check_child(pid_t pid) {
 }
 
 /*
- * A terminal sends its signals to the whole process group, so a child in the proxy's group already has the
- * signal.
+ * A terminal sends its signals (SI_KERNEL) to the whole process group, so a child in the proxy's group
+ * already has the signal.
  */
 static bool child_already_received(const siginfo_t *signal_info, pid_t pid) {
     return signal_info->si_code == SI_KERNEL && getpgid(pid) == getpgrp();

@@ -15,7 +15,7 @@ int error_fd = 2;
 static void print_message(const char *format, va_list arguments) {
     char message[1024];
     vsnprintf(message, sizeof message, format, arguments);
-    /* Use a single write, so that lines from several processes do not interleave. */
+    /* Print the line with one call, to limit interleaving with the output of other processes. */
     dprintf(error_fd, "%s: %s\n", program_name, message);
 }
 

@@ -14,8 +14,8 @@
 
 static const size_t INPUT_MIN_BYTES = 4096;
 /*
- * Enough for two full DATA frames. Only a START or STATE frame needs a larger buffer, which is shrunk again
- * afterwards.
+ * The input buffer grows beyond this size only to hold a larger frame, such as START or STATE, and is shrunk
+ * again afterwards.
  */
 static const size_t INPUT_RETAINED_BYTES = 131072;
 /* A frame is assembled from the header and two payload pieces, head and tail. */

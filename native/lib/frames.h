@@ -94,7 +94,7 @@ static inline unsigned char *write_u64(unsigned char *at, uint64_t value) {
 }
 
 /*
- * A frame is a u32 length, a u8 type and a payload. The types are described in
+ * A frame is a u32 length (of the rest of the frame), a u8 type and a payload. The types are described in
  * docs/reference/native-protocol.md, and must match agent/platform/native/frames.ts.
  */
 

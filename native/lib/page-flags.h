@@ -1,6 +1,6 @@
 /*
  * Definitions for the PAGEMAP_SCAN ioctl and for /proc/PID/pagemap, which report the state of a process's
- * pages. The ioctl definitions follow linux/fs.h of Linux 6.7, because older headers lack them.
+ * pages. The ioctl definitions are copied from linux/fs.h, because headers older than Linux 6.7 lack them.
  */
 #pragma once
 #include <stdint.h>

@@ -38,7 +38,7 @@ bool switch_credentials(const struct user *user, uint64_t capabilities);
 bool keep_capabilities(uint64_t capabilities);
 
 /*
- * Installs a seccomp filter that denies exec, access to other processes, and a few other risky system calls.
- * socket(2) and connect(2) are denied too, unless `allow_connect` is set. Returns false with errno.
+ * Installs a seccomp filter that denies exec, the inspection of other processes, and a few other risky system
+ * calls. socket(2) and connect(2) are denied too, unless `allow_connect` is set. Returns false with errno.
  */
 bool restrict_syscalls(bool allow_connect);

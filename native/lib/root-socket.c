@@ -1,6 +1,6 @@
 /*
- * Abstract Unix sockets that accept only root. The agent (krgd) controls krg's C daemons through these
- * sockets.
+ * Abstract Unix sockets, with optional checks that the other end is root. The agent (krgd) controls krg's C
+ * daemons through these sockets.
  */
 #include "lib/root-socket.h"
 

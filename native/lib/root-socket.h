@@ -1,14 +1,13 @@
 /*
- * Abstract Unix sockets that accept only root. The agent (krgd) controls krg's C daemons through these
- * sockets.
+ * Abstract Unix sockets, with optional checks that the other end is root. The agent (krgd) controls krg's C
+ * daemons through these sockets.
  */
 #pragma once
 #include <stdbool.h>
 
 /*
- * Listens on the abstract address in KRG_ADDRESS. Only the agent knows the address beforehand, so no other
- * user can bind it first. Waits briefly if an exiting predecessor still holds the address. Returns the
- * descriptor, or -1 with errno.
+ * Listens on the abstract address in KRG_ADDRESS. Waits briefly if an exiting predecessor still holds the
+ * address. Returns the descriptor, or -1 with errno.
  */
 int listen_at_env_address(void);
 

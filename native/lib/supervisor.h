@@ -9,7 +9,8 @@
 
 /*
  * Turns the caller into the supervisor, and returns only in the workers. Returns true in a worker that
- * replaces an earlier worker. The supervisor exits when a worker exits normally.
+ * replaces an earlier worker. The supervisor exits when a worker exits, unless the worker called
+ * reset_worker().
  */
 bool supervise_worker(void);
 

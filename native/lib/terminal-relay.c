@@ -194,8 +194,8 @@ static bool received_termination_signal(struct terminal_relay *relay) {
 }
 
 /*
- * Called when the command has exited. Closes the input streams, and limits each output stream to the data
- * that is already buffered in its pipe or pty.
+ * Called when the command has exited. Closes the input streams, limits each output pipe to the data that is
+ * already buffered, and limits a pty to PTY_MAX_TRAILING_BYTES.
  */
 static void limit_streams(struct terminal_relay *relay) {
     for (int i = 0; i < relay->stream_count; i++) {

@@ -40,7 +40,10 @@ struct terminal_relay {
 /* Adds a stream. Both ends must already be prepared with fdio_open() or fdio_adopt(). */
 struct stream *add_stream(struct terminal_relay *relay, const struct fdio *from, const struct fdio *to);
 
-/* Relays until the command has exited and its output is delivered. Returns the command's wait status. */
+/*
+ * Relays until the command has exited and its output is delivered. After the exit, a termination signal cuts
+ * the delivery short. Returns the command's wait status.
+ */
 int run_relay(struct terminal_relay *relay);
 
 /*

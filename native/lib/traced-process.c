@@ -27,7 +27,10 @@
 static const long TRACE_OPTIONS = PTRACE_O_TRACEEXEC | PTRACE_O_TRACESYSGOOD;
 static const uint64_t ALL_SIGNALS = ~0ULL;
 static const unsigned long CODE_SEGMENT_64 = 0x33;
-/* The deputy makes about fifty system calls before it listens, and each call causes two ptrace stops. */
+/*
+ * A generous limit on the ptrace stops in run_until_ppoll(). The deputy makes about fifty system calls before
+ * it listens, and each call causes two stops.
+ */
 static const int MAX_STARTUP_CALLS = 1000;
 
 static long trace(int request, pid_t tid, unsigned long address, const void *data) {

@@ -29,10 +29,11 @@
 #endif
 
 /*
- * The capabilities that an unprivileged CRIU keeps. Assume that the user can obtain every capability in this
- * list: restored threads drop them one by one, and the user can write to the memory of all threads as soon as
- * the first thread has done so. Never add a lasting capability that gives access to other users' resources,
- * such as CAP_SETPCAP. Root performs the steps that need more, before and after the restore.
+ * The capabilities that an unprivileged CRIU keeps. Assume that the user can obtain every capability that
+ * lasts until the restore: the restored threads drop their capabilities one after another, and the user can
+ * write to the memory of all threads as soon as the first thread has done so. Never add a lasting capability
+ * that gives access to other users' resources, such as CAP_SETPCAP. Root performs the steps that need more,
+ * before and after the restore.
  */
 static const int CRIU_CAPABILITIES[] = {
     CAP_CHECKPOINT_RESTORE, /* to set PIDs and /proc/PID/exe */

@@ -1,7 +1,7 @@
 /*
  * Switches a root process to the user of a migrating program, keeping only the few Linux capabilities that
- * CRIU needs to dump or restore that program. None of these capabilities gives access to files that the user
- * may not open.
+ * CRIU needs to dump or restore that program. Apart from the capabilities that CRIU drops right after
+ * entering a sandbox, none gives access to files that the user may not open.
  */
 #pragma once
 #include <stdbool.h>
@@ -51,7 +51,7 @@ struct criu_context {
     const char *images_dir; /* the images directory, which the user cannot reach by path */
     /*
      * The offsets of the program's clocks from the kernel's clocks, as "MONOTONIC:BOOTTIME" in microseconds;
-     * NULL for no offsets.
+     * NULL for no offsets. This field and `seccomp_filter` are ignored if `user` is NULL.
      */
     const char *clock_offsets;
     /* Install krgrun's filter (lib/seccomp-filter.h), which an unprivileged CRIU cannot restore. */
@@ -61,6 +61,6 @@ struct criu_context {
 
 /*
  * Applies `criu` to the calling process, which is about to execute CRIU. Returns NULL on success, or a
- * description of the failed step with errno set.
+ * description of the failed step, with errno set if a system call failed.
  */
 const char *enter_criu_context(const struct criu_context *criu);

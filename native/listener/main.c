@@ -137,8 +137,8 @@ static void handle_connect_request(int channel, const char *text) {
 
 /*
  * Reads lines from the agent. A JSON string is an address to connect to; the agent sends the next address
- * only after the previous reply. Any other line acknowledges a passed connection, whether or not the agent
- * could accept the connection.
+ * only after the previous reply. Any other line is an acknowledgment of a passed connection, whether or not
+ * the agent could accept the connection. A line of either kind clears `awaits_ack`.
  */
 static void read_agent_messages(struct listener *listener) {
     char buffer[4096], *rest = buffer, *line;

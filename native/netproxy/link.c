@@ -115,7 +115,7 @@ enum tls_result link_handshake(struct link *link) {
 
 bool link_transfer(struct link *link, bool is_ready, message_handler *handle) {
     if (link->fd < 0) return false;
-    /* not allocated for unauthenticated clients */
+    /* Allocate the buffer only now, after the handshake, so that unauthenticated clients get none. */
     if (link->input == NULL) link->input = malloc(INPUT_BYTES);
     if (link->input == NULL) kill_self();
     bool ok = !is_ready || receive(link, handle);

@@ -83,7 +83,7 @@ struct endpoints {
  *
  * In a local address, `number` is the inode of the remote endpoint's socket. In a remote address, `number` is
  * the inode that the connection had on the previous node, and `tree_pid` is the root PID of the process tree
- * that brought the connection along. Both are 0 for a new connection.
+ * that brought the connection along. In the remote address of a new connection, both are 0.
  */
 static inline struct address service_address(uint32_t tree_pid, uint32_t number) {
     struct address address = {.family = FAMILY_UNIX};

@@ -1,7 +1,7 @@
 /*
  * krg-notify: forwards the agent's sd_notify(3) messages to systemd, because Node.js has no Unix datagram
- * sockets. Each line on standard input is one message, with tabs between the assignments. The program exits
- * only at end of input, so the last message of an agent that has exited is still delivered.
+ * sockets. Each line on standard input is one message, with tabs between the assignments. The program reads
+ * until end of input, so the last message of an agent that has exited is still delivered.
  */
 #include "lib/errors.h"
 

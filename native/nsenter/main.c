@@ -1,6 +1,6 @@
 /*
  * krg-nsenter PID COMMAND [ARGS...]: runs a command in the PID and mount namespaces of a process, and
- * terminates with the command's exit code or signal. nsenter(1) does the same but takes ten times as long,
+ * terminates with the command's exit code or signal. nsenter(1) does the same but starts more slowly,
  * because it loads libraries and locales first, and every remote launch and migration would wait for that.
  */
 #include "lib/errors.h"

@@ -90,7 +90,10 @@ void spaces_release(struct spaces *spaces) {
 
 /* ---- userfaultfd events: page faults, and changes that the process makes to its mappings ---- */
 
-/* An address at the very end of user space that is never registered with a userfaultfd. */
+/*
+ * An address at the very end of user space that is never registered with a userfaultfd, so the probe in
+ * space_check_alive() changes no memory.
+ */
 static const uint64_t PROBE_ADDRESS = 0x7fffffffe000;
 
 enum { UFFD_BATCH = 32 };
@@ -161,8 +164,8 @@ void space_read_events(struct spaces *spaces, struct space *space) {
 /* ---- installing pages ---- */
 
 /*
- * A process that changes its mappings blocks UFFDIO_COPY until its system call returns. No such call takes
- * this long.
+ * While a process changes its mappings, UFFDIO_COPY fails with EAGAIN and is retried. This much time without
+ * progress is a fatal error.
  */
 static const long long FILL_TIMEOUT_MS = 30000;
 

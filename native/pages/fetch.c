@@ -44,7 +44,7 @@ static bool handle_message(void *context, const struct message *message, const u
         return true;
     case MESSAGE_END_IMAGES:
         store_end(&fetch->store, message);
-        if (fetch->store.quota_bytes != 0) /* with a quota, the images are not restored; no memory follows */
+        if (fetch->store.quota_bytes != 0) /* with a quota, the images are only stored; no memory follows */
             fetch->fill_allowed = fetch->ranges_known = true;
         fetch_handle_frame(fetch, &(struct frame){.type = FRAME_IMAGES_RECEIVED});
         return true;
@@ -160,7 +160,7 @@ static const struct pollfd *wait_for_events(struct fetch *fetch) {
              : has_pending_faults(fetch) ? 1
                                          : 500) < 0 &&
         errno != EINTR)
-        poll(NULL, 0, POLL_ERROR_DELAY_MS); /* more entries than RLIMIT_NOFILE: avoid spinning */
+        poll(NULL, 0, POLL_ERROR_DELAY_MS); /* avoid spinning on a lasting error, such as too many entries */
     return pollfds;
 }
 

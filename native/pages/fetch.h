@@ -35,7 +35,7 @@ struct fetch {
         urgent_history[MAX_URGENT_HISTORY]; /* recently faulted pages, requested again after a reconnection */
     unsigned urgent_count;
     bool ranges_known;                     /* the agent has listed all expected ranges */
-    bool fill_allowed;                     /* the restore is done, so pages may be installed */
+    bool fill_allowed;                     /* the background transfer of all missing pages may start */
     bool urgent_resent;                    /* urgent_history was sent on this connection */
     bool missing_requested;                /* missing ranges were requested on this connection */
     uint64_t installed_bytes, acked_bytes; /* chunk bytes installed and acknowledged on this connection */
@@ -45,7 +45,7 @@ struct fetch {
     long long deadline_ms, progress_ms, check_ms;
 };
 
-/* Runs until the agent sends FRAME_SHUTDOWN. */
+/* Runs until the agent sends FRAME_SHUTDOWN, a fatal error occurs, or a wait for the agent times out. */
 _Noreturn void fetch_run(void);
 
 /* Handles one frame from the agent. `context` is the struct fetch. */

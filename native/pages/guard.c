@@ -1,8 +1,8 @@
 /*
  * The guard of `krg-pages fetch`, on the target node of a migration. The guard is a parent process that
- * shares the descriptor table of the worker, and so keeps the userfaultfds open if the worker dies. Closing a
- * userfaultfd would make missing pages read as zeros. If pages are still missing, the guard therefore kills
- * the guest (the restored process tree) before exiting.
+ * shares the descriptor table of the worker (the child that does the fetching), and so keeps the userfaultfds
+ * open if the worker dies. Closing a userfaultfd would make missing pages read as zeros. If pages are still
+ * missing, the guard therefore kills the guest (the restored process tree) before exiting.
  */
 #include "pages/guard.h"
 
@@ -51,7 +51,7 @@ static void kill_guest(const struct guard *guard) {
 }
 
 static void disable_oom_kill(void) {
-    /* Root may lack the permission. The OOM killer then treats this process like any other. */
+    /* A failure is ignored: even root may lack the permission. */
     if (write_text("/proc/self/oom_score_adj", "-1000") != 0) return;
 }
 

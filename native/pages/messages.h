@@ -24,8 +24,8 @@ enum message_type {
     MESSAGE_CHUNK = 7,
     MESSAGE_GAP = 8,      /* serve: `length` bytes at `address` have no contents */
     MESSAGE_COMPLETE = 9, /* fetch: no page is missing; `index` is 1 if all processes have exited, else 0 */
-    MESSAGE_PING = 10,
-    MESSAGE_ACK = 11, /* fetch: `length` bytes of chunks were installed on this connection */
+    MESSAGE_PING = 10,    /* either side: keepalive */
+    MESSAGE_ACK = 11,     /* fetch: `length` bytes of chunks were installed on this connection */
 };
 
 enum { PROTOCOL_VERSION = 1, TOKEN_BYTES = 32, MAX_PAYLOAD_BYTES = (1 << 16) + 512, MAX_NAME_BYTES = 128 };

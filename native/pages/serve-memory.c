@@ -337,9 +337,9 @@ static int queue_pages(struct source *source, struct link *link, struct memory *
 }
 
 /*
- * Queues the next page for which a thread is waiting. A page that is no longer in `requested` has already
- * been sent, and is skipped. Until the target has requested its missing ranges, only the faulted page itself
- * may be sent.
+ * Queues a chunk that starts at the next page for which a thread is waiting. Until the target has requested
+ * its missing ranges, the chunk is only the faulted page. Afterwards, a page that is no longer in `requested`
+ * has already been sent, and is skipped.
  */
 static int fill_urgent(struct source *source, struct link *link) {
     while (has_urgent_work(source)) {

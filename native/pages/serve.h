@@ -10,7 +10,7 @@
 #include <poll.h>
 #include <stdbool.h>
 
-/* Runs until the agent sends FRAME_SHUTDOWN. */
+/* Runs until the agent sends FRAME_SHUTDOWN, a fatal error occurs, or a wait for the agent times out. */
 _Noreturn void serve_run(void);
 
 /* State of the connection attempts to the target: TCP connect, TLS handshake, and retries until shutdown. */

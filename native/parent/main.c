@@ -24,7 +24,8 @@ int main(int argc, char **argv) {
         die(errno == ENOENT ? 127 : 126, "cannot execute %s: %m", argv[1]);
     }
     /*
-     * Close this process's copies of the streams, so that the other ends notice when the command closes them.
+     * Close this process's copies of the standard streams, except terminals, so that the other ends notice
+     * when the command closes the streams.
      */
     for (int fd = 0; fd <= 2; fd++)
         if (!isatty(fd)) close(fd);

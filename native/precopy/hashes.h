@@ -26,7 +26,7 @@ void hashes_read(struct hashes *hashes, int dir_fd, int dir_number, uint32_t pid
 
 /*
  * Hashes a page with NH from UMAC (Black et al., 1999). For anyone who does not know the key, two different
- * pages collide with a probability of 2^-64.
+ * pages collide with a probability of at most 2^-64.
  */
 struct hash hash_page(const struct hashes *hashes, const void *page);
 

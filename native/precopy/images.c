@@ -30,7 +30,7 @@ static bool read_merged(const struct tracked_process *process, int dir_fd, const
     bool ok = pagemap_read(&dumped, dir_fd, name);
     merged->pages_id = dumped.pages_id;
     ranges_copy(precopied, &process->precopied);
-    for (size_t i = 0; i < dumped.count; i++) /* without krg-skip.so, CRIU has dumped these pages itself */
+    for (size_t i = 0; i < dumped.count; i++) /* prefer CRIU's copy of a page that CRIU dumped anyway */
         ranges_remove(precopied, dumped.entries[i].start, dumped.entries[i].end);
     for (size_t i = 0; ok && i <= dumped.count; i++) {
         uint64_t limit = i < dumped.count ? dumped.entries[i].start : UINT64_MAX;

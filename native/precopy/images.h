@@ -13,7 +13,7 @@ bool images_link_parent(const struct tracked_process *process, int dir_fd);
 
 /*
  * Copies the pre-copied pages into CRIU's images, except the pages that the parent images hold (the previous
- * checkpoint, or a kept first round). Adds the size of those pages to `*parent_bytes`. Returns false on
- * error, with the reason in failure().
+ * checkpoint, or a kept first round). Adds the size of the pages left to the parent to `*parent_bytes`.
+ * Returns false on error, with the reason in failure().
  */
 bool images_merge(const struct tracked_process *process, int dir_fd, uint64_t *parent_bytes);

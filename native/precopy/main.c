@@ -29,7 +29,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { MIN_SEPARATE_BASE_BYTES = 16 << 20 }; /* a smaller round is cheap to write twice */
+enum { MIN_SEPARATE_BASE_BYTES = 16 << 20 }; /* merge_rounds() does not keep a smaller first round */
 static int dir_fd;
 static const char *skip_file;
 static struct tracked_process *processes;
@@ -49,9 +49,9 @@ static bool drop_if_exited(int index) {
 
 /*
  * Command "process PID OUTER_PID TID ASLEEP_MS": adds a process that will be dumped. PID is its PID in the
- * images, and OUTER_PID is its PID in our namespace. TID is the thread that is borrowed to set up write
- * tracking, or 0 if tracking is not worthwhile. ASLEEP_MS is how long that thread has been in its current
- * system call.
+ * images, and OUTER_PID is its PID in krg-precopy's namespace. TID is the thread that is borrowed to set up
+ * write tracking, or 0 if tracking is not worthwhile. ASLEEP_MS is how long that thread has been in its
+ * current system call.
  */
 static bool add_process(const char *args) {
     unsigned pid;

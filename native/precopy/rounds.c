@@ -139,8 +139,8 @@ static bool write_sparse(const struct round *round, const char *pages, size_t si
 }
 
 /*
- * Ranges that one process_vm_readv(2) call reads. Reading a single page costs as much as reading a hundred
- * together.
+ * Ranges that one process_vm_readv(2) call reads. One call for many ranges is much cheaper than one call for
+ * each range.
  */
 struct batch {
     struct iovec pieces[PIECES];
@@ -303,7 +303,7 @@ bool round_copy(struct tracked_process *process, int dir_fd, int number) {
 
 /*
  * Returns the address at which the next LOCKED_PAGES copied pages after `start` end, or UINT64_MAX if fewer
- * remain. Only copied pages can be write-protected.
+ * remain. The other pages do not count, because only copied pages have write protection to remove.
  */
 static uint64_t batch_end(const struct ranges *copied, uint64_t start) {
     uint64_t left = LOCKED_PAGES * KRG_PAGE_BYTES;

@@ -15,10 +15,10 @@
 bool skipped_snapshot_smaps(struct tracked_process *process, const char *file);
 
 /*
- * Writes the ranges to hide from CRIU to `to`, and deletes the smaps copy if the mappings have changed since.
- * The process must be frozen.
+ * Writes the ranges to hide from CRIU to `to`, and deletes the smaps copy if the mappings have changed since
+ * the copy was made. The process must be frozen.
  *
- * With `wipe_on_fork`, also hides MADV_WIPEONFORK memory, which only one copy of a process may have. That
- * memory is empty after a restore. Returns false on error, with the reason in failure().
+ * With `wipe_on_fork`, also hides MADV_WIPEONFORK memory, so that this memory is empty after a restore, as
+ * after a fork. Returns false on error, with the reason in failure().
  */
 bool skipped_write(struct tracked_process *process, const char *file, FILE *to, bool wipe_on_fork);

@@ -1,6 +1,7 @@
 /*
  * krg-ctty.so is preloaded into `criu restore` by the shim (the parent of a migrated process on the remote
- * node). This file restores controlling terminals.
+ * node). This file restores controlling terminals. Its wrappers of open and ioctl also call the workarounds
+ * for an unprivileged CRIU (unprivileged.h).
  *
  * A process inherits its controlling terminal only at fork, but CRIU gives the terminal to a session leader
  * after all of the leader's children exist. This library therefore makes the leader acquire the terminal
@@ -60,7 +61,7 @@ static long leader_terminal_index(long leader) {
     do {
         long pid = parse_decimal(&at);
         long index = skip_separator(&at, ':') ? parse_decimal(&at) : -1;
-        if (pid == leader) return index; /* both are -1 if the variable is unset */
+        if (pid == leader) return index;
     } while (skip_separator(&at, ','));
     return -1;
 }
@@ -118,7 +119,7 @@ static bool is_ptmx(const char *path) {
 }
 
 /*
- * Returns the holder's descriptor for this process's next pty master, or -1 if none remains. KRG_MASTERS has
+ * Returns the shim's descriptor for this process's next pty master, or -1 if none remains. KRG_MASTERS has
  * the form "HOLDER;PID:FD,PID:FD...", ordered by pty index. Sets `*holder` to the PID of the shim, which
  * holds the masters.
  */
@@ -139,7 +140,7 @@ static long next_master(long *holder) {
 }
 
 /*
- * Duplicates the holder's open pty master, and applies the flags with which CRIU tried to open ptmx. Returns
+ * Duplicates the shim's open pty master, and applies the flags with which CRIU tried to open ptmx. Returns
  * a descriptor or -errno.
  */
 static long copy_master(long holder, long holder_fd, int flags) {

@@ -225,7 +225,7 @@ long ptrace(long request, ...) {
         result = preload_syscall(SYS_ptrace, request, a[0], a[1], a[2] & ~SUSPEND_SECCOMP);
     if (result == -EACCES && request == GET_FILTER)
         result = fake_allow_filter(a[1], (struct sock_filter *)a[2]);
-    /* as on a kernel that lacks this request */
+    /* report EIO, like a kernel that lacks this request */
     if (result == -EACCES && request == GET_FILTER_FLAGS) result = -EIO;
     return preload_set_errno(result);
 }

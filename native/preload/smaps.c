@@ -42,7 +42,7 @@ static bool smaps_copy_path(int dir_fd, char *copy) {
                                              sizeof link, 0),
          name = size;
     if (file == NULL || size <= 0 || preload_getenv("KRG_SANDBOX=") != NULL)
-        return false; /* in a sandbox (the home node's files), the user controls the paths */
+        return false; /* in a sandbox, the path leads to the home node's files, which the user controls */
     while (name > 0 && link[name - 1] >= '0' && link[name - 1] <= '9') name--;
     for (; file[length] != '\0' && length < MAX_PATH - sizeof link; length++) copy[length] = file[length];
     for (copy[length++] = '.'; name < size; name++) copy[length++] = link[name];

@@ -32,8 +32,8 @@ static const int NICE_OFFSET = 20;
 static int helper_fd = -1; /* socket to the helper; -1: not started */
 static char script[4096];  /* path of the helper's script */
 /*
- * The process that was reniced last. The cluster's /proc lags by 200 ms, and htop accepts a change only if it
- * can read the new value immediately.
+ * The process that was reniced last, for which getpriority() returns the remembered value. The cluster's
+ * /proc lags behind, and htop accepts a change only if it can read the new value immediately.
  */
 static id_t reniced_pid;
 static int reniced_priority; /* new nice value of reniced_pid */

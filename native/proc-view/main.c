@@ -1,8 +1,8 @@
 /*
  * krg-proc-view, installed as krgps, krgtop, krgpstree and krgpgrep: runs the distribution's ps, top, pstree
  * or pgrep with the cluster-wide /proc mounted over the node's /proc. The data is a "view" from the local
- * agent (krgd). top gets a live FUSE mount, and the other tools get a tmpfs snapshot. See
- * docs/design/pids-and-proc.md.
+ * agent (krgd). top gets a live FUSE mount, and the other tools get a tmpfs snapshot. Where possible, krgps
+ * uses the agent's built-in listing instead of ps. See docs/design/pids-and-proc.md.
  *
  * Written in C, because starting Node.js takes as long as two complete runs of ps with 300 processes
  * (bench/measures/proc.ts).

@@ -48,7 +48,8 @@ struct needs {
 
 /*
  * Returns whether krgps should use its built-in listing instead of ps: either the listing supports all given
- * options and columns, or some column exists only in krg.
+ * options and columns, or some column exists only in krg. A request for all processes (-e) that names no
+ * columns goes to ps.
  */
 bool uses_builtin_format(char **arguments);
 

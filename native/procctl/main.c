@@ -116,8 +116,8 @@ static void become_user(const char *user, const char *group) {
 }
 
 /*
- * Signals one process with `sender` as si_pid. The kernel allows setting the sender only for signals in the
- * style of sigqueue(3), and never for a process group.
+ * Signals one process with `sender` as si_pid, or with plain kill(2) if `sender` is 0. The kernel allows
+ * setting the sender only for signals in the style of sigqueue(3), and never for a process group.
  */
 static int signal_process(pid_t pid, int signal_number, pid_t sender) {
     siginfo_t info;

@@ -67,8 +67,7 @@ static const struct view_row *row_of(struct node node) {
 
 /*
  * Returns the part of the row that holds an optional file's contents, and first fetches a view with that part
- * if necessary. Returns NULL if the process lacks the file. The file's owner and mode also depend on whether
- * the part is present.
+ * if necessary. Returns NULL if the process lacks the file.
  */
 static const struct slice *part_of(struct node node) {
     unsigned part = PART_FILES + node.kind - NODE_FILE;
@@ -306,7 +305,7 @@ static bool next_descriptor(struct node directory, uint64_t *cookie, char *name,
 
 /*
  * Lists every possible file name. Whether a file exists for this particular process is checked when the file
- * is opened.
+ * is looked up.
  */
 static bool next_file(struct node directory, uint64_t *cookie, char *name, size_t size, struct node *found) {
     static const struct {

@@ -73,8 +73,8 @@ static void handle_init(int device, const struct fuse_in_header *request, const 
 }
 
 /*
- * Sets the file's size, and uses the time of the view as the mtime. A changed mtime makes the kernel drop its
- * cached contents (FUSE_AUTO_INVAL_DATA).
+ * Sets the file's size, and the times: the time of the view for a file of a process, otherwise the current
+ * time. A changed mtime makes the kernel drop its cached contents (FUSE_AUTO_INVAL_DATA).
  */
 static int fill_size_and_times(struct node node, struct fuse_attr *attributes) {
     struct timespec time = live_time();
@@ -106,7 +106,7 @@ static void handle_lookup(int device, const struct fuse_in_header *request, cons
     if (error == 0) error = fill_entry(found, &entry);
     if (error == ENOENT && decode_node(request->nodeid).pid != 0) {
         /*
-         * A process has the same entries throughout its life, so let the kernel cache the negative lookup.
+         * The entries below a process rarely change, so let the kernel cache the negative lookup briefly.
          * pstree, for example, looks for eight files under the missing `ns` directory.
          */
         memset(&entry, 0, sizeof entry);

@@ -57,7 +57,7 @@ int find_entry(struct node directory, const char *name, struct node *found);
 /* Fills in the attributes, except for the size and times. Returns 0 or an errno. */
 int describe_node(struct node node, struct fuse_attr *attributes);
 
-/* Gets a file's contents. `*text` points into `buffer` or into the view. Returns 0 or an errno. */
+/* Gets a file's contents. `*text` points into `buffer`, the view or a constant. Returns 0 or an errno. */
 int read_node(struct node node, char *buffer, size_t size, const char **text, size_t *length);
 
 /* Gets a link's target, checking access for the reader `uid`. Returns 0 or an errno. */
@@ -84,8 +84,8 @@ enum { KIND_THREADS = PART_COUNT, KIND_MACHINE, KIND_COUNT };
 const struct view *live_view(long max_age_ms);
 
 /*
- * Returns a view that includes the optional data `kind`. Later refreshes keep including that kind for a
- * while.
+ * Returns a view that includes the optional data `kind`, unless the agent does not respond. Later refreshes
+ * keep including that kind for a while.
  */
 const struct view *live_view_with(unsigned kind);
 

@@ -5,7 +5,7 @@
  * - The agent starts a second krg-restart as root and hands over the client's connection.
  *
  * The client passes its standard streams over the connection, and then sends one byte for each signal that it
- * receives. The root process replies with the program's wait statuses.
+ * forwards. The root process replies with the program's wait statuses.
  */
 #include "restart/restart.h"
 
@@ -171,7 +171,7 @@ static bool receive_streams(int caller) {
  */
 static void fork_under_session_leader(void) {
     int terminal = find_terminal_fd();
-    block_all(); /* The user could stop this root process from the terminal, but could not continue it. */
+    block_all(); /* Otherwise the user could stop this root process (Ctrl-Z) but not continue it. */
     bool owns_terminal = terminal >= 0 && ioctl(terminal, TIOCSCTTY, 0) == 0;
     pid_t child = fork();
     if (child > 0) {

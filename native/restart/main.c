@@ -1,8 +1,8 @@
 /*
  * krg-restart: restores a checkpointed program with CRIU, as a child of this process and connected to this
- * process's streams and terminal. Afterwards krg-restart acts as a proxy that forwards signals and exits with
- * the program's status (lib/child-proxy.h). The agent authorizes the restart and supplies the arguments;
- * struct plan describes them.
+ * process's streams and terminal. Afterwards krg-restart acts as a proxy that forwards signals and passes on
+ * the program's exit status (lib/child-proxy.h, caller.c). The agent authorizes the restart and supplies the
+ * arguments; struct plan describes them.
  *
  *   krg-restart ask PID VERSION
  *   krg-restart [caller=FD from=PATH] pid=N images=DIR [cgroup=PATH] preload=LIBRARY
@@ -381,7 +381,10 @@ static bool drive_criu(int socket, const struct plan *plan) {
     }
 }
 
-/* Extracts the first error message from CRIU's log, without the source location that precedes the message. */
+/*
+ * Extracts the first relevant error message from CRIU's log, without the source location that precedes the
+ * message.
+ */
 static void read_error(const char *images, char text[ERROR_BYTES]) {
     char line[1024];
     snprintf(line, sizeof line, "%s/restore.log", images);
@@ -419,7 +422,7 @@ static void restore(const struct plan *plan) {
     close(socket);
     while (waitpid(criu, NULL, 0) < 0 && errno == EINTR) continue;
     set_pid_max(plan->normal_pid_limit);
-    /* CRIU sets the window size that the program had at the checkpoint. */
+    /* CRIU has set the window size of the checkpoint, so put the terminal's actual size back. */
     if (has_size) ioctl(terminal, TIOCSWINSZ, &size);
     if (!is_running) read_error(plan->images, error);
     remove_images(plan->images);

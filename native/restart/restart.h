@@ -23,9 +23,9 @@ enum { MAX_ROLLBACK_FILES = 192 }; /* 64 files, each with two journals */
 void open_checkpoint_copies(const char *directory, const char *const *texts, int text_count);
 
 /*
- * Restores the files from their copies, with the credentials of this process, and reports each change. No
- * file is restored if any file is locked, or if a file that differs from its copy is writable by other users
- * or was changed after `since_ms` (milliseconds since the Unix epoch).
+ * Restores the files from their copies, with the credentials of this process, and reports each backup that is
+ * made. No file is restored if any file is locked, or if a file that differs from its copy is writable by
+ * other users or was changed after `since_ms` (milliseconds since the Unix epoch).
  */
 void roll_back_overwritten_files(int64_t since_ms);
 

@@ -1,8 +1,8 @@
 /*
  * File rollback for krg-restart. A program that restarts from a checkpoint repeats the reads and writes that
- * followed the checkpoint, so the files that it overwrote must get their old contents back. Either all files
- * are rolled back or none. Other programs may also have written to the files, so the current contents are
- * first saved in a backup next to each file.
+ * followed the checkpoint, so the files that it overwrote must get their old contents back. No file is rolled
+ * back unless all files pass the safety checks. Other programs may also have written to the files, so the
+ * current contents are first saved in a backup next to each file.
  */
 #include "restart/restart.h"
 

@@ -5,7 +5,7 @@
  *
  *   krg-run-as [cgroup=DIR]... directory=DIR [KEY=VALUE]... -- COMMAND [ARGS...]
  *
- * The first cgroup that can be joined is used. The other keys are those of a launch specification
+ * The first cgroup that can be joined is used. The KEY=VALUE pairs are those of a launch specification
  * (lib/launch-spec.h). They are ignored under a rootless agent, which has no other credentials to give.
  */
 #include "lib/cgroup-files.h"

@@ -96,8 +96,8 @@ enum { MAX_IOVECS = 1024 };
 
 /*
  * An interrupted poll continues as restart_syscall with its original arguments, but so do sleeps and futex
- * waits. The second argument tells them apart: a small descriptor count for poll, a pointer for a sleep, and
- * an operation of at least FUTEX_PRIVATE_FLAG (128) for a futex.
+ * waits. The second argument usually tells them apart: a small descriptor count for poll, a pointer for
+ * nanosleep, and an operation of at least FUTEX_PRIVATE_FLAG (128) for a private futex.
  */
 static const uint64_t MAX_RESTARTED_POLL_FDS = 128;
 

@@ -172,7 +172,7 @@ void adopt_guest_files(const struct plan *plan, struct streams *streams) {
 
 enum { STATE_IN_EOF = 1, STATE_IN_READER_CLOSED = 2, STATE_OUT_EOF = 4, STATE_OUT_READER_CLOSED = 8 };
 
-/* The maximum size of a pipe (fs.pipe-max-size). Socket buffers are smaller. */
+/* The default maximum size of a pipe (fs.pipe-max-size). Socket buffers are smaller. */
 static const size_t UNREAD_MAX_BYTES = 1 << 20;
 /*
  * The maximum stream data in one entry of a STATE frame. Two such entries and the signal sequence numbers of

@@ -16,7 +16,7 @@
 #include <sys/types.h>
 
 struct guest_end {
-    int fd;        /* -1 once CRIU has its own copy */
+    int fd;        /* -1 for a closed channel or one of kind file, and once CRIU has its own copy */
     int target_fd; /* the descriptor number in CRIU */
     dev_t device;  /* with `inode`, identifies this end among the guest's descriptors */
     ino_t inode;

@@ -94,8 +94,8 @@ bool is_opened_nonblocking(const struct plan *plan, const struct input_object *o
 }
 
 /*
- * Request size for a program that waits in poll, select or epoll, where the size of the next read is unknown.
- * The shim requests one byte until the program has shown that it reads all available input.
+ * The largest request for a program that waits in poll, select or epoll, where the size of the next read is
+ * unknown. The shim requests one byte until the program has shown that it reads all available input.
  */
 
 enum { MAX_POLL_BYTES = 65536 };
@@ -245,8 +245,8 @@ static size_t current_demand_bytes(struct scan *scan, struct channel_demand *dem
 }
 
 /*
- * An early scan proceeds only if the previous reader is waiting again. That check is cheap, whereas checking
- * for unread input and visiting all threads costs many times more.
+ * If a previous reader is known, an early scan proceeds only if that reader is waiting again. That check is
+ * cheap, whereas checking for unread input and visiting all threads costs many times more.
  */
 static bool should_scan(struct scan *scan) {
     return !scan->early || scan->demands->last_reader.process <= 0 ||

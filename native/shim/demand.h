@@ -63,7 +63,7 @@ struct channel_demand {
     bool by_line; /* a whole line may be read, even if longer than `bytes` */
     struct poll_size polled;
     bool due;         /* not yet sent to the home node */
-    bool nonblocking; /* the guest's descriptor is non-blocking, so no reader is ever seen waiting */
+    bool nonblocking; /* the guest's descriptor is non-blocking, so a reader may never be seen waiting */
     long long nonblocking_checked_us; /* when `nonblocking` was checked; 0: never */
 };
 
@@ -77,7 +77,7 @@ struct demands {
     uint64_t written;        /* total output of the guest, in bytes */
     long long early_scan_us; /* time of an extra scan after guest output; 0: none */
     long long early_interval_us;
-    long long earliest_us; /* no scan before this time, to limit CPU usage */
+    long long earliest_us; /* limits CPU usage: no scan before this time, unless input arrives */
     long long changed_us;  /* when a demand last changed or input last arrived */
 };
 

@@ -3,7 +3,7 @@
  * the sender's PID and user. This code runs in the shim, the guest's parent on the remote node.
  *
  * The kernel lets a process forge the sender only for signals in the style of sigqueue(3). Other signals are
- * therefore sent from a short-lived child that has the sender's PID and real user ID.
+ * therefore sent, where possible, from a short-lived child that has the sender's PID and real user ID.
  */
 #include "shim/guest-signals.h"
 

@@ -33,9 +33,9 @@ pid_t target_group(const struct pty *pty, pid_t group, const struct delivered_si
 
 /*
  * Delivers a process-group signal to the processes that have no deputy because they were forked remotely. The
- * group is the one to which `process` belonged when it started running on this node. Recipients are limited
- * to those that the user of `process` may signal, because that user controls the deputy and could forge the
- * request.
+ * group is the one to which `process` belonged when it started running on this node; for the root,
+ * target_group() decides. Except for signals from terminal keys, recipients are limited to those that the
+ * user of `process` may signal, because that user controls the deputy and could forge the request.
  */
 void signal_group(const struct guest *guest, const struct plan *plan, const struct pty *pty,
                   const struct guest_process *process, const struct delivered_signal *delivered);

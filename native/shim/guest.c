@@ -24,7 +24,7 @@
 static const int RESTORED_STOP_GRACE_MS = 200;
 /*
  * While a deputy is stopped, the shim polls the state of the corresponding process at this interval, because
- * the shim is not notified when the process is continued.
+ * the shim is not notified when a process other than the root is continued.
  */
 static const int STOP_POLL_INTERVAL_MS = 200;
 static const uid_t NOBODY = (uid_t)-1;

@@ -113,7 +113,7 @@ void guest_record_output_ends(struct guest *guest, struct ends *ends, struct str
 
 /*
  * Returns whether all output up to the recorded offsets has been sent, including the EOF of each closed
- * stream.
+ * stream. A channel that no deputy has claimed counts as sent after a grace period.
  */
 bool is_output_sent(const struct guest *guest, const struct streams *streams);
 

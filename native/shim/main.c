@@ -143,8 +143,8 @@ static void send_before_data(struct relay *relay) {
     struct shim *shim = shim_of(relay);
     send_phase(shim);
     /*
-     * A detached guest is killed on this node after it has migrated onward. That death must not be reported
-     * as an exit.
+     * The relay is paused while the guest migrates onward, after which the guest is killed on this node. That
+     * death must not be reported as an exit.
      */
     if (!relay->paused) guest_send_status(&shim->guest, relay);
 }
@@ -166,7 +166,7 @@ static void handle_connection_change(struct relay *relay, bool is_up) {
     struct shim *shim = shim_of(relay);
     bool failure_reported = shim->phase == PHASE_FAILED && shim->phase_sent;
     if (!is_up && failure_reported) exit(0);
-    /* the next agent has no record of this shim */
+    /* An idle shim exits, because the next agent has no record of this shim. */
     if (!is_up && shim->phase == PHASE_IDLE) abort_guest(shim);
     if (shim->phase == PHASE_IDLE) shim->deadline_ms = 0;
     shim->phase_sent = false;

@@ -1,6 +1,6 @@
 /*
  * State and internal interfaces of krg-shim, the parent of one migrated process tree (the guest) on a remote
- * node. Uppercase names in the comments are frames that the shim exchanges with the agent; see
+ * node. Names such as PLAN and START are frames that the shim exchanges with the agent; see
  * docs/reference/native-protocol.md.
  */
 #pragma once
@@ -13,7 +13,7 @@
 #include "streams/relay-loop.h"
 
 enum phase {
-    PHASE_IDLE,      /* waiting for START; CRIU already runs if PLAN has arrived */
+    PHASE_IDLE,      /* waiting for START; for a restore, CRIU already runs if PLAN has arrived */
     PHASE_RESTORING, /* CRIU is restoring the guest */
     PHASE_PAUSED,    /* restored, but the guest has not run */
     PHASE_RELEASED,  /* CRIU may resume the guest but has not finished */

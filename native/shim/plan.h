@@ -1,7 +1,8 @@
 /*
  * The agent's instructions to the shim for restoring or launching a process tree (the guest) on this node.
  * PLAN arrives while the tree still runs on the source node, and START arrives when the CRIU images are
- * complete. A channel is a descriptor that the shim relays to the home node.
+ * complete. A channel is a pipe, socket or terminal that the shim relays to the home node, or a shared file
+ * whose offset the shim reports.
  */
 #pragma once
 #include "lib/frames.h"
@@ -88,7 +89,7 @@ struct plan {
     int pid_count;
     char *sockets[MAX_CHANNELS]; /* flags and options of the socket channels */
     int socket_count;
-    /* Scheduling attributes of threads that only root can set; see apply_sched_attributes(). */
+    /* The threads' scheduling attributes, where only root can set them; see apply_sched_attributes(). */
     char *sched_attributes[MAX_SCHED_ATTRIBUTES];
     int sched_attribute_count;
     unsigned char *request; /* the serialized RPC request for CRIU */

@@ -42,7 +42,10 @@ void internal_ptys_resize(const struct internal_ptys *ptys, const struct plan *p
 bool internal_ptys_export(const struct internal_ptys *ptys, const struct plan *plan, pid_t holder,
                           int channel_master);
 
-/* Closes the shim's copies of the ptys, after CRIU has restored them or the restore has failed. */
+/*
+ * Closes the shim's copies of the ptys and kills `holder`. Call once the ptys are restored or the restore has
+ * failed.
+ */
 void internal_ptys_close(struct internal_ptys *ptys);
 
 /* A restore in progress. CRIU waits in its post-restore notification until the agent sends RELEASE. */

@@ -167,7 +167,8 @@ size_t pty_drain_unread(struct pty *pty, unsigned char *buffer, size_t size) {
 }
 
 /*
- * The pty's data path. Output has its newline translation reversed, and input is written one line at a time.
+ * The pty's data path. Output has its newline translation reversed, and canonical input is written one line
+ * at a time.
  */
 
 enum { PACKET_BYTES = 4096 };

@@ -20,7 +20,7 @@ struct pty {
     bool changed;            /* the guest has changed the settings at least once */
     bool pending_cr;         /* a \r is withheld until the next byte is known */
     bool closing;            /* the root process has exited, so a closed slave means EOF */
-    long long read_retry_ms; /* when to resume reading; 0: not paused */
+    long long read_retry_ms; /* when to resume reading or to emit the withheld \r; 0: no such timer */
     long long write_retry_ms;
     long long written_ms; /* when input was last written; 0 once the guest has read the input */
 };

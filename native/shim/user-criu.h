@@ -6,8 +6,8 @@
 #include "shim/restore.h"
 
 /*
- * Releases the terminal and makes the guest's own ptys accessible to CRIU. Call in the shim before starting
- * CRIU. Returns false after calling fail().
+ * Detaches the relayed terminal from the shim's session if necessary, and makes the guest's own ptys
+ * accessible to CRIU. Call in the shim before starting CRIU. Returns false after calling fail().
  */
 bool prepare_user_criu(const struct plan *plan, const struct ends *ends, struct internal_ptys *ptys);
 

@@ -171,7 +171,7 @@ unsigned char *write_signal_counts(unsigned char *at, const struct streams *stre
 
 /*
  * Returns whether this end still needs a HELLO from the peer, either the first HELLO or one that names a
- * channel with data still to send.
+ * channel on which this end may still send.
  */
 static bool needs_hello(const struct streams *streams) {
     if (!streams->hello_seen) return true;

@@ -179,7 +179,7 @@ static inline bool is_ack_due(const struct receiver *receiver) {
 void add_eof_mark(struct eof_marks *marks, uint64_t offset);
 void drop_first_eof_mark(struct eof_marks *marks);
 
-/* Handles an ACK: discards the data before `offset`, which the peer has written. */
+/* Handles an ACK: discards the data before `offset`, which the peer will not need again. */
 void sender_acknowledged(struct sender *sender, uint64_t offset);
 
 /* Resumes sending at `offset`, which the peer has reported as received after a reconnection. */
@@ -208,7 +208,7 @@ struct pollfd channel_poll(const struct channel *channel);
  */
 void channel_work(struct channel *channel, short events);
 
-/* Reads into the sender's queue until no data is available or `max_bytes` are queued. */
+/* Reads into the sender's queue until no data is available, the demand is met or `max_bytes` are queued. */
 void channel_read(struct channel *channel, size_t max_bytes);
 
 /* Marks both directions as finished, because the local program has closed its descriptor. */

@@ -136,7 +136,7 @@ void relay_run(struct relay *relay) {
         idle_us = ready == 0 ? idle_us + timeout : 0;
         if (can_shrink && idle_us >= SHRINK_AFTER_US) check_idle_buffers(relay, true);
         if (ready < 0 && errno != EINTR)
-            poll(NULL, 0, POLL_ERROR_DELAY_MS); /* the poll set exceeds RLIMIT_NOFILE */
+            poll(NULL, 0, POLL_ERROR_DELAY_MS); /* avoids spinning, as when over RLIMIT_NOFILE */
         if (ready < 0)
             for (int i = 0; i < count; i++) slots.pollfds[i].revents = 0;
         handle_events(relay, &slots);

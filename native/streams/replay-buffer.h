@@ -60,7 +60,7 @@ void replay_mark_secret(struct replay_buffer *replay, uint64_t from, size_t size
 
 /*
  * Records output that starts at stream offset `offset`. Returns how many leading bytes the caller must drop
- * because they repeat earlier output.
+ * because they repeat earlier output, or `size` if `discards_output` is set.
  */
 size_t replay_filter_output(struct replay_buffer *replay, uint64_t offset, const unsigned char *data,
                             size_t size);

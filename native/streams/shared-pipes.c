@@ -139,7 +139,7 @@ static void write_all(int fd, const struct ring *from) {
 
 /*
  * If the pipe is full, a writer is probably blocked on the pipe. That writer's data would arrive between the
- * drain and the refill, and thus out of order.
+ * drain and the refill, and thus out of order, so unread input is not returned to a full pipe.
  */
 static bool is_writable(int fd) {
     struct pollfd state = {.fd = fd, .events = POLLOUT};

@@ -224,7 +224,7 @@ static void print_process_as_owner(long pid, const struct mount_set *unresponsiv
 /*
  * The arguments are "MAX PID PID...", followed by the IDs of the mounts that are known to be unresponsive.
  * The reply is "of PID" and one string per descriptor for each process, or only "many" if the processes have
- * more than MAX descriptors.
+ * more than MAX descriptors. announce_mount() inserts "checking ID" strings.
  */
 void query_descriptors(void) {
     static char *processes; /* a copy, because next_arg() reuses its buffer */

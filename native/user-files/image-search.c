@@ -127,7 +127,7 @@ static void search_file(int fd) {
     munmap(text, (size_t)file.st_size);
 }
 
-/* Searches all .img files. Subdirectories hold the images of earlier rounds and are searched too. */
+/* Searches the .img files in `images` and in its direct subdirectories, which hold earlier dumps. */
 static void search_directory(int images, bool is_subdirectory) {
     DIR *directory = fdopendir(images);
     for (const struct dirent *at; directory != NULL && (at = readdir(directory)) != NULL;) {

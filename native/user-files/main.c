@@ -1,6 +1,6 @@
 /*
- * krg-user-files: accesses users' files and processes on behalf of the agent (krgd). The agent never does
- * this itself, because an access can hang or may need the user's credentials. See user-files.h for the
+ * krg-user-files: accesses users' files and processes on behalf of the agent (krgd). The agent avoids
+ * doing this itself, because an access can hang or may need the user's credentials. See user-files.h for the
  * argument formats. USER is UID:GID:GROUP,... and TREE is the root PID of a process tree.
  *
  *   serve                                      answer queries from standard input (queries.c)

@@ -45,7 +45,7 @@ static void print_mappings(const char *path, size_t max_bytes, bool shared) {
     FILE *file = fopen(path, "re");
     while (file != NULL && (length = getline(&line, &size, file)) > 0 && (size_t)length <= max_bytes) {
         if (sscanf(line, "%*s %4s %*s %*s %lu %n", mode, &inode, &name) != 2) continue;
-        if (inode == 0 && line[name] != '/') continue; /* the first System V segment has inode 0 */
+        if (inode == 0 && line[name] != '/') continue; /* a System V segment may have only a path */
         if (shared && mode[3] != 's') continue;
         print_hex(line, (size_t)length);
         max_bytes -= (size_t)length;

@@ -14,7 +14,7 @@
 #include <time.h>
 #include <unistd.h>
 
-/* EXTPROC; set by krg-shim, never part of a program's own settings. */
+/* The terminal flag EXTPROC. krg-shim sets the flag for its own use, so the reported settings omit it. */
 static const uint32_t EXTPROC_FLAG = 0x10000;
 
 /*
@@ -34,7 +34,7 @@ int copy_descriptor(long pid, long number) {
 
 /*
  * For each argument "PID FD", replies with "ROWS:COLS:XPIXEL:YPIXEL:SETTINGS", the format of `tty=` in the
- * START frame. The reply is empty if the descriptor is not a terminal.
+ * START frame (native/streams). The reply is empty if the descriptor is not a terminal.
  */
 void query_terminals(void) {
     for (const char *arg; (arg = next_arg()) != NULL; putchar('\0')) {

@@ -23,7 +23,7 @@ static void clear_robust_list(int memory, long tid) {
     if (pread(memory, &empty, sizeof empty, at) != (ssize_t)sizeof empty) return;
     empty.list.next = &head->list;
     empty.list_op_pending = NULL;
-    if (pwrite(memory, &empty, sizeof empty, at) < 0) return; /* the kernel cannot access the list either */
+    if (pwrite(memory, &empty, sizeof empty, at) < 0) return; /* best effort */
 }
 
 void clear_robust_lists(char *const *processes) {

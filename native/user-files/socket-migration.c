@@ -220,7 +220,7 @@ static socklen_t parse_address(char *text, struct sockaddr_storage *socket_addre
  * a server do.
  */
 static bool bind_in_repair_mode(int fd, const struct sockaddr_storage *socket_address, socklen_t size) {
-    /* TCP_REPAIR resets SO_REUSEADDR */
+    /* TCP_REPAIR resets SO_REUSEADDR, so that option is saved first and restored last. */
     int on = TCP_REPAIR_ON, off = TCP_REPAIR_OFF_NO_WP, reuse_address = 0;
     socklen_t reuse_address_size = sizeof reuse_address;
     return getsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &reuse_address, &reuse_address_size) == 0 &&
@@ -278,9 +278,9 @@ static struct connection start_connection(char *const *args) {
 }
 
 /*
- * Waits for the connection, and restores the socket's flags. The process may have been frozen inside
- * connect(2), which restarts on resume. The result is therefore not checked with connect(2): only the first
- * caller gets success, and later callers get EISCONN.
+ * Waits for the connection unless `is_connecting` is set, and restores the socket's flags. The process may
+ * have been frozen inside connect(2), which restarts on resume. The result is therefore not checked with
+ * connect(2): only the first caller gets success, and later callers get EISCONN.
  */
 static void finish_connection(const struct connection *connection, long long deadline_ms) {
     struct pollfd state = {.fd = connection->fd, .events = POLLOUT};

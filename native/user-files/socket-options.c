@@ -1,6 +1,6 @@
 /*
- * The parts of krg-user-files that read and set the socket options that CRIU does not restore. No option in
- * the list requires a capability, because root on the target node sets values that another node has supplied.
+ * The parts of krg-user-files that read and set the socket options that CRIU does not restore. OPTIONS must
+ * contain no privileged option, because root on the target node sets values that another node has supplied.
  */
 #include "lib/errors.h"
 #include "user-files/user-files.h"

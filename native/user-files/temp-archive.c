@@ -1,7 +1,7 @@
 /*
  * The `save-temporary` command of krg-user-files, which archives temporary files while a job (a periodically
  * checkpointed process tree) is frozen. The job need not have these files open: a compiler, for example, has
- * none open between two steps. Nothing records which process created a file, so the archive takes all files
+ * none open between two steps. Nothing records which process created a file, so the archive takes the files
  * that the user has created since the job started. At a restart, temp-restore.c determines which of the files
  * belong to the job.
  */

@@ -14,7 +14,7 @@
 enum { MAX_TEMP_FILES = 4096, MAX_DEPTH = 16 };
 
 struct entry {
-    uint32_t mode; /* 0: the file existed but was too large to archive */
+    uint32_t mode; /* 0: the file existed but could not be archived, for example because of its size */
     uint32_t name_bytes;
     uint64_t bytes; /* size of the contents */
     struct timespec modified;

@@ -1,9 +1,9 @@
 /*
  * The `restore-temporary` command of krg-user-files, which recreates missing temporary files before a job
  * restarts from a checkpoint. The job may have deleted the files after the checkpoint, or a reboot may have
- * cleared them. The archive (temp-archive.c) holds all recent temporary files of the user, and only files
- * whose paths occur in the job's CRIU images are restored. The other files may be lock files of exited
- * programs, or files that the user deleted on purpose.
+ * cleared them. The archive (temp-archive.c) also holds temporary files of the user's other programs. A file
+ * is restored only if the job's CRIU images contain the file's path, or the stem of a numbered path ("part-"
+ * for "part-7"). The other files may be lock files of exited programs, or files deleted on purpose.
  */
 #include "lib/errors.h"
 #include "user-files/temp-files.h"
@@ -86,6 +86,7 @@ static _Noreturn void die_cannot_create(void) {
 
 /*
  * After a reboot, any user can take a name in /tmp, and could then read the data that the job writes there.
+ * A taken name therefore fails the restore.
  */
 static _Noreturn void die_name_taken(void) {
     die(EXIT_REFUSED, "temporary file %s now belongs to another user", top_level_path);
@@ -254,7 +255,7 @@ void restore_temp_files(char *user, const char *path, const char *images) {
     int archive = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
     int directory = open(images, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (archive < 0 || directory < 0) die(EXIT_REFUSED, "cannot open the archive of temporary files: %m");
-    setpriority(PRIO_PROCESS, 0, NICE_LEVEL); /* the user controls how long the search takes */
+    setpriority(PRIO_PROCESS, 0, NICE_LEVEL); /* a user's job can make the search arbitrarily long */
     drop_to_user(user);
     for (struct span span = map_archive(archive);
          count < MAX_TEMP_FILES && next_file(&span, &missing[count]);)

@@ -97,7 +97,8 @@ void drop_to_user(char *user);
 
 /*
  * Copies the user's files into `directory`, which root owns. Fails if a file no longer exists and is not in
- * that directory's archive of temporary files either.
+ * that directory's archive of temporary files either. A file that is too large or unreadable gets an empty
+ * copy.
  */
 void back_up_files(char *user, const char *directory, char *const *files);
 
@@ -121,7 +122,7 @@ void recreate_files(char *user, const char *directory, char *const *files);
 void archive_temp_files(char *user, const char *archive, int64_t since_ms, char *const *args);
 
 /*
- * Recreates the missing temporary files whose paths occur in the CRIU images. Fails if a name now belongs to
+ * Recreates the missing temporary files to which the CRIU images refer. Fails if a name now belongs to
  * another user, or if a file cannot be created.
  */
 void restore_temp_files(char *user, const char *archive, const char *images);

@@ -1,17 +1,17 @@
 // The kinds of refusals, and the shape of an entry in the table of refusals (table.ts).
 
 /**
- * The broad categories of refusals. The list is closed, because tools map each kind to an exit code and peers
- * map each kind to an RPC status code.
+ * The broad categories of refusals. The kind decides a tool's exit status (see `exitCodeOf` in
+ * proto/errors.ts).
  *
  * - `bad-input`: the request itself is malformed; trying again unchanged is pointless
- * - `not-found`: the process, node or checkpoint named does not exist
- * - `not-permitted`: the caller's uid or the process's capabilities do not allow it
- * - `cannot-move`: the process uses something that cannot be moved
- * - `no-room`: the target lacks the memory, PIDs or guest slots for the process
- * - `unreachable`: the other node did not answer in time
- * - `busy`: another operation is in progress on the process or node; trying later may succeed
- * - `failed`: the operation was attempted and failed
+ * - `not-found`: the named object, such as a process, node or checkpoint, does not exist
+ * - `not-permitted`: the caller or the process lacks the permission
+ * - `cannot-move`: something about the process or the target prevents a migration or checkpoint
+ * - `no-room`: a node lacks a resource, such as memory, disk space or guest slots
+ * - `unreachable`: an agent or node could not be contacted, or did not answer in time
+ * - `busy`: the process or node is occupied or unavailable for now; trying later may succeed
+ * - `failed`: any other failure
  */
 export const REFUSAL_KINDS = [
   'bad-input',
@@ -29,13 +29,13 @@ export type RefusalKind = (typeof REFUSAL_KINDS)[number];
 /** Defines one refusal. Users see the `message`, a period, and then the `advice` or else the `remedy`. */
 export interface RefusalDefinition<Values> {
   readonly kind: RefusalKind;
-  /** Says what failed and why, with the actual values. Starts in lower case and has no final period. */
+  /** Says what failed and why, with the actual values. Has no final period. */
   readonly message: (values: Values) => string;
   /** Replaces `remedy` in the message when the next step needs values. `message` must declare them too. */
   readonly advice?: (values: Values) => string;
   /** The cause in one sentence, for the documentation. */
   readonly summary: string;
-  /** The next step in one sentence, for the documentation and the end of the message. */
+  /** The next step, for the documentation and the end of the message. */
   readonly remedy: string;
 }
 

@@ -1,4 +1,4 @@
-// Refusals about the state of a process, which prevents migration or checkpointing. Part of the table in table.ts.
+// Refusals about process state that prevents migration or checkpointing. Part of the table in table.ts.
 import type { RefusalDefinitions } from './definition';
 
 /** Names the descriptor of a kernel object. An object that is only mapped has no descriptor. */

@@ -27,7 +27,8 @@ export interface PolicyConfig {
   /**
    * `balance`: number of runnable threads added to a target's load before the comparison. The margin covers
    * the difference that background daemons cause between two equally loaded nodes. A smaller value lets noise
-   * trigger migrations, and a larger value ignores real differences.
+   * trigger migrations, and a larger value ignores real differences. The same margin applies to the test of
+   * whether a node has a free CPU.
    */
   readonly noiseRunnable: number;
   /**
@@ -134,8 +135,8 @@ export interface PolicyConfig {
    */
   readonly interactiveFactor: number;
   /**
-   * Maximum number of processes or targets examined in one decision. This bounds the work and is not meant
-   * for tuning.
+   * Limits the number of processes or targets that a policy or memory ushering tries in one decision. This
+   * bounds the work and is not meant for tuning.
    */
   readonly maxCandidates: number;
   /**
@@ -211,8 +212,8 @@ export interface GossipConfig {
    */
   readonly fanout: number;
   /**
-   * Maximum number of load reports in one message. About 30 reports keep the freshest candidates less than 3
-   * rounds old in a cluster of any size, and 31 keep a node's traffic below 10 KB/s.
+   * Maximum number of load reports in one message. A larger value spreads reports faster and causes more
+   * traffic.
    */
   readonly windowSize: number;
   /**
@@ -249,7 +250,7 @@ export interface SchedulerConfig {
   readonly policyName: PolicyName;
   readonly policy: PolicyConfig;
   readonly gossip: GossipConfig;
-  /** The initial node switches, all off if omitted. The `configure` event changes them. */
+  /** The initial switches (node-switches.ts), all off if omitted. The `configure` event changes them. */
   readonly switches?: NodeSwitches;
 }
 

@@ -19,7 +19,7 @@ export type SwitchName = keyof NodeSwitches;
 
 export const ALL_OFF: NodeSwitches = { stay: false, lstay: false, block: false, quiet: false };
 
-/** The text shown to users for each switch when the switch is on. */
+/** The text shown to users for each switch that is on. */
 export const SWITCH_DESCRIPTIONS: Readonly<Record<SwitchName, string>> = {
   stay: 'no process migrates off the node automatically',
   lstay: 'local processes do not migrate off the node automatically; guests still do',

@@ -250,8 +250,8 @@ export function autoModeRows({ [AUTOMATIC]: defaultMode = 'opt-in', ...rest }: A
  *
  * @param name `policy`, `speed`, an `automatic` setting, a node switch or a tunable
  * @param text the new value, or `default` to remove the override
- * @returns the refusal `bad-input`, with a message that says what is valid, for an unknown name or an invalid
- *   value
+ * @returns a refusal of kind `bad-input`, with a message that says what is valid, for an unknown name or an
+ *   invalid value
  */
 export function withSetting(settings: Settings, name: string, text: string): Result<Settings> {
   if (name === 'policy') return withPolicy(settings, text);

@@ -13,15 +13,15 @@ export interface MemberLookup {
 }
 
 /**
- * Even with few live peers, unreachable members are eligible in only one of this many rounds, as in MOSIX's
- * infod.
+ * While any peer is alive, unreachable members are eligible in at most one of this many rounds on average, as
+ * in MOSIX's information daemon.
  */
 const ANY_MEMBER_PERIOD = 5;
 
 /**
  * Picks up to `count` distinct gossip peers, normally among the live members. In one of `max(5, live
- * members)` calls, all members are eligible. This rediscovers a node that was wrongly declared dead, even if
- * every node declared it dead.
+ * members)` calls on average, and whenever no member is alive, all members are eligible. This rediscovers a
+ * node that was wrongly declared dead, even if every node declared it dead.
  */
 export function choosePeers(members: Members, count: number, rng: Rng): readonly number[] {
   const all = [...members.keys()];

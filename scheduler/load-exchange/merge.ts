@@ -35,7 +35,7 @@ updateTimes[END] = -Infinity;
 export class TableMerge {
   private readonly updates: NodeReport[];
   private count = 0;
-  /** The highest speed in the table and the added reports. */
+  /** An upper bound on the node speeds in the result. The caller raises the bound for the added reports. */
   maxSpeed: number;
 
   /** @param maxEntries the maximum number of `add` calls, at most `MAX_ENTRIES_READ` */

@@ -31,8 +31,9 @@ export function updateFileWaits(last: FileWaits | undefined, waitedMs: number, n
 }
 
 /**
- * Returns whether a process spends more time waiting for files than computing. The wait is capped at `1 -
- * load`, because read-ahead that overlaps with computation does not delay the process.
+ * Returns whether a process spends more time waiting for files than computing, and waits for at least
+ * `MIN_WAIT_SHARE` of its time. The wait is capped at `1 - load`, because read-ahead that overlaps with
+ * computation does not delay the process.
  *
  * @param share the fraction of time spent waiting for files, or undefined if the files are local
  * @param load the fraction of time spent computing

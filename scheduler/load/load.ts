@@ -51,7 +51,7 @@ export function perCpu(runnable: number, { cpus }: Capacity): number {
 /**
  * Returns the stretch: how many times longer a computation takes on this node than on an idle CPU of speed 1.
  * No thread waits while there is at most one thread per CPU. An idle node and a node with one spare CPU
- * therefore have the same stretch, and migrating between them gains nothing.
+ * therefore have the same stretch at equal speed, and migrating between them gains nothing.
  */
 export function stretch(runnable: number, { cpus, speed }: Capacity): number {
   return Math.max(runnable, cpus) / (cpus * speed);

@@ -150,9 +150,9 @@ export function stayingRunnable(
 }
 
 /**
- * Estimates the number of runnable threads that leave with a process, at least 1. The measured thread count
- * is a lower bound, because CPU use understates the demand when something else, such as another virtual
- * machine, takes part of the node's CPUs.
+ * Estimates the number of runnable threads that leave with a process, at least 1. The estimate is never below
+ * the process's measured runnable threads, because CPU use understates the demand when something else, such
+ * as another virtual machine, takes part of the node's CPUs.
  */
 export function estimateDemand(process: ProcessSample, smoothedLoad: number, node: NodeSample): number {
   const used = demandOf(Math.max(smoothedLoad, process.load), node.runnable, node);

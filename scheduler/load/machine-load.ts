@@ -13,7 +13,7 @@ export interface MachineSample {
   readonly tasks: readonly number[];
 }
 
-const SATURATION_SHARE = 0.9; // below this utilization, no thread waits for a CPU
+const SATURATION_SHARE = 0.9; // below this utilization, waiting for a CPU is ignored
 const BUSY_CPUS = 0.05;
 
 /**

@@ -35,9 +35,9 @@ export function updateFixedCostMs(old: number, downtimeMs: number): number {
 }
 
 /**
- * Bandwidth assumed until a transfer has been measured. The value is about that of gigabit Ethernet, the
- * slowest network used in clusters. An underestimate only selects post-copy where a plain copy would have
- * sufficed.
+ * Bandwidth assumed until a transfer has been measured. The value is about that of gigabit Ethernet, which is
+ * slow for a cluster. An underestimate errs on the side of caution: migrations appear more costly, and
+ * post-copy may be selected where a plain copy would have sufficed.
  */
 export const DEFAULT_BYTES_PER_S = 100 << 20;
 /** Smaller transfers are not measured, because message latency dominates their duration. */

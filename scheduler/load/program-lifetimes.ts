@@ -25,9 +25,9 @@ const COST_DECAY = 1 / 64;
  * start.
  */
 const REFUSAL_BACKOFF_MS = 10_000;
-/** A program that uses at most this much CPU time exits before anyone could want to migrate it back home. */
+/** Programs with at most this mean CPU time count as short-lived, and are not worth migrating back home. */
 const SHORT_LIVED_MS = 60_000;
-const MAX_NAMES = 2_000; // half the capacity of native/exec-watch/agent-pipe.c
+const MAX_NAMES = 2_000; // well within the name table of native/exec-watch/agent-pipe.c
 
 /**
  * The programs in the next three lists always start locally. Launchers start other programs, which are placed
@@ -116,7 +116,7 @@ const KRG_PROGRAM =
  */
 const COMPILER_STAGE =
   /^(?:.*-)?(?:as|ld|ld\.\w+|gold|cc1|cc1plus|cc1obj|f951|gnat1|lto1|lto-wrapper|collect2)$/;
-/** A shell without a script or command reads from a user or a pipe. */
+/** A shell without a script or command reads from a user or a pipe, so the shell starts locally. */
 const BARE_SHELL = /^(?:ba|da|z|k|mk)?sh:?$/;
 
 /**
@@ -125,7 +125,7 @@ const BARE_SHELL = /^(?:ba|da|z|k|mk)?sh:?$/;
  * - `brief`: uses less CPU time than a remote launch costs.
  * - `unfit`: a remote launch was recently refused.
  * - `long`: worth launching remotely when no local CPU is free.
- * - `unknown`: no program of this name has exited yet.
+ * - `unknown`: no program of this name has exited yet, or has used more CPU time than a remote launch costs.
  */
 export type ProgramClass = 'never' | 'brief' | 'unfit' | 'long' | 'unknown';
 

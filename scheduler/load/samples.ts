@@ -53,7 +53,7 @@ export interface ProcessSample {
    * arrived during the period. If undefined, it is estimated from `load`.
    */
   readonly runnable?: number | undefined;
-  /** When the process started, on any node, in ms on the clock of `now`. */
+  /** When the process started, on any node, in ms on the scheduler's clock. */
   readonly startedAtMs: number;
   /** Total CPU time used on all nodes. If undefined, it is estimated from the age and `load`. */
   readonly cpuMs?: number | undefined;
@@ -80,7 +80,7 @@ export interface ProcessSample {
    * first.
    */
   readonly priority?: number | undefined;
-  /** When the tree started or arrived on this node, in ms on the clock of `now`. */
+  /** When the tree started or arrived on this node, in ms on the scheduler's clock. */
   readonly arrivedAtMs: number;
   /** When the last migration brought the tree to this node. Undefined if no migration did. */
   readonly lastMigratedAtMs?: number | undefined;

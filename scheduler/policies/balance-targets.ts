@@ -25,7 +25,7 @@ export function balanceTargets(input: TargetInput, now: number, config: PolicyCo
 /**
  * Returns the load by which a target is rated: its load plus the arriving process's demand plus a margin for
  * noise from daemons. This provides hysteresis, because a migrated process would gain nothing by migrating
- * straight back.
+ * straight back. With `strictHysteresis` off, the load is returned unchanged.
  */
 export function runnableAfterArrival(runnable: number, demand: number, config: PolicyConfig): number {
   return config.strictHysteresis ? runnable + demand + config.noiseRunnable : runnable;
@@ -62,7 +62,7 @@ export function hasMemoryFor(
   return freeMemoryBytes - memoryReserveBytes(totalMemoryBytes, config) >= rssBytes * config.memoryMargin;
 }
 
-/** Number of equally loaded targets that are drawn at random. The one with the freshest report wins. */
+/** Maximum number of random draws among equally loaded targets. The target with the freshest report wins. */
 const RANDOM_CHOICES = 3;
 
 /**

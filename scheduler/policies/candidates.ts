@@ -55,9 +55,9 @@ export function chooseCandidates(
     .slice(0, config.maxCandidates);
 }
 
-// Orders older processes first, because a process that has run longer is likely to keep running longer
-// (Harchol-Balter and Downey). The PID breaks remaining ties, so that the result does not depend on the order
-// in which /proc was read.
+// Orders processes by their start or arrival on this node, earliest first, because a process that has run
+// longer is likely to keep running longer (Harchol-Balter and Downey). The PID breaks remaining ties, so that
+// the result does not depend on the order in which /proc was read.
 function compareByAge(left: ProcessSample, right: ProcessSample): number {
   return left.arrivedAtMs - right.arrivedAtMs || left.pid - right.pid;
 }
@@ -87,8 +87,8 @@ export function ineligibilityOf(
 }
 
 /**
- * Returns why a process cannot migrate now, as a phrase that follows the process's name. Returns undefined if
- * the process can migrate.
+ * Returns why a process cannot migrate now, as a phrase that follows the process's name, or as the process's
+ * own `blockedReason`. Returns undefined if the process can migrate.
  */
 export function ineligibleReason(
   process: ProcessSample,

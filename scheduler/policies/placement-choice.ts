@@ -1,6 +1,6 @@
-// Chooses the node on which a new program starts under the `balance` policy. The program starts locally while
-// a CPU is free, and otherwise on a node where it would run faster. No memory is copied, so there is no
-// migration cost to weigh.
+// Chooses the node on which a new program starts under the `balance` policy. In `auto` mode, the program
+// starts locally while a CPU is free. Otherwise the program starts on another node if it would run faster
+// there. No memory is copied, so there is no migration cost to weigh.
 import { mayRunOn } from '../../proto/node-sets';
 import {
   balanceTargets,

@@ -15,8 +15,8 @@ export interface MigrateChoice {
   /** The highest load that the target may have before the arrival, for the migration to pay off. */
   readonly limitRunnable: number;
   /**
-   * True if this node is so much more loaded than the target that the usual interval between migrations is
-   * shortened.
+   * Passed to `spacingMs`. The `mosix` policy sets the flag if this node is much more loaded than the target,
+   * and then shortens the interval between migrations.
    */
   readonly urgent: boolean;
   readonly reason: string;

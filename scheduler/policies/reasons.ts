@@ -68,8 +68,7 @@ const EXPLANATIONS: Readonly<Record<StayCause, string>> = {
   'policy-none': ', but the policy is none, so no process migrates',
 };
 
-// Quotes the smoothed load, which the policy compared. The latest sample is added if it differs, because that
-// is the value that `top` shows.
+// Quotes the smoothed load, which the policy compared. The latest sample is added if it differs.
 function describeLocalLoad({ nodeName, node, meanRunnable }: LocalSummary): string {
   const smoothed = formatNumber(perCpu(meanRunnable, node));
   const latest = formatNumber(perCpu(node.runnable, node));

@@ -31,11 +31,14 @@ export interface Offer {
   readonly target: Target;
   /** The target's load including the candidate and any safety margin. */
   readonly estimatedRunnable: number;
-  /** The stretch (slowdown) that the candidate would have on the target. Policies compare this value. */
+  /**
+   * The stretch (slowdown) that the candidate would have on the target. The `round-robin` policy leaves the
+   * value 0.
+   */
   readonly cost: number;
   /**
    * `estimatedRunnable / (cpus * speed)`. Unlike `cost`, this value distinguishes between nodes that have
-   * spare CPUs.
+   * spare CPUs. The value is 0 in offers that do not come from `bestOffer`.
    */
   readonly pressure: number;
 }

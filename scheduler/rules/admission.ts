@@ -19,8 +19,8 @@ import { projectLocalRunnable } from './cluster-view';
  * Decides whether this node accepts an incoming process now. After an ok result, the caller must immediately
  * send the `arriving` event to the scheduler.
  *
- * @param limitRunnable the highest local load at which to accept a process that has no reservation; undefined
- *   ignores the load, as for a manual migration
+ * @param limitRunnable the highest local load at which to accept a process that has no reservation and does
+ *   not come from a node that was asked for work; undefined ignores the load, as for a manual migration
  * @param from the ID of the source node
  */
 export function acceptArrival(
@@ -30,8 +30,9 @@ export function acceptArrival(
   from?: number,
 ): Result<undefined> {
   const { config } = state;
-  // A process that returns to its home node is not a guest, and is accepted even if the node is closed. A
-  // node that leaves the cluster takes its own processes along.
+  // A process that returns to its home node is not a guest, and is accepted even if the node accepts no
+  // guests. A draining node must accept its own processes, because it takes them along if it leaves the
+  // cluster.
   const closed = homeOf(pid) === config.nodeId ? undefined : closedReason(state);
   if (closed !== undefined) return refused(closed);
   const isExpected =

@@ -67,8 +67,8 @@ function systemProcessReason({ uid, cgroup, hasLoginUid, hasTerminal }: ProgramT
 }
 
 // Returns why the `sessions` mode excludes a program. Root's commands are always excluded: a system upgrade
-// runs for minutes and inspects the machine, so grub and the initramfs would be configured for the wrong
-// machine.
+// runs for minutes and inspects the machine, so after a migration, grub and the initramfs would be configured
+// for the wrong machine.
 function outsideSessionReason({ uid, cgroup, hasLoginUid, hasTerminal }: ProgramTraits): string | undefined {
   if (uid === 0) return 'it runs as root and may be administering this machine';
   if (USER_MANAGER.test(cgroup) && !hasTerminal) return 'it belongs to a desktop session or a user service';

@@ -1,6 +1,6 @@
 // The scheduler rule that evicts processes whose node sets (the allow and deny lists set by a user) exclude
-// this node. Such a process migrates to an allowed node under every policy and regardless of gain, because
-// the user requested the restriction.
+// this node. While balancing is on, such a process migrates to an allowed node under every policy and
+// regardless of gain, because the user requested the restriction.
 import { mayRunOn } from '../../proto/node-sets';
 import { requestReservation } from './reservations';
 import { balanceTargets, hasMemoryFor, leastLoaded } from '../policies/balance-targets';

@@ -7,7 +7,7 @@ import { withDepartureDecided, withoutProcess } from '../load/local-load';
 import { leavingPids } from './cluster-view';
 
 /**
- * Removes an exited process's load, backoff, ledger entry and pending reservation requests, and the load
+ * Removes an exited process's load, backoff, local reservation and pending reservation requests, and the load
  * assumed on the targets of those requests. A migration in progress is left alone, because it reports its own
  * result.
  */

@@ -1,6 +1,6 @@
 // The scheduler rule that sends a guest (a migrated process) back to its home node if the guest waits for the
 // home's files more than it computes. On the home node, those files are on a local disk. The rule applies
-// under every policy.
+// under every policy while balancing is on.
 import { homeOf } from '../../proto/pid';
 import { mayRunOn } from '../../proto/node-sets';
 import { isFileBound } from '../load/file-waits';

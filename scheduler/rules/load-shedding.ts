@@ -18,8 +18,8 @@ import { getPolicy } from '../policies/registry';
 import { buildClusterView } from './cluster-view';
 
 /**
- * Starts as many migrations as the policy chooses and the concurrency limit allows. If none starts, a note
- * may explain why.
+ * Starts as many migrations as the policy chooses and the concurrency limit allows. If none starts, a `note`
+ * decision may log the reason.
  */
 export function shedLoad(state: SchedulerState, now: number, rng: Rng): Step {
   if (!state.balance)
@@ -84,7 +84,7 @@ function shedOne(state: SchedulerState, triedNodes: readonly number[], now: numb
   const { policy: config } = state.config;
   const view = buildClusterView(state);
   const sinceMigrationMs = now - state.lastMigrationAtMs;
-  // These conditions emit no note. Most clear within seconds, and would only alternate in the log.
+  // These conditions are not logged. Most clear within seconds, and would only alternate in the log.
   if (
     view === undefined ||
     !state.balance ||

@@ -48,8 +48,8 @@ export function settleArrival(
 }
 
 /**
- * Records the load that a node gave in a direct reply. The value applies until a report sampled after `now`
- * arrives.
+ * Records the load that a node gave in a direct reply. The value applies until a report sampled at or after
+ * `now` arrives.
  */
 export function withReportedRunnable(
   assumedLoads: AssumedLoads,

@@ -1,5 +1,4 @@
-// The scheduler's output: decisions that the agent executes. This file and events.ts form the whole interface
-// between the scheduler and the agent.
+// The scheduler's output: decisions that the agent executes. events.ts defines the scheduler's input.
 import type { LoadUpdates, WireEntry } from '../load-exchange/types';
 import type { ResourceRequest, IdleNodeReport } from './requests';
 

@@ -1,5 +1,4 @@
-// The scheduler's input: events that the agent delivers. This file and decisions.ts form the whole interface
-// between the scheduler and the agent.
+// The scheduler's input: events that the agent delivers. decisions.ts defines the scheduler's output.
 import type { RefusalKind } from '../../proto/errors';
 import type { Admission, LoadUpdates, WireEntry } from '../load-exchange/types';
 import type { NodeSwitches } from '../config/node-switches';
@@ -25,8 +24,8 @@ export interface SampleEvent {
 export interface GossipDueEvent {
   readonly kind: 'gossip-due';
   /**
-   * The recipients, chosen at random if omitted. Gossip costs little extra for a peer that the agent is
-   * writing to anyway.
+   * The recipients, chosen at random if omitted. The agent can name peers that it is writing to anyway,
+   * because gossip to those peers costs little extra.
    */
   readonly to?: readonly number[] | undefined;
 }
@@ -56,8 +55,8 @@ export interface MemberEvent {
 }
 
 /**
- * The nodes to which streams are open. From now on, gossip goes only to these nodes. Before the first such
- * event, gossip goes to any member.
+ * The nodes to which streams are open. From now on, the scheduler picks gossip recipients only among these
+ * nodes. Before the first such event, the scheduler picks among all members.
  */
 export interface PeersEvent {
   readonly kind: 'peers';

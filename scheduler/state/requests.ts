@@ -26,8 +26,8 @@ export interface IdleNodeReport extends Capacity {
 /** A program that is about to start. */
 export interface PlacementSpec {
   /**
-   * `auto` starts the program locally unless all CPUs are busy. `best` starts the program wherever it would
-   * run fastest.
+   * Under the `balance` policy, `auto` starts the program locally unless all CPUs are busy, and `best` starts
+   * the program wherever it would run fastest.
    */
   readonly mode: 'best' | 'auto';
   readonly rssBytes: number;

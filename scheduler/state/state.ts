@@ -51,7 +51,7 @@ export interface SchedulerState {
   readonly reservations: ReservationLedger;
   /** This node's pending work-stealing request, and the time of the next request. */
   readonly stealing: StealState;
-  /** When a migration was last decided or started. */
+  /** When a migration was last decided or started. Reset to -Infinity after a refusal or failure. */
   readonly lastMigrationAtMs: number;
   /** When the migration rules last ran. Limits how often gossip triggers a decision. */
   readonly lastDecisionAtMs: number;

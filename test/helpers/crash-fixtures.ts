@@ -73,7 +73,7 @@ export class JournalFixture {
     return match === null ? undefined : Number(match[1]);
   }
 
-  /** Requests a migration from the home node without waiting. The result appears in `migrationResult`. */
+  /** Asks the home node for a migration, without waiting. The result appears in `migrationResult`. */
   startMigration(lab: Lab, target: string): void {
     this.migrationResult = undefined;
     void tryMigrate(lab, this.pid, target).then((done) => {

@@ -225,7 +225,7 @@ function buildObservation(
 /**
  * Asserts that an observation matches the expected outcome of a cell of the crash matrix.
  *
- * @param isReplyReliable true if the coordinating agent survived, in which case its reply must match the real
+ * @param isReplyReliable true if the home node's agent survived, in which case its reply must match the real
  *   outcome
  * @param isLogged true if a killed process must have exactly one line in the cluster log. No line is logged
  *   when a user kills a process that is still on its home node.

@@ -15,7 +15,7 @@ const ROOT = join(__dirname, '../..');
 export const KRGLAB = join(ROOT, 'bin/krglab');
 const KRG_ENTER = join(ROOT, 'native/build/krg-lab-enter');
 
-/** `krglab start` itself waits up to 30 s for the agents; the rest allows for a busy machine. */
+/** `krglab start` waits up to 30 s plus 2 s per node for the agents; the rest allows for a busy machine. */
 const LIFECYCLE_TIMEOUT_MS = 60_000;
 const EXEC_TIMEOUT_MS = 30_000;
 

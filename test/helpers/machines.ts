@@ -16,7 +16,7 @@ const MACHINE_SETUP = [
   'useradd -m -s /bin/bash alice',
   // these timers take dpkg's lock at unpredictable times
   'systemctl mask apt-daily.timer apt-daily-upgrade.timer',
-  // each machine needs a unique ID, and cannot reach a package archive
+  // remove the ID, so that each machine gets its own, and the apt sources, which a machine cannot reach
   'rm -f /var/lib/dbus/machine-id /etc/apt/sources.list',
   ': >/etc/machine-id',
   'echo force-unsafe-io >/etc/dpkg/dpkg.cfg.d/fast', // with fsync, apt takes ten times as long on a busy disk

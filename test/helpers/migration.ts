@@ -21,7 +21,8 @@ export const PRINT_NODE = 'readlink /run/krg/node';
 const MAX_ATTEMPTS = 3; // on a busy machine, an agent can miss its 2 s deadline for a reply
 
 /**
- * Returns the node on which a process runs, such as `n2`, or an empty string if the process does not exist.
+ * Returns the node on which a process runs, such as `n2`, or an empty string if the agent on `from` does not
+ * list the process, because the process does not exist or an agent does not reply.
  */
 export async function locateProcess(lab: Lab, pid: number, from = 'n1'): Promise<string> {
   for (let attempt = 1; ; attempt++) {

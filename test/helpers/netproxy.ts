@@ -11,7 +11,7 @@ import { promisify } from 'node:util';
 import { FRAME } from '../../agent/platform/native/frames';
 import { SandboxEndpoint, encodeStrings } from './sandbox';
 
-export const UID = 1234; // a UID that nothing else on this machine uses
+export const UID = 1234; // assumed to be unused on this machine
 export const TREE_PID = 4242;
 const USER_FILES = join(__dirname, '../../native/build/krg-user-files');
 const run = promisify(execFile);

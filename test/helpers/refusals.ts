@@ -1,6 +1,6 @@
 // Shared steps of the refusal tests. A test starts a process that cannot migrate and tries to migrate the
-// process. The helpers check that `migrate` and `krgps` give the same reason, and that the process was not
-// touched.
+// process. The helpers compare the reasons that `migrate` and `krgps` give, and check that the process was
+// not touched.
 import type { Lab } from './lab';
 import { eventually } from './migration';
 import type { TestProcess } from './running';
@@ -64,8 +64,8 @@ async function collectRefusal(lab: Lab, pid: number): Promise<{ migrateOutput: s
 }
 
 /**
- * Kills a fixture through its PID on the home node, and waits for the command that started the fixture to
- * exit.
+ * Kills a fixture through its PID on the home node, and then terminates the command that started the fixture
+ * and waits for that command to exit.
  */
 export async function killFixture(lab: Lab, { pid, child }: Fixture): Promise<void> {
   await lab.exec('n1', ['kill', '-9', String(pid)]);

@@ -12,7 +12,7 @@ import { FRAME } from '../../agent/platform/native/frames';
 import { NativeLink } from '../../agent/platform/native/native-link';
 import { eventually } from './eventually';
 
-// the benchmarks load the compiled copy in dist/
+// Strip a trailing /dist, because the benchmarks load the compiled copy of this file from dist/.
 const REPO_ROOT = join(__dirname, '../..').replace(/\/dist$/, '');
 const NATIVE = join(REPO_ROOT, 'native/build');
 export const HOMEFS_FIXTURES = join(REPO_ROOT, 'test/fixtures/homefs');

@@ -79,7 +79,7 @@ async function rollBackTo(savepoint: number, { home } = sandbox, leftMs?: number
 
 /**
  * Starts a command in the sandbox, in the cgroup where the agent would put a migrated process. homefs derives
- * the process tree behind each request from the cgroup name `guest`, which has the form PID.GENERATION.
+ * the process tree behind each request from the cgroup path `guest`, which ends in PID.GENERATION.
  */
 function startAsGuest(guest: string, command: readonly string[], targetSandbox = sandbox): ChildProcess {
   const cgroup = join(cgroups.path, 'krg/guests', guest, 'none');
@@ -116,7 +116,7 @@ test.each(SEEDS)('rolls back a random sequence of changes (seed %i)', async (see
   expect(snapshotOf(directory)).toEqual(snapshots[savepoint - 1]);
 });
 
-// The 4,200 files exceed the capacity of the undo logs for names and for contents.
+// Records of all 4,200 files would overflow the undo logs for names and for contents.
 test.each([
   { files: 'with consecutive lifetimes', overlap: 0, outcome: 'rolls back' },
   { files: 'with overlapping lifetimes', overlap: 1, outcome: 'reports as not rolled back' },
@@ -253,7 +253,7 @@ describe.each([true, false])('with a second program in the sandbox (checkpointed
   });
 });
 
-test("reports an append as not rolled back if another job's appends evicted its record", async () => {
+test('rolls back an append, or reports a failure, after another job floods the undo log', async () => {
   const directory = createUserDirectory();
   await run(directory, 'echo old > log');
   for (let name = 1; name <= 9000; name++) {

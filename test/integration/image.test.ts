@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { scratchDirectory } from '../helpers/scratch';
 
 const SCRIPTS = join(__dirname, '../../scripts');
-// All users can traverse /var/tmp, unlike the default location of scratch directories.
+// Use /var/tmp, which all users can traverse, because make-image accepts only world-readable files.
 const folder = scratchDirectory('/var/tmp');
 afterAll(() => folder.remove());
 

@@ -267,7 +267,7 @@ describe('the home endpoint, facing a malicious remote node,', () => {
   });
   afterEach(() => {
     remote.socket.destroy();
-    home.kill(0); // Kill the home endpoint, which would otherwise wait for the remote node to reconnect.
+    home.kill(0); // Spare no PID. Unless killed, the home endpoint waits for the remote node to reconnect.
   });
 
   const openConnection = async (): Promise<Socket> => {

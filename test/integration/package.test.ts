@@ -158,7 +158,7 @@ test('suggests --criu-from when no Debian archive is reachable', () => {
     root,
   );
   expect(stderr).toMatch(
-    /^Cannot download CRIU: .* no usable Debian archive\. [^]*\nkrgadm: .* krgadm install --criu-from DIRECTORY`\. \[criu-install-failed\]\n$/,
+    /^Cannot download CRIU: .* no usable Debian archive\. [^]*\nkrgadm: .* `krgadm install --criu-from DIRECTORY`\. \[criu-install-failed\]\n$/,
   );
   expect(status).toBe(1);
   rmSync(root, { recursive: true });

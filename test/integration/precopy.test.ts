@@ -47,7 +47,7 @@ test.each(Object.entries(PROGRAMS))(
       }
       expect(fixture.exitCode ?? fixture.signalCode).toBeNull();
       await eventually(
-        // The process restores its own state as soon as the process is scheduled.
+        // Poll, because the process restores its own state only when the kernel next runs the process.
         () => Promise.resolve(snapshot()),
         (current) => current === before,
       );

@@ -1,7 +1,7 @@
 // Tests the `save-temporary` and `restore-temporary` commands of krg-user-files, which recreate the temporary
-// files of a job (a periodically checkpointed process tree) before a restart. The checkpoint archives all
-// recent temporary files of the user. The restart restores only files that the job "knows", meaning that the
-// path occurs in the job's memory images.
+// files of a job (a periodically checkpointed process tree) before a restart. The checkpoint archives the
+// user's recent temporary files. The restart restores the files that the job "knows", meaning that the path
+// occurs in the job's memory images, and the other files of a numbered series such as part-1, part-2.
 import { spawnSync } from 'node:child_process';
 import { chmodSync, mkdtempSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,6 +1,6 @@
 // Fuzzes the agent's RPC interfaces as another node, as an ordinary user and as root, and fuzzes the C
-// helpers. The agent must keep running, answer within a second, and not leak memory. KRG_LONG=1 sends a
-// million calls.
+// helpers. The agent must keep running, answer 95% of queries within a second, and not leak memory.
+// KRG_LONG=1 sends a million calls.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';

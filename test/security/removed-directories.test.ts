@@ -1,6 +1,6 @@
-// Security tests for deleted directories. An attacker deletes the working directory of a process, puts a
-// symlink to a root-owned directory in its place, and has the process migrated or restarted. The restore
-// recreates deleted files and directories by name, and must not follow the symlink into root's directory.
+// Security tests for deleted directories. An attacker deletes the working directory of a process, replaces
+// the parent directory with a symlink to a root-owned directory, and has the process migrated or restarted.
+// The restore recreates deleted files and directories by name, and must not follow the symlink.
 import { chmodSync, chownSync, mkdirSync, mkdtempSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { ATTACKER, asUser } from '../helpers/attacker';

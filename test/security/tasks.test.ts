@@ -9,7 +9,7 @@ import type { TestProcess } from '../helpers/running';
 import { sharedLab } from '../helpers/shared-lab';
 
 const LAUNCH = join(__dirname, '../fixtures/launch-tasks.cjs');
-const ROOT_ONLY_DIR = '/run/krg-hostile'; // created on each node
+const ROOT_ONLY_DIR = '/run/krg-hostile'; // created on n1 and n2
 /**
  * A task body that reports the task's working directory, resource limits, nice value, groups and session
  * keyring.
@@ -44,7 +44,7 @@ async function launch(cases: readonly object[], shellPrefix = ''): Promise<TaskR
   return JSON.parse(stdout) as TaskResult[];
 }
 
-test("runs a task with its user's limits, priority and directory permissions on every node", async () => {
+test("runs a task with its user's limits, priority and directory permissions, also remotely", async () => {
   for (const node of ['n1', 'n2'])
     await lab.output(node, ['bash', '-c', `mkdir -m 700 ${ROOT_ONLY_DIR} && mkdir ${ROOT_ONLY_DIR}/open`]);
   const nodes = ['n1', 'n1', 'n2'];

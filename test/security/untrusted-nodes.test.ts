@@ -155,7 +155,7 @@ test('revokes file access when a process exits, even if the untrusted node repor
   expect(await children()).toBe('1');
 });
 
-test('denies all RPCs except those about the untrusted node itself and its guests', async () => {
+test('denies an untrusted node all RPCs except those in ALLOWED_CALLS', async () => {
   const { run, pid } = await start('n1', ATTACKER);
   const refused = JSON.parse(
     await lab.output('n2', ['node', EVERY_CALL, '10.77.0.1', String(pid)], { cwd: '/' }),

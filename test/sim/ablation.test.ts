@@ -20,7 +20,7 @@ test('strictHysteresis: five processes on two nodes settle; without it the odd p
   expect(migrationsAfterSettling({ strictHysteresis: false })).toBeGreaterThan(3);
 });
 
-test('reserve: no migration is declined when twelve overloaded nodes see one idle node; without it the sources herd', () => {
+test('reserve: no migration is declined when twelve overloaded nodes see one idle node; without it too many pick that node', () => {
   const declined = (policy: Partial<PolicyConfig>): number => {
     const sim = new Simulator(nodes(13), { seed: 3, policy: { pull: false, ...policy } });
     for (let node = 2; node <= 13; node += 1) sim.addTasks(node, 3, ENDLESS);

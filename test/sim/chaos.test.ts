@@ -1,4 +1,4 @@
-// Simulates small clusters under all kinds of random faults at the same time. The simulator's invariant
+// Simulates small clusters under many kinds of random fault at the same time. The simulator's invariant
 // checkers are always on, and a violation fails the test by throwing.
 import type { Chaos } from './engine/api';
 import { ln } from './engine/exact-math';

@@ -1,6 +1,7 @@
 // Checks the lease that keeps a fault-tolerant job from running twice. The home node may restart the job from
 // a checkpoint only after the remote node has suspended the old copy, despite partitions, delays, clock drift
-// and machine pauses.
+// and machine pauses. One case is not counted as an overlap: the remote machine is paused when the lease
+// expires, and the job runs briefly after the wake-up (see protocol/lease-schedule.ts).
 import { LEASE } from '../../agent/migration/protocol/lease';
 import { simulateLease } from './protocol/lease-schedule';
 

@@ -1,5 +1,5 @@
 // Tests placement in a simulated cluster. Programs started through krgrun are launched on nodes with free
-// capacity, so they never pile up on one node.
+// capacity, so that few migrations are needed afterward.
 import { simulate } from './engine/simulate';
 import { awk } from './workloads/catalog';
 import { placed } from './workloads/workload';

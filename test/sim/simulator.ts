@@ -51,7 +51,7 @@ export class Simulator {
   nowMs = 0;
   readonly nodes: ReadonlyMap<number, VirtualNode>;
   readonly migrations: Migration[] = [];
-  /** The number of migrations that the target declined because other tasks had already filled the target. */
+  /** The number of migrations that the target's admission check (`acceptArrival`) declined. */
   declined = 0;
   /** The number of reservation and work-stealing requests sent. */
   requestCount = 0;
@@ -110,8 +110,8 @@ export class Simulator {
   }
 
   /**
-   * Disconnects a node permanently, in both directions. The other nodes still consider the node alive,
-   * because this simulator has no failure detector.
+   * Permanently drops all gossip to and from a node, and makes requests and migrations to the node time out.
+   * The other nodes still consider the node alive, because this simulator has no failure detector.
    */
   silence(nodeId: number): void {
     this.silent.add(nodeId);
@@ -188,7 +188,7 @@ export class Simulator {
     for (const node of this.nodes.values()) this.runTimers(node);
   }
 
-  // Each node's timers have a different phase, as on real machines.
+  // Each node's timers have a random phase, as on real machines.
   private runTimers(node: VirtualNode): void {
     const elapsedMs = this.nowMs + (this.phases.get(node.id) ?? 0);
     if (elapsedMs % SAMPLE_INTERVAL_MS === 0) this.send(node.id, { kind: 'sample', ...node.takeSample() });

@@ -10,7 +10,7 @@ export function nodes(count: number, shape: (id: number) => Omit<NodeSpec, 'id'>
   return Array.from({ length: count }, (_, index) => ({ ...shape(index + 1), id: index + 1 }));
 }
 
-/** Returns the highest number of tasks on any node, minus the lowest. */
+/** Returns the highest number of simulated processes on any node, minus the lowest. */
 export function imbalance(sim: Simulator): number {
   const counts = sim.counts();
   return Math.max(...counts) - Math.min(...counts);

@@ -1,5 +1,5 @@
-// A simulated cluster that implements the agent calls that krgview (krg's web UI) uses. Serves screenshots,
-// and tests that run without real nodes. The loads, migrations and messages imitate those of a real cluster.
+// A simulated cluster that implements the agent calls that krgview (krg's web UI) uses. Used for screenshots
+// and for tests without real nodes. The loads, migrations and messages imitate those of a real cluster.
 import type {
   ClusterChange__Output,
   LogEntry__Output,

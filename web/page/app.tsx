@@ -116,7 +116,7 @@ function useCluster(): readonly [Cluster, ConnectionState] {
       redraw(0);
     };
     const onStateChange = (next: ConnectionState): void => {
-      // An empty reply also confirms that the displayed data is current.
+      // Every feed reply reports 'live', so a heartbeat without changes also marks the data as current.
       if (next === 'live' && cluster.agentError === '') cluster.lastUpdateMs = Date.now();
       setConnection(next);
     };

@@ -1,5 +1,5 @@
 // The footer of krgview's page: a load chart of the last hour, with replay controls. Clicking or dragging in
-// the chart, or pressing Play, makes the page show the cluster as of that moment.
+// the chart makes the page show the cluster as of that moment. The Play button steps forward through time.
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { JournalResponse, LoadsResponse, SpansResponse } from '../wire';

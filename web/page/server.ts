@@ -1,8 +1,9 @@
 // The HTTP client with which krgview's page talks to the krgview server (web/server/view-server.ts).
 //
 // The URL that krgview prints has a one-time token in the fragment (after `#`), which browsers never send
-// over the network. The page exchanges the token for session keys, stores the keys in the tab's
-// sessionStorage, and sends the page key in a header of every request.
+// over the network. The page exchanges the token for two session keys, and stores the keys in the tab's
+// sessionStorage. Each later request proves the page's identity with the page key, and each reply proves the
+// server's identity with the server key.
 import { PAGE_KEY, SERVER_KEY, type Reply, type DrainProgress, type FeedMessage, type Keys } from '../wire';
 
 /**
@@ -110,7 +111,8 @@ export async function drain(
 
 /**
  * Long-polls the feed of cluster updates, and retries after errors. Resolves when the server has exited.
- * Polling pauses while the tab is hidden, so that a background tab causes no load.
+ * Polling pauses once the tab has been hidden for HIDDEN_DISCONNECT_MS, so that a background tab causes no
+ * load.
  */
 export async function followFeed(
   onMessage: (message: FeedMessage) => void,

@@ -1,9 +1,10 @@
 // Authentication and cross-origin checks for krgview's HTTP server (view-server.ts).
 //
 // Listening on loopback is not enough protection, because every user of the machine and every web page in the
-// browser can reach a loopback port. Each request is therefore checked for the connecting user, the Host and
-// Origin headers, and a session key. The key is sent in a header rather than a cookie: cookies are not
-// restricted by port, so a single link to another user's local server would leak the cookie.
+// browser can reach a loopback port. Each request is therefore checked for the connecting user and for the
+// Host and Origin headers. Queries and actions also need a session key, which is sent in a header rather than
+// a cookie: cookies are not restricted by port, so a single link to another user's local server would leak
+// the cookie.
 import { randomBytes, timingSafeEqual } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import { PAGE_KEY, type Keys } from '../wire';

@@ -1,8 +1,8 @@
 // The krgview server's copy of the cluster state, built from the change events of the agent (krgd).
 //
 // Every item is stamped with the version in which the item last changed. A client sends the last version that
-// it has seen and receives all newer items, however far behind the client is. The server therefore needs no
-// queue per client. This module does no I/O.
+// it has seen and receives all newer items, or a full snapshot if the client is too far behind. The server
+// therefore needs no queue per client. This module does no I/O.
 import type { ClusterChange__Output, NodeStatus__Output, Process__Output } from '../../proto';
 import type { EntryRow, FeedMessage, ViewerRow } from '../wire';
 import { entryRow, nodeRow, processRow, viewerRow } from './rows';

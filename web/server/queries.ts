@@ -70,7 +70,10 @@ async function family(agent: ViewAgent, pid: number): Promise<Reply<ProcessesRes
   return toReply(list, (reply) => ({ processes: reply.processes.map((row) => processRow(row)) }));
 }
 
-/** Returns the last hour of the event log. The page calls this once, and gets later entries from the feed. */
+/**
+ * Returns the last hour of the event log, limited to about MAX_ENTRIES entries. `nodes` is the number of
+ * nodes. The page calls this once per connection, and gets later entries from the feed (feed.ts).
+ */
 async function journal(agent: ViewAgent, nodes: number): Promise<Reply<JournalResponse>> {
   const log = await agent.log({ last: Math.ceil(MAX_ENTRIES / Math.max(1, nodes)) });
   const sinceMs = Date.now() - HOUR_MS;

@@ -23,8 +23,8 @@ export interface MigrationCandidate {
   /** Why the target cannot do post-copy, as reported by the target. Empty if post-copy is possible. */
   readonly noPostcopyReason: string;
   /**
-   * Whether the tree has open files that its user can access but root cannot. CRIU must then dump with the
-   * user's credentials, which rules out pre-copy.
+   * Whether the tree has open files that its user can access but root cannot (the reverse of the glossary's
+   * restricted files). CRIU must then dump with the user's credentials, which rules out pre-copy.
    */
   readonly hasRestrictedFiles: boolean;
 }

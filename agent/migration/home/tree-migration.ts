@@ -229,8 +229,9 @@ export class TreeMigration {
     this.assertNoSharedDatabase();
   }
 
-  // Checks that no other local process shares one of the tree's databases. After the commit, no local process
-  // can open those databases. A process that opened a database since the freeze forces the tree to stay.
+  // When a tree first leaves home and will use homefs, checks that no other local process shares one of the
+  // tree's SQLite databases. After the commit, no local process can open those databases. A process that
+  // opened a database since the freeze forces the tree to stay.
   private assertNoSharedDatabase(): void {
     const { table } = this.agent;
     const root =

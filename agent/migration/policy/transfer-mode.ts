@@ -36,7 +36,7 @@ export interface ModeInput {
   readonly dirtyBytesPerS: number | undefined;
   /** Estimated throughput from the source to the target. */
   readonly bandwidthBytesPerS: number;
-  /** Whether the source's kernel can track dirty pages, which pre-copy requires. */
+  /** Whether the source can track this tree's dirty pages, which pre-copy requires. */
   readonly dirtyTracking: boolean;
   /**
    * Why post-copy is impossible between these two nodes, without a final period. Undefined if post-copy is
@@ -68,8 +68,8 @@ export const BASE_DOWNTIME_MS = 60;
  */
 export const PRECOPY_RATIO = 0.5;
 /**
- * Time limit for pre-copy. Pre-copy is not chosen if sending the memory once would take longer, because the
- * caller waits for the migration and the target must store the images meanwhile.
+ * Time limit for pre-copy. Pre-copy is not chosen automatically if sending the memory once would take longer,
+ * because the caller waits for the migration and the target must store the images meanwhile.
  */
 export const MAX_PRECOPY_MS = 90_000;
 const EXPECTED_ROUNDS = 4;

@@ -11,7 +11,8 @@ import type { AgentContext } from '../../context';
 import { SharedResources } from './shared-resources';
 import { isSocket } from './plan-descriptors';
 
-// Matches the /proc/PID/fd links of objects that can connect two processes or have a shared file offset.
+// Matches the /proc/PID/fd links that the index tracks: pipes, sockets, and paths outside /proc and /dev (but
+// including /dev/shm).
 const SHAREABLE_LINK_PATTERN = /^(pipe:\[|socket:\[|\/(?!dev\/(?!shm\/)|proc\/))/;
 
 interface NetworkSockets {

@@ -237,9 +237,9 @@ export function restrictedFileRefusal(file: Pick<FileIdentity__Output, 'path' | 
   return refusal('file-access-denied', { file: describeFile(file) });
 }
 
-// Returns whether the file is the very same inode, so that the contents need no comparison. A written file
-// must be the same inode, while a file that is only read may be a copy. The contents of a mapped file are
-// always compared, because the process already depends on every byte.
+// Returns whether the file counts as the source's own file, so that the contents need no comparison. The file
+// system and the inode must match; an unknown inode (0) is accepted only for a written file. The contents of
+// a mapped file are always compared, because the process already depends on every byte.
 function isSame(file: FileIdentity__Output, stat: FoundFile, mountView: MountView): boolean {
   const inode = inodeOf(stat, mountView);
   if (fileSystemOf(stat, mountView) !== file.fileSystem || inode !== file.inode) return false;
@@ -300,7 +300,10 @@ function isRegular(mode: number): boolean {
   return (mode & constants.S_IFMT) === constants.S_IFREG;
 }
 
-/** Returns whether this FileUse writes to the file, so that a copy on the target node is not enough. */
+/**
+ * Returns whether `use` (a `FileUse`, see tree-files.ts) writes to the file, so that a copy on the target
+ * node is not enough.
+ */
 export function isWritten(use: string): boolean {
   return use === 'written' || use === 'appended' || use === 'shared';
 }

@@ -21,7 +21,7 @@ export interface OutsideFacts {
    */
   readonly isComplete: boolean;
   /**
-   * The /proc/PID/fd links (`pipe:[1]`, `socket:[2]`, `/dev/pts/0`) that processes outside the tree also
+   * The /proc/PID/fd links (`pipe:[1]`, `socket:[2]`, `/tmp/log`) that processes outside the tree also
    * hold.
    */
   readonly links: ReadonlySet<string>;
@@ -55,8 +55,8 @@ export interface OutsideFacts {
    */
   readonly keptLocks: ReadonlySet<string>;
   /**
-   * Descriptors ("pid:fd") of regular files that root opened for the tree's user, and that the user could not
-   * reopen on the target. These files are relayed as streams.
+   * Descriptors ("pid:fd") of regular files that the tree's user could not reopen on the target, because root
+   * opened the file for the user or the file's name is deleted. These files are relayed as streams.
    */
   readonly restrictedFiles: ReadonlySet<string>;
   /**
@@ -231,7 +231,8 @@ function limitReason(channels: readonly ChannelPlan[]): Refusal | undefined {
 }
 
 // An outside process that talks to the tree through more than the standard streams, like a parent with a
-// worker, may know the path of a private listener. That process could not connect after a migration.
+// worker, may know the path of a private listener. That process could not connect after a migration. This
+// guess is made only if some processes may be invisible to the agent.
 function listenerReason(
   descriptors: readonly ProcessFd[],
   channels: readonly ChannelPlan[],
@@ -302,8 +303,8 @@ function classifyDescriptor(descriptor: ProcessFd, outside: OutsideFacts, tree: 
 }
 
 // CRIU restores a pipe that is internal to the tree. A FIFO does not count as internal unless
-// `outside.isComplete`, because the buffered data must not exist on two nodes. A pipe with only one end in
-// the tree leads outside, even if no process is visible at the other end.
+// `outside.isComplete`, because the buffered data must not exist on two nodes. Without `isComplete`, a pipe
+// with only one end in the tree also leads outside, even if no process is visible at the other end.
 function classifyPipe({ pid, fd }: ProcessFd, outside: OutsideFacts, tree: TreeInodes): Verdict {
   const isFifo = fd.link.startsWith('/');
   const hasBothEnds =
@@ -412,7 +413,7 @@ function classifySharedFile({ pid, fd }: ProcessFd, identity: string, outside: O
   const isAppendSetByKrg = appends && outside.appended.has(fileKey(fd));
   if (appends && !isAppendSetByKrg && direction === 'out') return 'restored-by-criu';
   const shared = direction !== 'in' && (appends ? isAppendSetByKrg : fd.pos >= fd.size);
-  // The tree is a guest, and the home node already classified this file before the first migration.
+  // True for a guest's file that the home node already made a channel in the first migration.
   const isGuestChannel = identity === channelKey('file', fd);
   if (direction !== 'in' && !shared && !appends && !isGuestChannel && fd.pos !== 0)
     return {

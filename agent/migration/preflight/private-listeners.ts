@@ -8,7 +8,9 @@ import type { ProcessFd } from '../../platform/native/channel';
 import type { UserFiles } from '../../platform/native/user-files';
 import { isSocket } from './plan-descriptors';
 
-const DAEMONIZE_WINDOW_MS = 50; // time a process may take to create a directory and then daemonize
+// A process may create a directory and then daemonize. A directory that appeared within this time after the
+// start of the tree's root process therefore does not count as created by the tree.
+const DAEMONIZE_WINDOW_MS = 50;
 
 /**
  * Returns the paths of the tree's private listeners, by inode. A listener is private if only the tree's user

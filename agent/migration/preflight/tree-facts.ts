@@ -263,7 +263,7 @@ async function gatherFacts(
     sharing.outputFiles.has(descriptorKey(item)) ||
     (renamed.has(descriptorKey(item)) &&
       (context.isServed !== false || sharing.restrictedFiles.has(descriptorKey(item))));
-  // the descriptors that migrate to any target
+  // Omits the descriptors whose files stay on the home node and are relayed as streams.
   const migratingFds = descriptors.filter((item) => !staysAtHome(item));
   const reason =
     plan.reason ??

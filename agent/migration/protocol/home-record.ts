@@ -80,7 +80,7 @@ export function sourceCleanupKind({ before }: Pick<MigrationPlan, 'before'>): 'd
 
 /**
  * Returns the source of the last migration, which may still have a frozen copy of the previous generation. A
- * restarted home agent resends `Discard` to that node.
+ * restarted home agent resends `Discard` to that node. Returns undefined if the source is `node` itself.
  *
  * @param node the tree's current node
  * @param visited the nodes on which the tree has run, in order

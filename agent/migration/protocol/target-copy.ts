@@ -28,8 +28,8 @@ export function matchesPending(pending: PendingRef | undefined, requested: TreeR
  * Decides how to handle `Prepare`, given any `earlier` incoming migration of the same tree.
  *
  * @returns `take` if there is no earlier migration; `replace` if the request is newer, which means that the
- *   home node started over without committing `earlier`; `stale` if the request is older and was delayed in
- *   the network, in which case `earlier` may already be committed
+ *   home node started over without committing `earlier`; `stale` if the request is a duplicate, or is older
+ *   and was delayed, in which case `earlier` may already be committed
  */
 export function decidePrepare(
   earlier: TreeRef | undefined,

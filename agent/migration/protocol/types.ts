@@ -5,7 +5,10 @@
 export interface TreeRef {
   readonly pid: number;
   readonly generation: number;
-  /** ID of the attempt. Later attempts by the same home node have higher IDs. 0 matches any attempt. */
+  /**
+   * ID of the attempt. Later attempts by the same home node have higher IDs. On the target, 0 matches any
+   * attempt.
+   */
   readonly migrationId: number;
 }
 

@@ -84,8 +84,8 @@ function listHelpers({ table }: Dependencies): { outerPid: number; program: stri
     });
 }
 
-// The record is always written before the freeze, so a frozen cgroup without a record belongs to a migration
-// that was not committed.
+// A tree's record is written before the freeze, so a tree that awaits a commit decision always has a record.
+// A frozen cgroup without a record is therefore safe to thaw, unless the cgroup holds a suspended guest.
 function thawUnrecordedCgroups(
   { guests, cgroups }: Dependencies,
   { frozen, postcopyServer }: AdoptedState,

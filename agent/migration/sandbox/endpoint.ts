@@ -14,7 +14,7 @@ import type { NativeSockets } from '../../platform/native/native-sockets';
  * also probed (agent/cluster/rpc/peer-client.ts).
  */
 export const PREPARE_TIMEOUT_MS = 30_000;
-// a target may start two endpoints: homefs and netproxy
+// Short enough for a target to start two endpoints (homefs and netproxy) within `PREPARE_TIMEOUT_MS`.
 const ENDPOINT_START_TIMEOUT_MS = PREPARE_TIMEOUT_MS / 3;
 
 /** The agent services needed to start and find endpoints. */

@@ -10,7 +10,7 @@
 export function isExported(path: string, exportedPaths: readonly string[], home = '/'): boolean {
   return exportedPaths.some((exportRoot) => {
     if (path === exportRoot) return true;
-    // A working directory of / or above the user's home does not export its contents.
+    // An export of /, or of a directory above the user's home, covers the directory but not its contents.
     if (exportRoot === '/' || home.startsWith(`${exportRoot}/`)) return false;
     return path.startsWith(`${exportRoot}/`) && !(exportRoot === home && path.startsWith(`${home}/.`));
   });

@@ -1,7 +1,7 @@
 // Manages the servers that give this node's migrated processes access to this node's files. Runs on the home
-// node. One server exists per remote node and user, and consists of a `krg-homefs home` process and, usually,
-// a `krg-netproxy home` process for the network. The server's client is a sandbox: the namespaces in which
-// the guests (the migrated processes) run on the remote node.
+// node. Trees with the same remote node, user and network option share a server, which consists of a
+// `krg-homefs home` process and, usually, a `krg-netproxy home` process for the network. The server's client
+// is a sandbox: the namespaces in which the guests (the migrated processes) run on the remote node.
 //
 // A server stops some time after the last process has left its sandbox. Children that outlive the migrated
 // process count too.
@@ -248,7 +248,8 @@ export class FileServers {
    * Gives `target` access to the same files as an existing sandbox, for a child that was forked in the
    * sandbox and migrates separately. Returns the connection details for the target.
    *
-   * @param nodeNetwork whether the child uses the target's own network; always true if the existing sandbox
+   * @param nodeNetwork whether the child uses the target's own network; treated as true if the existing
+   *   sandbox
    *   uses its node's network
    */
   async shareWithNode(
@@ -284,9 +285,9 @@ export class FileServers {
     return starting;
   }
 
-  // Retires a server with an outdated mount table, so that the next guest sees the current mounts. A server
-  // that is still in use is kept, because the next guest may need to share memory and locks with the other
-  // guests.
+  // Retires a server that is not reusable (see isReusable()), so that the next guest gets a new server. A
+  // server that is still in use is kept, because the next guest may need to share memory and locks with the
+  // other guests.
   private async retireStale(serverKey: ServerKey): Promise<void> {
     const name = formatServerKey(serverKey);
     const starting = this.servers.get(name);
@@ -448,7 +449,8 @@ export class FileServers {
    * Rolls back a tree's file changes on this server to the savepoint.
    *
    * @param leftAtMs the Unix time at which the tree migrated to another node, if it did
-   * @returns the number of changes that were not rolled back because other processes also changed the files
+   * @returns the number of changes that were not rolled back, for example because other processes also
+   *   changed the files
    */
   async rollBack(number: number, program: ProgramSavepoint, leftAtMs = Infinity): Promise<number> {
     const server = await this.findServer((item) => item.number === number);
@@ -471,7 +473,7 @@ export class FileServers {
     return (path) => isExported(path, exportedPaths, userHome);
   }
 
-  /** Returns the paths that every server hides from this user's guests. */
+  /** Returns the configured paths (`sandbox.hidden`) that a new server hides from this user's guests. */
   hidden(user: FileUser | null): Promise<string[]> {
     return this.hiddenPathsFor(formatUserArg(user));
   }
@@ -520,7 +522,7 @@ export class FileServers {
     if (idleMs <= STARTUP_GRACE_MS) return;
     if (!server.isUnused) await this.checkWhetherUnused(server, idleMs);
     if (!server.isUnused) return;
-    // Stop an outdated server early, because the server keeps an unmounted disk busy.
+    // Only a reusable server stays for `cache_ttl_s`. An outdated server could keep an unmounted disk busy.
     if (idleMs <= 1000 * this.home.config.sandbox.cache_ttl_s && isReusable(server)) return;
     stopEndpoint(server.link);
     if (this.servers.get(name) === starting) this.servers.delete(name);
@@ -595,13 +597,16 @@ export class FileServers {
     return this.servers.size;
   }
 
-  /** Disconnects when the agent stops. Unused servers are stopped, and all others keep running. */
+  /**
+   * Disconnects when the agent stops. Stops the krg-homefs of each unused server; all other servers keep
+   * running.
+   */
   close(): void {
     this.isClosing = true;
     for (const starting of this.servers.values())
       starting.then(
         ({ link, network, isUnused }) => {
-          if (isUnused) return stopEndpoint(link); // also stops krg-netproxy
+          if (isUnused) return stopEndpoint(link);
           link.close();
           network?.close();
         },

@@ -218,8 +218,8 @@ export class OutgoingMigrations {
     }
   }
 
-  // Returns whether the tree has open files that root cannot access. Skipped in a sandbox, where CRIU always
-  // runs with the user's credentials.
+  // Returns whether the tree has open files that root cannot access. Skipped in a sandbox, where CRIU runs
+  // with the credentials of the tree's user anyway.
   private checkRestrictedFiles(pid: number): Promise<boolean> {
     const { files, table } = this.agent;
     table.refreshChanged();

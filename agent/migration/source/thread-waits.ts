@@ -68,7 +68,8 @@ export function pickThreadToInterrupt(
   const call = readThreadSyscall(outerPid, tid, 1);
   if (call === undefined) return { tid, asleepMs: 0 };
   const earlier = sleepTimes.interruptedCall(tid, call);
-  // `asleepMs` expects the one extra run that a freeze causes.
+  // `sleepTimes.asleepMs` expects the one extra run that a freeze causes. This thread is not frozen, so add
+  // one.
   const runs = (readThreadTimes(outerPid, tid)?.runs ?? 0) + 1;
   const startMs = earlier?.startMs ?? nowMs - sleepTimes.asleepMs(tid, runs, nowMs);
   sleepTimes.recordInterrupted(tid, { call: earlier?.call ?? call, startMs });

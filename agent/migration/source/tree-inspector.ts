@@ -72,7 +72,7 @@ type Dependencies = Pick<
   | 'table'
 >;
 
-const GLOBAL_MUTEX_KEY = 0; // the only key, so that all scans are serialized
+const GLOBAL_MUTEX_KEY = 0; // the only key, so that calls of `quickCheck` run one at a time
 const MAX_SOCKET_SCANS = 10; // Retries for a program that opens and closes sockets during the scan.
 const NOBODY_UID = 65_534; // Fallback for a process whose UID cannot be read. Must not be root.
 
@@ -98,8 +98,8 @@ export class TreeInspector {
   ) {}
 
   /**
-   * Serves the Describe RPC: returns the tree's description, or the reason why the tree cannot migrate. Only
-   * reads /proc, and does not affect the tree.
+   * Serves the Describe RPC: returns the tree's description, or the reason why the tree cannot migrate. Does
+   * not freeze the tree.
    */
   async describe(ref: TreeRef__Output): Promise<Result<TreeDescription>> {
     this.agent.table.refreshChanged();
@@ -215,8 +215,8 @@ export class TreeInspector {
   }
 
   /**
-   * Gathers the facts about a tree from /proc. The options describe the destination; without options, any
-   * destination is assumed.
+   * Runs the preflight checks and gathers the facts about a tree. The options say what is known about the
+   * destination.
    */
   async facts(root: NodeProcess, { index, ...options }: FactsOptions = {}): Promise<TreeFacts> {
     const nested = isNestedRoot(this.agent, root);
@@ -422,7 +422,7 @@ export class TreeInspector {
     const lookup: FileLookup = (names, withHeader) => files.follow(names, withHeader);
     const code = encodeCodeMappings(facts.maps);
     const arrivalRecord = this.agent.guests.get(root.pid)?.record;
-    // Such a tree sees the home node's files on every target, so there is nothing to compare.
+    // A tree that uses homefs sees the same files on every target, so there is nothing to compare.
     const usesHomeFiles = hasHomeFiles(this.agent, root);
     return {
       files: usesHomeFiles

@@ -108,8 +108,8 @@ async function compareWithLocalFiles(
 }
 
 /**
- * Repeats the checks for an accepted tree, using the description taken after the freeze. Checks only the
- * files that were opened or changed since the tree was announced in Prepare. The tree must not have gained
+ * Checks the CPU features and files of an accepted tree again, using the description taken after the freeze.
+ * Skips the files that are unchanged since the tree was announced in Prepare. The tree must not have gained
  * any user IDs.
  *
  * @param usesLocalFiles whether the tree uses this node's own file systems instead of the home node's

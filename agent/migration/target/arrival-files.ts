@@ -1,6 +1,7 @@
 // Decides how an incoming process tree accesses its files on this target node. If this node has the same file
 // systems as the tree's home node, the tree uses them directly. Otherwise the tree runs in a sandbox: a set
-// of namespaces with the home node's files (homefs) and network.
+// of namespaces with the home node's files (homefs) and network. A tree that needs only the home node's
+// network gets a sandbox without homefs.
 import { ok, type HomeFiles__Output, type Result, type TreeDescription__Output } from '../../../proto';
 import { homeNode } from '../../../proto/pid';
 import { refuse } from '../../../proto/errors';

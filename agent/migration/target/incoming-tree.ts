@@ -17,7 +17,8 @@ export interface ExpectedPhase {
   readonly plan: ShimPlan;
   readonly rootOpened: readonly RootOpenedFile[];
   /**
-   * The shim that is started during the dump. Undefined for a remote exec, and if a failpoint overrides CRIU.
+   * The shim that is started before the images arrive. Undefined for a remote exec, and if a failpoint
+   * overrides CRIU.
    */
   readonly earlyShim: Promise<Result<PlannedShim>> | undefined;
 }
@@ -45,7 +46,7 @@ export interface RestoringPhase {
 }
 
 /**
- * The tree is fully restored and recorded on disk, but has not executed any instruction. The home node
+ * The tree is restored and recorded on disk, but has not run on this node yet. The home node
  * decides whether the tree runs.
  */
 export interface PausedPhase {

@@ -32,8 +32,8 @@ export interface DataListener {
 /**
  * Creates `directory`, and starts krg-pages to listen for the data connection of one migration or checkpoint.
  *
- * @param maxBytes the disk quota for the images of a checkpoint. A sender that exceeds the quota or
- *   disconnects cannot connect again.
+ * @param maxBytes the disk quota for the images of a checkpoint. With a quota, a sender that exceeds
+ *   the quota or disconnects cannot connect again.
  * @returns the helper, its port, and the token that the source must present
  */
 export async function listenForData(

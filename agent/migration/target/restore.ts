@@ -1,6 +1,6 @@
 // Restores a process tree from its CRIU images on the target node. The shim, the helper that becomes the
-// tree's parent, runs CRIU and keeps the tree paused. At that point the tree is complete and recorded on
-// disk, but has not executed any instruction.
+// tree's parent, runs CRIU and keeps the tree paused. At that point the tree is recorded on disk, but has not
+// run on this node yet.
 import { homeNode, ok, type Refusal, type Result } from '../../../proto';
 import { cannotAccept, cannotMigrate, refusal, refused } from '../../../proto/errors';
 import type { AgentContext } from '../../context';

@@ -97,8 +97,8 @@ export async function planShim(agent: Dependencies, plan: ShimPlan): Promise<Pla
 }
 
 /**
- * Returns the shim that was started before the freeze. Starts a new shim instead if there is no early shim,
- * if that shim has died, or if the plan has changed.
+ * Returns the shim that was started before the images arrived. Starts a new shim instead if there is no early
+ * shim, if that shim has died, or if the plan has changed.
  */
 export async function reuseOrStartShim(
   agent: Dependencies,

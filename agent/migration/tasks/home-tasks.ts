@@ -130,7 +130,7 @@ export class HomeTasks {
     const pid = this.clusterPid(caller.pid);
     if (this.entries.has(pid)) return refuse('task-already-running', { pid });
     const credentials = this.readCredentials(caller);
-    // a rootless agent reports its owner's IDs on the root agents
+    // A rootless agent sends its owner's UID and GID on the cluster's machines, instead of the caller's.
     const { uid, gid } = this.hostContext.peers.self.owner ?? caller;
     const key = requested.key.length > 0 ? requested.key : randomBytes(KEY_BYTES);
     const userName = this.hostContext.peers.self.owner === undefined ? reportedUserName(uid) : '';

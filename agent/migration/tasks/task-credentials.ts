@@ -1,5 +1,5 @@
 // Determines the credentials of a task's process. A task is a JavaScript program launched by `krgrun --task`.
-// On every node, the task runs with the credentials and limits that the home node's kernel reports for
+// Under root agents, the task runs with the credentials and limits that the home node's kernel reports for
 // krgrun. The helper krg-run-as applies them.
 import { join } from 'node:path';
 import {
@@ -46,9 +46,9 @@ export function readTaskCredentials(cgroups: Cgroups, krgrun: Caller): Result<st
 }
 
 /**
- * The root agent's implementation of RunAsCommand. On the home node, a task joins krgrun's cgroup and shares
- * its CPU weight and limits. Other tasks join the `tasks` cgroup, a sibling of the cgroup of migrated
- * processes, and get the same weight as those processes.
+ * The root agent's implementation of RunAsCommand. On the home node, a task joins krgrun's cgroup, unless
+ * that is one of krg's own cgroups, and shares its CPU weight and limits. Other tasks join the `tasks`
+ * cgroup, a sibling of the cgroup of migrated processes, and get the same weight as those processes.
  */
 export function buildRunAsCommand(
   nativeDirectory: string,
@@ -67,8 +67,8 @@ export function buildRunAsCommand(
   ];
 }
 
-// Default credentials for a task whose home node is a rootless agent. Such an agent could claim any
-// credentials.
+// Credentials for a task that arrives without any, because its home node has a rootless agent. Such an agent
+// could claim any credentials, so the task gets only a user ID and a group ID.
 function unprivilegedCredentials(uid: number, gid: number): string[] {
   return [
     `users=${uid}:${uid}:${uid}`,

@@ -1,7 +1,7 @@
 // Runs tasks on this node for any home node, including this node. A task is a JavaScript program that
 // migrates by serializing its state, and its home node is the node where the task was launched. This module
-// serves the TaskHost gRPC service, caches program bundles so that each is sent only once, and reports the
-// tasks' resource usage.
+// serves the TaskHost gRPC service, caches program bundles so that they need not be sent again, and reports
+// the tasks' resource usage.
 import { createHash } from 'node:crypto';
 import { EventEmitter } from 'node:events';
 import type { ServerDuplexStream, ServerInterceptor } from '@grpc/grpc-js';

@@ -1,6 +1,6 @@
 // The per-user quota of agent memory for tasks, the JavaScript programs that migrate by serializing their
-// state. The quota covers all of a user's connections, and counts states and program bundles, both in transit
-// and stored.
+// state. The quota covers all of a user's connections, and counts the states, program bundles and output that
+// are in transit or stored for the user's tasks.
 import { totalmem } from 'node:os';
 
 const MAX_BYTES_PER_USER = Math.min(1 << 30, totalmem() / 4);

@@ -21,11 +21,11 @@ export type HostCommand =
   | 'hold' // `stop`: whether to stop reading the task's output
   | 'end'; // `signal`: ends the task as if by this signal
 
-/** Messages from the node that runs the task to the home node, which forwards most of them to krgrun. */
+/** Messages from the node that runs the task to the home node, which forwards some of them to krgrun. */
 export type TaskEvent =
   | 'code' // requests the program bundle
-  | 'ready' // acknowledges everything sent so far
-  | 'refused' // `refusalKind`, `refusalCode`, `text`
+  | 'ready' // the reply to 'prepare' or 'ahead'
+  | 'refused' // `refusalKind`, `refusalCode`, `text`; `value`: the node's load, if that was too high
   | 'began'
   | 'output' // `data`: standard output
   | 'log' // `data`: standard error

@@ -6,8 +6,8 @@ import { applyDelta, isDeltaApplicable, isDelta } from '../../../task/delta';
 import type { MessageHandler } from './task-messages';
 
 /**
- * The latest checkpoint of a task. During a migration's downtime, the state arrives and is passed on as a
- * delta against the previous checkpoint. The delta is applied only when a full state is needed.
+ * The latest checkpoint of a task. After pre-copy, the state may arrive and be passed on as a delta against
+ * the previous checkpoint. The delta is applied only when a full state is needed.
  */
 export class TaskState {
   private latest: Buffer | undefined;

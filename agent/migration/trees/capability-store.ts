@@ -106,7 +106,7 @@ export class CapabilityStore extends EventEmitter<CapabilityStoreEvents> {
     return this.flagsOf(process).nodes;
   }
 
-  /** Returns all migration settings of a process, reading the cgroup only once. */
+  /** Returns whether and where a process may migrate. */
   permissions(process: NodeProcess): MigrationPermissions {
     const name = this.recordNameOf(process);
     const sets = effectiveSetsFor(name, process.pid) ?? defaultSets();

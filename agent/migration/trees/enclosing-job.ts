@@ -7,6 +7,7 @@ import type { CapabilityStore } from './capability-store';
 
 /**
  * Returns the nearest ancestor whose effective capabilities include SURVIVE, or undefined if there is none.
+ * The search stops at the first ancestor whose `kind` differs from that of `process`.
  */
 export function findEnclosingJob(
   table: Pick<ProcessTable, 'byOuterPid'>,

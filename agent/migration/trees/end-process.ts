@@ -10,9 +10,9 @@ import { enclosingGuestOf } from './nested-trees';
 /**
  * Handles a Terminate request by killing one process of a guest tree, if the process still exists.
  *
- * With `group`, also kills the tree's other processes in the same process group. With `job`, kills all of the
- * tree's processes that belong to `user` (to any user if `user` is root), including those left behind here
- * when the tree migrated onward.
+ * With `group`, also kills the tree's other processes that have the same user and process group. With `job`,
+ * kills all of the tree's processes that belong to `user` (to any user if `user` is root), including those
+ * left behind here when the tree migrated onward.
  */
 export function endGuestProcess(
   agent: Pick<AgentContext, 'guests' | 'table' | 'cgroups'>,

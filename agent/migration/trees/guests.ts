@@ -17,7 +17,7 @@ import type { NativeSockets } from '../../platform/native/native-sockets';
 import type { TreeRef } from '../protocol/types';
 import { RecordStore, type GuestRecord } from '../../platform/daemon/record-store';
 
-const EMPTY_POLL_INTERVAL_MS = 100; // the delay between a guest's last exit and the cleanup
+const EMPTY_POLL_INTERVAL_MS = 100; // how often to check whether a guest's last process has exited
 const PID_SPACE_SIZE = 2 ** 22; // record keys for left-behind processes lie above all PIDs
 
 /**

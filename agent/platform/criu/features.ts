@@ -7,8 +7,8 @@ import { featureArguments } from './criu';
 import type { Journal } from '../daemon/log';
 
 /**
- * The first CRIU run after a boot probes the whole kernel and can be slow. A check that times out is retried
- * later.
+ * The first CRIU run after a boot probes the whole kernel and can be slow. If CRIU's check times out, the
+ * check is retried after `retryMs`.
  */
 const TIMING = { timeoutMs: 20_000, retryMs: 60_000 };
 

@@ -122,8 +122,8 @@ export function withInheritedFiles(
       const id = numberIn(message, REG.id) ?? 0;
       const flags = numberIn(message, REG.flags) ?? 0;
       if (file === undefined || removed.has(id)) return message;
-      // A descriptor of the directory that is in transit in a socket. The preflight check did not verify that
-      // descriptor.
+      // Root must not open a descriptor of the working directory that is in transit in a socket, because the
+      // preflight check did not verify that descriptor.
       if (file.use === 'cwd' && flags !== OPENED_BY_CRIU) return message;
       const key = `krg-entrusted-${id}`;
       const isWorkingDirectory = flags === OPENED_BY_CRIU && file.use !== 'mapped';

@@ -16,8 +16,8 @@ export function joinShimSession(directory: string, shimPid: number): void {
 }
 
 /**
- * Returns pstree.img with the root process's group and session replaced by `shimPid` in every entry. A group
- * or session that the root process itself leads is left unchanged.
+ * Returns pstree.img with the root process's group and session replaced by `shimPid` wherever they occur. A
+ * group or session that the root process itself leads is left unchanged.
  */
 export function withShimSession(image: Buffer, shimPid: number): Buffer {
   const root = entriesOf(image)[0]?.message;

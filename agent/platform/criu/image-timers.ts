@@ -70,7 +70,7 @@ export function withDueTimers(image: Buffer, lateSignals: bigint): Buffer {
       changeField(timers, POSIX, (timer) =>
         makeDue(timer, numberIn(timer, POSIX_SIGNAL) ?? 1, POSIX_REMAINING),
       ),
-      ALARM, // last, or this timer, which exists even if unused, would claim a POSIX timer's SIGALRM
+      ALARM, // handled last: even an unused ITIMER_REAL would claim a POSIX timer's SIGALRM
       (timer) => makeDue(timer, constants.signals.SIGALRM, ALARM_REMAINING),
     );
   return changeEntries(image, (entry) =>

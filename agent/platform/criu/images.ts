@@ -120,11 +120,11 @@ export function isAppendMode(flags: number): boolean {
 export interface WrittenFile {
   readonly path: string;
   readonly mode: number;
-  /** A lower bound of the file's size: the largest offset of any descriptor. */
+  /** An estimate of the file's size: the largest offset of the listed descriptors. */
   readonly sizeBytes: number;
 }
 
-/** Lists each file that is open for writing once. Deleted files are excluded. */
+/** Lists the files that are open for writing, without duplicates. Deleted files are excluded. */
 export function writtenFiles(directory: string): WrittenFile[] {
   return filesOpenFor(directory, (flags) => (flags & O_ACCMODE) !== 0);
 }

@@ -77,7 +77,8 @@ function rangesOf(processes: readonly LazyProcess[]): [number, string][] {
 
 /**
  * Returns the lazy ranges of each process of a frozen tree, omitting processes that have none. Reads smaps
- * only if `hasLockedMemory` is true, because the kernel walks every page to produce smaps.
+ * only for the processes for which `hasLockedMemory` returns true, because the kernel walks every page to
+ * produce smaps.
  */
 export function readLazyProcesses(
   processes: readonly { readonly pid: number; readonly outerPid: number }[],

@@ -200,9 +200,9 @@ export function syscallToReissue(
 }
 
 /**
- * Returns the register changes with which a restored thread resumes its system call, or undefined if the
- * registers in the image are already correct. `interruption` is the effect of the signals that are pending in
- * the images.
+ * Returns the register changes with which a restored thread resumes its system call, or undefined to leave
+ * the registers in the image unchanged. `interruption` is the effect of the signals that are pending in the
+ * images.
  *
  * There are two corrections. A call that CRIU has rewound gets EINTR if a pending signal would have
  * interrupted the call. A call that failed with EINTR only because of the dump is rewound.
@@ -235,8 +235,9 @@ function withOriginalSyscall(registers: Registers, { restartedSyscall }: FrozenT
     : registers;
 }
 
-// Returns the argument changes with which a wait continues, or undefined to leave the EINTR. A timeout that
-// is stored in memory would start again from the beginning, so EINTR is the lesser evil for such a call.
+// Returns the argument changes with which a wait continues, or undefined to leave the EINTR. A call in
+// `TIMEOUT_POINTER_REGISTERS` that has a timeout keeps the EINTR, because its timeout would start again from
+// the beginning.
 function remainingWaitArguments(registers: Registers, thread: FrozenThread): Partial<Registers> | undefined {
   const { origAx, si, dx, r10 } = registers;
   const timePointer = TIMEOUT_POINTER_REGISTERS[String(origAx)];
@@ -260,7 +261,8 @@ function remainingWaitArguments(registers: Registers, thread: FrozenThread): Par
 
 // The kernel writes the remaining time of an interrupted relative sleep to the caller's remainder buffer,
 // which then serves as the new request. Without such a buffer, the sleep continues as poll(NULL, 0, ms),
-// which waits equally long, needs no memory and also returns 0.
+// which waits equally long, needs no memory and also returns 0. A sleep that is too long for poll starts
+// again.
 function remainingSleepArguments(
   remainderPointer: bigint,
   remainderArguments: Partial<Registers>,

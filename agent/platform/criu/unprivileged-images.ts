@@ -211,8 +211,8 @@ export function createDumpDirectory(dumpDirectory: string, user: UserCredentials
   lchownSync(dumpDirectory, uid, gid);
 }
 
-// Returns a directory tree to root, from the top down. The user may still have a process inside the tree, but
-// can no longer swap an entry that root is about to visit.
+// Makes root the owner of a directory and its subdirectories, from the top down. The user may still have a
+// process inside the directory, but can no longer swap an entry that root is about to visit.
 function reclaimDirectory(directory: string): void {
   lchownSync(directory, 0, 0);
   chmodSync(directory, 0o700);

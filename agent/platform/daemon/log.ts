@@ -82,7 +82,7 @@ export class Journal {
   }
 
   // Evicts the oldest entry of the most common kind. A user who causes many events of one kind, such as
-  // refused migrations, therefore cannot push the record of other actions out of the journal.
+  // refused migrations, therefore cannot push the rarer kinds out of the journal.
   private evictOne(): void {
     const [commonestKind, count] = [...this.counts].reduce((one, other) => (other[1] > one[1] ? other : one));
     this.entries.splice(

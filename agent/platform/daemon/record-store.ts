@@ -1,5 +1,4 @@
-// Persistent records from which a restarted agent recovers its state. Each record is one JSON file below the
-// agent's state directory.
+// Persistent records from which a restarted agent recovers its state. Each record is one JSON file.
 //
 // This file also defines the record types for migrated process trees. A tree's "home" is the node where the
 // tree started. A tree that runs on a remote node is a "guest" there, and each of its original processes is
@@ -29,7 +28,7 @@ import type { CgroupLimits__Output, ProcessRelations } from '../../../proto';
 export class RecordStore<T> {
   /**
    * If `isTraversable` is true, any user who knows a key can check whether its record exists, but cannot read
-   * the record. Otherwise only root can access the directory.
+   * the record. Otherwise only the agent's user can access the directory.
    */
   constructor(
     private readonly directory: string,
@@ -165,7 +164,7 @@ export interface HomeRecord extends Partial<NodeLocalResources> {
   readonly outerPids?: Readonly<Record<number, number>>;
   /** Processes whose deputy has died, and about which the remote node has not been notified yet. */
   readonly unreportedKills?: readonly number[];
-  /** The subset of `unreportedKills` that were killed together with their whole process group. */
+  /** Processes whose deputy was killed together with its whole process group. */
   readonly killedGroups?: readonly number[];
   /**
    * The tree's cgroup limits at home, as last reported to the remote node. Undefined if there are no limits.
@@ -234,7 +233,7 @@ export interface GuestRecord {
   readonly isSuspended?: boolean;
   /** The root process has exited and the home node has forgotten the tree. Only orphaned children remain. */
   readonly rootEnded?: boolean;
-  /** Undefined if the guest needs no sandbox, because this node has the same files as the home node. */
+  /** Undefined if the guest uses this node's own files and network. */
   readonly sandbox?: SandboxRecord;
   /** The node that serves the guest's files. Undefined for the home node. */
   readonly filesNode?: number;

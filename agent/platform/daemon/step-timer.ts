@@ -1,5 +1,5 @@
-// Measures the consecutive steps of a migration, for the timing report. Each step starts when the previous
-// step ends, so the steps add up to the total duration.
+// Measures the consecutive steps of a migration, for the timing report. A step starts when the previous step
+// ends, unless the two steps are recorded as concurrent.
 import type { Step } from '../../../proto';
 
 /**

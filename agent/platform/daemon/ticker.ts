@@ -1,4 +1,4 @@
-// Runs all periodic tasks of the agent from a single timer, because a wakeup costs more than most of the
+// Runs the periodic tasks of the agent from a single timer, because a wakeup costs more than most of the
 // tasks do. Each agent picks a random phase within the second, so that the nodes do not fire simultaneously.
 import type { Logger } from './log';
 

@@ -1,6 +1,6 @@
 // Raises the agent's CPU priority and protects its memory. krg deliberately saturates the nodes, and a
-// starved agent would look dead to the other nodes. child-process.ts ensures that the agent's children do not
-// inherit these privileges.
+// starved agent would look dead to the other nodes. child-process.ts keeps these privileges from the agent's
+// long-running children.
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

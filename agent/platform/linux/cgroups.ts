@@ -31,7 +31,7 @@ import {
 } from './cgroup-limits';
 import { attempt, findCgroup2Mount, readCgroupPath } from './proc/proc';
 
-// A thread in uninterruptible sleep can delay a freeze. After this timeout, the migration is aborted.
+// A thread in uninterruptible sleep can delay a freeze. A freeze or a kill fails after this timeout.
 const FREEZE_TIMEOUT_MS = 5000;
 
 // The name prefix of a shared level: an intermediate cgroup below `guests` that mirrors one cgroup of a home
@@ -122,7 +122,7 @@ export class Cgroups {
     return name;
   }
 
-  /** Returns the directories of all capability record cgroups, except those of guests. */
+  /** Returns the directories of the known capability record cgroups, except those of guests. */
   recordPaths(): string[] {
     return [...this.childNames('cap').map((name) => this.path(`cap/${name}`)), ...this.externalRecordPaths];
   }
@@ -130,7 +130,8 @@ export class Cgroups {
   /**
    * Moves a process into the capability record cgroup `name`. The record is created below the process's
    * current cgroup, so that the process is still limited and killed with that cgroup. If the kernel refuses
-   * (EBUSY, EOPNOTSUPP, or limits that a user has set), the next ancestor is tried.
+   * (EBUSY, EOPNOTSUPP, or limits that a user has set), the next ancestor is tried. The last resort is a
+   * cgroup below MOUNT/krg.
    */
   assignRecord(name: string, pid: number): void {
     const guest = /^guests\/[^/]+/.exec(this.nameOf(pid) ?? '')?.[0];
@@ -429,7 +430,7 @@ export class Cgroups {
       rmdirSync(cgroupFile(path));
       return true;
     } catch {
-      return false; // still populated; the periodic cleanup retries later
+      return false; // still populated, or already gone
     }
   }
 }
@@ -520,7 +521,7 @@ function waitForEvent(path: string, line: string, timeoutMs: number): Promise<vo
       () => finish(new Error(`cgroup ${path} did not reach "${line}" within ${timeoutMs} ms`)),
       timeoutMs,
     );
-    // Also poll, because an event between the write and the start of the watch would be missed.
+    // Also poll, in case the watch misses a change.
     const poll = setInterval(check, 20);
     setImmediate(check);
   });

@@ -1,5 +1,6 @@
 // Starts the agent's child processes. The children do not inherit the agent's privileged cgroup or its
 // exemption from the OOM killer (agent-priority.ts), because they often execute or restore users' programs.
+// The exception is a child of `execFileSync`, which stays in the agent's cgroup.
 import * as plain from 'node:child_process';
 import { once } from 'node:events';
 import type { Readable, Writable } from 'node:stream';

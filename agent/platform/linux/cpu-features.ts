@@ -1,5 +1,5 @@
 // Selects and compares the /proc/cpuinfo flags that user programs can depend on. A program may choose its
-// instructions at startup, so it can migrate only to a node whose CPU has the same features.
+// instructions at startup, so it can migrate only to a node whose CPU has at least the same features.
 
 import { readCpuFeatures } from './proc/machine';
 
@@ -98,8 +98,8 @@ export function userVisibleFeatures(flags: readonly string[]): string[] {
 const MAX_LISTED = 5; // a longer list of missing features would not help the user
 
 /**
- * Returns a message fragment that starts with "CPU" and lists the missing features, or undefined if all
- * needed features are present.
+ * Returns a message fragment that starts with "CPU" and lists up to `MAX_LISTED` missing features, or
+ * undefined if all needed features are present.
  */
 export function describeMissingFeatures(
   needed: readonly string[],

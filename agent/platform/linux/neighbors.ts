@@ -6,8 +6,8 @@ import { attempt } from './proc/proc';
 const ATF_COMPLETE = 2; // ATF_COM: the entry is resolved
 
 /**
- * Returns the MAC address for an IPv4 address, or an empty string if the address is not on a directly
- * attached network.
+ * Returns the MAC address for an IPv4 address, or an empty string if the table has no resolved entry, as for
+ * an address that is not on a directly attached network.
  */
 export function macOf(address: string): string {
   const lines = attempt(() => readFileSync('/proc/net/arp', 'latin1'))?.split('\n') ?? [];

@@ -29,7 +29,7 @@ export interface CursorDecision {
  * One CPU can consume 38,000 PIDs per second, so pid_max is the last defense (see `wantedPidMax`).
  *
  * Once a storm is seen, the delay is short enough that the cursor cannot reach the end of the range, even at
- * four times the measured rate.
+ * four times the measured rate. The delay is never below `MIN_INTERVAL_MS`, however.
  */
 export function decideCursor(
   previous: CursorSample | undefined,

@@ -23,7 +23,7 @@ const RUN_TIMEOUT_MS = 10_000;
 const DONE = /(?:^|\n)0$/; // ends the output of a successful `run` (native/user-files/queries.c)
 const BACKOFF_MS = 10_000; // how long a mount is skipped after a timeout
 const MAX_HELPERS = 16;
-// Helpers that are blocked on a dead file server can survive SIGKILL. At this count, all further queries
+// Helpers that are blocked on a dead file server can survive SIGKILL. While this many are stuck, new queries
 // fail.
 const MAX_STUCK_HELPERS = 16;
 const MAX_DESCRIPTORS = 8192; // per process tree; a tree with more is refused
@@ -307,7 +307,7 @@ export class UserFiles {
     const [idle] = this.idle;
     if (idle !== undefined) this.idle.delete(idle);
     if (idle !== undefined || this.helpers.size < MAX_HELPERS) return idle ?? this.startHelper();
-    return new Promise((resolve) => this.waiters.push(resolve)); // the query timeout bounds this wait
+    return new Promise((resolve) => this.waiters.push(resolve)); // the running queries end or time out
   }
 
   private startHelper(): Helper {

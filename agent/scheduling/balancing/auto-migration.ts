@@ -1,7 +1,7 @@
 // Decides which local processes may migrate automatically without the `CAN_MIGRATE` capability, according to
 // `krgadm scheduler automatic`. This module reads a process's traits from /proc and caches the verdict; the
-// rules are in scheduler/rules/auto-migration.ts. A process is inspected only after using enough CPU time to
-// be a candidate.
+// rules are in scheduler/rules/auto-migration.ts. `mayMigrate` inspects a process only after the process has
+// used enough CPU time to be a candidate.
 import {
   accountOf,
   AUTOMATIC,

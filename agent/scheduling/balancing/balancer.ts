@@ -118,9 +118,10 @@ export class Balancer {
     peers.on('changed', syncMembers);
     gossip.failureDetector.on('degraded', (degraded) => void this.step({ kind: 'degraded', degraded }));
     this.workload.onExit((pid) => void this.step({ kind: 'ended', pid }));
+    // Rootless agents in a cluster of root agents are left out, because they are not automatic targets.
     gossip.on('peers', (nodeIds) =>
       this.step({ kind: 'peers', nodeIds: nodeIds.filter((id) => this.isRootNode(id)) }),
-    ); // Rootless agents are never automatic targets.
+    );
     gossip.on('loads', (from, message) => this.receiveLoadGossip(from, message));
     gossip.on('due', (peer) =>
       this.step({ kind: 'gossip-due', to: peer === undefined ? undefined : [peer] }),
@@ -243,8 +244,8 @@ export class Balancer {
     }
   }
 
-  // Untrusted nodes and rootless agents receive all load reports, but may report only on themselves. A
-  // rootless agent's report is stored for display and does not reach the scheduler.
+  // Untrusted nodes, and rootless agents in a cluster of root agents, may report only on themselves. The
+  // report of such a rootless agent is stored for display and does not reach the scheduler.
   private receiveLoadGossip(from: number, message: GossipMessage__Output): void {
     const isRootNode = this.isRootNode(from);
     const { facts, window } = this.agent.peers.isTrusted(from) ? message : filterLoadReports(from, message);

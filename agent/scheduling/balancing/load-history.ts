@@ -87,7 +87,7 @@ export class LoadHistory {
       this.closedSpans = pruneSpans(this.closedSpans.filter(({ endMs }) => endMs >= sinceMs));
   }
 
-  /** Returns the whole history. A nonzero `pid` restricts the spans to that process. */
+  /** Returns the history. A nonzero `pid` restricts the spans to that process, and `loadsOnly` omits them. */
   query(
     node: number,
     { pid, loadsOnly }: Pick<HistoryRequest__Output, 'pid' | 'loadsOnly'>,

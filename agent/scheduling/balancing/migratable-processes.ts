@@ -44,7 +44,7 @@ type Dependencies = Pick<
 const BLOCKER_TTL_MS = 5000; // Blockers are cached this long. The migration itself checks again.
 const TRAFFIC_RECHECK_MS = 1000; // A network traffic rate needs a second measurement, taken after this delay.
 const NOT_INSPECTED_YET = 'it became busy too recently to be inspected';
-const BUSY_CPUS = 0.05; // Below this load a tree is no candidate, so the tree is not inspected.
+const BUSY_CPUS = 0.05; // Below this load, a tree is inspected only if it needs to leave this node.
 
 interface CachedBlocker {
   readonly startTicks: number;
@@ -125,7 +125,7 @@ export class MigratableProcesses {
     return process.kind === 'guest' && this.agent.guests.get(process.pid) !== undefined;
   }
 
-  // Permissions are encoded in a process's cgroup, and are cached only for idle processes. A busy process may
+  // Permissions are encoded in a process's cgroup. `isBusy` bypasses the cache, because a busy process may
   // have changed its cgroup without the capability store's knowledge, for example during a migration.
   private currentPermissions(process: NodeProcess, isBusy: boolean): MigrationPermissions {
     const cached = isBusy ? undefined : this.permissionCache.get(process);

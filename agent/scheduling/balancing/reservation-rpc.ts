@@ -144,7 +144,7 @@ export interface Rejection {
   readonly wasAttempted?: true;
 }
 
-const MAX_PIDS = 500; // The oldest PID is evicted first. A node has fewer migration candidates than this.
+const MAX_PIDS = 500; // The oldest PID is evicted first.
 const MAX_REJECTIONS_PER_PID = 3; // the number of nodes tried per migration
 // A full node is asked repeatedly, and the duplicates would crowd other entries out of the journal.
 const LOG_DEDUP_WINDOW_MS = 10_000;
@@ -165,7 +165,7 @@ export class RejectionLog {
     if (pid !== 0) this.store(pid, rejection);
   }
 
-  /** Stores a rejection that other code has already logged. */
+  /** Stores a rejection without logging it. Replaces the same node's earlier rejection of the process. */
   store(pid: number, rejection: Rejection): void {
     const before = (this.byPid.get(pid) ?? []).filter(({ node }) => node !== rejection.node);
     this.byPid.delete(pid); // reinsert as the newest entry

@@ -44,7 +44,8 @@ export class SettingsRequests {
 
   /**
    * Shows or changes the settings on all nodes, or on the named node. Changes are validated locally first.
-   * All nodes enforce the same limits, so an invalid change is applied nowhere.
+   * All nodes enforce the same limits, so an invalid change is applied nowhere. A rootless agent in a
+   * cluster of root agents handles only its own settings.
    */
   async handleCluster({ node: nodeName, settings }: SchedulerRequest__Output): Promise<SchedulerReply> {
     const { peers } = this.context;

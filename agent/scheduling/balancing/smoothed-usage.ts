@@ -11,8 +11,8 @@ const IDLE_CPUS = 0.03; // Lower than `BUSY_CPUS`; this hysteresis prevents flap
 
 interface Smoothed extends Usage {
   /**
-   * The moving average of `runnable` without the warm-up weighting. The average starts at 0, so one short
-   * burst does not make a process busy.
+   * The moving average of `runnable` without the warm-up weighting. The average starts at 0, and the
+   * process counts as busy once the average has reached `BUSY_CPUS`.
    */
   readonly sustained: number;
   readonly ageMs: number;
@@ -51,7 +51,7 @@ export class SmoothedUsage {
     return [...this.smoothed].filter(([, { isBusy }]) => isBusy);
   }
 
-  /** Returns the smoothed usage, or undefined if the process is nearly idle. */
+  /** Returns the smoothed usage, or undefined if the process does not count as busy. */
   get(outerPid: number): Usage | undefined {
     const found = this.smoothed.get(outerPid);
     return found?.isBusy === true ? found : undefined;

@@ -40,7 +40,7 @@ export interface Workload {
   runs(pid: number): boolean;
   /** Returns whether this node has accepted the program, which is not running here yet. */
   isIncoming(pid: number): boolean;
-  /** Returns whether any process or task on this node has the PID. */
+  /** Returns whether a local process, guest or task on this node has the PID. Deputies do not count. */
   has(pid: number): boolean;
   /** Returns the busy processes and tasks. */
   activeProcesses(): ActiveProcess[];

@@ -15,7 +15,8 @@ const MAX_ATTEMPTS = 3;
 const BUSY_TIMEOUT_MS = 60_000;
 const RETRY_DELAY_MS = 500;
 const MAX_ROUNDS = 60;
-// Changes in whether a node accepts processes spread by gossip within about a second.
+// The pause between the rounds of `gatherHome`, which waits for gossip to report that the other nodes have
+// stopped accepting processes.
 const POLL_INTERVAL_MS = 250;
 
 interface BringHomeDeps {
@@ -83,7 +84,8 @@ interface GatherHomeDeps extends BringHomeDeps {
 
 /**
  * This node's part in sending all of the cluster's processes home. Repeats `bringHome` until no other node
- * accepts processes. Then reports the guests on this node whose home node is offline and cannot fetch them.
+ * accepts processes and no migration is active, for at most `MAX_ROUNDS` rounds. Then reports the guests on
+ * this node whose home node is offline and cannot fetch them.
  */
 export async function gatherHome(
   deps: GatherHomeDeps,

@@ -1,6 +1,6 @@
 // Serves the streaming `Drain` RPC, which migrates processes off a node or brings the node's remote processes
-// home. A request for another node is forwarded to that node's agent. Only one drain and one bring-home
-// operation can run at a time.
+// home. A request for another node is forwarded to that node's agent. A node serves at most one drain
+// request and one bring-home request at a time.
 import type { ServerDuplexStream, ServiceError } from '@grpc/grpc-js';
 import type { DrainEvent, DrainEvent__Output, DrainRequest__Output, Refusal } from '../../../proto';
 import { bringHome, gatherHome } from './bring-home';

@@ -1,4 +1,4 @@
-// Drains this node (`krgadm nodes expel`): migrates every process tree that can leave to other nodes, several
+// Drains this node (`krgadm nodes expel`): migrates the selected process trees to other nodes, several
 // trees at a time. drain-service.ts keeps the node from accepting processes in the meantime.
 // scheduler/rules/drain.ts chooses the targets.
 import { availableParallelism } from 'node:os';
@@ -70,8 +70,8 @@ export class Drain {
   ) {}
 
   /**
-   * Resolves when no more trees can migrate. After an abort, resolves when the migrations in progress have
-   * finished.
+   * Resolves when no more trees can migrate, or after `MAX_ROUNDS` rounds. After an abort, resolves when the
+   * migrations in progress have finished.
    */
   async run(): Promise<void> {
     const { incomingMigrations } = this.deps;

@@ -100,8 +100,8 @@ export class PowerControl {
     return peers.call(node, 'Power', { action, dryRun, image }, RPC_TIMEOUT_MS);
   }
 
-  // Waits for `lastReply`, which resolves once this node's final response has been sent, and then checkpoints
-  // jobs and shuts down.
+  // Waits for `lastReply`, a delay that lets this node's final response leave, and then checkpoints jobs and
+  // shuts down.
   private async shutDown(action: PowerAction, lastReply: Promise<unknown>, image = ''): Promise<void> {
     const {
       journal,

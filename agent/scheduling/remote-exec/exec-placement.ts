@@ -20,7 +20,7 @@ type Dependencies = Pick<AgentContext, 'cgroups' | 'journal' | 'log' | 'nativeDi
 
 const RESERVATION_TTL_MS = 5_000; // matches the target's reservation timeout
 // Applies if the monitor fails to start, because an early retry would fail too. A monitor that was killed
-// restarts without delay.
+// restarts at the next `refresh`.
 const MONITOR_RETRY_DELAY_MS = 600_000;
 const MAX_SENT_RULES = 4_000; // krg-exec-watch stores at most 4096 names
 const UNKNOWN_BYTES = 0; // memory use is unknown before the program starts
@@ -49,7 +49,7 @@ export class ExecPlacement {
   ) {}
 
   /**
-   * Starts or stops krg-exec-watch as needed. Resolves when the monitor, if running, is intercepting execs.
+   * Starts or stops krg-exec-watch as needed. Waits, up to a timeout, for a new monitor to intercept execs.
    */
   async refresh(nowMs = performance.now()): Promise<void> {
     const isNeeded =
@@ -62,8 +62,8 @@ export class ExecPlacement {
   }
 
   /**
-   * Resolves when execs are being intercepted, if interception is needed. Call this method after granting
-   * `DISTANT_FORK` to a process.
+   * If interception is needed, waits up to a timeout until execs are being intercepted. Call this method
+   * after granting `DISTANT_FORK` to a process.
    */
   async ensureMonitoring(): Promise<void> {
     await (this.monitor === undefined ? this.refresh() : this.monitor.ready);
@@ -193,7 +193,7 @@ export class ExecPlacement {
 
 /**
  * Returns whether a cgroup's name, which encodes capabilities, makes `DISTANT_FORK` effective for the
- * cgroup's owner process or its descendants.
+ * cgroup's owner process or its descendants. Always false for a locked record (`krgrun --lock`).
  */
 export function grantsDistantFork(cgroup: string): boolean {
   const record = decodeSets(cgroup);

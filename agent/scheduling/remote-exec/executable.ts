@@ -7,7 +7,7 @@ import type { FoundFile, UserFiles } from '../../platform/native/user-files';
 import type { ProgramSpec } from './program';
 
 const FIRST_LINE_BYTES = 256; // the kernel's BINPRM_BUF_SIZE
-const MAX_INTERPRETERS = 4; // the kernel rejects a fifth nested interpreter
+const MAX_INTERPRETERS = 4; // ends a cycle of interpreters; the kernel also limits the nesting
 
 type SearchContext = Pick<ProgramSpec, 'path' | 'cwd'>;
 

@@ -18,7 +18,7 @@ import type { RunRequest } from './run-request';
 import { refusalIn } from '../../cluster/rpc/peer-client';
 
 const MIGRATED_SIGNAL = 'SIGUSR1'; // krgrun is on the requested node and may exec
-const NOT_MIGRATED_SIGNAL = 'SIGUSR2'; // krgrun did not migrate and should query the reason
+const NOT_MIGRATED_SIGNAL = 'SIGUSR2'; // the migration or `--lock` failed; krgrun should query the reason
 const POLL_INTERVAL_MS = 500;
 const MAX_STORED_REASONS = 100; // bounds reasons that krgrun never fetches
 

@@ -1,6 +1,6 @@
-// Plans how remote exec recreates a program's file descriptors on the target node. Each descriptor is either
-// reopened by path, or becomes a *channel*, a stream that krg relays to the home node. The plan is encoded as
-// lines of the PROGRAM frame (docs/reference/native-protocol.md). The module does no I/O.
+// Plans how remote exec recreates a program's file descriptors on the target node. A descriptor is reopened
+// by path, duplicates an earlier one, or becomes a *channel*, a stream that krg relays to the home node.
+// The plan is encoded as lines of the PROGRAM frame (docs/reference/native-protocol.md). Does no I/O.
 import { constants } from 'node:fs';
 import { ok, refuse, type Result } from '../../../proto';
 import { refused } from '../../../proto/errors';
@@ -174,8 +174,8 @@ function canOpenByPath(fd: ProcFd): boolean {
 }
 
 /**
- * Groups regular-file descriptors by path. Only descriptors within a group can share an open file
- * description.
+ * Groups regular-file descriptors by path, and omits groups of one. Only descriptors within a group can share
+ * an open file description.
  */
 export function groupPossibleDuplicates(inheritedFds: readonly ProcFd[]): ProcFd[][] {
   const groups = new Map<string, ProcFd[]>();

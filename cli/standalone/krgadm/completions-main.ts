@@ -1,6 +1,6 @@
-// Prints the bash completion scripts of all commander-based commands as one JSON object, keyed by command
-// name. `krgadm install` runs this file as a separate program, because krgadm is itself one of the commands
-// that the file imports.
+// Prints the bash completion scripts of the commands in `TOOLS` as one JSON object, keyed by command
+// name. `krgadm install` runs this file as a separate program, because this file imports krgadm, and an
+// import in the other direction would form a cycle.
 import { checkpoint } from '../processes/checkpoint';
 import { completionScript, describeTool } from './completion';
 import { krgadm } from './krgadm';

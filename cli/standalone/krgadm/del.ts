@@ -1,5 +1,6 @@
-// `krgadm nodes del`: permanently removes nodes from the cluster, one at a time. Each node is first drained
-// (its processes migrate away). Ctrl-C during the drain cancels the removal of that node.
+// `krgadm nodes del`: permanently removes nodes from the cluster, one at a time. An online node, unless
+// rootless, is first drained (its processes migrate away). Ctrl-C during the drain cancels the removal of
+// that node.
 import { refuse, type Result } from '../../../proto/errors';
 import type { LocalAgent } from '../../in-agent/agent-client';
 import { withAgent } from '../connection';

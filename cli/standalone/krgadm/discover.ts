@@ -17,7 +17,7 @@ const COLUMNS: readonly TableColumn[] = ['CLUSTER', 'JOIN AT', 'AUTHORITY'].map(
   align: 'left',
 }));
 
-/** Lists the clusters found. Returns exit status 0, or 1 if no cluster answered within two seconds. */
+/** Lists the clusters found. Returns exit status 0, or 1 if no cluster answered within about two seconds. */
 export async function discover(terminal: Terminal): Promise<number> {
   const errors = new Set<string>();
   const found = await queryClusters((error) => errors.add(error));

@@ -49,8 +49,8 @@ interface Progress {
 }
 
 /**
- * Drains a node. Returns exit status 0 if no migratable process remains, otherwise 1. After SIGINT, running
- * migrations finish and no new migration starts.
+ * Drains a node. Returns exit status 0 if no migratable process remains. After SIGINT, running migrations
+ * finish, no new migration starts, and the exit status is 1.
  */
 export function expelNode(node: string, { all = false }: ExpelOptions, terminal: Terminal): Promise<number> {
   return runDrain({ node, all }, DRAINED, terminal);
@@ -64,7 +64,10 @@ export function expelGuests(node: string, terminal: Terminal): Promise<number> {
   return runDrain({ node, guestsOnly: true }, WITHOUT_GUESTS, terminal);
 }
 
-/** Brings a node's processes back from other nodes. Returns exit status 0 if all of them have returned. */
+/**
+ * Brings a node's processes back from other nodes. Returns exit status 0 if no migratable process remains on
+ * another node.
+ */
 export function bringHome(node: string, terminal: Terminal): Promise<number> {
   return runDrain({ node, bringHome: true }, AT_HOME, terminal);
 }

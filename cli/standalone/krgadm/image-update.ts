@@ -20,7 +20,10 @@ import {
   type MaintenancePlan,
 } from './maintenance';
 
-/** Updates all outdated diskless nodes. Returns exit status 0 if all of them run the new image. */
+/**
+ * Updates the outdated diskless nodes that are online, except this node. Returns exit status 0 if all of
+ * those nodes then run the new image.
+ */
 export function updateImages(options: MaintenanceOptions, terminal: Terminal): Promise<number> {
   return withDurableTerminal(terminal, (durableTerminal) => runUpdate(options, durableTerminal));
 }

@@ -16,8 +16,8 @@ export const IMAGE = '/var/lib/krg/netboot';
 const SCRIPTS = join(__dirname, '../../../../scripts');
 
 /**
- * Builds the image and, if `file` is given, a bootable USB or CD image. Prints an error and returns exit
- * status 1 if a prerequisite is missing or the build fails.
+ * Builds the image and, if `file` is given, a bootable USB or CD image. Prints an error and returns a nonzero
+ * exit status if a prerequisite is missing or the build fails.
  */
 export async function image(
   file: string | undefined,

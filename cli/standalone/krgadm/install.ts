@@ -51,8 +51,7 @@ const STATE_DIRS = [
 const RETURNED_HOME = 'has returned home and needs krg until it exits';
 
 /**
- * Installs krg. On failure, prints the reason and returns exit status 1; only the steps already reported as
- * done have then taken effect.
+ * Installs krg. On failure, returns a nonzero exit status and does not undo the completed steps.
  */
 export async function install(options: InstallOptions, terminal: Terminal): Promise<number> {
   const root = resolve(options.root ?? '/');
@@ -198,8 +197,8 @@ function activateInstallation(terminal: Terminal): void {
   }
   runIgnoringErrors('systemctl', ['daemon-reload']);
   runIgnoringErrors('systemd-tmpfiles', ['--create', '/usr/local/lib/tmpfiles.d/krg.conf']);
-  // Do not apply the sysctl file while the agent runs. The agent has set kernel.pid_max to the end of the
-  // node's PID range (docs/design/pids-and-proc.md).
+  // Do not apply the sysctl file while the agent runs. The file would overwrite kernel.pid_max, which the
+  // agent has set to the end of the node's PID range (docs/design/pids-and-proc.md).
   if (!isActive()) runIgnoringErrors('sysctl', ['-q', '-p', '/usr/local/lib/sysctl.d/60-krg.conf']);
   if (isActive())
     terminal.print(
@@ -229,8 +228,7 @@ function isActive(): boolean {
   return spawnSync('systemctl', ['is-active', '--quiet', 'krgd.service']).status === 0;
 }
 
-// Runs a command and ignores failures. A failure means that the command's object did not exist, or is
-// reported elsewhere and does not affect the other steps.
+// Runs a command and ignores failures, such as a missing unit or mount, so that the remaining steps run.
 function runIgnoringErrors(command: string, args: readonly string[]): void {
   try {
     execFileSync(command, args, { stdio: ['ignore', 'ignore', 'ignore'], timeout: 60_000 });

@@ -9,7 +9,10 @@ import { formatAge, formatTimestamp, parseDuration } from '../../format/time';
 import { withAgent } from '../connection';
 
 export interface ApprovalOptions {
-  /** For `approve`: the number of machines to admit automatically. */
+  /**
+   * For `approve`: the number of machines to admit automatically. For `deny` and `forget`: act on all
+   * machines.
+   */
   readonly all?: string | boolean;
   readonly for?: string;
   /**

@@ -1,6 +1,7 @@
 // `krgadm nodes reboot` and `krgadm cluster upgrade`: migrate a node's guests (processes of other home nodes)
 // away, perform the maintenance, and migrate the same guests back. A reboot kills the processes whose home is
-// that node, wherever they run, so such processes block the reboot (docs/admin/operations.md).
+// that node, wherever they run, so such processes can block the reboot (see `checkRebootSafe` and
+// docs/admin/operations.md).
 import { spawn } from 'node:child_process';
 import { setTimeout as pause } from 'node:timers/promises';
 import type {
@@ -85,8 +86,9 @@ async function runReboot(
 }
 
 /**
- * Runs a command on each node in turn, the local node last. Returns exit status 0 if all nodes are done. No
- * further node is started after a node fails or does not come back, or after the terminal hangs up.
+ * Runs a command on each selected node in turn, the local node last. Rootless and offline nodes are skipped.
+ * Returns exit status 0 if every selected node that is not rootless is done. No further node is started after
+ * a node fails or does not come back, or after the terminal hangs up.
  */
 export function upgradeCluster(options: UpgradeOptions, terminal: Terminal): Promise<number> {
   return withDurableTerminal(terminal, (durableTerminal) => runUpgrade(options, durableTerminal));
@@ -302,8 +304,8 @@ async function runUpgradeCommand(
     : refuse('reboot-check-failed', { node: name });
 }
 
-// Reboots a node and waits for its return. The node is drained again first, because an agent that restarted
-// during the upgrade has forgotten that it must refuse guests.
+// Reboots a node and waits for its return. The node is drained first even if an upgrade has just drained it,
+// because an agent that restarted during the upgrade has forgotten that it must refuse guests.
 async function reboot(
   agent: LocalAgent,
   node: NodeStatus,
@@ -337,7 +339,7 @@ function refused(error: Refusal): Result<never> {
 }
 
 // Returns a refusal if the node is the local node or, unless forced, if the reboot would kill processes whose
-// home is that node.
+// home is that node. Only remote and automatically migratable processes count, and restartable jobs do not.
 async function checkRebootSafe(
   agent: LocalAgent,
   { id, name }: NodeStatus,

@@ -11,8 +11,8 @@ export interface NetbootOptions {
 }
 
 /**
- * Runs the verb and prints the state of the service. If the agent refuses, prints the reason and returns exit
- * status 1.
+ * Runs the verb and prints the state of the service. If the agent refuses, prints the reason and returns a
+ * nonzero exit status.
  */
 export async function netboot(
   verb: NetbootVerb,

@@ -1,5 +1,6 @@
-// `krgadm cluster stop`, `poweroff` and `reboot`. Each command first migrates all processes back to their
-// home nodes; Ctrl-C during that phase cancels the command. The status lines are Kerrighed's.
+// `krgadm cluster stop` (without `--stay`), `poweroff` and `reboot`. Each command first migrates all
+// processes back to their home nodes; Ctrl-C during that phase cancels the command. The status lines are
+// Kerrighed's.
 import { refusal } from '../../../proto/errors';
 import type { LocalAgent } from '../../in-agent/agent-client';
 import { withAgent } from '../connection';
@@ -27,7 +28,7 @@ export async function stopCluster(terminal: Terminal): Promise<number> {
 }
 
 /**
- * Brings all processes home, then powers off or reboots all nodes, the local node last. With `force`, the
+ * Brings all processes home, then powers off or reboots the nodes, the local node last. With `force`, the
  * shutdown proceeds even if some processes cannot return home, which kills those processes.
  */
 export async function shutDownCluster(

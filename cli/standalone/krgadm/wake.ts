@@ -12,7 +12,8 @@ const PORT = 9; // The discard port. No listener is needed, because the network 
 const MAC_REPETITIONS = 16;
 
 /**
- * Wakes the listed nodes. Returns exit status 1 if a node cannot be woken; the other nodes are still woken.
+ * Sends a Wake-on-LAN packet to each listed node that is not online, without waiting for the boot. A node
+ * whose MAC address is unknown is skipped, and the exit status is then 1.
  */
 export async function wakeNodes(nodes: string | undefined, terminal: Terminal): Promise<number> {
   if (nodes === undefined) return reportRefusal(refusal('wake-needs-node'), terminal);

@@ -19,8 +19,8 @@ const MIN_ROWS = 8;
 const MIN_COLUMNS = 24;
 const ROWS_PER_TICK = 3;
 /**
- * The minimum number of steps on the Y axis. Round tick values are so far apart that fewer steps could leave
- * half of a short chart empty.
+ * The smallest step count to request for the Y axis, height permitting. Round tick values are so far apart
+ * that fewer steps could leave half of a short chart empty.
  */
 const MIN_STEPS = 3;
 const KEYS = 'q quit  h help  l load  m memory  s speed  u use  t totals  d dead  Enter node';

@@ -27,7 +27,7 @@ const GLOBAL_KEYS: Readonly<Partial<Record<string, Effect>>> = {
 /** Longer than any node name. */
 const MAX_PROMPT_LENGTH = 64;
 
-/** Returns the new state, and an optional effect, for a key press. Unknown keys are ignored. */
+/** Returns the new state, and an optional effect, for a key press. */
 export function handleKey(before: State, key: string, size: Size): KeyResult {
   const globalEffect = Object.hasOwn(GLOBAL_KEYS, key) ? GLOBAL_KEYS[key] : undefined;
   if (globalEffect !== undefined) return { state: before, effect: globalEffect };

@@ -18,8 +18,8 @@ export function drawLabels({ visible, labels, width }: Layout, selected: number)
 }
 
 /**
- * Centers a text in `width` columns. A text that does not fit is replaced by spaces, so that adjacent labels
- * never run together.
+ * Centers a text in `width` columns. A text that does not fit is replaced by spaces, so that the following
+ * columns stay aligned.
  */
 export function center(text: string, width: number): string {
   const length = widthOf(text);

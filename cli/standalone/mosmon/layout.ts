@@ -33,8 +33,7 @@ export function layoutOf(nodes: readonly NodeStatus[], view: View, columns: numb
 }
 
 /**
- * Returns whether a node is no longer active in the cluster. Older and newer agents use different state names
- * for such a node.
+ * Returns whether a node is no longer active in the cluster. Such a node is shown only if `view.dead` is set.
  */
 export function isDown(node: NodeStatus): boolean {
   return node.state === 'unreachable' || node.state === 'dead' || node.state === 'left';

@@ -11,7 +11,7 @@ export type Tone =
   | 'busy'
   | 'heavy' // idle, busy, heavy: a node with spare capacity, a fully used node, an overloaded node
   | 'guest' // processes that migrated from another home node
-  | 'gone' // a node that is not active in the cluster
+  | 'gone' // a label, such as DOWN or QUIET, that replaces a node's bar
   | 'moved'
   | 'alert'
   | 'cursor';

@@ -33,12 +33,12 @@ export const TITLES: Readonly<Record<Metric, string>> = {
 };
 
 /**
- * Thresholds of load per CPU. From `BUSY`, no CPU is free; from `HEAVY`, a third of the runnable threads are
- * waiting.
+ * Thresholds of load per CPU. From `BUSY`, almost no CPU time is free; from `HEAVY`, at least a third of the
+ * runnable threads are waiting.
  */
 const BUSY = 0.95;
 const HEAVY = 1.5;
-/** Thresholds for the fraction of memory in use. */
+/** Thresholds for the fraction of memory in use. `BUSY_MEMORY` also applies to CPU utilization. */
 const BUSY_MEMORY = 0.75;
 const HEAVY_MEMORY = 0.9;
 

@@ -1,5 +1,5 @@
-// The entry point of mosmon, a terminal load monitor modeled on openMosix's. mosmon shows the load, memory or
-// speed of every node as a bar chart.
+// The entry point of mosmon, a terminal load monitor modeled on openMosix's. mosmon shows the load, memory,
+// speed or CPU utilization of every node as a bar chart.
 import { performance } from 'node:perf_hooks';
 import type { Command } from 'commander';
 import { newCommand, parseArguments } from '../../in-agent/command-line';
@@ -36,7 +36,7 @@ const PLAIN_COLUMNS = 80;
 
 /**
  * Shows the cluster interactively until the user quits, or prints a single frame. Returns exit status 1 if
- * the agent is unreachable, and 2 for invalid arguments.
+ * the agent is unreachable at the start, and 2 for invalid arguments.
  */
 export async function mosmon(argv: readonly string[], terminal: Terminal): Promise<number> {
   const command = describeOptions(

@@ -30,7 +30,7 @@ export function binaryScale(largest: number, count: number): Scale {
 
 /**
  * Returns a logarithmic scale from 0.1 to at least `largest`, with ticks at 1, 2, 5, 10, 20 and so on. If
- * that makes more than `count` steps, only powers of ten, or only the two ends, get a tick.
+ * that makes more than `count` steps, only the powers of ten and the top, or only the two ends, get a tick.
  */
 export function logarithmicScale(largest: number, count: number): Scale {
   const all = [LOG_BOTTOM];

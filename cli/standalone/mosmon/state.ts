@@ -41,13 +41,13 @@ export interface State {
   readonly nodes: readonly NodeStatus[];
   /** The time of the last node update, in milliseconds on the monotonic clock. */
   readonly lastUpdateMs: number;
-  /** The error of the last request to the agent, or an empty string after a success. */
+  /** Why the subscription to the agent ended. The next node update resets the field to an empty string. */
   readonly agentError: string;
   /** Recent events, oldest first. */
   readonly events: readonly ClusterEvent[];
   readonly detail: Detail | undefined;
   readonly prompt: Prompt | undefined;
-  /** The outcome of the user's last request. The next key press clears the message. */
+  /** The progress or outcome of the user's last migration request. The next key press clears the message. */
   readonly statusMessage: string;
 }
 

@@ -1,5 +1,5 @@
-// Takes over the terminal for mosmon, the terminal load monitor, and restores the terminal however the
-// process ends or is suspended: by a key, a signal, an uncaught exception or a normal exit.
+// Takes over the terminal for mosmon, the terminal load monitor, and restores the terminal when the process
+// ends or is suspended: by a key, a handled signal, an uncaught exception or a normal exit.
 import { StringDecoder } from 'node:string_decoder';
 import type { Screen } from './screen';
 

@@ -25,7 +25,7 @@ export interface View {
   /** The ID of the selected node, or 0 for none. */
   readonly selected: number;
   /**
-   * Whether the terminal supports UTF-8, so that block characters can draw bar heights in eighths of a line.
+   * Whether bars are drawn with UTF-8 block characters, which show heights in eighths of a line.
    */
   readonly smooth: boolean;
 }

@@ -17,8 +17,8 @@ interface CheckpointOptions {
 }
 
 /**
- * Runs the checkpoint command. Returns exit status 0 once the checkpoint is durable (would survive a power
- * loss), 1 if no checkpoint was made, and 2 for invalid arguments.
+ * Runs the checkpoint command. Returns exit status 0 on success, which for a new checkpoint means that the
+ * checkpoint would survive a power loss. Returns 1 on failure, and 2 for invalid arguments.
  */
 export async function checkpoint(argv: readonly string[], terminal: Terminal): Promise<number> {
   const command = newCommand(

@@ -41,8 +41,8 @@ function matches(process: Process__Output, { name, full, uids, parents, olderMs 
 }
 
 /**
- * Compiles the user's pattern, which pgrep(1) defines as an extended regular expression, into a `RegExp`.
- * Returns undefined if the pattern is invalid.
+ * Compiles the user's pattern as a JavaScript `RegExp`, which approximates the extended regular expressions
+ * of pgrep(1). Returns undefined if the pattern is invalid.
  */
 export function compile(text: string, exact: boolean, ignoreCase: boolean): RegExp | undefined {
   try {

@@ -34,7 +34,7 @@ export function steer(requests: Readable, terminal: Terminal): Promise<number> {
 
 /**
  * Performs one request and returns the errno that the system call would have set, or 0 on success. Returns
- * EHOSTUNREACH if the request could not be delivered to the process's node.
+ * EHOSTUNREACH if the request failed without an errno, for example because the local agent did not respond.
  */
 async function handleRequest(agent: LocalAgent, line: string, terminal: Terminal): Promise<number> {
   const request = parseRequest(line);

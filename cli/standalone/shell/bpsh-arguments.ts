@@ -4,7 +4,7 @@
 import type { NodeStatus__Output } from '../../../proto';
 import { ok, refuse, type Result } from '../../../proto/errors';
 
-/** Translates `bpsh [-nspdaAL] NODES COMMAND...` into krgsh arguments. */
+/** Translates `bpsh [-psnNLd] {-a | -A | NODES} COMMAND...` into krgsh arguments. */
 export function bpshArguments(argv: readonly string[]): Result<readonly string[]> {
   const first = argv.findIndex((arg) => !/^-[a-zA-Z]+$/.test(arg));
   const letters = argv.slice(0, first < 0 ? argv.length : first).flatMap((arg) => [...arg.slice(1)]);

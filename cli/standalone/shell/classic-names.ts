@@ -1,5 +1,6 @@
-// Provides the command names of openMosix and BProc, for existing scripts and habits. Each command translates
-// its arguments and prints shell code that executes the equivalent krg command (see shell-plan.ts).
+// Provides the command names of openMosix and BProc, for existing scripts and habits. Each command prints
+// shell code (see shell-plan.ts). The code executes the equivalent krg command with translated arguments or,
+// for bpstat, prints a table.
 import type { NodeStatus__Output } from '../../../proto';
 import type { Result } from '../../../proto/errors';
 import { bpshArguments, bpstatTable } from './bpsh-arguments';

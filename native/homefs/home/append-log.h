@@ -15,8 +15,8 @@ void init_append_log(void);
 void log_append(uint32_t tree_pid, int file, const struct stat *before, size_t size);
 
 /*
- * Drops a file's records. Call when the tree has removed the file's last name and the name log does not
- * retain the file.
+ * Drops a file's records. Call when the tree has removed the file's last name and the name log (name-log.h)
+ * does not retain the file.
  */
 void forget_appends(uint32_t tree_pid, const struct stat *file);
 

@@ -1,8 +1,8 @@
 /*
  * Cache invalidation, in the homefs file server on the home node. The remote node's kernel caches names,
  * attributes and data for an hour. This module reads the fanotify events of watches.c and sends a FUSE
- * invalidation when any process other than this server changes a file. Invalidations are numbered and kept in
- * a replay buffer, so that a reconnection loses none.
+ * invalidation when any process other than this server changes a watched file. Invalidations are numbered,
+ * and the latest are kept in `replay_buffer` to be sent again after a reconnection.
  */
 #include "homefs/home/cache-invalidation.h"
 

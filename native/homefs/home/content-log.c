@@ -44,7 +44,7 @@ struct change {
     uint32_t node, tree_pid;
     bool is_pinned;      /* the inode is pinned, so that a rollback can find the file */
     uint32_t next;       /* next record in the hash bucket, as index + 1 */
-    bool skips_rollback; /* not restored, because the file is new or is rewritten from scratch each time */
+    bool skips_rollback; /* not restored: a new file, or a truncation whose data cannot be saved */
 };
 
 /* Ring buffer of the most recent records. Each slot owns one block of `store_fd`. */

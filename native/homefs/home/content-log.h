@@ -4,7 +4,7 @@
  * matching checkpoint must find the old contents.
  *
  * A "foreign" change is a change by any process outside the tree. A rollback would destroy foreign changes,
- * so only files in which fanotify can detect such changes are logged.
+ * so blocks are saved only for files in which fanotify can detect such changes.
  */
 #pragma once
 #include <stdbool.h>
@@ -14,8 +14,8 @@
 enum { END_OF_FILE = INT64_MAX };
 
 /*
- * Creates the log and its block store in /var/tmp. Call with the user's credentials, so that the disk space
- * is charged to the user.
+ * Creates the log in shared memory, and the file for the saved blocks in /var/tmp. Call with the user's
+ * credentials, so that the disk space is charged to the user.
  */
 void init_content_log(void);
 
@@ -48,8 +48,8 @@ bool log_growth(uint32_t tree_pid, int file);
 bool is_same_time(const struct timespec *left, const struct timespec *right);
 
 /*
- * Drops a file's records. Call when the tree has removed the file's last name and the name log does not
- * retain the file.
+ * Drops a file's records. Call when the tree has removed the file's last name and the name log (name-log.h)
+ * does not retain the file.
  */
 void forget_contents(uint32_t tree_pid, const struct stat *file);
 
@@ -69,8 +69,8 @@ bool is_changed_only_by(uint32_t tree_pid, const struct stat *file, uint64_t dep
 bool has_foreign_changes(uint32_t tree_pid, const struct stat *file, uint64_t departed_ms);
 
 /*
- * Transfers the latest WHOLE_FILE record of a removed `file` to the identical `copy` that has replaced the
- * file.
+ * Transfers the latest record of the size and mtime of a removed `file` to the identical `copy` that has
+ * replaced the file.
  */
 void log_replacement(const struct stat *file, const struct stat *copy);
 

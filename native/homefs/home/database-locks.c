@@ -5,9 +5,9 @@
  * exclusively or not at all.
  *
  * SQLite's locking is defined in its os_unix.c. Every process with an open database holds a read lock on the
- * DMS byte of NAME-shm, and a process that opens the database briefly locks the PENDING byte of the database
- * file. This server write-locks both bytes for the whole sandbox. The sandbox's processes do share memory,
- * and lock against each other in a shadow range (SHADOW_OFFSET).
+ * DMS (dead-man switch) byte of NAME-shm, and a process that opens the database briefly locks the PENDING
+ * byte of the database file. This server write-locks both bytes for the whole sandbox. The sandbox's
+ * processes do share memory, and lock against each other in a shadow range (SHADOW_OFFSET).
  */
 #include "homefs/home/database-locks.h"
 
@@ -170,8 +170,8 @@ static uint32_t find_lock_holder(uint64_t node, off_t number) {
 
 /*
  * Locks an LMDB environment for the sandbox, and shifts `range` into the shadow range. LMDB first tries a
- * write lock and then falls back to a blocking read lock. The fallback gets EDEADLK, because it would
- * otherwise wait for as long as other processes have the database open.
+ * write lock and then falls back to a blocking read lock. If processes outside the sandbox have the database
+ * open, the fallback gets EDEADLK, because it would otherwise wait until they close the database.
  */
 static int prepare_lmdb_lock(uint64_t node, uint32_t pid, struct flock *range) {
     char name[NAME_MAX + 1];

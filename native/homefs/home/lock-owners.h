@@ -39,8 +39,8 @@ struct owner {
      */
     bool awaits_handover, is_delegated;
     /*
-     * `is_exclusive` (OWNER_SQLITE_SHM): no process at home can use the database. `is_migrating`: another
-     * holder may share the locks because of a migration, so dropping this owner must not unlock them.
+     * `is_exclusive` (OWNER_SQLITE_SHM): no process at home can use the database. `is_migrating`: the locks
+     * are expected to leave with a migrating process, or to stay with the source of a failed migration.
      */
     bool is_exclusive, is_migrating;
     bool is_returned_home; /* OWNER_LMDB: handed to a process that migrates home */

@@ -20,7 +20,8 @@ void recover_name_log(void);
 void log_creation(uint32_t tree_pid, uint32_t parent, int directory, const char *name);
 
 /*
- * Records that a tree has removed or replaced `name`. `id` is the old file's node ID, which is still pinned.
+ * Records that a tree has removed or replaced `name`. `id` is the old file's node ID, which the caller has
+ * pinned, or 0 if the file has no ID.
  */
 void log_removal(uint32_t tree_pid, uint32_t parent, const char *name, uint32_t id);
 

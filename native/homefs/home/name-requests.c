@@ -1,7 +1,7 @@
 /*
  * FUSE handlers that look up, create, rename and remove names. Part of the homefs file server, which runs on
- * the home node with the user's credentials. Changes are recorded in the undo log for fault tolerance
- * (name-log.h). See replies.h for the calling convention.
+ * the home node with the user's credentials. Changes other than RENAME_EXCHANGE are recorded in the undo log
+ * for fault tolerance (name-log.h). See replies.h for the calling convention.
  */
 #include "homefs/home/name-requests.h"
 

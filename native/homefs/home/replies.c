@@ -75,8 +75,8 @@ static void clear_entry_ttl_if_changed(struct fuse_entry_out *entry, uint64_t si
 
 /*
  * Zeroes the cache timeouts of reply data that may be stale. The file may have changed after the reply was
- * built, and the invalidation may have overtaken the reply. `all` means that the request's own file or
- * directory has changed, which affects the whole reply.
+ * built, and the invalidation may have overtaken the reply. `all` affects the whole reply, and is set if the
+ * request's own file or directory has changed, or the reply comes from the cache.
  */
 static void clear_stale_ttls(uint32_t opcode, struct fuse_out_header *head, uint64_t since, bool all) {
     char *body = (char *)(head + 1), *end = (char *)head + head->len;

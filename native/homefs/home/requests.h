@@ -9,7 +9,7 @@
 void dispatch_request(struct request *request);
 
 /*
- * Fences the server after the remote node was declared failed. Waits for the running requests; all later
- * requests fail with EIO.
+ * Fences the server after the remote node was declared failed. Waits for the running requests; later requests
+ * fail with EIO.
  */
 void fence_requests(void);

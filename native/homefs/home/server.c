@@ -33,8 +33,8 @@ static uint16_t bound_port;
 static SSL_CTX *context;
 
 /*
- * A session is the random ID of one `krg-homefs remote` instance. One session is active at a time, and a
- * session that has been replaced is never accepted again.
+ * A session is the random ID of one `krg-homefs remote` instance. One session is active at a time, and the
+ * last MAX_RETIRED_SESSIONS replaced sessions are rejected.
  */
 static struct {
     uint64_t active, retired[MAX_RETIRED_SESSIONS]; /* 0: none */
@@ -122,7 +122,10 @@ static bool receive_request(struct request *request, char *frame) {
 
 static void *serve_requests(void *unused);
 
-/* Starts a thread if none is idle, so that one is always left to receive. The caller holds `receive_lock`. */
+/*
+ * Starts a thread if none is idle, so that one is left to receive, up to MAX_THREADS. The caller holds
+ * `receive_lock`.
+ */
 static void ensure_idle_thread(void) {
     pthread_t thread;
     if (idle > 0 || threads >= MAX_THREADS || pthread_create(&thread, NULL, serve_requests, NULL) != 0)
@@ -175,7 +178,7 @@ static void adopt_link(struct tls_link *connection, struct hello *hello) {
     pthread_mutex_unlock(&receive_lock);
 }
 
-/* Closes `fd` and frees its slot, unless a newer connection has already taken the slot. */
+/* Closes `fd`. Also frees its slot, unless a newer connection has already taken the slot. */
 static void release_handshake_slot(int fd) {
     pthread_mutex_lock(&link_lock);
     for (int i = 0; i < MAX_HANDSHAKES; i++)

@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 /*
- * Listens on a numeric address (NULL: any address). `token` is the TLS pre-shared key that a client must
+ * Listens on a numeric address (NULL: any IPv4 address). `token` is the TLS pre-shared key that a client must
  * know. Returns false with the reason in failure().
  */
 bool open_listener(const char *address, long port, const unsigned char *token);

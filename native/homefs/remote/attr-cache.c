@@ -1,8 +1,8 @@
 /*
  * Second-level cache in `krg-homefs remote`, between the remote node's kernel and the file server on the home
  * node. Answers repeated getattr, access, read-only open and extended-attribute requests locally, to save
- * round trips. Entries stay valid until the home sends an invalidation or a local request changes the file. A
- * `node` is a FUSE node ID, and a `sequence` numbers the requests sent to the home.
+ * round trips. Entries stay valid until the home sends an invalidation or a request from this kernel changes
+ * the file. A `node` is a FUSE node ID, and a `sequence` numbers the requests sent to the home.
  */
 #include "homefs/remote/attr-cache.h"
 
@@ -32,7 +32,7 @@ enum {
  */
 static const uint64_t KEEP_OPEN_BIT = 1ULL << 63;
 
-/* One open file at home, shared by all local processes that open the file read-only. */
+/* One open file at home, shared by the sandbox's processes that open the file read-only as `uid`. */
 struct shared_handle {
     uint64_t node, handle; /* handle 0: free slot */
     uint32_t uid, flags;   /* `flags`: FOPEN_* bits */
@@ -226,8 +226,8 @@ int serve_from_cache(struct fuse_in_header *in, uint64_t sequence, void *body) {
     const void *argument = in + 1;
     if (in->opcode == FUSE_IOCTL) return -ENOTTY;
     /*
-     * Report no ACL for /, so that only the mode bits apply. Path lookups into /proc and /sys must not depend
-     * on the home node.
+     * Report no extended attributes for /, so that no ACL applies, only the mode bits. Path lookups into
+     * /proc and /sys must not depend on the home node.
      */
     if (in->opcode == FUSE_GETXATTR && (in->nodeid == FUSE_ROOT_ID || in->nodeid == persistent->home_root))
         return -ENODATA;

@@ -268,7 +268,7 @@ static bool release_one(void) {
     uint64_t kernel_unique = pending != NULL ? pending->kernel_unique : 0;
     bool is_flush = pending != NULL && pending->in.opcode == FUSE_FLUSH;
     if (is_flush)
-        pending->kernel_unique = 0; /* close(2) returns now; the home gets the request after reconnecting */
+        pending->kernel_unique = 0; /* close(2) returns now; the request stays pending for the home */
     pthread_mutex_unlock(&state_lock);
     if (kernel_unique == 0) return false;
     struct pending_request *released =

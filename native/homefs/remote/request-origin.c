@@ -1,5 +1,5 @@
 /*
- * Attributes each FUSE request that may change a file to a process tree (a set of processes that migrated
+ * Attributes FUSE requests that change files to a process tree (a set of processes that migrated
  * together). Runs in `krg-homefs remote`. The file server on the home node needs the attribution to roll back
  * one tree's file changes when the tree restarts from a checkpoint.
  */
@@ -20,7 +20,7 @@
  * agent/platform/linux/cgroups.ts).
  */
 static const char GUEST_CGROUP_PREFIX[] = "/krg/guests/";
-/* How long a thread's result is cached. Too short for the thread ID to be reused. */
+/* How long a thread's result is cached. Short, so that a thread ID is not reused meanwhile. */
 static const long long CACHE_TTL_US = 20000;
 
 enum { MAX_DEPTH = 64 }; /* maximum number of ancestors to follow */

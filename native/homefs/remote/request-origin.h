@@ -1,5 +1,5 @@
 /*
- * Attributes each FUSE request that may change a file to a process tree (a set of processes that migrated
+ * Attributes FUSE requests that change files to a process tree (a set of processes that migrated
  * together). Runs in `krg-homefs remote`. The kernel identifies only a thread, which may be long gone when
  * the home node needs to roll back the tree's file changes.
  */

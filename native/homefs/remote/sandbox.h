@@ -19,8 +19,8 @@ struct sandbox_config {
 };
 
 /*
- * Forks the holder; call as root. The holder exits when all copies of `*lifeline_fd` are closed. `*status_fd`
- * yields end of file without data when the sandbox is ready, and otherwise an error message. Returns the
- * holder's PID, or -1.
+ * Forks the holder; call as root. The holder exits when the caller exits or all copies of `*lifeline_fd` are
+ * closed. `*status_fd` yields end of file without data when the sandbox is ready, and otherwise an error
+ * message. Returns the holder's PID, or -1.
  */
 int start_sandbox_holder(const struct sandbox_config *sandbox, int *lifeline_fd, int *status_fd);

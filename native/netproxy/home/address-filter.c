@@ -1,6 +1,7 @@
 /*
  * Destination filter of krg-netproxy's home endpoint. When the guests (migrated processes) run on an
- * untrusted node, the filter blocks the home node's loopback addresses and all link-local addresses.
+ * untrusted node, the filter blocks the home node's loopback addresses and all link-local addresses, except
+ * for DNS (port 53).
  */
 #include "netproxy/home/address-filter.h"
 

@@ -74,7 +74,7 @@ static void handle_agent_frame(void *unused, const struct frame *frame) {
     struct reader reader = make_reader(frame->payload, frame->size);
     (void)unused;
     if (frame->type == FRAME_SHUTDOWN && frame->size > 0) {
-        /* the remote endpoint is abandoned: do not drain */
+        /* A payload means that the remote endpoint is abandoned, so exit without delivering pending data. */
         abort_all_flows();
         exit(0);
     }

@@ -4,5 +4,5 @@
  */
 #pragma once
 
-/* Runs until the agent (krgd) sends FRAME_SHUTDOWN. */
+/* Runs the endpoint. The process exits after the agent (krgd) has sent FRAME_SHUTDOWN. */
 _Noreturn void run_home(void);

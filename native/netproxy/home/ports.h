@@ -9,7 +9,7 @@ void init_ports(int epoll_fd);
 
 /*
  * Handles MESSAGE_PORTS, the complete list of the guests' ports. Binds the new ports, releases the unlisted
- * ones, and replies with the ports that are now held.
+ * ports unless they are paused or were just used, and replies with the ports that are now held.
  */
 void handle_port_list(struct reader *reader);
 

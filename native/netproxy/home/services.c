@@ -164,8 +164,9 @@ int retry_service_connections(void) {
 /* ---- syslog ---- */
 
 /*
- * Messages that the syslog socket has not accepted yet, oldest first. The queue holds two windows, because
- * the remote endpoint resets its count of unacknowledged messages when the link reconnects.
+ * Messages that the syslog socket has not accepted yet, oldest first. The queue holds twice the limit of
+ * unacknowledged messages, because the remote endpoint resets its count of unacknowledged messages when the
+ * link reconnects.
  */
 enum { LOG_QUEUE_LENGTH = 2 * MAX_LOG_MESSAGES };
 static struct log_entry {
@@ -224,7 +225,7 @@ void init_log_forwarding(int epoll_fd) {
 
 void forward_log_message(const struct reader *message) {
     struct log_entry *entry = &log_queue[(log_queue_head + log_queue_count) % LOG_QUEUE_LENGTH];
-    /* a well-behaved remote endpoint waits for acknowledgments */
+    /* Drop the message. A well-behaved remote endpoint waits for acknowledgments before the queue fills. */
     if (log_queue_count == LOG_QUEUE_LENGTH) return;
     *entry = (struct log_entry){bytes_left(message), malloc(bytes_left(message) + 1)};
     if (entry->bytes == NULL) kill_self();

@@ -1,8 +1,9 @@
 /*
  * Sets up the two network namespaces of krg-netproxy's remote endpoint: one for the guests (migrated
  * processes), and one for the sockets that impersonate their peers. In each namespace, every outgoing packet
- * is routed into a TUN device, even a packet for 127.0.0.1 or the home node's own addresses. Every packet
- * that arrives from the TUN device is delivered locally, regardless of its destination.
+ * without LOCAL_FWMARK is routed into a TUN device, even a packet for 127.0.0.1 or the home node's own
+ * addresses. Every packet that arrives from the TUN device is delivered locally, regardless of its
+ * destination.
  */
 #include "netproxy/remote/namespace.h"
 
@@ -27,8 +28,8 @@
 /* Packets with this firewall mark are delivered locally, regardless of their destination. */
 enum { LOCAL_FWMARK = 0x6b7267 };
 /*
- * The range lies above the home node's own ephemeral ports, so a guest's source port is usually free at home
- * too.
+ * The range lies above Linux's default range of ephemeral ports, so a guest's source port is usually free at
+ * home too.
  */
 static const char EPHEMERAL_PORT_RANGE[] = "61000 65535";
 

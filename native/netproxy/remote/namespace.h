@@ -1,8 +1,8 @@
 /*
  * The two network namespaces of krg-netproxy's remote endpoint. Guests (migrated processes) run in one
  * namespace. The other holds the peer sockets, which impersonate the far ends of the guests' connections. Two
- * namespaces are needed because one cannot hold both ends of such a connection. Every packet sent in either
- * namespace comes out of that namespace's TUN device.
+ * namespaces are needed because one cannot hold both ends of such a connection. Every packet that a guest or
+ * a peer socket sends comes out of the TUN device of the sender's namespace.
  */
 #pragma once
 #include "netproxy/flows.h"

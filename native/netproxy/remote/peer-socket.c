@@ -66,7 +66,7 @@ bool enable_delayed_acks(int fd) {
 }
 
 int create_peer_socket(const struct packet *packet, uint32_t sequence) {
-    /* leaving repair mode clears SO_REUSEADDR, and other peer sockets need the same address */
+    /* for SO_REUSEADDR, which leaving repair mode clears; other peer sockets need the same address */
     static const int ENABLED = 1;
     union socket_address guest_address;
     socklen_t size = to_sockaddr(&packet->endpoints.local, &guest_address);

@@ -20,8 +20,8 @@ int connect_peer_socket(const struct endpoints *endpoints);
 
 /*
  * Turns off TCP_QUICKACK, so that acknowledgments accompany response data. Call only after the socket is
- * connected: a server sees a new client only when the handshake's final ACK arrives, and would send its
- * greeting 200 ms late.
+ * connected. An earlier call would delay the handshake's final ACK, so the server would see the new client
+ * 200 ms late.
  */
 bool enable_delayed_acks(int fd);
 

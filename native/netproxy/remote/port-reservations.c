@@ -45,8 +45,8 @@ static bool set_socket_option(int fd, int name, const void *value, socklen_t siz
  *
  * The home node's list may be stale, so CRIU must be able to restore a guest's socket on a reserved port.
  * That works because both sockets have SO_REUSEPORT and the same user. UDP placeholders also set
- * SO_REUSEADDR, because a program that shares ports could do so at home too. They are bound to the loopback
- * device and receive nothing, since all traffic arrives through the TUN device.
+ * SO_REUSEADDR, because a program that shares ports could do so at home too. A UDP placeholder is bound to
+ * the loopback device and receives nothing, since all traffic arrives through the TUN device.
  */
 static int bind_port(const struct port *port) {
     static const int ENABLED = 1;
@@ -104,7 +104,7 @@ _Noreturn static void run_port_holder(int list_socket) {
             break;
         has_switched_user = true;
         if (chunk.offset == 0) received = 0;
-        /* a chunk was lost */
+        /* skip the rest of a list that has lost a chunk or is too long */
         if (chunk.offset != received || received + chunk_count > MAX_USED_PORTS) continue;
         memcpy(wanted + received, chunk.ports, chunk_count * sizeof *wanted);
         received += chunk_count;

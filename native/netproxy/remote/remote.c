@@ -199,8 +199,8 @@ static void watch_network(struct network *network) {
 /* ---- messages from the home endpoint ---- */
 
 /*
- * Handles the result of the home endpoint's connect, and answers the guest's SYN with a SYN-ACK, a reset or
- * an ICMP error.
+ * Handles the result of the home endpoint's connect. For TCP, answers the guest's SYN with a SYN-ACK, a reset
+ * or an ICMP error. After a timeout, the SYN gets no answer.
  */
 static void handle_opened(uint32_t id, struct reader *reader) {
     static unsigned char response[512];
@@ -388,7 +388,7 @@ static void poll_listening_ports(void) {
     bool is_recent =
         ports_sent_ms != 0 && bound_count == listening_count && now_ms() - listed_ms < PORT_SCAN_INTERVAL_MS;
     if (ports_sent_ms != 0 && now_ms() - listed_ms < TICK_MS / 2)
-        return; /* while a migration waits, the tick runs every millisecond */
+        return; /* limits the scan rate: during a migration, the tick runs every millisecond */
     if (!have_ports_changed() && is_recent) return;
     listed_ms = now_ms();
     size_t count = list_listening_ports(found, MAX_PORTS);

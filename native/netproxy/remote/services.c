@@ -22,8 +22,8 @@
 enum { MAX_SERVICES = 256 };
 static const int REFRESH_INTERVAL_MS = 2000;
 /*
- * Abstract address in the sandbox's network namespace. Only krg-netproxy itself connects sockets to this
- * address.
+ * Abstract address in the sandbox's network namespace. krg-netproxy connects the restored service sockets of
+ * arriving guests to this address.
  */
 static const struct sockaddr_un RECONNECT_ADDRESS = {.sun_family = AF_UNIX, .sun_path = "\0krg-netproxy"};
 static const socklen_t RECONNECT_ADDRESS_BYTES =

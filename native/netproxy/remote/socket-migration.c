@@ -153,7 +153,8 @@ static struct ring gather_unread(const struct flow *flow, int socket) {
 
 /*
  * Reads what the guest has written into the flow's buffer. Returns true when the guest's send queue is empty
- * and the buffered data is below MAX_QUEUED_BYTES.
+ * and the buffered data is below MAX_QUEUED_BYTES. If the flow's own socket is closed, returns true when the
+ * guest's socket has received everything.
  */
 static bool is_drained(struct flow *flow, int socket) {
     int unsent = 0;
@@ -196,7 +197,7 @@ void handle_departure_ack(struct flow *flow) {
         if (at->flow != flow->id) continue;
         if (at->is_canceled) link_send(&peer, MESSAGE_DEPARTURE_CANCELED, flow->id, NULL, 0, NULL, 0);
         if (at->departure.is_unaccepted != 0) abort_flow(flow); /* only this process holds the guest's end */
-        /* the close of the guest's old socket must not reach the home endpoint */
+        /* otherwise pause the flow: the close of the guest's old socket must not reach the home endpoint */
         else set_flow_paused(flow, true);
         return remove_outgoing(at);
     }
@@ -288,7 +289,10 @@ static void reply_to_caller(struct caller *caller, int error) {
     free(caller);
 }
 
-/* Cancels the departure of one socket, and retracts the announcement to the home endpoint. */
+/*
+ * Cancels the departure of one socket, and retracts the announcement to the home endpoint. For an unaccepted
+ * connection, handle_departure_ack() does both later.
+ */
 static void cancel_outgoing(struct outgoing_socket *outgoing) {
     struct flow *flow = find_flow(outgoing->flow);
     struct departure no_departure = {0};

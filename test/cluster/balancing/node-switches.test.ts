@@ -1,5 +1,5 @@
-// Tests the per-node switches of `mosctl` and `krgadm node`, which control automatic migration: stay (no
-// process leaves the node), lstay (the node's own processes do not leave), block (no process arrives) and
+// Tests the per-node switches of `mosctl` and `krgadm node`, which restrict migration: stay (no process
+// leaves the node automatically), lstay (the same for the node's own processes), block (no guest arrives) and
 // quiet (the node does not report its load). Also checks that a switch survives a reboot.
 import { eventually, locateProcess } from '../../helpers/migration';
 import { startLab, type Lab } from '../../helpers/lab';

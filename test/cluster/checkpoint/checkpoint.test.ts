@@ -309,7 +309,7 @@ test('checkpoints a remote program, and restarts the program on another node aft
     () => lab.output('n2', ['krgps', '-o', 'args']),
     (text) => !text.includes('sleep 1078'),
   );
-  // The daemon was not part of the checkpoint, so it is still running.
+  // The detached `sleep 1077` was not part of the checkpoint, so that process is still running.
   await lab.output('n2', ['krgkill', daemon]);
   await ended.result();
   await lab.kill('n1');

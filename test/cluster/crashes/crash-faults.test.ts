@@ -210,8 +210,8 @@ describe.each<[MigrationKind]>([['first'], ['onward']])('%s migration', (migrati
   });
 });
 
-// Only the first run of krg-inject is killed. The retry must cope with whatever state the killed run left the
-// process in.
+// The agent retries a failed run of krg-inject. The retry must cope with whatever state the failed run left
+// the process in.
 describe('krg-inject is killed', () => {
   test.each([0, 1, 2, 4, 8, 12])(
     'completes the migration when the kill comes after %d ms',

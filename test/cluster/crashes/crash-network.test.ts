@@ -30,8 +30,8 @@ const PARTITION_MS = 12_000;
 type Direction = 'both ways' | 'one way' | 'the other way';
 const DIRECTIONS: readonly Direction[] = ['both ways', 'one way', 'the other way'];
 
-// Only one of the one-way partitions runs unless KRG_LONG is set, because these scenarios differ only in
-// which node notices the partition first.
+// Unless KRG_LONG is set, one-way partitions are limited to first migrations and to one direction, because
+// these scenarios differ only in which node notices the partition first.
 const SCENARIOS = TEMPORARY_PARTITION.flatMap((row) =>
   DIRECTIONS.filter(
     (direction) =>

@@ -1,6 +1,6 @@
 // Tests the restart of jobs (programs that krg checkpoints periodically) after a power loss, under adverse
-// conditions: a restore that hangs, as a file system or a user can make it do; an agent that dies during the
-// restart; and a checkpoint that is corrupt on disk.
+// conditions: a restore that hangs, an agent that dies during the restart, and a checkpoint that is corrupt
+// on disk.
 import { openSync, readdirSync, readFileSync, writeFileSync, writeSync } from 'node:fs';
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/migration';

@@ -8,7 +8,8 @@ import { eventually, migrateTo, pidOf, readFileOrEmpty, scratchDirectory } from 
 import type { TestProcess } from '../../helpers/running';
 
 const MIN_LINES = 200;
-// The job runs until the file `lost` exists, which the test creates after the remote node has failed.
+// The job runs until it has written MIN_LINES lines and the file `lost` exists. The test creates that file
+// after the remote node has failed.
 const JOB = `
   $| = 1;
   for ($i = 1; $i <= ${MIN_LINES} || !-e "lost"; $i++) {
@@ -85,7 +86,7 @@ test('keeps a job frozen until its home node has set the savepoint', async () =>
     () => Promise.resolve(crashLab.isReached('n1', 'home-savepoint')),
     (isReached) => isReached,
   );
-  // The job should make no progress here, because it stays frozen for up to five seconds.
+  // Give the job time to write. A job that was thawed too early would now write before the savepoint.
   await waitForWrites(job.directory, 500).catch(() => undefined);
   crashLab.disarm('n1', 'home-savepoint');
   await checkpointing;

@@ -398,8 +398,7 @@ test('lets the removed machine rejoin under a new ID, and updates a node that wa
   });
 }, 120_000);
 
-// Waits until the lab reports the virtual nodes as down. If poweroff hit the real machine instead of the
-// virtual nodes, no test would be left to report the failure.
+// Waits until the lab reports the virtual nodes as down.
 const waitUntilDown = async (...nodes: string[]): Promise<void> =>
   void (await eventually(
     () => lab.status(),

@@ -75,7 +75,7 @@ test('admits a machine when root approves its code, despite a flood of other req
 }, 120_000);
 
 test('gives a machine its old node ID when it returns without state and on another port', async () => {
-  // Otherwise the boot would start the agent with its old identity.
+  // Remove the configuration before the reboot, or the agent would start with its old identity.
   await lab.output('n2', ['rm', '-r', '/etc/krg']);
   await lab.kill('n2');
   await lab.boot('n2');

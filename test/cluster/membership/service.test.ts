@@ -117,7 +117,7 @@ test('reloads the configuration on SIGHUP, and reports errors and settings that 
     line: 14,
     pending: 7703,
   });
-  // the speed is now measured
+  // The reloaded file no longer sets `speed`, so the agent uses a measured speed.
   expect(await effectiveSetting('balance.speed')).toMatchObject({ source: 'set' });
   // Poll, because the node list shows the state from the most recent sample.
   await eventually(

@@ -96,7 +96,7 @@ withServers(
       fetched: expect.objectContaining({ vmlinuz, 'initrd.img': initrd }) as Booted['fetched'],
       words: ['krg.at=10.77.0.1:7701', expect.stringMatching(/^krg\.authority=[\w-]{43}$/) as string],
     };
-    // undionly.kpxe is iPXE, which then sends the request that the next line imitates.
+    // A BIOS boots in two steps: the firmware loads iPXE (undionly.kpxe), and iPXE sends its own request.
     expect(await boot(BIOS)).toMatchObject({ boots: 'undionly.kpxe' });
     expect(await boot(BIOS, '--ipxe')).toMatchObject({ boots: 'boot.ipxe', ...fullBoot });
     expect(await boot(UEFI)).toMatchObject({ boots: 'shimx64.efi', ...fullBoot });

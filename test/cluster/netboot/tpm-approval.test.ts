@@ -31,7 +31,7 @@ const start = (measurement: string): Promise<string> =>
  * software that was booted.
  */
 async function rebootDiskless(measurement: string): Promise<void> {
-  // Otherwise the boot would start the agent with its old identity.
+  // Remove the configuration before the reboot, or the agent would start with its old identity.
   await lab.output('n2', ['rm', '-r', '/etc/krg']);
   await lab.kill('n2');
   await lab.boot('n2');

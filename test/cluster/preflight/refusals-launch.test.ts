@@ -1,4 +1,4 @@
-// Tests the two krgrun features that affect whether a program can migrate. A seccomp filter denies io_uring,
+// Tests two krgrun features that affect whether a program can migrate. A seccomp filter denies io_uring,
 // which would prevent migration, and --lock keeps a program on its node.
 import { chmodSync, rmSync } from 'node:fs';
 import type { Lab } from '../../helpers/lab';

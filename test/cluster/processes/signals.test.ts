@@ -1,6 +1,6 @@
 // Tests that a migrated program receives every signal sent on its home node exactly as a local program does,
-// including the sender's PID and UID and the sigqueue value. Most tests compare the output of two runs, with
-// and without migrations.
+// including the sender's PID and UID and the sigqueue value. The first three tests compare the output of two
+// runs, with and without migrations.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import type { Lab } from '../../helpers/lab';
 import { compileFixture, pidOf, scratchDirectory } from '../../helpers/migration';
@@ -20,8 +20,8 @@ afterAll(async () => {
   scratch.remove();
 });
 
-// argv: fixture executable, directory, whether to migrate, mode (see `linesOf`). Prints the fixture's output
-// with the driver's PID replaced by S.
+// argv: fixture executable, directory, "moves" or "stays", and the mode "open", "blocked" or "stops". Prints
+// the fixture's output with the driver's PID replaced by S.
 const DRIVER = `
 import ctypes, os, select, subprocess, sys, time
 fixture, directory, moves, mode = sys.argv[1:5]

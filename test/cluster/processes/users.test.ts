@@ -263,7 +263,7 @@ print(s.recv(999).decode(), end="")'`;
     expect(await canMigrate(loop.pid)).toBe(false);
     const hog = await exhaustConnections(OWNER);
     await shell('n1', 0, back);
-    // By now krgrun has retried, and the agent has rejected it for exceeding the user's connection limit.
+    // During this pause krgrun retries, and the agent rejects it for exceeding the user's connection limit.
     await pause(2000);
     expect(await canMigrate(loop.pid)).toBe(false);
     hog.stdin.end();

@@ -239,7 +239,7 @@ async function execMonitorPid(): Promise<string> {
 }
 
 test('runs all commands and restarts krg-exec-watch when it is killed during launches', async () => {
-  // krg-exec-watch runs only while some process has the capability.
+  // Keep a process with DISTANT_FORK alive, because krg-exec-watch runs only while such a process exists.
   const capabilityHolder = lab.spawn('n1', ['bash', '-c', `${GRANT_CAPABILITIES}; sleep 300; true`]);
   const killedPid = await execMonitorPid();
   const running = shell(`${GRANT_CAPABILITIES}; echo started >> started; ${SIX_JOBS}`);
@@ -249,7 +249,7 @@ test('runs all commands and restarts krg-exec-watch when it is killed during lau
   );
   await lab.exec('n1', ['kill', '-9', killedPid]);
   expect(await running).toMatchObject({ code: 0, stderr: '', stdout: await expectedOutput() });
-  // The killed process is listed until the agent has reaped it.
+  // Poll, because the killed process is listed until the agent has reaped it.
   await eventually(execMonitorPid, (pid) => pid !== killedPid);
   capabilityHolder.kill('SIGTERM');
 }, 120_000);

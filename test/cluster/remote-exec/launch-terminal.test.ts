@@ -115,7 +115,7 @@ test('supports job control and input in a remote interactive shell', async () =>
   await terminal.waitForScreen(/Stopped +sleep 12348/);
   terminal.type('fg', 'Enter');
   await terminal.waitForScreen(/fg\nsleep 12348\n/);
-  // The shell prints the command before it hands the terminal to the job and continues the job.
+  // Wait until the job runs, because the shell prints the command before it continues the job.
   await eventually(
     () => stateOf(pid),
     (state) => /^[^T]/.test(state),

@@ -219,7 +219,8 @@ test('migrates a program started by a remote shell only to a node that has the s
 });
 
 test("does not serve a user's key directories to other nodes", async () => {
-  // ~/.ssh existed before alice's first program ran on n2, and ~/.gnupg did not.
+  // The errors below differ, because ~/.ssh existed before alice's first program ran on n2, and ~/.gnupg
+  // did not.
   const secret =
     '(umask 77; mkdir ~/.gnupg; echo secret | tee ~/.ssh/id >~/.gnupg/id); ln -sf ~/.ssh/id link';
   const probe = 'cat link; krgrun --node n2 cat link ~/.ssh/id ~/.gnupg/id';

@@ -428,7 +428,7 @@ except OSError: print(b'')`;
   // Retry, because a new service takes a moment to appear on the remote node.
   await eventually(
     () => lab.exec('n1', ['krgrun', '--node', 'n2', ...python(client)]),
-    // passing descriptors is refused
+    // The last reply is empty, because passing descriptors is refused.
     ({ stdout }) => stdout === "No such file or directory\nb'hello you'\nb''\n",
   );
   const open = `

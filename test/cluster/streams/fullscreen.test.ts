@@ -65,7 +65,7 @@ test('keeps htop drawing and responding to keys, and restores the terminal setti
 test('supports jobs, bg, fg and kill %n for migrated programs', async () => {
   await terminal.run('sleep 5001 & sleep 5002 & sleep 5003 & clear');
   await terminal.waitForPrompt();
-  // The prompt may appear before the children have executed sleep.
+  // Poll, because the prompt may appear before the children have executed sleep.
   const pids = await eventually(
     async () =>
       (await lab.exec('n1', ['pgrep', '-f', '^sleep 500'])).stdout.split('\n').filter(Boolean).map(Number),
@@ -77,7 +77,7 @@ test('supports jobs, bg, fg and kill %n for migrated programs', async () => {
   expect(await terminal.waitForScreen(/\[3\]\+ +Running +sleep 5003/)).toMatch(
     /\[1\] +Running +sleep 5001 &\n\[2\]- +Running +sleep 5002 &/,
   );
-  // bash prints the job's command before it hands the terminal to the job.
+  // This wait is needed because bash prints the job's command before it hands the terminal to the job.
   const waitForForeground = (pid: number): Promise<string> =>
     eventually(
       async () => (await lab.exec('n1', ['ps', '-o', 'stat=', '-p', String(pid)])).stdout,

@@ -29,7 +29,8 @@ async function start(
   argv: readonly string[],
   readyPattern: RegExp,
 ): Promise<{ running: TestProcess; pid: number }> {
-  // Without SHELL, script(1) starts sh, and sh starts bash. bash is therefore not the session leader.
+  // Without SHELL, script(1) runs its command through sh, so a bash in that command is not the session
+  // leader.
   const { SHELL: _shell, ...env } = process.env;
   const running = lab.spawn('n1', ['bash', '-c', 'echo $$; exec "$@"', 'bash', ...argv], {
     env: { ...env, TERM: 'dumb' },
@@ -89,7 +90,7 @@ test('leaves the tree unchanged and no terminal on the target after a failed mig
   expect(await migrate()).toContain('failpoint target-paused');
   await waitForNoTerminals('n2');
   await lab.output('n2', ['rm', '/run/krg/failpoints/target-paused']);
-  // With this fault, CRIU's root process is killed as soon as it is created.
+  // With this fault, the restore fails right after CRIU has created the root process of the tree.
   await lab.output('n2', ['sh', '-c', 'echo CRIU_FAULT=2 > /run/krg/failpoints/criu-restore']);
   expect(await migrate()).toMatch(refusalText('criu-restore-failed'));
   await waitForNoTerminals('n2');

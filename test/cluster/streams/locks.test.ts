@@ -130,8 +130,7 @@ fcntl.lockf(9, fcntl.LOCK_EX); print("ready", os.getpid(), flush=True); time.sle
   ],
 ])('refuses to migrate a process that holds %s', async (_name, kind, argv) => {
   const fixture = await startFixture(lab, argv);
-  // Only `migrate` can report this refusal, not krgps. The refusal depends on the target, because some other
-  // node might access the file through the home node.
+  // This refusal depends on the target, so only `migrate` can report it, and krgps cannot.
   expect((await lab.exec('n1', ['migrate', String(fixture.pid), 'n2'])).stderr).toMatch(
     refusalPattern(kind, fixture.pid),
   );

@@ -6,7 +6,7 @@ import { migrateTo, pidOf, scratchDirectory, locateProcess } from '../../helpers
 import { sharedLab } from '../../helpers/shared-lab';
 
 const scratch = scratchDirectory();
-// awk computes until the file `been` exists, which the test creates after the last migration.
+// awk prints 0 to 59, and spins at 40 until the test creates the file `been` after the last migration.
 const SCRIPT = `awk 'BEGIN{for(i=0;i<60;i++){for(j=0;j<1e6;j++);print i;while(i==40&&(getline x<"${scratch.path}/been")<0)for(j=0;j<1e6;j++);}}' | tee /dev/null | md5sum; echo \${PIPESTATUS[@]}`;
 const TIMEOUT_MS = 80_000; // three migrations of a CPU-bound process on a busy machine
 let lab: Lab;

@@ -1,5 +1,5 @@
-// Tests named pipes, and pipes of which a migrated program holds both ends. The data in such a pipe stays on
-// the home node, and the program must see no difference.
+// Tests named pipes, and pipes of which a migrated program holds both ends. The program must behave as it
+// does without migration.
 import type { Lab } from '../../helpers/lab';
 import { compareWithMigration } from '../../helpers/compare';
 import { scratchDirectory } from '../../helpers/migration';

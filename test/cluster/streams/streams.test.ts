@@ -114,7 +114,7 @@ test('terminates a migrated writer with SIGPIPE when the reader exits early', as
   ]);
   await migrateTwice();
   writeFileSync(gate, '');
-  // mawk exits with status 2 after a write error.
+  // Status 2 is also accepted, because mawk exits with that status after a write error.
   expect((await running).stdout).toMatch(/^[0-9a-f]{32} {2}-\n(141|2)\n$/);
 });
 

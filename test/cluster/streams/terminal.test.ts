@@ -116,7 +116,7 @@ test('stops the guest when its deputy is stopped, and continues both on SIGCONT'
   const pid = await startAndMigrate("awk 'BEGIN{for(;;);}' & clear", 'awk');
   const state = async (): Promise<string> =>
     (await lab.exec('n1', ['krgps', '--no-headers', '-o', 'node,stat', '-p', String(pid)])).stdout.trim();
-  // awk may still be waiting for a page of its executable.
+  // Poll, because awk is in state D instead of R while it waits for a page of its executable.
   await eventually(state, (text) => /^n2 R/.test(text));
   await lab.exec('n1', ['kill', '-STOP', String(pid)]);
   await eventually(state, (text) => /^n2 T/.test(text));

@@ -1,5 +1,5 @@
 // Tests data that has been written but not yet read when a program migrates three times in a row. The tests
-// cover both directions and each kind of stream.
+// cover both directions and several kinds of stream.
 import type { Lab } from '../../helpers/lab';
 import { compareWithMigration } from '../../helpers/compare';
 import { scratchDirectory } from '../../helpers/migration';

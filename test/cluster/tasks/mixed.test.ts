@@ -13,8 +13,8 @@ import { refusalStderr, refusalText } from '../../helpers/refusal-matchers';
 
 const LINES = join(__dirname, '../../fixtures/lines.mjs');
 const BUSY = join(__dirname, '../../fixtures/busy-task.mjs');
-// Alice's user ID on n1 and n2, her user ID on the laptop (which has its own accounts), and another user's
-// ID.
+// Alice owns the laptop. These are her user ID on n1 and n2 ("nobody"), her user ID on the laptop (which has
+// its own accounts), and another user's ID.
 const [ALICE, AT_LAPTOP, BOB] = [65534, 51000, 51001];
 const scratch = scratchDirectory();
 const home = join(scratch.path, 'alice');

@@ -81,7 +81,7 @@ export interface Chaos {
   readonly durationMs?: readonly [number, number];
   /** At this time the network heals, and no further faults are generated. Default: 80% of the run. */
   readonly untilMs?: number;
-  /** Failure probability of each step of a migration. */
+  /** Failure probability of each freeze, dump, restore and replacement by a deputy during a migration. */
   readonly migrationFailureRate?: number;
   /**
    * Probability that an agent crashes just before each effect of the migration protocol (a message, disk
@@ -229,9 +229,11 @@ export interface Counters {
   falseSuspicions: number;
   falseDeaths: number;
   crashes: number;
-  /** Peak values on any node: load table entries, queued SWIM rumors, and open gossip streams. */
+  /** The peak number of load table entries on any node. */
   maxTableSize: number;
+  /** Not measured; always 0. */
   maxRumors: number;
+  /** The peak number of open gossip streams on any node. */
   maxStreams: number;
 }
 
@@ -245,7 +247,7 @@ export interface Result {
   readonly counters: Readonly<Counters>;
   readonly ended: readonly ExitRecord[];
   /**
-   * Processes that were still alive at the end. Their slowdowns are censored: `ended` does not include them.
+   * The number of processes still alive at the end. `ended` omits them, so their slowdowns are not counted.
    */
   readonly unfinished: number;
   readonly migrations: readonly MigrationRecord[];

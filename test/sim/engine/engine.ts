@@ -48,7 +48,7 @@ export class Engine {
   constructor(private readonly options: SimulationOptions) {
     this.world = new World(options);
     // The components depend on each other cyclically. A closure stands in for each component that does not
-    // exist yet; no closure is called before `run`.
+    // exist yet; no closure is called until all components exist.
     const agent = (id: number): Agent => this.agents.agent(id);
     this.invariants = new InvariantChecker(this.world, agent);
     this.agents = new Agents(this.world, this.invariants, {
@@ -146,7 +146,8 @@ export class Engine {
   }
 
   // Handles an event for an agent that is down. If the machine is up, its kernel immediately answers a
-  // message with a connection reset. A machine that is down sends nothing.
+  // gossip message, failure detector message or scheduler RPC with a connection reset. Other events are
+  // dropped, and a machine that is down sends nothing.
   private handleUndelivered(kind: number, node: number, from: number): void {
     const isMessage = kind === GOSSIP || kind === MEMBERSHIP || kind === CALL;
     if (!isMessage || !this.world.machine(node).up) return;

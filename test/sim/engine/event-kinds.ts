@@ -26,7 +26,9 @@ export const FLOW = 13;
 export const WORK = 14;
 /** An injected fault is due. `payload` is the Fault. */
 export const FAULT = 15;
+/** A crashed agent restarts. `arg` is 1 if the machine reboots too. */
 export const REVIVE = 16;
+/** The next call of the `watch` option's observer is due. */
 export const WATCH = 17;
 /** The connection to the node in `arg` was reset. */
 export const RESET = 18;

@@ -1,7 +1,6 @@
 // Logarithm, exponential and power functions that give bit-identical results in every JavaScript engine. The
 // simulator's trace hash depends on this property, and Math does not guarantee it. The functions use only
-// addition, subtraction, multiplication, division and square root, which IEEE 754 specifies exactly. They are
-// slow.
+// operations with exactly specified results: basic arithmetic, square root, rounding and bit manipulation.
 
 const double = new Float64Array(1);
 const words = new Uint32Array(double.buffer); // assumes little-endian, like every machine that krg runs on
@@ -13,7 +12,7 @@ const LN_TERMS = 12;
 const EXP_TERMS = 16;
 
 /**
- * Natural logarithm of a positive number, with an error below 1e-15. Evaluates the series 2(s + s^3/3 + ...),
+ * Natural logarithm of a positive number that is not subnormal. Evaluates the series 2(s + s^3/3 + ...),
  * where s = (m-1)/(m+1) and m is the mantissa.
  */
 export function ln(x: number): number {

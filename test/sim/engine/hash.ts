@@ -9,7 +9,7 @@ export class TraceHash {
   private high: number = OFFSETS[1];
 
   /**
-   * Adds a number to the hash. Integers are hashed exactly, and other numbers are rounded to six decimals.
+   * Adds a number to the hash. A finite number with a fractional part is first rounded to six decimals.
    */
   number(value: number): void {
     const whole = Number.isInteger(value)

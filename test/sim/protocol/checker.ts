@@ -1,7 +1,8 @@
 // Invariant checker for the migration protocol simulation (fault-scenario.ts). The checker observes the
 // nodes' kernels and disks, not the agents' beliefs, and requires at every instant that:
 // - At most one copy of a program runs.
-// - A program is lost only if its home node (where it started) or the node that holds it fails.
+// - A program is lost only if its home node (where it started) or the node that holds it fails, or if a
+//   partition between those nodes outlasts a timeout.
 // - A program's generation (migration counter) only increases.
 import type { HomeRecord, KernelCopy } from './model/messages';
 

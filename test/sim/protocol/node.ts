@@ -1,6 +1,6 @@
 // One node of the migration protocol simulation (fault-scenario.ts). The node has a kernel with copies of
 // programs, a disk, and an agent that runs the protocol model (model/step.ts). The agent can crash, or the
-// node can lose power, just before any effect.
+// node can lose power, just before any effect that is a step of a migration or of its recovery.
 import type {
   ProtocolEffect,
   ProtocolEvent,

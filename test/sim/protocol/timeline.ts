@@ -107,7 +107,7 @@ export class Network {
     private readonly faultRates: () => FaultRates,
   ) {}
 
-  /** Drops all messages from node `from` to node `to` for `durationMs`. */
+  /** Drops the messages from node `from` to node `to` for `durationMs`. Random duplicates still arrive. */
   partition(from: number, to: number, durationMs: number): void {
     this.partitionedUntil.set(`${from}>${to}`, this.time.now + durationMs);
     this.counts.partition++;

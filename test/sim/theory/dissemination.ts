@@ -1,5 +1,5 @@
 // Measures how fast gossip spreads a single load report to all nodes, using the production load table code.
-// No other node has anything to report. The functions are pure.
+// No other node has anything to report.
 import { mergeLoadTable, selectEntries } from '../../../scheduler/load-exchange/load-table';
 import { type LoadTable } from '../../../scheduler/load-exchange/types';
 import { DEFAULT_GOSSIP } from '../../../scheduler/config/config';

@@ -1,5 +1,5 @@
 // Arrival processes for simulator workloads, which determine when and on which node processes start: Poisson
-// streams with per-node weights, and batches. The functions are pure.
+// streams with per-node weights, and batches.
 import { ln } from '../engine/exact-math';
 import type { Lifetimes } from './lifetimes';
 import { DEFAULT_PROCESS, type Arrival, type NodeShape, type Rng } from './workload';

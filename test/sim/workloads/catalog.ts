@@ -43,7 +43,7 @@ export function hbd({ rho = 0.7, seconds = 600 }: WorkloadOptions = {}): Workloa
 
 /**
  * Workload (a) plus the short processes that Harchol-Balter and Downey omitted. Nine in ten processes live
- * for less than a second, and must never migrate.
+ * for less than a second, which is too short for a migration to pay off.
  */
 export function interactive({ rho = 0.7, seconds = 600 }: WorkloadOptions = {}): Workload {
   return (nodes, rng) =>
@@ -51,8 +51,8 @@ export function interactive({ rho = 0.7, seconds = 600 }: WorkloadOptions = {}):
 }
 
 /**
- * (b) Lifetimes with a tail as heavy as in Google's Borg trace, truncated at one hour. A few processes
- * account for most of the work.
+ * (b) Lifetimes with a tail as heavy as in Google's Borg trace, truncated at `length` seconds. A few
+ * processes account for most of the work.
  */
 export function borg({ rho = 0.7, seconds = 600, length = 3600 }: WorkloadOptions = {}): Workload {
   return (nodes, rng) =>
@@ -204,7 +204,7 @@ export const WORKLOADS: Readonly<Record<string, (options?: WorkloadOptions) => W
   unequal,
   'memory-hogs': memoryHogs,
   'fork-trees': forkTrees,
-  churn: hbd,
+  churn: hbd, // only the arrivals; the caller must add the outages from `churn`
 };
 
 /** Returns `count` nodes with the hardware that the named workload is designed for. */

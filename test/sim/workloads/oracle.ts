@@ -1,5 +1,6 @@
 // An ideal scheduler (the "oracle") and a lower bound on the makespan, as baselines for simulation results.
-// The oracle behaves as if all CPUs were in one machine and migration were free. The functions are pure.
+// The oracle behaves as if all CPUs were in one machine and migration were free. Both baselines assume
+// single-threaded processes, which this file also calls jobs.
 import { fastestSpeed, totalSpeed, type Arrival, type NodeShape } from './workload';
 
 /** A job that the oracle has completed. `index` is the job's position in the list of arrivals. */

@@ -73,7 +73,7 @@ test('makes only CHANGE_KERRIGHED_CAP effective by default', () => {
   });
 });
 
-test('-d +CAN_MIGRATE in a shell makes its children migratable, not the shell', () => {
+test('krgcapset -d +CAN_MIGRATE in a shell makes its children migratable, not the shell', () => {
   const shell = applyChange(defaultSets(), 'inheritableEffective', '+CAN_MIGRATE');
   if (!shell.ok) throw new Error(shell.error.message);
   expect(hasCapability(shell.value.effective, 'CAN_MIGRATE')).toBe(false);

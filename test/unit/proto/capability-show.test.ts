@@ -2,7 +2,7 @@
 import { SUPPORTED, defaultSets, maskOf } from '../../../proto/capabilities';
 import { formatNames, formatShow } from '../../../proto/capability-show';
 
-test('prints the default sets as documented for Kerrighed', () => {
+test('prints the default sets in the format documented for Kerrighed', () => {
   expect(formatShow(defaultSets())).toBe(`\
 Permitted Capabilities: 011067
 \tCHANGE_KERRIGHED_CAP, CAN_MIGRATE, DISTANT_FORK, CHECKPOINTABLE

@@ -38,7 +38,7 @@ test('permits a node for a process tree only if every process permits the node',
   );
 });
 
-test('round-trips any subset of the 255 nodes through at most 64 hex digits', () => {
+test('round-trips any nonempty subset of the 255 nodes through at most 64 hex digits', () => {
   fc.assert(
     fc.property(fc.uniqueArray(node, { minLength: 1 }), (nodes) => {
       expect(encodeNodes(nodes)).toMatch(/^[0-9a-f]{1,64}$/);

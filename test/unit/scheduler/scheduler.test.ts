@@ -62,7 +62,7 @@ test('starts no migration while another is in progress', () => {
   for (let second = 0; second < 60; second += 1) expect(tick(driver, 9)).toBeUndefined();
 });
 
-test('waits at least 2 s between migrations', () => {
+test('waits at least 2 s between migrations when the imbalance is small', () => {
   const driver = settledDriver(4);
   const first = tick(driver, 4);
   if (first === undefined) throw new Error('nothing moved');
@@ -87,7 +87,7 @@ test('assumes a higher load on a target until a report sampled after the arrival
   if (first === undefined) throw new Error('nothing moved');
   finish(driver, first, { ok: true });
   // This report was sampled during the arrival, so its load of 0 is outdated and the assumed load of 1
-  // applies. Another process would raise the target to 1 + 1.3, which exceeds the local load of 2.
+  // applies. Another process would raise the target to 2 plus a margin of 0.3, above the local load of 2.
   driver.receiveLoad(2, 0, { ageMs: 0 });
   expect(kindsOf(driver.sampleSecond(busyProcesses(2)))).toEqual([]);
   expect(kindsOf(driver.sampleSecond(busyProcesses(2)))).toEqual(['note']);

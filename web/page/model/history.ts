@@ -54,7 +54,8 @@ function addTo(
 ): void {
   if (nodes.length === 0) return;
   const perCpu = nodes.map(({ load, cpus }) => load / cpus).sort((a, b) => a - b);
-  // In a large cluster, some node is always saturated, so ignore the top and bottom 10% of the nodes.
+  // In a large cluster, some node is usually saturated, so `min` and `max` ignore the top and bottom 10%
+  // of the nodes.
   const trimCount = perCpu.length > 10 ? Math.floor(perCpu.length / 10) : 0;
   const percent = (value = 0): number => Math.round(100 * value);
   t.push(Math.round(ms / 1000));

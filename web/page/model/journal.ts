@@ -15,8 +15,8 @@ const MAX_SHOWN = 80;
 const DEDUP_WINDOW_MS = 5_000;
 
 /**
- * Returns the entries of a tab up to the time `untilMs`, newest first. Identical messages within a few
- * seconds appear once, because several nodes log the same event about another node.
+ * Returns the last MAX_SHOWN entries of a tab up to the time `untilMs`, newest first. Identical messages
+ * within a few seconds appear once, because several nodes log the same event about another node.
  */
 export function selectEntries(entries: readonly EntryRow[], tab: Tab, untilMs: number): EntryRow[] {
   const last = new Map<string, number>();

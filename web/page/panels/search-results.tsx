@@ -1,4 +1,4 @@
-// Two side panels of krgview's page: the search results, which include idle processes, and the list of all
+// Two side panels of krgview's page: the search results, which include idle processes, and the list of
 // active processes.
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
@@ -28,7 +28,7 @@ export function SearchResults({
   );
 }
 
-/** Lists all active processes, busiest first. */
+/** Lists the active processes, busiest first. */
 export function BusyProcesses(props: PanelProps): JSX.Element {
   const { cluster, close } = props;
   const busy = cluster

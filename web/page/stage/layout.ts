@@ -55,7 +55,7 @@ const PLATE: Readonly<Record<Size, number>> = { xl: 84, l: 62, m: 30, s: 17, xs:
 const TALLEST: Readonly<Record<Size, number>> = { xl: 84, l: 50, m: 30, s: 24, xs: 20 };
 const OVER: Readonly<Record<Size, number>> = { xl: 9, l: 7, m: 4, s: 4, xs: 2 };
 
-/** Returns the grid that makes each of `count` machines as large as possible in the given area. */
+/** Arranges `count` machines in the given area, preferring large machines up to a maximum size. */
 export function grid(count: number, width: number, height: number, isTouch = false): Grid {
   const gap = gapOf(count);
   const cells = (columns: number): Pick<Grid, 'columns' | 'rows' | 'w' | 'h'> => {
@@ -135,8 +135,8 @@ export function seats(
 }
 
 // Returns the number of rows to reserve in each machine. One overloaded node must not shrink all other nodes
-// too much: overload may roughly halve the scale, and may shrink the scale further only while the bricks stay
-// large enough to read.
+// too much: overload may raise the number of rows to 1.7 times the rows of seats (1.35 times in small
+// machines), and further only while each row stays 18 pixels high.
 function rowsFor(
   columns: number,
   {

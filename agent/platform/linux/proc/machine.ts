@@ -1,5 +1,5 @@
 // Reads and writes the system-wide files of /proc for the agent: PID settings, file locks, memory, load and
-// CPU features. proc.ts covers the per-process files.
+// CPU features. Also reads the agent's own CPU affinity and descriptor limit. proc.ts covers other processes.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { attempt } from './proc';

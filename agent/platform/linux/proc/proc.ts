@@ -1,5 +1,5 @@
 // Reads the per-process files of /proc and returns plain values. This directory contains the agent's /proc
-// parsers. Unless stated otherwise, a function returns undefined or an empty result if the process has
+// parsers. Unless stated otherwise, a function returns undefined, false or an empty result if the process has
 // exited.
 import { lstatSync, opendirSync, readFileSync, readdirSync, readlinkSync, statSync } from 'node:fs';
 import { textOf } from '../../../../proto/byte-text';
@@ -105,8 +105,8 @@ export interface ProcFd {
 }
 
 /**
- * A file-backed or shared memory mapping. `procPath` is the link in /proc/PID/map_files that leads to the
- * mapped file.
+ * A memory mapping. `procPath` is the link in /proc/PID/map_files that leads to the mapped file, if there is
+ * one.
  */
 export interface ProcMap {
   readonly procPath: string;
@@ -283,8 +283,8 @@ function readSeccomp(pid: number, text: string): { strict: boolean; filters: num
 }
 
 /**
- * Returns the command line of a process. The read blocks while the process's memory is locked, so use this
- * function only for krg's own processes and frozen processes. For other processes, use
+ * Returns the command line of a process. The read blocks while the kernel holds the process's mmap lock, so
+ * use this function only for krg's own processes and frozen processes. For other processes, use
  * agent/platform/native/proc-memory-reader.ts.
  */
 export function readArgs(pid: number): string[] {

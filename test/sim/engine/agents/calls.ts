@@ -1,6 +1,6 @@
 // Simulates the schedulers' RPCs between agents: capacity reservations and work stealing. RPCs use a reliable
-// connection, so packet loss only causes a delay. A timeout is reported to the scheduler as a negative
-// response.
+// connection, so a lost packet is retransmitted, up to a limit. A timeout is reported to the scheduler as a
+// negative response.
 import type { SchedulerEvent } from '../../../../scheduler/state/events';
 import type {
   ReserveDecision,
@@ -141,7 +141,7 @@ export class Calls {
 /**
  * Draws the delivery delay of a message on a reliable connection, including retransmissions.
  *
- * @returns the delay in microseconds, or -1 if all transmissions (about a second's worth) were lost
+ * @returns the delay in microseconds, or -1 if all `MAX_TRANSMISSIONS` transmissions were lost
  */
 export function reliableDelay(world: World, from: number, to: number): number {
   let waitedUs = 0;

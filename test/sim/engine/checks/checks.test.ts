@@ -182,7 +182,8 @@ test('enforces the limits on queued rumors and on migrations per process lifetim
   ).toThrow('n1 has 1 queued rumors; the limit is 0');
   const process = createProcess(65_602, 1, 1, { cpuSeconds: 10 }, 0);
   world.nowUs = 10_000_000;
-  // the limit is 1 + log2(1 + 10,000 / 3,200) = 3.0, plus a little for the cap on residency
+  // The process has lived 10,000 ms, and its first stay must last 3,200 ms (32 times the cost of 100 ms).
+  // The limit is 1 + log2(1 + 10,000 / 3,200) = 3.04, plus 0.03 for the cap on the length of a stay.
   process.migrations = 4;
   expect(() => invariants.checkMigrationCount(process, 100)).toThrow(
     'process 65602 migrated 4 times in 10000 ms; the limit is 3.1',

@@ -1,6 +1,6 @@
-// Checks the ages of load reports in the agents' load tables, after every message in a small simulated
-// cluster. An agent must never overestimate a report's age. Ages do not include network transit time, so an
-// agent may underestimate an age by at most the report's total transit time.
+// Checks the ages of load reports in the agents' load tables, whenever reports arrive in a small simulated
+// cluster. Unless a clock has jumped, an agent must not overestimate a report's age. Ages do not include
+// network transit time, so an agent may underestimate an age by at most the report's total transit time.
 import type { LoadUpdates, NodeReport } from '../../../../scheduler/load-exchange/types';
 import { SortedLoadTable } from '../../../../scheduler/load-exchange/sorted-load-table';
 import { GossipWindow } from '../../../../scheduler/load-exchange/window';

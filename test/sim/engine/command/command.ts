@@ -7,7 +7,7 @@ import { placed, type Workload } from '../../workloads/workload';
 import type { Chaos, SimulationOptions } from '../api';
 import { parseScenario, type Scenario } from './scenario-parser';
 
-/** An invalid command line or scenario file. The one-line message states the problem and the valid input. */
+/** An invalid command line or scenario file. The message is one line, for the user. */
 export class BadInput extends Error {
   override readonly name = 'BadInput';
 }
@@ -57,7 +57,7 @@ const OPTIONS = {
   help: { type: 'boolean' },
 } as const;
 
-/** The fault rates of `--chaos`: a few faults of every kind per minute. */
+/** The fault rates of `--chaos`. */
 export const CHAOS: Chaos = {
   crashesPerMinute: 2,
   agentCrashesPerMinute: 4,

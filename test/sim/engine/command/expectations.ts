@@ -24,7 +24,7 @@ type Matcher = (
  *   expect spread <= 1 at 60 s             highest process count of a node, minus the lowest
  *   expect 0 processes on node 3 at 30 s   exact, unless <= or >= precedes the number
  *   expect node 3 suspected within 3 s     from the crash; also: declared dead, known dead to all
- *   expect makespan <= 1.1 of the bound    the bound is max(work / speed, longest process)
+ *   expect makespan <= 1.1 of the bound    the bound is `Result.boundSeconds` (../api.ts)
  *   expect lost = 0                        also: migrations, failed migrations, refused migrations,
  *                                          max migrations, ended, frozen, false deaths, false suspicions
  */

@@ -1,6 +1,6 @@
 // Entry point of `npm run sim -- [OPTION]...`. Runs one simulation, then prints its metrics and, on the last
-// line, the trace hash. The exit status is 2 for invalid input, and 1 if an invariant was violated or an
-// expectation of a scenario failed.
+// line, the trace hash. The exit status is 2 for an invalid argument or an invalid setting or event in a
+// scenario. The status is 1 if an invariant was violated, or if an expectation failed or is unknown.
 import { SimulationError } from '../checks/invariants';
 import { BadInput, HELP, readArguments, type SimCommand } from './command';
 import { runScenario, type Verdict } from './expectations';

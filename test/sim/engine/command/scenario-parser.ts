@@ -1,5 +1,5 @@
-// Parses the simulator's hand-written scenario files (test/scenarios/*.txt). Each line is one statement: a
-// setting, a fault, a group of process starts, or an expectation.
+// Parses the simulator's hand-written scenario files (test/scenarios/*.txt). A line holds one statement: a
+// setting, a fault, a group of process starts, or an expectation. Blank lines and text after `#` are ignored.
 import type { Admission } from '../../../../scheduler/load-exchange/types';
 import type { PolicyName } from '../../../../scheduler/config/config';
 import type { SchedulerEvent } from '../../../../scheduler/state/events';

@@ -1,5 +1,5 @@
-// Generates the random faults of a simulation from its `Chaos` rates. The list is generated before the run,
-// so every scheduling policy faces the same faults.
+// Generates the random faults of a simulation from the per-minute rates in `Chaos`. The list is generated
+// before the run, so every scheduling policy faces the same faults.
 import type { Chaos, Fault, SimulationOptions } from '../api';
 import { ln } from '../exact-math';
 import { between, type Rng } from '../random';

@@ -1,4 +1,4 @@
-// One simulated machine: its memory, and the processes that share its CPUs equally (processor sharing). The
+// One simulated machine: its memory, and its processes, whose runnable threads share the CPUs equally. The
 // machine has no clock, so callers pass the current simulation time as `nowUs`.
 import type { Process } from './process';
 

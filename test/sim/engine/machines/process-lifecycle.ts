@@ -57,7 +57,7 @@ export class ProcessLifecycle {
     this.spawn(arrival);
   }
 
-  /** Creates a process now. A `placed` process waits for the scheduler's placement before it runs. */
+  /** Creates a process now. If the home node's agent is up, a `placed` process first waits for placement. */
   spawn(arrival: Arrival): Process {
     const { world } = this;
     const parent = arrival.parentKey === undefined ? undefined : this.byKey.get(arrival.parentKey);

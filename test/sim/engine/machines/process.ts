@@ -1,7 +1,7 @@
 // The state of a simulated process: its resource needs, its progress and its location.
 
 /**
- * A duty cycle. The process repeatedly computes for `onMs` (measured alone on a CPU of speed 1) and sleeps
+ * A duty cycle. The process repeatedly uses `onMs` of CPU time (all threads together, at speed 1) and sleeps
  * for `offMs`, until its work is done.
  */
 export interface Burst {

@@ -4,7 +4,7 @@
 // - At most one copy runs.
 // - No copy runs after the process has ended.
 // - A copy never runs after a newer generation has run.
-// - A process is lost only through a node failure.
+// - A process is lost only through a power loss, or a long outage of a node or of the network.
 import type { EndReason, KernelCopy } from '../../protocol/model/messages';
 import type { InvariantChecker } from '../checks/invariants';
 import type { Process } from '../machines/process';
@@ -145,9 +145,10 @@ export class Copies {
   }
 
   // Checks the loss of a process that has no excuse from a lost copy. The protocol may kill a process in two
-  // cases. First, the home node lost power and the deputy, and so ends the remote copy. Second, a node was
-  // unreachable for about a minute, even if the node that timed out was itself stalled. An earlier power loss
-  // of the remote node is no excuse, because that failure destroyed only the copies present at the time.
+  // cases. First, the home node lost power and the deputy, and so ends the remote copy. Second, one of the
+  // two nodes timed out, after recent outages of the other node or of the network that total more than
+  // `MIN_OUTAGE_US`. An earlier power loss of the remote node counts only as such an outage, because that
+  // failure destroyed only the copies present at the time.
   private checkAbandonAllowed(
     { pid, home, startedUs }: Process,
     node: number,

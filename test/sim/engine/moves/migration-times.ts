@@ -2,7 +2,7 @@
 // (docs/reference/performance.md). The time to transfer memory is additional, and depends on network
 // bandwidth (flows.ts).
 
-/** Downtime of a migration with no memory to transfer: the median from `npm run bench downtime`. */
+/** Downtime of a migration with no memory to transfer: the median from `npm run bench gap`. */
 export const FREEZE_MS = 60;
 /** Time spent before the freeze, on preflight checks and on starting CRIU on both nodes. */
 export const PREPARE_MS = 120;

@@ -62,7 +62,7 @@ export class ProtocolDriver {
   }
 
   /**
-   * Handles a normal process exit. If the process was a guest (it had migrated or was launched remotely),
+   * Handles a normal process exit. If `Copies` tracks the process, as after a migration or a remote launch,
    * notifies the protocol on the process's current node.
    */
   processEnded(process: Process): void {

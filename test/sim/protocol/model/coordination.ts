@@ -27,7 +27,7 @@ export interface StepResult {
 const TRANSITIONS: Readonly<
   Record<MigrationStep, { readonly done?: MigrationStep; readonly failed?: MigrationStep }>
 > = {
-  // nothing is frozen, but the source has already made preparations
+  // Nothing is frozen yet, so a failure needs only `forget`, which releases the source's preparations.
   describe: { done: 'prepare', failed: 'forget' },
   prepare: { done: 'dump', failed: 'forget' },
   // roll back after a timeout too, because the source may have frozen the process

@@ -7,9 +7,9 @@ import type { RefusalKind } from '../../../../proto/errors';
 import type { HomeAnswer, TreeRef } from '../../../../agent/migration/protocol/types';
 
 /**
- * Requests sent to the home node are `migrate` (from any node), `where` (from a node that does not know a
- * migration's outcome) and `exited` (from the guest's node). The source sends `images` to the target. The
- * home node sends all other requests.
+ * Requests sent to the home node are `migrate` (from any node), `where` (from a node that is unsure whether
+ * its copy of a tree is still valid) and `exited` (from the guest's node). The source sends `images` to the
+ * target. The home node sends all other requests.
  */
 export type RequestKind =
   | 'migrate'

@@ -21,7 +21,7 @@ import type { TreeRef } from '../../../../agent/migration/protocol/types';
 
 /** Timeouts and intervals of the protocol, in milliseconds. */
 export interface ProtocolConfig {
-  /** The timeout of requests that have no specific timeout. */
+  /** The timeout of each migration step that sends requests, other than `dump` and `await-paused`. */
   readonly rpcTimeoutMs: number;
   readonly migrateTimeoutMs: number;
   readonly dumpTimeoutMs: number;
@@ -90,7 +90,7 @@ export interface Attempt extends MigrationPlan {
 export interface HomeTree {
   readonly record: HomeRecord | undefined;
   readonly attempt: Attempt | undefined;
-  /** Whether the deputy or the original process was killed. */
+  /** Whether the tree ended during the migration in progress: the tree was killed, exited or was lost. */
   readonly isKilled: boolean;
   /** The ID of the latest `join` request, and the awake time of the remote node's latest reply. */
   readonly joinId: number;
@@ -111,8 +111,8 @@ interface InDoubtState {
 export interface FrozenCopy extends FrozenRecord, InDoubtState {
   readonly isInDoubt: boolean;
   /**
-   * The IDs of the `dump` request to be answered and of the `images` request in flight; 0 if there is no such
-   * request.
+   * The IDs of the home node's `dump` request and of this node's `images` request. `imagesId` is 0 until the
+   * images are sent, and both IDs are 0 after an agent restart.
    */
   readonly dumpId: number;
   readonly imagesId: number;

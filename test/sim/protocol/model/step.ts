@@ -65,8 +65,8 @@ export interface ProtocolStep {
 }
 
 /**
- * Starts an agent from the records on disk and the process copies in the kernel. Adopts recorded copies, and
- * discards or thaws unrecorded copies.
+ * Starts an agent from the records on disk and the process copies in the kernel. Adopts recorded copies,
+ * thaws unrecorded frozen copies, and discards unrecorded paused copies.
  *
  * @param epoch a number that increases with every agent start on this node
  * @param now the node's monotonic clock, in milliseconds
@@ -293,8 +293,9 @@ function adoptGuests(draft: Draft, disk: Disk, copies: readonly KernelCopy[]): v
   }
 }
 
-// Rolls back a copy that has no record. The source writes its record before freezing, and the target writes
-// its record before voting, so an unrecorded copy cannot belong to a committed migration.
+// Rolls back a frozen or paused copy that has no record. The source writes its record before freezing, and
+// the target writes its record before replying to `restore`, so such a copy cannot belong to a committed
+// migration.
 function cleanUpUnrecorded(draft: Draft, disk: Disk, { pid, generation, state }: KernelCopy): void {
   const tree = { pid, generation, migrationId: 0 };
   const isSuspended = disk.guests.get(pid)?.isSuspended === true;

@@ -1,5 +1,5 @@
 // Tests the downtime benchmark's report, both for memory sizes that were measured and for sizes that were
-// skipped.
+// skipped. A target is a performance goal here.
 import {
   downtimeTargetRows,
   downtimeReport,

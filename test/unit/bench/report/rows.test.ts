@@ -1,5 +1,5 @@
-// Tests the benchmark's summary table: the targets, whether each target is met, and the report page around
-// the table.
+// Tests the benchmark's summary table: the performance targets, whether each target is met, and the report
+// page around the table.
 import { spreadOf } from '../../../../bench/report/format';
 import { report, withSection, type Section } from '../../../../bench/report/results';
 import {

@@ -64,6 +64,6 @@ test.each([
   ['65602', { text: 'waited 65602.5 s' }, false],
   ['5602', { text: '65602 ended' }, false],
   ['65602', { text: 'it ends with 65602.' }, true],
-])('filters by PID %s: %j matches: %s', (pid, fields, expected) => {
+])('decides whether PID %s matches the entry %j: %s', (pid, fields, expected) => {
   expect(isAbout(pid, sampleEntry(fields))).toBe(expected);
 });

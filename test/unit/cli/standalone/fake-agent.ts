@@ -54,7 +54,7 @@ import {
   type WatchRequest__Output,
 } from '../../../../proto';
 
-/** Returns a reply, a gRPC error, or 'silence' to leave the call unanswered. */
+/** Returns a reply, a gRPC error (recognized by its `details`), or 'silence' to leave the call unanswered. */
 type Stub<Request, Reply> = (request: Request) => Reply | Partial<grpc.ServiceError> | 'silence';
 
 export interface AgentStubs {

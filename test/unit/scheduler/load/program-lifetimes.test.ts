@@ -67,7 +67,7 @@ test('keeps a program local for ten seconds after a refused remote launch', () =
   expect([names.classify('gcc', 0, 10_999), names.classify('gcc', 0, 11_000)]).toEqual(['unfit', 'long']);
 });
 
-test('always keeps launchers, interactive and administrative programs, compiler stages and krg tools local', () => {
+test('keeps launchers, interactive and administrative programs, compiler stages and tools like krgrun local', () => {
   const excluded = [
     'make',
     'xargs',

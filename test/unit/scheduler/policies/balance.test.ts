@@ -36,9 +36,9 @@ test('migrates one of six processes to an idle node, and states the saving and t
   expect(choice.kind === 'move' && choice.limitRunnable).toBeCloseTo(5.99 - 1.25, 6);
 });
 
-// With two processes on the source and an idle target, a migration saves 3/4 of the remaining CPU time. The
-// saving must exceed the 100 ms cost, or eight times that cost if the scheduler has recently placed a new
-// program.
+// One second of work takes 2 s on a source with two processes, and counts as 1.25 s on an idle target (noise
+// margin included). A migration therefore saves 3/4 of the remaining CPU time. The saving must exceed the
+// 100 ms cost, or eight times that cost if the scheduler has recently placed a new program.
 test.each([
   ['never', -Infinity, 130, 'stay'],
   ['never', -Infinity, 140, 'move'],
@@ -222,7 +222,7 @@ const aCapacity = fc.record({
 });
 const aCount = fc.integer({ min: 0, max: 24 });
 
-test('strictHysteresis: never migrates a process straight back, for any pair of nodes', () => {
+test('never migrates a process straight back, for any pair of nodes', () => {
   fc.assert(
     fc.property(aCapacity, aCapacity, aCount, aCount, (source, destination, n, m) => {
       const view = aView(busyProcesses(n, source.cpus), [peerEntry(2, m, destination)], {

@@ -16,7 +16,7 @@ function withPendingReservation(): { driver: SchedulerDriver; pid: number; id: n
   driver.sampleSecond(busyProcesses(3));
   driver.receiveLoad(2, 0);
   const { pid, id } = findDecision(driver.sampleSecond(busyProcesses(3)), 'reserve');
-  // Otherwise the exit would trigger a request for the next process.
+  // Turn balancing off, so that the exit of `pid` does not trigger a request for the next process.
   driver.send({ kind: 'balance', on: false });
   return { driver, pid, id };
 }

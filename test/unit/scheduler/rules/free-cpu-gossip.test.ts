@@ -1,5 +1,5 @@
-// Tests that a node immediately sends a load report (gossip) to its peers when the node gains or loses its
-// last free CPU.
+// Tests that a node immediately sends a load report (gossip) to its peers when the node gains its first free
+// CPU or loses its last free CPU.
 import { createScheduler } from '../../../../scheduler/state/state';
 import { CONFIG, SchedulerDriver, aNode, busyProcesses, kindsOf, findDecision } from '../fixtures';
 

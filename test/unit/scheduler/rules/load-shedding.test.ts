@@ -1,6 +1,6 @@
-// Tests load shedding, in which an overloaded node migrates processes away. The source first asks a target to
-// reserve capacity, and migrates only after the grant. Covers refusals, concurrent migrations and the
-// accounting of processes in transit.
+// Tests load shedding, in which an overloaded node migrates processes away. By default, the source first asks
+// a target to reserve capacity, and migrates only after the grant. Covers refusals, concurrent migrations and
+// the accounting of processes in transit.
 import type { PolicyConfig } from '../../../../scheduler/config/config';
 import type { Decision, ReserveDecision } from '../../../../scheduler/state/decisions';
 import { createScheduler } from '../../../../scheduler/state/state';

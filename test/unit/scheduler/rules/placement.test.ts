@@ -1,5 +1,5 @@
-// Tests placement, the choice of a node for a new program. A program starts at home (on the local node) while
-// a CPU is free, and otherwise on a better node that grants a reservation. The caller always gets an answer,
+// Tests placement, the choice of a node for a new program. By default, a program starts at home (on the local
+// node) unless all CPUs are busy and a better node grants a reservation. The caller always gets an answer,
 // even if no node replies.
 import type { PlacementSpec } from '../../../../scheduler/state/requests';
 import type { Decision, ReserveDecision } from '../../../../scheduler/state/decisions';

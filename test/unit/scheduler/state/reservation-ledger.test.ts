@@ -45,8 +45,8 @@ test('consumes a reservation by PID or by ID, and counts it until a sample shows
   expect(reservedRunnable(partlySampled)).toBe(1.5);
   // The second sample that shows the process removes the entry.
   expect(reservedRunnable(afterSample(partlySampled, 7, 0.5))).toBe(0);
-  // The sample removes the entry of the arrived process. The remaining load belongs to a second entry that is
-  // still in the `reserved` phase.
+  // The sample removes the entry of the arrived process. The remaining load is the original grant in
+  // `incoming`, which was not consumed because withArriving() received a reservation from another ledger.
   expect(reservedRunnable(afterSample(arrived, 7, 1.9))).toBe(2);
 });
 

@@ -123,7 +123,7 @@ describe('the history of the last hour', () => {
     expect(pastNodes).toMatchObject([{ load: 4, state: 'online' }, { state: 'unreachable' }]);
   });
 
-  test('builds a gapless timeline for a process that ends on the current node', () => {
+  test('builds a gapless timeline that ends on the current node of the process', () => {
     const spans = [span({ startMs: 20, endMs: 40 }), span({ startMs: 50, endMs: 60 })];
     expect(buildTimeline(spans, process(7, { node: 2 }), 0, 100)).toMatchObject([
       { from: 0, to: 0.6, row: { node: 1 } },
@@ -159,7 +159,7 @@ test('capitalizes a message unless the message starts with a node name', () => {
   ]);
 });
 
-test('shrinks a scale immediately, and grows the scale only after ten stable seconds', () => {
+test('shrinks a scale immediately, and grows the scale again only ten seconds later', () => {
   const scale = new Hysteresis<number>(
     (next, shown) => next < shown,
     (next, shown) => next === shown,

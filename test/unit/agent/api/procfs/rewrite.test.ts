@@ -38,7 +38,7 @@ const joinStat = ({ head, startTicks, middle, processor, tail }: ReturnType<type
 const MIDDLE = `${fields(23, 25)} 0 0 0 0 0 ${fields(31, 38)}`;
 const TAIL = `${fields(40, 44)} 0 0 0 0 0 0 0 0`;
 
-test('changes only the addresses in a stat line, even if the process name contains parentheses', () => {
+test('changes only the addresses and exit code in a stat line, even if the name contains parentheses', () => {
   const same = { ...LOCAL_RELATIONS, ppid: 4, pgrp: 5, session: 6, ttyNr: 7, tpgid: 8 };
   expect(joinStat(splitStat(STAT, same))).toBe(`812 (a) b) (c) S ${fields(4, 22)} ${MIDDLE} 39 ${TAIL}`);
   expect(splitStat(STAT, same)).toMatchObject({ startTicks: 22, processor: 39 });

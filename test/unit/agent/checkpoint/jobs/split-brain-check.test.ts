@@ -1,5 +1,5 @@
 // Tests the split-brain check: after a reboot, a home node restarts a job from its checkpoint only if no
-// other node can still be running the job.
+// other node can still be running the job. A job is a process tree that krg checkpoints periodically.
 import { findPossibleLiveCopy } from '../../../../../agent/checkpoint/jobs/split-brain-check';
 import type { AgentContext } from '../../../../../agent/context';
 

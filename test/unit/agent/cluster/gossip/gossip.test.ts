@@ -223,6 +223,7 @@ describe('load reports', () => {
     expect(reports.encodeUpdates([entry], sent).facts).toHaveLength(1);
     const again = reports.encodeUpdates([entry], sent);
     expect(again.facts).toHaveLength(0);
+    // The extra 4 bytes are the protobuf headers of the window and of the report.
     expect(encode({ window: { reports: again.reports } }).length).toBeLessThanOrEqual(41 + 4);
     expect(reports.encodeUpdates([entry], new Map()).facts).toHaveLength(1);
   });

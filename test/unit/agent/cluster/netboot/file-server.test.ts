@@ -50,7 +50,7 @@ test('serves whole files and ranges, with headers spelled as GRUB expects', asyn
   expect(await httpRequest('HEAD /initrd.img HTTP/1.1')).toMatch(/\r\nContent-Length: 10\r\n[^]*\r\n\r\n$/);
 });
 
-test('rejects all other requests and keeps running', async () => {
+test('rejects unserved paths, invalid ranges, POST and malformed requests, and keeps running', async () => {
   for (const path of ['/secret', '/../initrd.img', '/%69nitrd.img', '/.', '//etc/passwd', '/vmlinuz', '*'])
     expect(await httpRequest(`GET ${path} HTTP/1.1`)).toMatch(/^HTTP\/1.1 404 /);
   expect(await httpRequest('GET /initrd.img HTTP/1.1', 'Range: bytes=10-')).toMatch(/^HTTP\/1.1 416 /);

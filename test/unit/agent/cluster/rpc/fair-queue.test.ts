@@ -16,8 +16,8 @@ test('starts one call per event loop iteration, round-robin between callers', as
   expect(started).toEqual(['a1', 'b1', 'c1', 'a2', 'b2', 'a3']);
 });
 
-// This happens when a hundred callers have requested the same list: each caller's reply is serialized
-// separately.
+// Replies become ready simultaneously when many callers have requested the same list. Each reply is
+// serialized separately, so delivering all replies at once would block the event loop.
 test('delivers simultaneously ready replies one at a time', async () => {
   const ready: (() => void)[] = [];
   const delivered: number[] = [];

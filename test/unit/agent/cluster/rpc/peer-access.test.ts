@@ -3,7 +3,7 @@
 //
 // There are three kinds of member: trusted nodes, untrusted nodes (which run migrated processes but may not
 // control other nodes), and rootless agents (which run as one user and migrate only that user's JavaScript
-// tasks). The home node of a process is the node where the process started, and its ID is `pid >> 16`.
+// tasks). The home node of a process is the node where the process started; that node's ID is `pid >> 16`.
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -51,7 +51,7 @@ const METHODS = Object.keys(methodsOf('Peer'));
 /**
  * This list and the next two hold the methods that a node may not call on behalf of another node. The caller
  * must be, respectively, the process tree's home node, the other end of the migration, or the node named in
- * the request. All remaining methods are queries, or act for a user whom the calling node has authenticated.
+ * the request.
  */
 const HOME_ONLY_METHODS = [
   'Describe',
@@ -360,7 +360,8 @@ test('restricts an untrusted node to its permitted methods and to the processes 
   const refused = (allowed: readonly string[]): string[] =>
     METHODS.filter((name) => !allowed.includes(name)).sort();
   expect(await deniedMethodsFor(GUEST_PID)).toEqual(refused([...UNTRUSTED_METHODS, ...GUEST_METHODS]));
-  // A process whose home is the untrusted node, and a process of node 1 that runs on another node.
+  // `GUEST_METHODS` are denied for a process whose home is the untrusted node, and for a process of node 1
+  // that runs on another node.
   for (const pid of [(UNTRUSTED_NODE << 16) + 100, (1 << 16) + 101])
     expect(await deniedMethodsFor(pid)).toEqual(refused(UNTRUSTED_METHODS));
   expect(deniedMethods(await callEveryMethod(host, { pid: GUEST_PID, from: 2 }))).toContain('Steal');

@@ -1,6 +1,7 @@
 // Tests the roster (the cluster's member list) and join tokens. The roster consists of certificates and
 // removals signed by the cluster's certificate authority; each node stores a copy and merges the copies of
-// its peers. A joining machine proves knowledge of a token without sending the token's secret.
+// its peers. A joining machine proves knowledge of a token without sending the token's secret. The last test
+// covers the initial configuration file of a node.
 import { X509Certificate } from 'node:crypto';
 import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

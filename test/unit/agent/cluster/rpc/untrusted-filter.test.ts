@@ -1,6 +1,7 @@
 // Tests the filters on data that a node receives from a rootless agent, which is an agent that runs as an
 // ordinary user (its owner) and migrates only JavaScript tasks. A rootless agent is trusted only about itself
-// and its owner's tasks. The ID of a process's home node is `pid >> 16`.
+// and its owner's tasks. The ID of a process's home node is `pid >> 16`. Also tests how the common name in
+// a certificate identifies a member.
 import { commonNameOf, memberOf } from '../../../../../agent/cluster/rpc/member-names';
 import {
   filterChange,

@@ -79,7 +79,7 @@ test('suspects a node within 50 ms of a connection reset, and never declares a q
   expect(network.changesTo('alive', 2).every(({ rebooted }) => !rebooted)).toBe(true);
 });
 
-test('revives a dead node after a reboot, and reports the reboot on all nodes', () => {
+test('revives a dead node after a reboot, and reports the reboot on all other nodes', () => {
   const network = settledNetwork({ size: 10 });
   network.crash(2);
   network.run(10_000);

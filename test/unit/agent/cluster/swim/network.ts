@@ -1,6 +1,6 @@
 // A simulated network of SWIM failure detectors on one virtual clock, into which tests inject faults. The
-// simulator checks nothing itself: it only delivers, delays and drops messages, and stops nodes, as a test
-// directs.
+// simulator checks nothing itself: it delivers, delays and drops messages, and starts, stalls and stops
+// nodes, as a test directs.
 import { DEFAULT_MEMBERSHIP, type MembershipConfig } from '../../../../../agent/cluster/swim/config';
 import type {
   MemberStatus,

@@ -106,7 +106,7 @@ test('truncates nothing and warns if the file list came from an untrusted node w
   ]);
 });
 
-test('truncates all files served by homefs except hidden files, even if named through a symbolic link', async () => {
+test('truncates files served by homefs, but no hidden file, not even through a symbolic link', async () => {
   expect(await truncatedFiles(['log', 'secret/keys', 'link/keys'], [], 1)).toEqual(['log']);
 });
 

@@ -1,5 +1,5 @@
 // Tests the order of the steps in which a home node coordinates the migration of a process tree, and the
-// rollback after each possible failure. See docs/design/migration-protocol.md.
+// rollback after a step has failed. See docs/design/migration-protocol.md.
 import { tmpdir } from 'node:os';
 import type { DumpReply__Output, Outcome__Output, TreeDescription__Output } from '../../../../../proto';
 import { refusal } from '../../../../../proto/errors';
@@ -45,7 +45,8 @@ const REMOTE_RECORD: HomeRecord = {
   channels: [],
 };
 
-const STALE_AFTER_MS = 5; // the age at which the target's vote must be confirmed
+// The target's vote is its report that the copy is paused. A vote of this age must be confirmed.
+const STALE_AFTER_MS = 5;
 let nowMs = 0; // the fake clock, which only tests advance
 beforeEach(() => jest.spyOn(performance, 'now').mockImplementation(() => nowMs));
 afterEach(() => jest.restoreAllMocks());

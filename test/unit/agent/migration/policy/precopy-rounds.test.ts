@@ -61,7 +61,7 @@ const arbitraryRounds = fc.array(fc.record({ bytes: fc.nat(), intervalMs: fc.nat
   maxLength: 2 * MAX_ROUNDS,
 });
 
-test('always ends the rounds, and starts the final dump only after a small round or half the first round', () => {
+test('limits the rounds, and dumps only if the last round is small or at most half the first round', () => {
   fc.assert(
     fc.property(arbitraryRounds, fc.integer({ min: 1 }), (completed, bandwidthBytesPerS) => {
       const next = decideNextRound(completed, { ...INPUT, bandwidthBytesPerS });

@@ -22,8 +22,7 @@ test('does not mistake a child that is forked during the inspection for an outsi
   }
 });
 
-// Without the cache, the cost would be quadratic in the number of processes when thousands of processes share
-// one pipe.
+// With a scan for each query, the cost would be quadratic in the number of processes that share one pipe.
 test("scans the holders of a pipe's ends only once per index", async () => {
   const child = spawn('sleep', ['60'], { stdio: ['pipe', 'ignore', 'ignore'] });
   const exited = new Promise((resolve) => child.on('exit', resolve));

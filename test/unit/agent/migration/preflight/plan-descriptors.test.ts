@@ -385,7 +385,7 @@ describe('a listening Unix socket', () => {
     expect(planDescriptors([listener], outsideFacts(facts)).reason).toEqual(expectedMessage);
   });
 
-  test('is refused if an outside process holds the socket, or has another connection to the tree', () => {
+  test('is refused if an outside process holds the socket, or shares a pipe other than stdio', () => {
     const both = outsideFacts({ ...privateFacts, links: new Set(['socket:[5]']) });
     expect(planDescriptors([listener], both).reason).toEqual(expectedMessage);
     const pipe = (number: number): ProcessFd => fd(number, 'pipe:[1]', { mode: FIFO });

@@ -1,6 +1,6 @@
 // Tests the description of a process tree's terminals before a migration: the holders of pty masters, the
-// session leaders, and the cases that CRIU cannot restore. A "channel" is a terminal outside the tree that
-// krg relays from the home node.
+// session leaders, and the cases that CRIU cannot restore. The channels in these tests are terminals outside
+// the tree that krg relays from the home node.
 import type { ChannelPlan, ProcessFd } from '../../../../../agent/platform/native/channel';
 import type { NodeProcess } from '../../../../../agent/platform/linux/process-table';
 import { terminalIndex } from '../../../../../agent/platform/linux/terminal';

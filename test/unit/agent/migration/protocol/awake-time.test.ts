@@ -64,7 +64,7 @@ test('counts the time between ticks, except for a stall', () => {
   expect(afterTicks([1_000, 90_000, 91_000]).ms).toBe(2_000);
 });
 
-test('counts the threshold for each consecutive late tick, and nothing when the clock goes backward', () => {
+test('counts the threshold from the second late tick in a row, and nothing if the clock goes back', () => {
   expect(afterTicks([1_000, 90_000, 180_000, 270_000]).ms).toBe(1_000 + 2 * STALL_THRESHOLD_MS);
   expect(afterTicks([1_000, 500, 600]).ms).toBe(1_100);
 });

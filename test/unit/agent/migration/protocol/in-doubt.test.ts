@@ -11,7 +11,7 @@ import {
 } from '../../../../../agent/migration/protocol/in-doubt';
 import type { HomeAnswer } from '../../../../../agent/migration/protocol/types';
 
-// Builds a reply from the home node. In these tests, node 2 has the frozen copy of generation 3, and node 3
+// Builds a reply from the home node. In most tests, node 2 has the frozen copy of generation 3, and node 3
 // has the paused copy of generation 4.
 const location = (node: number, generation: number, migrating = false): HomeAnswer => ({
   node,

@@ -56,7 +56,7 @@ beforeEach(() => {
 
 afterAll(() => rmSync(scratch, { recursive: true }));
 
-test('retries a krg-pages that fails to start three times before releasing the memory', async () => {
+test('releases the memory after three failed attempts to start krg-pages', async () => {
   const attemptsFile = join(scratch, 'tries');
   writeFileSync(
     join(scratch, 'krg-pages'),

@@ -1,5 +1,4 @@
-// Tests the agent's configuration parser: accepted values, defaults, and the error message for each invalid
-// input.
+// Tests the agent's configuration parser: accepted values, defaults, and error messages.
 import { parseConfig, renderConfig, type Config } from '../../../../../agent/platform/config/config';
 import { defaults } from '../../../../../agent/platform/config/defaults';
 import { type RefusalCode } from '../../../../../proto/errors';

@@ -68,7 +68,7 @@ function stringFields(message: Buffer, fieldNumber: number): string[] {
     .map(({ value }) => String(value));
 }
 
-test('declares each channel as external once in a dump, and never lets CRIU thaw the tree or manage cgroups', () => {
+test('dumps with each pipe and terminal external once, leaves the tree alive, and ignores cgroups', () => {
   const channels = [
     { kind: 'pipe', key: 'pipe:[1]' },
     { kind: 'tty', key: 'tty[8803:1a]' },

@@ -36,7 +36,7 @@ test('renumbers only the write end of the given pipe', () => {
   expect(withRenamedPipes(before, [])).toEqual(before);
 });
 
-test('marks only the pipes that are open for both reading and writing', () => {
+test('sets O_NOATIME as a mark only on pipes that are open for both reading and writing', () => {
   const O_NOATIME = [0x80, 0x80, 0x10];
   const flags = (...entry: number[]): number[] =>
     entriesOf(withRenamedPipes(filesImage(nestedField(18, [0x08, 9, 0x10, 7, 0x18, ...entry])), [])).map(

@@ -1,4 +1,5 @@
-// Tests how system calls that a CRIU dump interrupted are restarted with their remaining timeout.
+// Tests how system calls that a CRIU dump interrupted are restarted, where possible with their remaining
+// timeout.
 import type { Interruption } from '../../../../../agent/platform/criu/image-signals';
 import {
   registersToResumeSyscall,
@@ -84,7 +85,7 @@ test.each<[string, Registers, FrozenThread, Partial<Registers>]>([
     frozenThread({ sleepMs: 1e10 }),
     { ax: 230n, ip: 998n },
   ],
-])('restarts %s with the remaining time', (_name, registers, threadState, changes) => {
+])('restarts %s', (_name, registers, threadState, changes) => {
   expect(registersToResumeSyscall(registers, threadState, 'none')).toEqual(changes);
 });
 

@@ -1,5 +1,5 @@
 // Tests the scheduling of the agent's periodic loops. The loops tick in phase with each other, and never
-// twice for the same deadline.
+// twice for the same deadline. Also checks the Node.js flags of krgd.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { NODE_FLAGS } from '../../../../../agent/platform/config/node-flags';

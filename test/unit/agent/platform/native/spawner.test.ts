@@ -28,7 +28,7 @@ describe.each(SPAWN_METHODS)('started by %s', (_name, start) => {
     expect(await ended).toEqual({ code: 0, signal: null });
   });
 
-  test('a program gets /dev/null for other streams, and its output is readable after the exit', async () => {
+  test('a program gets /dev/null for other streams, and its exit status is reported', async () => {
     const { stdout, ended } = await start('sh', ['-c', 'readlink /proc/self/fd/0 /proc/self/fd/2; exit 7'], {
       streams: ['stdout'],
     });

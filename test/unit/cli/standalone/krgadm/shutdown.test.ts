@@ -1,6 +1,6 @@
 // Tests `krgadm cluster start`, `stop`, `poweroff` and `reboot` against a fake agent (krgd): the order of the
-// requests, the output and the exit status. Before the cluster stops, every migrated process is sent back to
-// its home node, where the process started.
+// requests, the output and the exit status. Before the cluster stops, krgadm by default tries to send each
+// migrated process back to its home node, where the process started.
 import type { DrainEvent, NodeStatus } from '../../../../../proto';
 import { krgadm } from '../../../../../cli/standalone/krgadm/krgadm';
 import { runTool } from '../captured-terminal';

@@ -122,7 +122,7 @@ test('redraws only the changed lines, in one synchronized update', () => {
   expect(diffRows(rows('a', 'b'), rows('a'))).toBe('\x1b[?2026h\x1b[2;1H\x1b[K\x1b[?2026l');
 });
 
-test('skips erase-to-end-of-line when the width is unchanged, which would erase the last column of a full line', () => {
+test('skips erase-to-end-of-line at an unchanged width, to keep the last column of a full line', () => {
   expect(diffRows(rows('ab'), rows('xy'))).toBe('\x1b[?2026h\x1b[1;1Hxy\x1b[?2026l');
 });
 

@@ -36,7 +36,7 @@ test('returns the user and groups if all processes have the same credentials', (
   });
 });
 
-test("treats a tree as root's if every process can become root, and refuses mixed credentials", () => {
+test("treats a tree as root's if every process has the real UID 0, and refuses mixed credentials", () => {
   const root = procStatus({ uid: '0 0 0 0', gid: '0 0 0 0', capabilities: 0x1ffffffffffn });
   expect(treeUser([root, procStatus({ uid: '0 1000 0 1000' })])).toEqual({ user: null });
   expect(treeUser([procStatus(), root])).toEqual(MIXED_CREDENTIALS);
