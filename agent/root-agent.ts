@@ -103,7 +103,7 @@ import { NodeWatch } from './api/watch/node-watch';
 import { RootWorkload } from './scheduling/balancing/workload';
 
 const RESERVE_INTERVAL_MS = 10_000;
-const READY_INTERVAL_MS = 100; // applies while some node is missing; a script may be waiting
+const READY_INTERVAL_MS = 100; // how often the file `ready` is updated while some node is not online
 
 /**
  * Starts the root agent in four steps, each of which depends on the previous steps. Resolves once the agent
@@ -139,7 +139,7 @@ async function openNode(config: Config, nativeDirectory: string) {
   // (record-store.ts).
   chmodSync(config.paths.state, 0o711);
   const member = createClusterContext(config);
-  raiseAgentPriority(member.log); // before starting helpers, which must not inherit the priority
+  raiseAgentPriority(member.log); // must run before any child process starts
   const pidCursor = new PidCursor(localRange(config.node.id), member.log);
   pidCursor.start(); // before starting helpers, so that their PIDs are in this node's range
   // keep the PIDs of checkpointed jobs free
@@ -550,8 +550,8 @@ function periodicWork(
       intervalMs: 1000,
       work: () => reservedPids.poll(awakeMs(), (id, sinceMs) => balancer.guestCountOf(id, sinceMs)),
     },
-    // awakeMs() counts a long gap between calls as a stall, so it is also called here, in case the other
-    // loops are waiting for replies.
+    // awakeMs() is a clock that omits the agent's stalls, and treats a long gap between calls as a stall.
+    // The function is therefore also called here, in case the other loops are waiting for replies.
     { intervalMs: 1000, work: () => void (awakeMs(), peers.dropStuckClients(performance.now())) },
     {
       intervalMs: USAGE_REPORT_INTERVAL_MS,

@@ -126,8 +126,8 @@ const HANDLERS: {
   configure: (state, event) => withoutDecisions(withConfiguration(state, event)),
 };
 
-// Runs the rules in order of priority: memory ushering, eviction by node sets, file-bound guests, load
-// shedding and work stealing.
+// Runs the rules in order of priority: memory ushering, eviction of processes whose node sets forbid this
+// node, sending home guests that mostly wait for their home's files, load shedding and work stealing.
 function decideMigrations(state: SchedulerState, now: number, rng: Rng): Step {
   let outcome = usherMemory(withChanges(state, { lastDecisionAtMs: now }), now);
   outcome = andThen(outcome, (next) => evictDisallowed(next, now, rng));
@@ -183,7 +183,8 @@ function withSample(state: SchedulerState, { node, processes }: SampleEvent, now
         ? state.processBackoffs
         : pruneBackoffs(state.processBackoffs, isTracked(state, processes)),
   });
-  if (processes.length === 0) return next; // with no processes, exportAgeMs stays 0
+  // exportAgeMs, the highest CPU time of any migratable process, stays 0 if there are no processes.
+  if (processes.length === 0) return next;
   const view = buildClusterView(next);
   return view === undefined
     ? next
@@ -267,7 +268,8 @@ function withMembers(state: SchedulerState, event: MembersEvent): SchedulerState
 function withMember(state: SchedulerState, { nodeId, status }: MemberEvent): SchedulerState {
   if (nodeId === state.config.nodeId) return state;
   const changedMembers = new Map(state.changedMembers);
-  // If the status matches the shared `members` map again, the override is no longer needed.
+  // `changedMembers` holds only the statuses that differ from `members`. The `members` map is never modified,
+  // because simulated nodes share the map.
   if (state.members.get(nodeId) === status) changedMembers.delete(nodeId);
   else changedMembers.set(nodeId, status);
   return withChanges(state, { changedMembers });

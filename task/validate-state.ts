@@ -15,7 +15,7 @@ export interface Fixups {
 
 export interface ValidationResult {
   readonly fixups: Fixups;
-  /** True if the state contains an instance that needs a codec. */
+  /** True if the state contains a class instance that needs a codec (functions that encode and decode it). */
   readonly hasInstances: boolean;
 }
 

@@ -1,6 +1,6 @@
 // The entry point of the worker thread that runs a task, a JavaScript program that migrates by serializing
 // its state. Evaluates the program, restores the state or calls init(), and calls run(). This thread runs the
-// user's code, and is given neither the signing key nor the control socket to the agent.
+// user's code, and is given neither the key that signs checkpoints nor the control socket to the agent.
 import { Module } from 'node:module';
 import { join } from 'node:path';
 import { parentPort, workerData } from 'node:worker_threads';

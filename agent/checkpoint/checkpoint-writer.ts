@@ -396,7 +396,8 @@ export class CheckpointWriter {
       uid,
       userName: reportedUserName(uid),
       user,
-      // Any session led here belongs to the outside terminal, because trees that own a terminal are refused.
+      // A session leader in the tree can only control a terminal outside the tree, because a tree that holds
+      // a pty master cannot be checkpointed.
       ledTerminal: (terminals?.sessionLeaders?.length ?? 0) > 0,
       clocks: clocksOf(root.outerPid),
       criuVersion: criuVersion(config.criu.command) ?? '',

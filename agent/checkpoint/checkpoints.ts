@@ -59,7 +59,7 @@ export function defaultCheckpointDirectory({ config }: Pick<AgentContext, 'confi
   return join(config.paths.lib, 'checkpoints');
 }
 
-/** A request to the home node, which adds the transfer details if the tree runs on another node. */
+/** A request to the home node, which adds the port and tokens for receiving images from another node. */
 type HomeCheckpointRequest = Omit<CheckpointRequest__Output, 'port' | 'token' | 'previousToken'>;
 
 export class Checkpoints {

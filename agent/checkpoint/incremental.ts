@@ -27,7 +27,10 @@ export interface BaseCheckpoint {
    * be written.
    */
   readonly round: number;
-  /** The token of the transfer that brought the base from a remote node, or empty. */
+  /**
+   * The token of the transfer that brought the base from a remote node, or empty. The next checkpoint request
+   * includes the token, so that the remote node can tell which checkpoint is the base.
+   */
   readonly transferToken: string;
 }
 

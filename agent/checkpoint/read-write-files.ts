@@ -33,13 +33,13 @@ export interface CopiedFile {
   readonly path: string;
   readonly mode: number;
   readonly sizeBytes: number;
-  /** False for a journal that was not open itself, but belongs to an open database. */
+  /** False for a SQLite journal file that was not open itself, but belongs to an open database. */
   readonly isOpen: boolean;
 }
 
 /** The index of the read-write files in a checkpoint, stored as files.json. */
 export interface ReadWriteSnapshot {
-  /** The copied files in the order of their copies, with open files first. */
+  /** The copied files, open files first. A file's index in this list identifies its copy. */
   readonly copied: readonly CopiedFile[];
   /** The journals that did not exist at the checkpoint. */
   readonly absent: readonly string[];

@@ -69,8 +69,8 @@ type Dependencies = Pick<
 const CHECKPOINT_TIMEOUT_MS = 600_000;
 const ARRIVAL_TIMEOUT_MS = 5000; // short, because the sender has already been told that all data arrived
 const SAVEPOINT_TIMEOUT_MS = 5000; // short, because the tree is frozen meanwhile
-// Replaces SAVEPOINT_TIMEOUT_MS if the home node also copies read-write files. Must exceed the timeout of
-// krg-user-files.
+// Replaces SAVEPOINT_TIMEOUT_MS if the home node also copies a job's read-write files into the checkpoint.
+// Must exceed the timeout of krg-user-files, the helper that makes the copies.
 const FILE_COPY_TIMEOUT_MS = 15_000;
 const SEND_TIMEOUT_MS = 500_000;
 const QUOTA_ERROR_CODE = 'EDQUOT';
@@ -92,7 +92,7 @@ export async function fetchRemoteCheckpoint(
   let isRemoteReachable = true;
   remoteTrees.beginCheckpoint(pid);
   const remoteTree = remoteTrees.get(pid);
-  // Read these now, because with `kill` the tree may have ended by the time its images arrive.
+  // Read these now, because `request.kill` ends the tree after the dump, possibly before the images arrive.
   const homeFacts = readHomeFacts(remoteTree);
   let fileSavepoints: FileServerSavepoint[] = [];
   const copies = new JobFileSnapshotter(agent, paths, capacity, (paths) =>

@@ -64,7 +64,8 @@ import { userMismatchReason } from '../platform/linux/user-names';
 import { toRefusalMessage } from '../cluster/rpc/peer-client';
 
 const CALLER_FD = 3; // the descriptor of the connection to the user's process
-const FIRST_DESCRIPTOR = 200; // as in the shim: above CRIU's own descriptors
+// Channel N is passed to CRIU as descriptor FIRST_DESCRIPTOR + N, above CRIU's own descriptors.
+const FIRST_DESCRIPTOR = 200;
 const DOWN_STATES = new Set(['dead', 'unreachable', 'left']);
 
 /** A restart that is ready to be executed. */

@@ -1,5 +1,7 @@
 // Runs on a remote node, and keeps the page hashes of the last checkpoint that each guest (a migrated process
 // tree) sent to its home node. The next checkpoint then needs to send only the memory that has changed.
+// The earlier checkpoint is called the base, and is identified by the token of its transfer. krg-precopy
+// reads the base's hashes from a numbered subdirectory (a "round") of the images directory.
 import { readdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { makePrivateDirectory, removePrivateDirectory } from '../platform/daemon/private-directory';

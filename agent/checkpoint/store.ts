@@ -48,7 +48,10 @@ export interface Manifest {
   readonly capabilities: string;
   /** The open files that the user has no permission to open, so that root must open them. */
   readonly rootOpened?: readonly RootOpenedFile[];
-  /** The token of the transfer, if the checkpoint was received from a remote node. */
+  /**
+   * The token of the transfer, if the checkpoint was received from a remote node. The next checkpoint request
+   * names this token, so that the remote node can tell whether this checkpoint can be an incremental base.
+   */
   readonly transferToken?: string;
   /** The TCP connections, which the program finds reset after a restart. */
   readonly lost?: readonly { readonly pid: number; readonly fd: number }[];
@@ -94,7 +97,7 @@ export async function allocateCheckpointPaths(base: string, pid: number): Promis
   });
 }
 
-/** Returns the directory for file copies that are made before the images are complete. */
+/** Returns the directory where a job's read-write files are copied before the images are complete. */
 export function fileCopiesPath({ complete }: Pick<CheckpointPaths, 'complete'>): string {
   return `${complete}.copies`;
 }

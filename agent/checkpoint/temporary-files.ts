@@ -21,7 +21,9 @@ const MAX_VARIABLES = 64;
 const MAX_VARIABLE_BYTES = 4096;
 const MAX_ENVIRONMENT_BYTES = 128 << 10;
 const COPY_TIMEOUT_MS = 2000; // the job is frozen, and a remote node waits only briefly
-const RESTORE_TIMEOUT_MS = 300_000; // the restore scans all of the job's checkpointed memory
+// To find out which archived files belong to the job, the restore searches all of the job's checkpointed
+// memory for their paths.
+const RESTORE_TIMEOUT_MS = 300_000;
 
 /** Returns the variables in a process's initial environment that refer to temporary files, as NAME=VALUE. */
 export async function readTemporaryVariables(

@@ -15,8 +15,8 @@ import { repeatUntil, sizeSkipReason, warmUpMemory } from './migrations';
 const SIZE_MIB = 1024;
 const DIRTY_FRACTION_PER_MINUTE = 0.05;
 const ESTIMATED_DOWNTIME_MS = 80;
-// Length of one measurement period. To save time, the fixture dirties as much memory in two periods as a real
-// program would in a whole checkpoint interval.
+// Length of one measurement period. To save time, the measured program dirties as much memory in two periods
+// as a real program would in a whole checkpoint interval.
 const PERIOD_MS = 30_000;
 const CHECKPOINT_DIR = '/run/krg-bench-share';
 

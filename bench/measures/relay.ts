@@ -11,7 +11,7 @@ import { startSsh, type SshPeer } from '../peers/ssh-peer';
 
 const BYTES = 1 << 28;
 const LINES = 200; // lines per latency measurement
-const BUDGET_MS = 150_000; // a round in progress is completed
+const BUDGET_MS = 150_000; // no new round starts after this time
 const ADDRESS = '10.77.0.2';
 const PORT = 7999;
 const SSH_PORT = 7922;

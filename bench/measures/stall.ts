@@ -9,8 +9,9 @@ import { describeConditions, publish } from '../report/results';
 import type { Baseline, Row } from '../report/rows';
 
 const SIZE_MIB = Math.min(1024, Number(process.env['KRG_BENCH_MIB'] ?? Infinity));
-// About 50 pages per millisecond, which takes at most a fifth of a CPU. The rate is low so that pauses come
-// from missing pages and not from competition for the CPU.
+// The rate at which the fixture (the migrated program) writes to its memory: about 50 pages per millisecond,
+// which takes at most a fifth of a CPU. The rate is low so that pauses come from missing pages and not from
+// competition for the CPU.
 const TOUCHED_MB_S = 200;
 const MAX_STALL_MS = 15;
 const MEMORY_STEP = 'memory'; // name of the post-copy step in `migrate --trace`

@@ -46,7 +46,9 @@ interface Downtimes {
 
 /**
  * Starts `command` and migrates the process back and forth, starting no further round after `untilMs`. The
- * command receives three more arguments: the path of its pause log, the state size and the modified size.
+ * command receives three more arguments: the path of its pause log, the state size and the modified size. In
+ * that log, `hop` (a task) and `hole` (an ordinary program) mark downtime, and `pause` marks a pause after
+ * which a task resumed on the same node.
  */
 async function measureMigrations(
   lab: BenchLab,

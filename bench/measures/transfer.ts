@@ -23,7 +23,7 @@ interface Round {
   readonly krg: number;
   readonly node: number;
   readonly openssl: number | undefined;
-  /** The fixture's memory that processes on the source still hold when `migrate` returns. */
+  /** How much of the migrated program's memory the source still holds when `migrate` returns. */
   readonly remainingMib: number;
 }
 

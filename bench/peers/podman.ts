@@ -1,6 +1,6 @@
-// The second baseline of the downtime benchmark. Podman checkpoints a container that runs the same fixture
-// into an archive, and restores the container from the archive, once per size. podman-session.sh runs the
-// podman commands on a lab node.
+// A baseline for the downtime benchmark, besides plain CRIU. Podman checkpoints a container into an archive
+// and restores the container, once per memory size. The container runs the fixture (test program) that the
+// benchmark also migrates with krg. podman-session.sh runs the podman commands on a lab node.
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { createInterface, type Interface } from 'node:readline';
 import { join } from 'node:path';

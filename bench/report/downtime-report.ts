@@ -47,7 +47,7 @@ function targetRow(sizeMib: number): Row {
   };
 }
 
-/** The result rows with their targets, before values are measured. */
+/** The result rows with only their targets (the highest acceptable downtimes), and no measured values. */
 export const downtimeTargetRows: readonly Row[] = [...TARGETS_MS.keys()].map(targetRow);
 
 function row(sizeMib: number, result: DowntimeCase | undefined, why: string): Row {

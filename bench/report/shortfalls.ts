@@ -1,6 +1,6 @@
-// Hand-written explanations for latest.md: why a benchmark target is missed, and what to try next. The keys
-// are the labels of the result rows. An explanation says so when it rests on a measurement; the other
-// explanations are inferred from the design.
+// Hand-written explanations for the benchmark report, latest.md: why a target is missed, and what to try
+// next. The keys are the labels of the result rows. An explanation says so when it rests on a measurement;
+// the other explanations are inferred from the design.
 import { isMissed, type Row } from './rows';
 
 interface Shortfall {

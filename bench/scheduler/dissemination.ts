@@ -4,7 +4,7 @@ import { roundsToDisseminate } from '../../test/sim/theory/dissemination';
 import { mulberry32 } from '../../test/helpers/random';
 import type { Cell } from './cell';
 
-const RUNS_PER_SEED = 2; // with 20 seeds, this gives the 40 runs that the target assumes
+const RUNS_PER_SEED = 2; // with 20 seeds, this gives the 40 runs that the metric in targets.ts assumes
 
 /**
  * Returns the cells (simulation runs) of the `spread` experiment for every cluster size, loss rate and seed.

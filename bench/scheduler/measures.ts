@@ -1,6 +1,6 @@
 // Aggregations that compute the values in the scheduler benchmark's table from the results of cells
 // (simulation runs): means over seeds, paired comparisons and pooled percentiles. In every function, `name`
-// is the experiment's name. Does no I/O.
+// is the experiment's name, and `setting` names one configuration within the experiment. Does no I/O.
 import { mulberry32 } from '../../test/helpers/random';
 import { metricColumn, selectResults, type CellResult } from './cell';
 import type { Metric } from './metric';

@@ -46,8 +46,8 @@ export function slowdownPlot(results: readonly CellResult[], nodes: number): str
 }
 
 /**
- * Plots the difference in process count between the fullest and the emptiest node over time, after four loops
- * per node were started on the first node.
+ * Plots the difference in process count between the fullest and the emptiest node over time, after CPU-bound
+ * awk loops (four times as many as there are nodes) were all started on the first node.
  */
 export function awkPlot(results: readonly CellResult[], nodes: number): string {
   const lines = (['mosix', 'balance', 'placed'] as const).flatMap((setting, index): Line[] => {

@@ -79,7 +79,8 @@ export function runSteadyWorkload(run: SteadyRunOptions): Measurements {
   };
 }
 
-// Reduces the ages to 101 quantiles in seconds, which is enough to plot the distribution.
+// Reduces the ages of the load reports that the scheduler's decisions used to 101 quantiles in seconds, which
+// is enough to plot the distribution.
 function ageQuantiles(agesMs: readonly number[]): number[] {
   const sorted = Float64Array.from(agesMs).sort();
   return sorted.length === 0

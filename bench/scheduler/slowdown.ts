@@ -1,6 +1,6 @@
 // The `slowdown` experiment of the scheduler benchmark. Measures mean slowdown (elapsed time divided by CPU
 // time) relative to an ideal scheduler, by policy, utilization (rho) and cluster size. This module defines
-// the cells (simulation runs); targets.ts has the targets.
+// the cells (simulation runs); targets.ts has the values that the results must reach.
 import { HBD } from '../../test/sim/workloads/lifetimes';
 import { hbd } from '../../test/sim/workloads/catalog';
 import { nodeShapes } from '../../test/sim/workloads/workload';
@@ -18,8 +18,8 @@ export const POLICIES = ['none', 'mosix', 'balance', 'placed'] as const;
 export type BenchPolicy = (typeof POLICIES)[number];
 
 /**
- * The simulated downtime of a migration. The targets were derived with this value; real migrations take about
- * a tenth as long.
+ * The simulated downtime of a migration. The goals in targets.ts were derived with this value; real
+ * migrations take about a tenth as long.
  */
 export const DOWNTIME_MS = 500;
 

@@ -22,10 +22,7 @@ const BATCH = 1_000;
 const rng = mulberry32(7);
 const randomBelow = (bound: number): number => Math.floor(rng() * bound);
 
-/**
- * Returns the CPU microseconds per `call`, measured over `seconds` of CPU time. The benchmark's targets refer
- * to the time of one core, not to wall-clock time.
- */
+/** Returns the CPU microseconds per `call`, measured over `seconds` of CPU time. */
 function measureCpuMicroseconds(seconds: number, call: (iteration: number) => void): number {
   for (let iteration = 0; iteration < BATCH; iteration += 1) call(iteration);
   const before = process.cpuUsage();

@@ -13,6 +13,7 @@ export const NODES = 100;
 export const GOSSIP_INTERVALS_MS = [100, 200, 500, 1_000, 2_000, 5_000] as const;
 export const SAMPLE_INTERVALS_MS = [100, 200, 500, 1_000] as const;
 export const DOWNTIMES_MS = [60, 500, 2_000, 10_000] as const;
+/** The offered load: the fraction of the cluster's CPU capacity that the arriving processes need. */
 export const SWEEP_RHO = 0.8;
 
 /** The PolicyConfig switches that the `rules` sweep disables, one at a time. */
@@ -24,7 +25,10 @@ export const RULES = ['strictHysteresis', 'reserve', 'backoff', 'pull'] as const
  */
 const FRESH_PERIODS = 10;
 
-/** Returns the cells (simulation runs) of all four sweeps, each with and without initial placement. */
+/**
+ * Returns the cells (simulation runs) of all four sweeps. Each setting runs twice: with the scheduler placing
+ * each new process (`placed`), and with every process starting on its home node.
+ */
 export function sweepCells(seeds: readonly number[]): Cell[] {
   const placementModes = [true, false] as const;
   return seeds.flatMap((seed) => [

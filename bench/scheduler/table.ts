@@ -127,7 +127,10 @@ export function detectionTable(results: readonly CellResult[], sizes: readonly n
   );
 }
 
-/** Tabulates the `awk` experiment, in which all loops start on one node, by cluster size and policy. */
+/**
+ * Tabulates the `awk` experiment, in which many CPU-bound awk loops all start on one node, by cluster size
+ * and policy.
+ */
 export function awkTable(results: readonly CellResult[], sizes: readonly number[]): string {
   const rows = sizes.flatMap((nodes) =>
     AWK_SETTINGS.map((setting) => {

@@ -1,5 +1,6 @@
 // The metrics of the scheduler benchmark: the targets at 3, 100, 1,000 and 10,000 nodes, and
-// how each metric is computed from the simulation results.
+// how each metric is computed from the simulation results. Slowdown is a process's elapsed time divided by
+// its CPU time, rho is the cluster's utilization, and the oracle is an ideal scheduler.
 import {
   meanMetric,
   maxMetric,

@@ -54,7 +54,7 @@ export function isRootlessNode({ admission }: Pick<NodeStatus, 'admission'>): bo
  * reports zero load and all memory free to its peers, but the node's own agent returns the real values.
  */
 export function hidesLoad({ admission, load, memFreeBytes, memTotalBytes }: NodeStatus): boolean {
-  // Allow a difference of 1 MiB, because nodes report memory in whole MiB.
+  // Free memory may be up to 1 MiB below the total, because nodes report memory in whole MiB.
   return admission === 'quiet' && load === 0 && memFreeBytes >= memTotalBytes - 2 ** 20;
 }
 

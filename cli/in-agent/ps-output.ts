@@ -4,7 +4,7 @@ import { ok, type Result } from '../../proto/errors';
 import type { ProcessColumn } from '../format/process-columns';
 import type { Terminal } from './command';
 
-/** Fills the `texts` of every column that only ps provides, running ps once per column. */
+/** Fills `texts` (the cell text by PID) of every column that only ps provides, running ps once per column. */
 export function fillColumns(columns: readonly ProcessColumn[], terminal: Terminal): Result<undefined> {
   for (const { key, texts } of columns) {
     if (texts === undefined) continue;

@@ -1,5 +1,5 @@
-// Runs krgview alongside the load-balancing demo, so that the loops can be watched in a browser. The overhead
-// is negligible while no browser is connected.
+// Runs krgview alongside the load-balancing demo, so that the demo's busy loops (loops.ts) can be watched in
+// a browser. The overhead is negligible while no browser is connected.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';

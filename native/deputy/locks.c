@@ -30,7 +30,7 @@
 enum { MAX_FILES = 256, CONNECT_ATTEMPTS = 100 };
 static const struct timespec RETRY_DELAY = {.tv_nsec = 100000000};
 
-/* The program's descriptors of locked files, from KRG_LOCKED. */
+/* The program's descriptors of locked files, which the environment variable KRG_LOCKED lists. */
 static struct locked_file {
     int fd;
     /*

@@ -94,7 +94,7 @@ static void handle_signal_ack(struct deputy *deputy, struct reader *reader) {
 /*
  * Handles DEMAND: the guest waits for input that other processes at home could also read. The demand is valid
  * only if the shim had received everything that the deputy has read. Otherwise the data in flight satisfies
- * the demand, or the shim's next scan sends a new demand.
+ * the demand, or the shim sends a new demand after its next scan for blocked readers (shim/demand.c).
  */
 static void handle_demand(struct deputy *deputy, struct reader *reader) {
     struct channel *channel = find_channel(&deputy->relay.streams, read_u16(reader));

@@ -29,7 +29,7 @@ struct deputy {
     long long deadline_ms; /* when a disconnected stream holder exits; 0: no deadline */
     /*
      * The latest generation (migration count) of the guest for which the streams were rewound to a
-     * checkpoint. Used to ignore a repeated restart event.
+     * checkpoint. Used to ignore a repeated CHECKPOINT frame that reports the same restart.
      */
     uint32_t replayed_generation;
     bool checkpoint_requested;

@@ -88,7 +88,8 @@ void signals_prepare(struct signal_queue *queue, const char *dumped) {
      */
     while (waitpid(-1, NULL, WNOHANG) > 0) continue;
     discard_dumped_signals(dumped);
-    if (getenv("KRG_WOKEN") != NULL) discard_pending(SIGCONT); /* sent by krg-inject */
+    /* krg-inject, which starts the deputy, sets KRG_WOKEN if it sends SIGCONT to wake a stopped process. */
+    if (getenv("KRG_WOKEN") != NULL) discard_pending(SIGCONT);
     queue->next_seq = 1;
     queue->fd = (int)syscall(SYS_signalfd4, -1, &ALL_SIGNALS, KERNEL_MASK_BYTES, SFD_CLOEXEC | SFD_NONBLOCK);
 }

@@ -55,7 +55,7 @@ static ssize_t read_terminal(struct channel *channel, void *buffer, size_t size)
     return -1;
 }
 
-/* Applies the terminal settings that the guest set before writing the next output byte. */
+/* Applies the guest's queued terminal settings whose position in the output stream has been reached. */
 static void apply_due_settings(struct home_tty *tty) {
     while (tty->pending_settings.count > 0 &&
            tty->pending_settings.offsets[0] <= written_bytes(&tty->channel->receiver)) {

@@ -1,7 +1,8 @@
 /*
  * The line protocol between krg-exec-watch and the agent (krgd), over standard input and output, and the
  * table of program names for which the agent wants placement queries. Every execve on the node waits for
- * krg-exec-watch, so this module never blocks on the agent.
+ * krg-exec-watch, so this module never blocks on the agent. A placement query asks the agent on which node a
+ * new program should run.
  */
 #include "exec-watch/exec-watch.h"
 

@@ -172,7 +172,7 @@ bool inspect_execve(pid_t pid, enum file_kind kind, char name[NAME_BYTES]) {
 
 /* Checks on a process that is about to execute a file, and on that file. */
 
-/* The bit of this krg capability, as defined in proto/capabilities.ts. */
+/* The bit of the krg capability that allows remote exec, as defined in proto/capabilities.ts. */
 static const unsigned DISTANT_FORK = 1U << 2;
 
 /*

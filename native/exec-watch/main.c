@@ -67,7 +67,7 @@ static void handle_exec_from_krgrun(pid_t pid, const char *name) {
 
 /*
  * For most programs of non-root users, the name alone rules out a query, which saves a round trip to the
- * memory reader.
+ * memory reader, the helper process that reads the execve arguments from the calling process's memory.
  */
 static bool can_run_remotely(uid_t user, pid_t pid, enum file_kind kind, char name[NAME_BYTES]) {
     if (kind == KIND_OTHER || !is_single_threaded(pid)) return false;

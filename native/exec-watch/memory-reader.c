@@ -49,7 +49,11 @@ static _Noreturn void run_reader(int socket) {
     if (dup2(socket, 0) != 0 || syscall(SYS_close_range, 1U, ~0U, 0U) != 0) _exit(1);
     prctl(PR_SET_NAME, "krg-exec-reader");
     raise_priority();
-    clear_query_policies(); /* the parent has the current policies and applies them */
+    /*
+     * A query policy says whether to ask the agent about a program name. Drop the copy inherited through
+     * fork(), because the parent has the current policies and applies them.
+     */
+    clear_query_policies();
     send(0, &inspection, sizeof inspection, MSG_NOSIGNAL);
     while (recv(0, &inspection, sizeof inspection, 0) == (ssize_t)sizeof inspection) {
         inspection.can_run_remotely = inspect_execve(inspection.pid, inspection.kind, inspection.name);

@@ -1,4 +1,7 @@
-/* Part of krg-exec-watch: raises the scheduling priority of the main process and of the memory reader. */
+/*
+ * Part of krg-exec-watch: raises the scheduling priority of the main process and of the helper process that
+ * reads execve arguments (memory-reader.c), because every execve on the node waits for krg-exec-watch.
+ */
 #include "exec-watch/exec-watch.h"
 #include "lib/daemon.h"
 

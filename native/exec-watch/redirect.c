@@ -1,7 +1,7 @@
 /*
  * Part of krg-exec-watch: holds processes in execve(2) until the agent has decided on which node the program
  * runs. A process chosen for another node is redirected with ptrace to execute krgrun, which performs the
- * remote launch. Both stages have short timeouts.
+ * remote launch. The wait for the agent and the redirection both have short timeouts.
  */
 #include "exec-watch/exec-watch.h"
 

@@ -67,8 +67,9 @@ struct inject_options {
     const char *run_cgroup_procs; /* cgroup.procs file of the unfrozen cgroup in which execve runs */
     /* cgroup.procs file of the cgroup to join after execve, which may be frozen; NULL: none */
     const char *final_cgroup_procs;
-    char *environment[MAX_VARIABLES + 2]; /* NULL-terminated; one slot is reserved for KRG_WOKEN */
-    char **arguments;                     /* NULL-terminated */
+    /* NULL-terminated; one slot is reserved for KRG_WOKEN, which tells the deputy that `wake` sent SIGCONT */
+    char *environment[MAX_VARIABLES + 2];
+    char **arguments; /* NULL-terminated */
 };
 
 /*

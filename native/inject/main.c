@@ -104,9 +104,9 @@ static struct user_regs_struct leader_registers(const struct injection *injectio
 }
 
 /*
- * Points every thread into the injected stub. From here on, the original program cannot resume even if
- * krg-inject dies: the main thread would call execve and the other threads would sleep. If the memory is
- * still needed, the main thread also sleeps until the memory holder exists.
+ * Points every thread into the stub, the machine code that payload.c wrote into the process. From here on,
+ * the original program cannot resume even if krg-inject dies: the main thread would call execve and the other
+ * threads would sleep. With --holder, the main thread also sleeps until the memory holder exists.
  */
 static bool redirect_threads(const struct injection *injection) {
     bool exec_directly = injection->options.holder_cgroup_procs == NULL;

@@ -20,7 +20,10 @@ enum stop { STOP_CLONED, STOP_IDLE, STOP_EXITED, STOP_LOST };
 
 static const char TIMED_OUT[] = "timed out";
 
-/* Lets one thread run the injected stub until the thread clones a process, reaches pause(2) or exits. */
+/*
+ * Lets one thread run the stub (the code that krg-inject has written into the process) until the thread
+ * clones a process, reaches pause(2) or exits. Sets `*stop_pending` if a SIGSTOP arrives meanwhile.
+ */
 static enum stop run_stub(pid_t tid, int *status, bool *stop_pending) {
     for (;;) {
         struct user_regs_struct registers;
@@ -63,7 +66,7 @@ static bool freeze_holder(pid_t holder, const char *cgroup_procs) {
 void kill_memory_holder(pid_t holder) {
     if (holder <= 0) return;
     kill(holder, SIGKILL);
-    /* needed only while the holder is traced; init reaps the holder in any case */
+    /* A tracer must collect a traced holder's exit before the parent, init, can reap the holder. */
     waitpid(holder, NULL, __WALL);
 }
 

@@ -1,5 +1,5 @@
 /*
- * Writes the payload of krg-inject into the frozen traced process: the machine code of the stub, the
+ * Writes the payload of krg-inject into the frozen traced process: a piece of machine code (the stub), the
  * arguments with which the stub executes krg-deputy, and the list of descriptors that must survive the
  * execve.
  */
@@ -15,7 +15,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The memory holder gets its own name, so that killing the program by name does not kill the holder. */
+/*
+ * The memory holder is the process that keeps the program's memory during post-copy. The holder gets its own
+ * name, so that killing the program by name does not kill the holder.
+ */
 static const char HOLDER_NAME[] = "krg-holder";
 
 /*

@@ -10,8 +10,8 @@
 enum { MAX_SERVICE_NAME_BYTES = 100 };
 
 /*
- * The descriptor for the sandbox's /run in the holder process (homefs/remote/sandbox.h). krg-netproxy creates
- * the service sockets in that directory.
+ * The descriptor for the sandbox's /run in the process that keeps the sandbox's namespaces alive (the holder,
+ * homefs/remote/sandbox.h). krg-netproxy creates the service sockets in that directory.
  */
 enum { HOLDER_RUN_FD = 3 };
 

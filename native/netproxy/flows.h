@@ -33,7 +33,7 @@ struct flow {
     uint32_t events;           /* current epoll event mask */
     bool is_eof_acked;         /* the other endpoint acknowledged our EOF */
     bool is_eof_ack_sent;      /* we acknowledged the other endpoint's EOF */
-    bool has_delayed_ack;      /* an acknowledgment is waiting for data to accompany */
+    bool has_delayed_ack;      /* an acknowledgment waits to be sent with outgoing data */
     unsigned char packet[128]; /* the guest's SYN (remote endpoint), or the name of a Unix service */
     size_t packet_size;
     bool is_queued;

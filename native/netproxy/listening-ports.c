@@ -53,8 +53,8 @@ bool have_ports_changed(void) {
 }
 
 /*
- * Recognizes the UDP port reservations of remote/port-reservations.c, which are bound to the loopback device.
- * Real traffic arrives through the TUN device instead.
+ * Recognizes the UDP port reservations of remote/port-reservations.c, which are bound to the loopback device
+ * and must not be listed as a guest's ports. Real traffic arrives through the TUN device instead.
  */
 static bool is_port_placeholder(const struct inet_diag_msg *socket) {
     return socket->id.idiag_if == LOOPBACK;

@@ -1,7 +1,8 @@
 /*
  * The TLS listener of `krg-pages fetch`, on the target node of a migration. A client must present the source
- * node's certificate and then the migration's token, within 5 s. All other clients are rejected, and a client
- * that stalls in the TLS handshake is evicted when a new client needs its slot.
+ * node's certificate and then the migration's token (a secret that both ends get from their agents), within
+ * 5 s. All other clients are rejected, and a client that stalls in the TLS handshake is evicted when a new
+ * client needs its slot.
  */
 #pragma once
 #include "pages/endpoint.h"

@@ -30,7 +30,7 @@ bool criu_listen(struct criu_socket *criu, int directory) {
     if (criu->listener < 0 || bind(criu->listener, (struct sockaddr *)&address, sizeof address) != 0 ||
         listen(criu->listener, 2) != 0)
         return fail("cannot listen on %s: %m", SOCKET_NAME);
-    /* CRIU may run as an ordinary user. The mode is safe because the directory is private. */
+    /* CRIU may run as an ordinary user. Mode 0666 is safe because the directory is private. */
     fchmodat(directory, SOCKET_NAME, 0666, 0);
     return true;
 }

@@ -1,6 +1,7 @@
 /*
  * Connection settings that the agent (krgd) gives to both sides of krg-pages, in the LISTEN frame (fetch) and
- * the CONNECT frame (serve): the address, the TLS credentials and the migration's token.
+ * the CONNECT frame (serve): the address, the TLS credentials and the migration's token, a secret that
+ * the serve side presents to the fetch side.
  */
 #pragma once
 #include "pages/messages.h"

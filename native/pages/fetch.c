@@ -1,8 +1,8 @@
 /*
  * `krg-pages fetch`, which the agent (krgd) starts on the target node of a migration. It receives CRIU's
  * image files from `krg-pages serve` on the source node, and then installs the memory of the restored process
- * tree (the guest) through userfaultfd. If the agent sets a quota, the images are only stored and not
- * restored, so no memory follows.
+ * tree (the guest) through userfaultfd. If the agent sets a quota (a limit on the images' total size), the
+ * images are only stored and not restored, so no memory follows.
  *
  * The guest must never run with zeros in place of missing pages: if this process fails, the guard (guard.c)
  * kills the guest. See docs/design/memory-transfer.md.

@@ -56,7 +56,8 @@ void fetch_report_progress(struct fetch *fetch);
 void fetch_report_complete(struct fetch *fetch);
 
 /*
- * Reports a fatal error to the agent and exits. The guard process then kills the guest if pages are missing.
+ * Reports a fatal error to the agent and exits. The parent process (guard.h) then kills the guest if pages
+ * are missing.
  */
 _Noreturn void fetch_abort(struct fetch *fetch, const char *reason);
 

@@ -1,7 +1,8 @@
 /*
  * The data connection of a migration, between `krg-pages serve` on the source node and `krg-pages fetch` on
  * the target node. Sends and receives messages (messages.h) over TLS without blocking. Small messages are
- * copied into a control queue, and bulk data is sent in place from the outbox.
+ * copied into a control queue, and bulk data is sent in place from the outbox, a list of the caller's
+ * buffers.
  */
 #include "pages/link.h"
 
@@ -147,8 +148,8 @@ int link_receive(struct link *link, const struct link_handlers *handlers, void *
 }
 
 /*
- * The threshold is safe because the `remaining` bytes are certain to arrive, and TLS framing only adds to
- * them. The factor of 3 allows for bytes that OpenSSL has already buffered.
+ * A raised SO_RCVLOWAT cannot stall the link, because the `remaining` bytes are certain to arrive, and TLS
+ * framing only adds to them. The factor of 3 allows for bytes that OpenSSL has already buffered.
  */
 void link_update_low_water(struct link *link) {
     int threshold =

@@ -9,7 +9,7 @@
 #include <stdint.h>
 
 enum message_type {
-    MESSAGE_HELLO = 1,      /* serve: the payload is the token */
+    MESSAGE_HELLO = 1,      /* serve: the payload is the secret token that authenticates the sender */
     MESSAGE_WELCOME = 2,    /* fetch: `index` is 1 if all images have already arrived */
     MESSAGE_FILE = 3,       /* serve: `address` is the file offset; payload: u16 name length, name, data */
     MESSAGE_END_IMAGES = 4, /* serve: `index` files with `length` bytes in total were sent */

@@ -2,7 +2,8 @@
  * Page deduplication for krg-pages. The source and the target of a migration both keep the most recently
  * transferred pages in a window, in identical slots, so a duplicate page can be sent as a slot number. The
  * hash only finds candidates; pages are always compared byte for byte. This file also decodes incoming chunks
- * on the target.
+ * on the target. A chunk is a list of runs: consecutive pages that are absent, sent in full ("literal") or
+ * copies of slots. See messages.h.
  */
 #include "pages/page-window.h"
 

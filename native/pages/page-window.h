@@ -56,7 +56,10 @@ struct chunk_decoder {
 bool decoder_begin(struct chunk_decoder *decoder, const struct message *message,
                    const unsigned char *payload);
 
-/* Supplies the buffer for the next run of literal pages. Returns false when no such run remains. */
+/*
+ * Supplies the buffer for the next run of literal pages, which the source sends in full. Returns false when
+ * no such run remains.
+ */
 bool decoder_next_literal(struct chunk_decoder *decoder, void **into, size_t *size);
 
 /* Installs all pages of the chunk. Returns false on error, with the reason in failure(). */

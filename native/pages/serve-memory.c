@@ -241,7 +241,10 @@ bool source_has_work(struct source *source) {
     return false;
 }
 
-/* Reads the present pages into their window slots. */
+/*
+ * Reads the present pages into consecutive slots of the window, the buffer of recently sent pages in which
+ * duplicates are looked up.
+ */
 static bool read_present(struct memory *memory, struct window *window, uint32_t slot, uint64_t address,
                          const bool *present, int pages) {
     for (int from = 0, to; from < pages; from = to) {
@@ -275,7 +278,10 @@ static enum run_kind classify(struct source *source, uint32_t slot, bool present
     return RUN_COPY;
 }
 
-/* Encodes the pages as runs, and puts the header, the runs and the literal pages into the outbox. */
+/*
+ * Encodes the pages as runs of equal `run_kind`. Queues on the link the header, the runs and the literal
+ * pages, which are the only pages whose contents are sent.
+ */
 static void queue_chunk(struct source *source, struct link *link, uint32_t slot, const bool *present,
                         int pages) {
     uint32_t word_count = 0, run = 0, duplicate_slot = 0;

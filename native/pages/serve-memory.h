@@ -68,8 +68,8 @@ struct source {
 void source_prepare(struct source *source);
 
 /*
- * Call for each new connection. Clears the page window and all requests, because the target requests its
- * missing pages again.
+ * Call for each new connection. Clears the window of recently sent pages (page-window.h) and all requests,
+ * because the target requests its missing pages again.
  */
 void source_reset(struct source *source);
 

@@ -19,8 +19,8 @@
 enum { CHUNK_BYTES = 1 << 20, MAX_NAME = 64 };
 
 /*
- * Reads CRIU's pagemap, and inserts the pre-copied ranges that were hidden from CRIU as PAGES_IN_PARENT
- * entries.
+ * Reads CRIU's pagemap, and inserts the pre-copied ranges, which CRIU did not dump (see skipped.c), as
+ * PAGES_IN_PARENT entries.
  */
 static bool read_merged(const struct tracked_process *process, int dir_fd, const char *name,
                         struct pagemap *merged) {
@@ -82,8 +82,8 @@ static void record_page(struct output *output, uint64_t address, struct hash has
 
 /*
  * Records and writes a run of pages. Zero pages are omitted, because they are equivalent to absent pages.
- * Pages that the parent images already hold (the previous checkpoint, or a kept first round) are recorded but
- * not written again.
+ * Pages that the parent images already hold (the previous checkpoint, or a first round that stays on disk as
+ * the parent) are recorded but not written again.
  */
 static bool write_changed_pages(struct output *output, char *pages, uint64_t start, size_t size,
                                 unsigned flags) {

@@ -149,8 +149,8 @@ struct batch {
 
 /*
  * Records the file offsets of the pages in `round->written`, and packs the pages that must be written at
- * `to`. Pages that are unchanged since the previous checkpoint are not packed. Returns the number of bytes
- * packed.
+ * `to`. For an incremental checkpoint, a page is not packed if its hash matches the previous checkpoint's
+ * hash in `process->previous`. Returns the number of bytes packed.
  */
 static size_t record_pages(const struct tracked_process *process, struct round *round, uint64_t file_offset,
                            uint64_t start, const char *pages, size_t size, char *to) {

@@ -27,7 +27,7 @@ struct tracked_process {
     pid_t outer_pid;
     int tracker; /* userfaultfd; -1: not tracked, CRIU dumps all memory */
     struct hashes previous;
-    bool keeps_first_round; /* the first round stays as the parent of the images */
+    bool keeps_first_round; /* the first round is not merged into the images, but stays as their parent */
     struct round *rounds;
     int count;
     char *smaps;          /* last snapshot of /proc/PID/smaps; NULL: none */

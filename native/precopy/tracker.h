@@ -10,8 +10,8 @@
 
 /*
  * Makes thread `tid` of process `pid` create a tracker. `asleep_ms` is how long the thread has been in its
- * current system call. The process keeps no extra descriptor, and is not harmed if the caller is killed
- * during this function.
+ * current system call; an interrupted epoll wait restarts with that much less timeout. The process keeps no
+ * extra descriptor, and is not harmed if the caller is killed during this function.
  *
  * @returns the userfaultfd, or -1 with the reason in failure()
  */

@@ -7,6 +7,7 @@
  * stopping a process that has received SIGCONT during the dump. See docs/design/criu-workarounds.md.
  *
  * The library links no C library, because it is also loaded into the shell and the ld.so that start CRIU.
+ * errno comes from the C library of the program that loads this library (no-libc.h).
  */
 #include "preload/skip.h"
 
@@ -264,8 +265,8 @@ int kill(pid_t pid, int signal_number) {
 }
 
 /*
- * The variable that names the skip file, which lists the ranges to hide for each process. All other memory
- * stays visible to CRIU.
+ * Loading the hidden ranges. The environment variable KRG_SKIP names a file that lists the ranges to hide for
+ * each process. All other memory stays visible to CRIU.
  */
 
 static const char SKIP_VARIABLE[] = "KRG_SKIP=";

@@ -4,9 +4,9 @@
  *
  * Post-copy (memory that arrives after the restore) needs a userfaultfd, which the system call grants only
  * with CAP_SYS_PTRACE. This library gets one from /dev/userfaultfd instead, which the shim (the root-owned
- * parent of the restored process) has opened as descriptor KRG_UFFD. Fork events need the same capability.
- * krg-pages has that capability and enables the events as soon as it receives the userfaultfd, and the
- * restored process waits until then.
+ * parent of the restored process) has opened as descriptor KRG_UFFD. The userfaultfd's fork events also need
+ * CAP_SYS_PTRACE. krg-pages has that capability and enables the events as soon as it receives the
+ * userfaultfd, and the restored process waits until then.
  */
 #include "preload/unprivileged.h"
 

@@ -12,8 +12,8 @@
 long open_after_eacces(int directory, const char *path, int flags);
 
 /*
- * Fallback for an open that failed with ENXIO, because krg passed a socket in place of a named pipe. Returns
- * a descriptor or -errno.
+ * Fallback for an open that failed with ENXIO. CRIU reopens an inherited pipe through /proc, which fails if
+ * krg passed a socket in place of a named pipe. Returns a descriptor or -errno.
  */
 long open_after_enxio(const char *path, int flags);
 

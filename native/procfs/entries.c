@@ -251,8 +251,9 @@ int read_node_link(struct node node, uint32_t uid, char *target, size_t size) {
 static const long CONTINUED_LIST_MAX_AGE_MS = 5000; /* for a listing that is in progress */
 
 /*
- * Returns the next entry of a directory that belongs to no process. Registered paths come first, with their
- * index as the cookie. In the root directory, processes follow, with MAX_PATHS + PID as the cookie.
+ * Returns the next entry of a directory that belongs to no process. System-wide files and directories come
+ * first, with their index in the table of register_paths() as the cookie. In the root directory, processes
+ * follow, with MAX_PATHS + PID as the cookie.
  */
 static bool next_shared(unsigned directory, uint64_t *cookie, char *name, size_t size, struct node *found) {
     const struct view *view = live_view(*cookie == 0 ? LIST_MAX_AGE_MS : CONTINUED_LIST_MAX_AGE_MS);

@@ -55,7 +55,7 @@ static void mark_stale(long now) {
     for (size_t i = 0; i < current.node_count; i++) current.nodes[i].unresponsive = true;
 }
 
-/* Parses directly into `current`. Rows hold pointers into their view, so a view cannot be copied. */
+/* Parses directly into `current`. A view cannot be copied: its rows (one per process) point into the view. */
 static bool replace_view(char *response, size_t size) {
     view_free(&current);
     return view_parse(&current, response, size);

@@ -1,6 +1,7 @@
 /*
  * Part of krg-procfs: the table of paths in the cluster-wide /proc that belong to no process. These paths are
- * system-wide files such as meminfo, symbolic links, and their parent directories.
+ * system-wide files such as meminfo, symbolic links, and their parent directories. A view is a snapshot of
+ * the cluster-wide /proc that krg-procfs fetches from the agent.
  */
 #include "procfs/procfs.h"
 

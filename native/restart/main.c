@@ -95,7 +95,7 @@ struct plan {
     int truncation_count;
     const char *copies_dir, *rollbacks[MAX_ROLLBACK_FILES]; /* for open_checkpoint_copies() */
     int rollback_count;
-    long booted_ms;
+    long booted_ms;                   /* changed-since=: a Unix time by which the program had died */
     long pid_limit, normal_pid_limit; /* pid_max during and after the restore; 0: unchanged */
     unsigned char request[CRIU_MAX_BYTES];
     size_t request_size;
@@ -373,7 +373,7 @@ static bool drive_criu(int socket, const struct plan *plan) {
                 apply_sched_attributes(plan->sched_attributes[i]);
             for (int i = 0; i < plan->lost_socket_count; i++) reset_process_socket(plan->lost_sockets[i]);
             give_terminal_to((pid_t)plan->pid);
-            /* Move CRIU out of the directory too, or CRIU would write its statistics file there. */
+            /* Leave the program's directory, or CRIU, which shares our cwd, writes its statistics there. */
             if (plan->directory > 0 && chdir("/") != 0)
                 warn("cannot leave the process's working directory: %m");
         }
@@ -402,7 +402,7 @@ static void read_error(const char *images, char text[ERROR_BYTES]) {
 
 /*
  * Sets pid_max unless `limit` is 0. A process that was forked on another node has a PID from that node's
- * range, and CRIU running as a user may not raise the limit.
+ * range, which may exceed this node's pid_max. CRIU running as a user may not raise the limit.
  */
 static void set_pid_max(long limit) {
     char text[24];
@@ -436,8 +436,8 @@ static void begin_report(const struct plan *plan) {
 }
 
 /*
- * Reports success. The reader may be gone, so the resulting SIGPIPE is discarded instead of being forwarded
- * to the program.
+ * Reports success on the `report` descriptor. Its reader may be gone, so the resulting SIGPIPE is discarded
+ * instead of being forwarded to the program.
  */
 static void end_report(const struct plan *plan) {
     const struct timespec no_wait = {0};

@@ -13,7 +13,7 @@
 void truncate_appended_file(const char *text);
 
 /* roll-back-files.c: rollback of the files that the program has overwritten since the checkpoint. */
-enum { MAX_ROLLBACK_FILES = 192 }; /* 64 files, each with two journals */
+enum { MAX_ROLLBACK_FILES = 192 }; /* 64 files, each with SQLite's -journal and -wal files */
 
 /*
  * Opens the checkpoint's copies of the files, which are in a directory that belongs to root. Each text is
@@ -23,9 +23,11 @@ enum { MAX_ROLLBACK_FILES = 192 }; /* 64 files, each with two journals */
 void open_checkpoint_copies(const char *directory, const char *const *texts, int text_count);
 
 /*
- * Restores the files from their copies, with the credentials of this process, and reports each backup that is
- * made. No file is restored if any file is locked, or if a file that differs from its copy is writable by
- * other users or was changed after `since_ms` (milliseconds since the Unix epoch).
+ * Restores the files from their copies, with the credentials of this process. Contents that would be lost are
+ * first saved in a backup next to the file, and each backup is reported.
+ *
+ * No file is restored if any file is locked, or if a file that differs from its copy is writable by other
+ * users or was changed after `since_ms` (milliseconds since the Unix epoch).
  */
 void roll_back_overwritten_files(int64_t since_ms);
 

@@ -74,8 +74,8 @@ static bool inspect_file(struct file *file, int64_t since_ms) {
     file->differs = !have_same_content(file->checkpoint_fd, file->current_fd);
     if (!file->differs || file->current_fd < 0) return true;
     /*
-     * Other users would lose their writes. A user who had replaced the file with their own could also read
-     * the checkpoint's copy.
+     * Refuse a file that other users can write, because those users would lose their writes. A user who had
+     * replaced the file with their own could also read the checkpoint's copy.
      */
     if (current_stat->st_uid != geteuid() || (current_stat->st_mode & (S_IWGRP | S_IWOTH)) != 0)
         return fail("%s is writable by other users", file->path);

@@ -1,7 +1,7 @@
 /*
  * Determines whether a thread of the guest (a migrated process) is blocked reading a given pipe, socket or
- * terminal, and how many bytes the thread wants. The shim uses the result to request shared input from the
- * home node on demand (demand.c).
+ * terminal, and how many bytes the thread wants. Input that other processes at home also read must not be
+ * read ahead, so the shim requests only that many bytes from the home node (demand.c).
  *
  * The current system call comes from /proc/TID/syscall. For poll, select and epoll, the descriptor set is
  * read from the process's memory or from fdinfo.

@@ -164,7 +164,8 @@ static const long long MIN_INTERVAL_US = 100, MAX_INTERVAL_US = 20000, PENDING_I
 static const long long EARLY_MIN_INTERVAL_US = 50, EARLY_MAX_INTERVAL_US = 6400;
 /*
  * After QUIET_AFTER_US without a change, the scan interval may grow to QUIET_INTERVAL_US. Scans use at most
- * 1/QUIET_CPU_DIVISOR of a CPU, or 1/EAGER_CPU_DIVISOR in the first second after a change.
+ * 1/QUIET_CPU_DIVISOR of a CPU, or 1/EAGER_CPU_DIVISOR in the first second after a change. A change is a new
+ * or withdrawn demand, or the arrival of input.
  */
 static const long long QUIET_AFTER_US = 10000000, QUIET_INTERVAL_US = 100000;
 static const long long EAGER_FOR_US = 1000000, EAGER_CPU_DIVISOR = 8, QUIET_CPU_DIVISOR = 100;

@@ -1,6 +1,7 @@
 /*
  * Inspects the guest (a migrated process tree) through /proc and its cgroups, and copies descriptors from its
- * processes. Used by the shim, the guest's parent on the remote node.
+ * processes. Used by the shim, the guest's parent on the remote node. The plan is the agent's description of
+ * the guest (plan.h).
  */
 #pragma once
 #include "shim/plan.h"

@@ -103,8 +103,8 @@ static bool may_signal(const struct guest *guest, uint32_t pid) {
 }
 
 /*
- * A PID with this bit set is the key for the number of the deputy's last stop, which is stored in the same
- * table as the signal sequence numbers.
+ * Each STOP frame carries a number that identifies one stop of the deputy. The last such number is stored in
+ * the table of signal sequence numbers, under the PID with this bit set.
  */
 static const uint32_t STOP_SEQ_FLAG = 1U << 31;
 

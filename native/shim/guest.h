@@ -49,7 +49,7 @@ struct guest {
     uint64_t output_ends[MAX_CHANNELS];
 };
 
-/* Registers the processes that the plan lists, with the root first. */
+/* Registers the processes that `plan` (the agent's instructions) lists, with the tree's root first. */
 void guest_prepare(struct guest *guest, const struct plan *plan);
 
 /* Call when the guest starts running. Opens the pidfds and records each process's group and user. */
@@ -106,8 +106,8 @@ void guest_kill(const struct guest *guest);
 /* Ordering of exits and output: an exit is reported only after the output that preceded the exit. */
 
 /*
- * Call once per loop iteration. After a process has exited and the terminal has settled, records the offset
- * at which each channel's output ends.
+ * Call once per loop iteration. After a process has exited, records the offset at which each channel's output
+ * ends. With a terminal, first waits PTY_SETTLE_MS (guest.c) for output that is still in transit.
  */
 void guest_record_output_ends(struct guest *guest, struct ends *ends, struct streams *streams);
 

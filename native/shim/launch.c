@@ -2,8 +2,9 @@
  * Remote exec in the shim: starts a new program on this node instead of restoring a migrated program with
  * CRIU.
  *
- * The shim creates a child with the PID that krgrun has on the home node, and gives the child the state that
- * the launch specification describes. The child pauses before execve until the agent releases the child.
+ * The shim creates a child with the PID that the requesting process (such as krgrun) has on the home node,
+ * and gives the child the state that the launch specification describes. The child pauses before execve until
+ * the agent releases the child.
  */
 #include "shim/launch.h"
 
@@ -127,8 +128,9 @@ int start_launch(const struct plan *plan, struct ends *ends) {
 /* Recreation of the descriptors that the program had at home, under the same numbers. */
 
 /*
- * The flags come from /proc. Only the access mode and status flags are passed to open(2) and fcntl(2), not
- * the flags that controlled the creation of the file.
+ * A descriptor's flags in the launch specification were read from /proc on the home node. Only the access
+ * mode and status flags are passed to open(2) and fcntl(2), not the flags that controlled the creation of the
+ * file.
  */
 static const int CREATION_FLAGS = O_CREAT | O_EXCL | O_NOCTTY | O_TRUNC | O_CLOEXEC;
 static const int SETTABLE_FLAGS = O_APPEND | O_NONBLOCK | O_ASYNC | O_DIRECT | O_NOATIME;

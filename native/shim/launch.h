@@ -12,7 +12,8 @@
 #include <sys/types.h>
 
 /*
- * Creates the child, with the PID from the plan and the state from the launch specification.
+ * Creates the child, with the PID from `plan` (the agent's instructions) and the arguments, environment,
+ * limits and credentials from the launch specification (lib/launch-spec.h).
  *
  * The child reports on a socket either that it is ready or why it failed. The child executes the program when
  * the shim replies, and exits if the shim closes the socket. execve closes the child's end.

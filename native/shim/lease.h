@@ -19,8 +19,8 @@ struct lease {
 };
 
 /*
- * Handles a LEASE frame. A timestamp of 0 tells the shim to start requesting renewals. Any other timestamp
- * echoes a request and extends the lease from the time of that request.
+ * Handles a LEASE frame, which carries a timestamp. A timestamp of 0 tells the shim to start requesting
+ * renewals. Any other timestamp echoes a request and extends the lease from the time of that request.
  */
 void lease_handle(struct lease *lease, const struct plan *plan, const struct frame *frame);
 

@@ -166,7 +166,7 @@ static void handle_connection_change(struct relay *relay, bool is_up) {
     struct shim *shim = shim_of(relay);
     bool failure_reported = shim->phase == PHASE_FAILED && shim->phase_sent;
     if (!is_up && failure_reported) exit(0);
-    /* An idle shim exits, because the next agent has no record of this shim. */
+    /* A shim that has not received START exits, because the next agent has no record of this shim. */
     if (!is_up && shim->phase == PHASE_IDLE) abort_guest(shim);
     if (shim->phase == PHASE_IDLE) shim->deadline_ms = 0;
     shim->phase_sent = false;

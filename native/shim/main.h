@@ -36,7 +36,7 @@ struct shim {
     struct saved_state saved;
     int child_signalfd;           /* signalfd for SIGCHLD */
     long long deadline_ms;        /* when the current phase times out; 0: never */
-    long long next_root_check_ms; /* when to check again whether CRIU waits for a dead root */
+    long long next_root_check_ms; /* when to check again whether the root process died during the restore */
     bool root_dead;               /* the root process was a zombie at the last check */
     bool phase_sent;              /* PAUSED, RUNNING or FAILED was sent on this connection */
     int failure_status;           /* CRIU's exit status for FAILED, or -1 */

@@ -30,8 +30,8 @@ struct planned_channel {
     enum channel_kind kind;
     int directions;
     /*
-     * The number of the guest's end in CRIU. CLOSED_BY_GUEST means that only buffered data from the previous
-     * shim remains to be delivered.
+     * The descriptor number under which CRIU inherits the guest's end. CLOSED_BY_GUEST means that only
+     * buffered data from the previous shim remains to be delivered.
      */
     int fd;
     bool shared;     /* processes outside the tree hold the same end at home */

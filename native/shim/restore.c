@@ -98,7 +98,7 @@ bool internal_ptys_create(struct internal_ptys *ptys, struct plan *plan) {
     if (plan->internal_pty_count == 0) return true;
     qsort(plan->internal_ptys, (size_t)plan->internal_pty_count, sizeof plan->internal_ptys[0], by_index);
     /*
-     * Exclude other shims, because the numbers that another shim holds temporarily would appear to be in use.
+     * Lock out other shims, because the pty numbers that their open_master() holds would appear to be in use.
      */
     int lock_fd = open("/dev/pts", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (lock_fd >= 0) flock(lock_fd, LOCK_EX);
@@ -235,7 +235,10 @@ static int restricted_cwd_fd(const struct plan *plan, const struct ends *ends) {
     return 0;
 }
 
-/* Leaves the guest's working directory once CRIU has created all processes. */
+/*
+ * Moves the shim out of the guest's working directory, which the shim entered so that the restored processes
+ * would inherit it. Call once CRIU has created all processes.
+ */
 static void leave_directory(struct restore *restore) {
     if (restore->directory <= 0) return;
     close(restore->directory);

@@ -18,7 +18,7 @@ struct pty {
     /* Settings that the guest has changed and the shim has yet to send, ordered by output offset. */
     struct settings_queue pending_settings;
     bool changed;            /* the guest has changed the settings at least once */
-    bool pending_cr;         /* a \r is withheld until the next byte is known */
+    bool pending_cr;         /* an output \r is withheld, and is dropped if \n follows */
     bool closing;            /* the root process has exited, so a closed slave means EOF */
     long long read_retry_ms; /* when to resume reading or to emit the withheld \r; 0: no such timer */
     long long write_retry_ms;

@@ -47,9 +47,9 @@ static void close_all_but_masters(const struct internal_ptys *ptys) {
 }
 
 /*
- * Runs in a helper that keeps the pty masters open. CRIU may copy descriptors from the helper, because both
- * have the same credentials and capabilities. The user's other processes may not, because they lack those
- * capabilities.
+ * Runs in a helper that keeps open the masters of the internal ptys: the ptys whose masters belong to the
+ * guest itself. CRIU may copy descriptors from the helper, because both have the same credentials and
+ * capabilities. The user's other processes may not, because they lack those capabilities.
  */
 _Noreturn static void hold_masters(const struct internal_ptys *ptys,
                                    const struct user_credentials *credentials) {

@@ -4,7 +4,8 @@
  * this code.
  *
  * The agents forward the frames. Each agent sends LINK when a new path between the two ends (a link) is up,
- * and UNLINK when the path is down. See docs/reference/native-protocol.md for the payloads.
+ * and UNLINK when the path is down. See docs/reference/native-protocol.md for the payloads. HUP tells the
+ * sender that a channel's reader has closed.
  */
 #include "streams/channel-frames.h"
 

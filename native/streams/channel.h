@@ -132,8 +132,8 @@ static inline size_t demanded_bytes(const struct sender *sender) {
 }
 
 /*
- * Cancels the demand. One local read(2) satisfies a demand even if the read is short, because the guest may
- * never read again.
+ * Cancels the demand: the peer's request for input, sent when the guest waits to read. One local read(2)
+ * satisfies a demand even if the read is short, because the guest may never read again.
  */
 static inline void clear_demand(struct sender *sender) {
     sender->demand_limit = 0;

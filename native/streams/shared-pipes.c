@@ -74,7 +74,7 @@ size_t peek_line_length(const struct channel *channel) {
 
 /*
  * Return of unread shared input. When the migrated process closes the pipe, the shim sends the unread bytes
- * in the HUP frame, and the deputy writes them back into the original pipe.
+ * in the HUP frame ("the reader has closed"), and the deputy writes them back into the original pipe.
  */
 
 /* A pipe holds no more than MAX_UNREAD_BYTES, unless root has enlarged the pipe. */
@@ -138,8 +138,9 @@ static void write_all(int fd, const struct ring *from) {
 }
 
 /*
- * If the pipe is full, a writer is probably blocked on the pipe. That writer's data would arrive between the
- * drain and the refill, and thus out of order, so unread input is not returned to a full pipe.
+ * If the pipe is full, a writer is probably blocked on the pipe. That writer's data would arrive after
+ * push_back_unread() has emptied the pipe and before it refills the pipe, and thus out of order. Unread input
+ * is therefore not returned to a full pipe.
  */
 static bool is_writable(int fd) {
     struct pollfd state = {.fd = fd, .events = POLLOUT};

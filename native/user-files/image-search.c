@@ -76,7 +76,10 @@ static int compare_names(const void *left, const void *right) {
     return memcmp(first->text.at, second->text.at, first->text.length);
 }
 
-/* Among duplicates, the search always returns the same entry. */
+/*
+ * `names` may contain duplicates. The search always returns the same one, so only that entry needs
+ * `is_found`.
+ */
 static struct name *find_name(struct name name) {
     return bsearch(&name, names, name_count, sizeof *names, compare_names);
 }

@@ -1,11 +1,11 @@
 /*
  * Commands of krg-user-files that convert LMDB's locks when a process migrates away from its home node.
  *
- * Every process with an open database read-locks the first byte of the lock file. A process with a reader
- * also write-locks the byte whose offset is its PID (mdb_env_setup_locks, mdb_reader_pid). These POSIX locks
- * belong to the process. No other process could take them over without a gap, during which LMDB would
- * consider the database unused. The locks are therefore converted to open file description (OFD) locks, which
- * can be passed on by copying the descriptor.
+ * LMDB is an embedded database library. Every process with an open database read-locks the first byte of the
+ * database's lock file. A process that has begun a read transaction also write-locks the byte whose offset is
+ * its PID (mdb_env_setup_locks, mdb_reader_pid). These POSIX locks belong to the process. No other process
+ * could take them over without a gap, during which LMDB would consider the database unused. The locks are
+ * therefore converted to open file description (OFD) locks, which can be passed on by copying the descriptor.
  */
 #include "lib/errors.h"
 #include "lib/traced-process.h"

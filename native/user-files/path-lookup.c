@@ -170,7 +170,7 @@ void query_root_opened_files(void) {
 
 /*
  * Replies with the running kernel's boot ID. Virtual nodes on one machine share their disks, but may each
- * have a different ID mounted over the file. A non-recursive clone of /proc excludes such mounts.
+ * have a different ID mounted over BOOT_ID. A non-recursive clone of /proc excludes such mounts.
  */
 void query_boot_id(void) {
     char id[64] = "";

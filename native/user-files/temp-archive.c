@@ -72,8 +72,9 @@ static DIR *open_directory(int parent, const char *name, int depth) {
 }
 
 /*
- * Whether the path occurs in the job's environment, like a ticket file or the shell's previous directory.
- * Such a path is in the job's memory anyway, so finding it there would not show that the job owns the file.
+ * Whether the path occurs in the job's environment, like a Kerberos ticket file or the shell's previous
+ * directory. Such a file is not archived. temp-restore.c assumes that a file belongs to the job if the job's
+ * memory contains the file's path, but an inherited path is in memory whoever created the file.
  */
 static bool is_inherited(const char *path, char *const *environment) {
     for (; *environment != NULL; environment++)

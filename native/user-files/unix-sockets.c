@@ -62,8 +62,9 @@ static bool is_socket(int directory, const char *name) {
 }
 
 /*
- * Renames a socket file to a parking name (`action` 'p'), renames the file back ('r'), or removes the parked
- * file ('u'). Returns 0 or an errno. The last two actions succeed if no parked file exists.
+ * Parks a socket file by renaming the file to NAME.krg-moving (`action` 'p'), renames the file back ('r'), or
+ * removes the parked file ('u'). Returns 0 or an errno. The last two actions succeed if no parked file
+ * exists.
  */
 static int change_socket_file(char action, int directory, const char *name) {
     char parked_name[NAME_MAX + 1];

@@ -38,9 +38,10 @@ void query_socket_options(void);
 
 /*
  * Passes lock descriptors to the krg-homefs file server at address `to`, for processes that migrate to that
- * server's remote node. Each lock is PID:NUMBER, held by the file server at `from`. If `from` is empty, each
- * lock is PID:DESCRIPTOR:HOLDER:KIND, held by the local process HOLDER. If `to` is empty, the process
- * migrates home and only needs to be admitted to its SQLite databases.
+ * server's remote node. Each lock is PID:NUMBER, held by the file server at `from`, with a NUMBER from
+ * query_lock_numbers(). If `from` is empty, each lock is PID:DESCRIPTOR:HOLDER:KIND, held by the local
+ * process HOLDER. If `to` is empty, the process migrates home. The call then only downgrades the server's
+ * exclusive locks on the process's SQLite databases to read locks, so that the process can lock them too.
  */
 void hand_over_locks(const char *to, const char *from, char *const *locks);
 
@@ -138,7 +139,8 @@ int copy_descriptor(long pid, long number);
 
 /*
  * Description of a socket.
- * - `traffic`: the bytes transferred over a TCP connection, plus a penalty for small segments.
+ * - `traffic`: the bytes transferred over a TCP connection, plus a penalty for small segments, which are
+ *   costly to relay through the home node.
  * - `is_idle`: a UDP or ping socket, or a closed TCP socket with no unread data. If `text` is empty too, a
  *   new socket can replace this socket.
  * - `text`: " tcp STATE LOCAL REMOTE" or " udp 0 LOCAL " if the socket has a port. STATE is the kernel's TCP

@@ -199,7 +199,7 @@ export interface Settings {
   readonly policy?: PolicyName;
   readonly speed?: number;
   readonly options: Partial<PolicyConfig>;
-  /** Contains only the switches that are on. */
+  /** The node switches (per-node flags such as `stay`; see SWITCH_DESCRIPTIONS) that are on. */
   readonly switches?: Partial<NodeSwitches>;
   readonly automatic?: AutomaticModes;
 }

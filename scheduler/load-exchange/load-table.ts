@@ -26,7 +26,8 @@ export function mergeLoadTable(
   return merge.finish(now - config.entryTtlMs, config.tableSize);
 }
 
-// A window needs no validation, because its entries were validated when they entered the sender's table.
+// A `GossipWindow` is a view of the sender's table, which simulated nodes pass without encoding. A window
+// needs no validation, because its entries were validated when they entered the sender's table.
 function mergeWindow(merge: TableMerge, window: GossipWindow, selfId: number, now: number): void {
   const {
     selfEntry,

@@ -34,7 +34,10 @@ export interface NodeReport extends Capacity {
   readonly exportAgeMs: number;
   readonly freeMemoryBytes: number;
   readonly totalMemoryBytes: number;
-  /** The node's agent has recently been slow, according to its Lifeguard health score. */
+  /**
+   * The node's agent has recently been slow, according to the health score of its failure detector (SWIM's
+   * Lifeguard extension).
+   */
   readonly degraded: boolean;
   /** The node has an interactive user. */
   readonly interactive: boolean;

@@ -15,7 +15,10 @@ export interface LocalLoad {
    * samples.
    */
   readonly previousRunnable: number;
-  /** Smoothed load that rises slowly and falls immediately. The `mosix` policy sheds by this value. */
+  /**
+   * Smoothed load that rises slowly and falls immediately. The `mosix` policy uses this value to decide
+   * whether to migrate a process away.
+   */
   readonly meanRunnable: number;
   /**
    * Smoothed load that rises immediately and falls slowly. The `mosix` policy rates targets by this value.
@@ -100,9 +103,9 @@ export function withNextSeq(localLoad: LocalLoad, extraRunnable = 0): LocalLoad 
 }
 
 /**
- * Lowers `meanRunnable` after a decision to migrate a process, so that the `mosix` policy does not shed
- * another process before the effect shows. The demand is subtracted from the current load, not from the mean,
- * because a mean that is still rising already understates the load.
+ * Lowers `meanRunnable` after a decision to migrate a process, so that the `mosix` policy does not migrate
+ * another process before the effect shows. `demand`, the process's runnable threads, is subtracted from the
+ * current load, not from the mean, because a mean that is still rising already understates the load.
  */
 export function withReducedMean(localLoad: LocalLoad, demand: number): LocalLoad {
   return withLoadChanges(localLoad, {
@@ -111,8 +114,8 @@ export function withReducedMean(localLoad: LocalLoad, demand: number): LocalLoad
 }
 
 /**
- * Subtracts a process that is about to leave from `previousRunnable`, so that the sustained load excludes the
- * process.
+ * Subtracts a process that is about to leave from `previousRunnable`, so that the sustained load
+ * (`sustainedLoad` in load.ts, which averages a rise with the previous sample) excludes the process.
  */
 export function withDepartureDecided(localLoad: LocalLoad, process: ProcessSample | undefined): LocalLoad {
   if (localLoad.sample === undefined || process === undefined) return localLoad;

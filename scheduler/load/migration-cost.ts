@@ -21,7 +21,7 @@ export function estimateMigrationCostMs(
   return fixedMs + (1000 * rssBytes) / bandwidthBytesPerS;
 }
 
-const EWMA_WEIGHT = 3 / 8; // weight of a new measurement, as in the load filters
+const EWMA_WEIGHT = 3 / 8; // weight of a new measurement, as in the load smoothing of load.ts
 // Caps each measurement, so that one migration to a hung machine does not make all migrations look too
 // costly.
 const MAX_DOWNTIME_SAMPLE_MS = 10_000;

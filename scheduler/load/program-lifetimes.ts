@@ -77,7 +77,7 @@ const NODE_LOCAL_PROGRAMS = [
   'systemctl',
   'systemd-run',
   'service',
-  'apt', // package installation has systemd start services
+  'apt', // installing a package can start services on the node
   'apt-get',
   'dpkg',
   'docker',

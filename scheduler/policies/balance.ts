@@ -1,6 +1,7 @@
-// The default scheduling policy, `balance`. The policy extends the age-based rule of Harchol-Balter and
-// Downey to nodes of different speeds. It draws one of the least loaded nodes, and migrates the process that
-// saves the most time there, provided that the saving exceeds the cost. See docs/design/scheduler.md.
+// The default scheduling policy, `balance`. The policy extends the rule of Harchol-Balter and Downey (the
+// older a process, the longer it will probably still run) to nodes of different speeds. The policy picks one
+// of the least loaded nodes at random, and migrates the process that saves the most time there, provided that
+// the saving exceeds the cost. See docs/design/scheduler.md.
 import { balanceTargets, leastLoaded, EPSILON, targetStretch } from './balance-targets';
 import { choosePlacement } from './placement-choice';
 import type { NodeReport } from '../load-exchange/types';

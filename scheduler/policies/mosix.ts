@@ -34,7 +34,9 @@ export const MOSIX: Policy = {
  *
  *   stretch(target's upperRunnable + 1.3 * demand) < stretch(local meanRunnable)
  *
- * The stretch is the wall time that one second of work takes at a given load.
+ * A candidate is a process that may migrate now, and its demand is its number of runnable threads. The
+ * stretch is the wall time that one second of work takes at a given load. Both loads are smoothed:
+ * upperRunnable rises immediately and falls slowly, and meanRunnable does the opposite.
  */
 export function chooseMigration(
   view: ClusterView,

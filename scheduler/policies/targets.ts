@@ -58,8 +58,8 @@ function acceptsGuests({ admission }: LoadEntry): boolean {
 }
 
 /**
- * Returns the nodes that currently accept processes: alive, open, with a fresh load report, and not in
- * backoff.
+ * Returns the nodes that currently accept processes: alive, open to guests, with a fresh load report, and not
+ * in backoff.
  *
  * @param reportedLoad selects the load value to use from a node's report
  */

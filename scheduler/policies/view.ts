@@ -11,7 +11,7 @@ export interface ClusterView extends CandidateInput, TargetInput {
   readonly meanRunnable: number;
   /**
    * This node's load without departing processes. A rise in the last sample counts half. The `balance` policy
-   * sheds by this value.
+   * uses this value to decide whether to migrate processes away.
    */
   readonly sustainedRunnable: number;
   /**

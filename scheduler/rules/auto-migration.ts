@@ -1,4 +1,4 @@
-// Decides whether a program without krg's `CAN_MIGRATE` capability may migrate automatically. Compute jobs
+// Decides whether a program without krg's `CAN_MIGRATE` capability may migrate automatically. Computations
 // that users have started may migrate, while system services and interactive programs stay.
 // agent/scheduling/balancing/auto-migration.ts collects the traits from /proc. See docs/admin/scheduling.md.
 import { AUTOMATIC_MODE_DESCRIPTIONS, type AutomaticMode } from '../../proto/automatic-modes';

@@ -63,8 +63,8 @@ export function buildClusterView(state: SchedulerState): ClusterView | undefined
   };
 }
 
-// Marks the processes that the `stay` or `lstay` switch pins as not migratable, so that every rule respects
-// the switches.
+// Marks processes as not migratable if a node switch keeps them here: `stay` pins all processes, and `lstay`
+// pins the local processes. Every rule then respects the switches.
 function applyStaySwitches(
   processes: readonly ProcessSample[],
   switches: NodeSwitches,

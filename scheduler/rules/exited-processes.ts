@@ -7,9 +7,9 @@ import { withDepartureDecided, withoutProcess } from '../load/local-load';
 import { leavingPids } from './cluster-view';
 
 /**
- * Removes an exited process's load, backoff, local reservation and pending reservation requests, and the load
- * assumed on the targets of those requests. A migration in progress is left alone, because it reports its own
- * result.
+ * Removes an exited process's load, retry backoff, reservation on this node and pending reservation requests.
+ * Also takes back the load that the scheduler had added, in anticipation, to the targets of those requests. A
+ * migration in progress is left alone, because it reports its own result.
  */
 export function withoutExitedProcess(state: SchedulerState, { pid }: ExitedEvent): SchedulerState {
   const process = state.processes.find((item) => item.pid === pid);

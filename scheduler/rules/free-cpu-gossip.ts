@@ -8,8 +8,8 @@ import { projectLocalRunnable } from './cluster-view';
 
 /**
  * A node that announced a free CPU counts as busy once one more thread would exceed its CPU count by this
- * much. The gap between `noiseRunnable` and this threshold is hysteresis, which keeps the announcements from
- * flapping.
+ * much. A busy node counts as free only at the smaller excess `policy.noiseRunnable`. The gap between the two
+ * thresholds is hysteresis, which keeps the announcements from flapping.
  */
 const BUSY_THRESHOLD = 0.5;
 

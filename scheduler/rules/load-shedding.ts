@@ -70,8 +70,8 @@ export function handleMigrationReply(
   const next = reply.granted
     ? withReportedLoad(withChanges(rest, { lastMigrationAtMs: -Infinity }), request.to, reply.runnable, now)
     : withReservationRefused(rest, request, reply, now);
-  // Eviction and the file-bound rule do not retry immediately. A later decision tries another node, or the
-  // same node after the backoff.
+  // Requests from eviction.ts (`node-set`) and file-waits.ts (`files`) are not retried immediately. A later
+  // decision tries another node, or the same node after the backoff.
   if (request.cause === 'node-set' || request.cause === 'files') return withoutDecisions(next);
   return request.triedNodes.length + 1 < state.config.policy.migrationAttempts
     ? shedOne(next, [...request.triedNodes, request.to], now, rng)

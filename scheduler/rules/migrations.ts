@@ -178,7 +178,8 @@ function findProcess({ processes }: SchedulerState, pid: number): ProcessSample 
   return processes.find((process) => process.pid === pid);
 }
 
-// A failed migration has no effect on the load to wait for, so the next sample may try another target.
+// Clears `lastMigrationAtMs`, because a failed migration causes no load change that the scheduler must wait
+// for. The scheduler may then try another target at its next load sample.
 function withMigrationFailed(
   state: SchedulerState,
   { pid, target, refusalKind = 'failed', targetRunnable }: MigrationFinishedEvent,

@@ -94,7 +94,8 @@ function tryNextNode(
       `${state.config.nodeName} does not know its own load yet: launching locally`,
       now,
     );
-  // An explicit request for the best node counts as a manual migration, which overrides the switches.
+  // An explicit request for the best node counts as a manual migration, which is allowed even if balancing
+  // is off or the node's `stay` or `lstay` switch pins processes.
   const pinnedReason = spec.mode === 'best' ? undefined : localOnlyReason(state);
   const choice =
     pinnedReason === undefined

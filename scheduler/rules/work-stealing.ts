@@ -204,7 +204,8 @@ function mayDonateWork(state: SchedulerState): boolean {
   );
 }
 
-// A node with the `quiet` switch does not request work, because the request would reveal its load.
+// A node that hides its load (`krgadm node quiet`) does not request work, because the request would reveal
+// the load.
 function mayRequestWork(state: SchedulerState): boolean {
   return mayDonateWork(state) && localAdmission(state) === 'open' && !state.switches.quiet;
 }
@@ -226,7 +227,7 @@ function mostLoadedNode(
   const overloaded: { report: NodeReport; nodeStretch: number }[] = [];
   let maxStretch = 0;
   SortedLoadTable.of(view.loadTable).some((report, sampledAtMs) => {
-    // Stop the scan, because all remaining reports are older still.
+    // The table is sorted newest first, so one report that is too old ends the scan.
     if (now - sampledAtMs > config.maxReportAgeMs) return true;
     const { nodeId, exportAgeMs, runnable, interactive } = report;
     if (exportAgeMs <= 0) return false;

@@ -55,7 +55,7 @@ export interface MemberEvent {
 }
 
 /**
- * The nodes to which streams are open. From now on, the scheduler picks gossip recipients only among these
+ * The nodes with an open gossip stream. From now on, the scheduler picks gossip recipients only among these
  * nodes. Before the first such event, the scheduler picks among all members.
  */
 export interface PeersEvent {
@@ -201,7 +201,7 @@ export interface ConfigureEvent {
   readonly kind: 'configure';
   readonly policy: PolicyName;
   readonly options: Partial<PolicyConfig>;
-  /** This node's switches. Undefined leaves the switches unchanged. */
+  /** The `stay`, `lstay`, `block` and `quiet` settings of this node. Undefined leaves them unchanged. */
   readonly switches?: NodeSwitches;
 }
 

@@ -9,10 +9,13 @@ export interface PendingRequest {
   readonly resources: ResourceRequest;
   /**
    * The rule that made the request. `load`, `memory`, `node-set` and `files` migrate a process away from this
-   * node. `launch` places a new program.
+   * node; `files` sends a guest home because the guest mostly waits for its home's files. `launch` places a
+   * new program.
    */
   readonly cause: 'load' | 'memory' | 'node-set' | 'files' | 'launch';
-  /** For a launch, the ID of the `place` event and the program to start. */
+  /**
+   * For a launch, the ID of the `place` event (events.ts) that asked for a node, and the program to start.
+   */
   readonly placement?: { readonly id: number; readonly spec: PlacementSpec } | undefined;
   readonly sentAtMs: number;
   /** Nodes that were already tried for the same migration or launch. */

@@ -1,6 +1,7 @@
 // The target node's ledger of capacity that is promised to incoming processes: reserved, arriving, or arrived
 // but not yet sampled. The scheduler counts these entries as load, so that the same capacity is never
-// promised twice.
+// promised twice. A sample is the periodic measurement of this node's processes, and a process's demand is
+// the number of runnable threads that the process adds to the node.
 import type { ProcessSample } from '../load/samples';
 
 /**

@@ -23,8 +23,9 @@ export interface SchedulerState {
   readonly config: SchedulerConfig;
   readonly policyName: PolicyName;
   readonly balance: boolean;
-  /** Whether the node is draining. `localAdmission` combines this field with the `block` switch. */
+  /** Whether the node is draining. `localAdmission` combines this field with `switches.block`. */
   readonly admission: Admission;
+  /** The administrator's settings, such as `block` (accept no guests) and `quiet` (hide the load). */
   readonly switches: NodeSwitches;
   /**
    * Member statuses from the last `members` event. Thousands of simulated nodes may share this map, so later
@@ -63,8 +64,8 @@ export interface SchedulerState {
   readonly nodeBackoffs: Backoffs;
   readonly assumedLoads: AssumedLoads;
   /**
-   * Whether the last urgent gossip message, sent at `lastUrgentAtMs`, announced a free CPU. Undefined before
-   * the first sample.
+   * Whether this node last announced that it has a free CPU. The announcement is an urgent (immediate) gossip
+   * message, sent at `lastUrgentAtMs`. Undefined before the first sample.
    */
   readonly announcedFreeCpu: boolean | undefined;
   readonly lastUrgentAtMs: number;

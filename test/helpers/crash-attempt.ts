@@ -11,7 +11,7 @@ import { JournalFixture } from './crash-fixtures';
 export interface Attempt {
   readonly migration: MigrationKind;
   readonly expected: Outcome;
-  /** Sets up the fault. Called when the fixture is running on the source node. */
+  /** Sets up the fault. Called when the test process (`fixture`) is running on the source node. */
   readonly before: (fixture: JournalFixture) => Promise<void> | void;
   /** Removes the fault. Called after the migration has ended. */
   readonly after: () => Promise<void> | void;

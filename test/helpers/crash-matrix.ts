@@ -1,6 +1,7 @@
 // Runs one row of the crash matrix (docs/reference/crash-matrix.md), which tests one failure event at every
 // failpoint (named step) of a migration. One fixture process is migrated and paused per failpoint. The event
-// is then triggered once, and the fate of every fixture is recorded.
+// is then triggered once, and the fate of every fixture is recorded. A fixture keeps appending a counter and
+// its current node to a file, the journal.
 //
 // The failpoints are armed from last to first. Each migration can therefore pass the earlier failpoints,
 // which are not armed yet, and the next migration pauses at an earlier one.

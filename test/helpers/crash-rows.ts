@@ -7,6 +7,8 @@
 // - G: the process is gone, together with its parent.
 // - A dash: the event cannot occur at this failpoint.
 //
+// A `first` migration leaves the home node. An `onward` migration goes from one remote node to another.
+//
 // The crash tests run these rows, and a unit test checks that the page matches them.
 import { MIGRATION_FAILPOINTS, type MigrationKind, type Role } from './crash-table';
 

@@ -38,7 +38,7 @@ export type Role = 'home' | 'source' | 'target';
 /**
  * The fate of a process after a failure:
  * - `source`, `target`: the process continues on that node.
- * - `either`: both nodes are correct, depending on a race.
+ * - `either`: the process continues on either node, depending on a race.
  * - `killed`: the parent sees the process die from SIGKILL.
  * - `gone`: the process exists on no node, and its parent has died too.
  */
@@ -59,7 +59,8 @@ export interface Cell {
 
 /**
  * Parses a row of the matrix, which has one letter per failpoint (see LETTERS). Spaces are ignored. A `-`
- * produces no cell, and marks a failpoint at which the process to kill does not exist.
+ * produces no cell, and marks a failpoint at which the row's failure cannot occur, for example because the
+ * helper that the row kills is not running.
  */
 export function cellsOf(row: string): Cell[] {
   const letters = [...row.replaceAll(' ', '')];

@@ -1,4 +1,4 @@
-// Selects the cases to run from a large table of tests. `npm test` runs a sample of each row, and `npm run
+// Selects the cases to run from a large table of tests. `npm test` runs a sample of the cases, and `npm run
 // test:long` runs all cases.
 import { mulberry32 } from './random';
 

@@ -31,7 +31,7 @@ afterAll(() => {
  * shell functions:
  * - `hear` receives one packet and prints the packet in hex.
  * - `say` sends one packet, given in octal escapes.
- * - `stage` sends CRIU's notification for the named stage.
+ * - `stage` sends CRIU's notification for the named stage of a restore, such as `post-restore`.
  */
 function writeFakeCriu(name: string, script: string): string {
   const path = join(scratch.path, name);

@@ -37,6 +37,8 @@ beforeAll(async () => {
   createOwned('open', 0o777);
   const started = await startHome({ uid: UID, exportHome: userHome });
   home = started.home;
+  // The server never exports / or an ancestor of the user's home directory, so only anna/job, the job's
+  // working directory, becomes exported.
   await home.request(
     FRAME.exportPaths,
     encodeStrings('path=/', `path=${scratch.path}`, `path=${userHome}/job`),

@@ -89,7 +89,8 @@ test('shows no stale data of a deleted file in a new file that reuses the inode 
   const privateSandbox = await Sandbox.open({ uid: UID });
   for (const pid of privateSandbox.home.pids())
     execFileSync('prlimit', ['--nofile=100', '--pid', pid], { uid: UID, gid: UID });
-  // The replacement worker adapts to the new limit and keeps at most half that many files open.
+  // Kill the file server's worker process. Its replacement adapts to the new limit and keeps at most half
+  // that many files open.
   privateSandbox.home.killWorker();
   const [directory, stagingDir] = [createUserDirectory(), createUserDirectory()];
   const replaceFile = (text: string): void => {
@@ -200,7 +201,8 @@ test('does not leave processes blocked when a worker is killed while delivering 
     await delay(400);
     sandbox.remote.killWorker();
   }
-  // With the writers gone, no further invalidation can wake a process that is stuck.
+  // Kill the writers outside the sandbox, so that no further cache invalidation can wake a stuck process and
+  // hide the hang.
   for (const other of others) other.kill('SIGKILL');
   expect(await Promise.race([all, delay(15000)])).toEqual(['done\n', 'done\n', 'done\n']);
 }, 40000);

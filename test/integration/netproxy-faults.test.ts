@@ -267,7 +267,7 @@ describe('the home endpoint, facing a malicious remote node,', () => {
   });
   afterEach(() => {
     remote.socket.destroy();
-    home.kill(0); // Spare no PID. Unless killed, the home endpoint waits for the remote node to reconnect.
+    home.kill(0); // 0: spare no process. Otherwise the endpoint would wait for a reconnection.
   });
 
   const openConnection = async (): Promise<Socket> => {

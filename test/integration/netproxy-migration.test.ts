@@ -2,7 +2,9 @@
 // the process can use the socket on every node, including all data that the process had not read yet.
 //
 // No agent or CRIU is involved. A migration is simulated by handing the sockets to a new Python process in
-// another network namespace (see test/helpers/netproxy.ts).
+// another network namespace (see test/helpers/netproxy.ts). In the Python code, `it` is the socket.
+// `node.settle(true)` tells the proxy that the process now runs on that node, and `settle(false)` that the
+// process does not.
 import { randomBytes } from 'node:crypto';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';

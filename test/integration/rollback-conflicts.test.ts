@@ -23,7 +23,8 @@ import { startHome, encodeStrings, type SandboxEndpoint } from '../helpers/sandb
 
 const UID = 1234;
 const [READ, READ_WRITE, APPEND] = [0, 2, 0o2000];
-// The root PIDs of two process trees, and UNKNOWN_TREE from native/homefs/protocol.h.
+// The root PIDs of two process trees, and UNKNOWN_TREE from native/homefs/protocol.h, which marks a request
+// that cannot be attributed to a tree.
 const [JOB, OTHER, UNKNOWN] = [11, 22, 2 ** 31 - 1];
 const SAVEPOINT = 1;
 const ORIGINAL_TEXT = 'as it was before\n';

@@ -1,5 +1,5 @@
 // Tests the deputy, the relay that replaces a migrated process on its home node, when systemd shuts the home
-// node down.
+// node down. During a shutdown, PID 1 is the program systemd-shutdown.
 import { execFileSync } from 'node:child_process';
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -229,7 +229,8 @@ test('keeps listing processes while one process holds its mmap lock indefinitely
     const slowestMs = await slowestResponseMs(waitUntilArgsHidden());
     expect(slowestMs).toBeLessThan(MAX_RESPONSE_MS);
   } finally {
-    // Always release the lock, which would also block anybody who runs ps on the test machine.
+    // Always kill the stopped file server, which releases the mmap lock. The lock would also block anybody
+    // who runs ps on the test machine.
     await lab.output('n1', ['kill', '-KILL', serverPid]);
   }
   await lab.output('n1', ['umount', '--lazy', fusePath]);

@@ -42,6 +42,7 @@ test('backoff: an oscillating load migrates a process at most 1 + log2(lifetime 
     });
     return Math.max(...sim.tasks().map(({ migrations }) => migrations));
   };
+  // The title's formula, for a lifetime of 240 s and a migration cost of 0.3 s.
   const bound = 1 + Math.log2(240 / (16 * 0.3));
   expect(maxMigrations({})).toBeLessThanOrEqual(bound);
   expect(maxMigrations({ backoff: false })).toBeGreaterThan(2 * bound);

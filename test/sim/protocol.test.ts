@@ -1,6 +1,7 @@
 // Runs thousands of simulated migrations, using the agent's real decision functions, with faults injected at
 // every step. The invariant checker (protocol/checker.ts) runs throughout. After the faults stop, no
-// migration may leave any state behind.
+// migration may leave any state behind. An `excused` process is one whose loss the checker accepts, because
+// a power failure or a timeout caused the loss.
 import { runFaultScenario, type FaultScenario, type ScenarioResult } from './protocol/fault-scenario';
 import { NO_FAULTS } from './protocol/timeline';
 

@@ -62,7 +62,7 @@ export class FakeCluster implements ViewAgent {
   #entries: LogEntry__Output[] = [];
   readonly #loads = new Map<number, number[]>();
   readonly #spans: (HistorySpan__Output & { node: number })[] = [];
-  /** The history spans that have not ended yet, by PID. */
+  /** The history spans (periods that a process spends on one node) that have not ended yet, by PID. */
   readonly #open = new Map<number, HistorySpan__Output>();
   readonly #timer: NodeJS.Timeout;
   readonly #listeners = new Set<() => void>();

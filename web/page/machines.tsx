@@ -1,6 +1,6 @@
-// The main area of krgview's page. Wraps the stage (stage/stage.ts), which draws each node as a machine and
-// each active process as a brick, in a Preact component. Adds the legend, the tooltip, and the messages for
-// an empty or disconnected cluster.
+// The main area of krgview's page. A Preact component around the stage (stage/stage.ts), the drawing area
+// that shows each node as a machine and each active process as a block, called a brick. Adds the legend, the
+// tooltip, and the messages for an empty or disconnected cluster.
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { DestinationsResponse, ProcessRow } from '../wire';

@@ -9,7 +9,7 @@ import { PAGE_KEY, SERVER_KEY, type Reply, type DrainProgress, type FeedMessage,
 /**
  * The state of the page's connection to the krgview server:
  * - `asking`: connecting for the first time
- * - `live`: the feed is responding
+ * - `live`: the feed (the server's long-polled stream of cluster updates) is responding
  * - `lost`: the feed failed, and the page is retrying
  * - `ended`: the server that issued the session keys has exited
  * - `unauthenticated`: the page has no session keys

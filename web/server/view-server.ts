@@ -66,7 +66,7 @@ export class ViewServer {
     return (this.#server.address() as AddressInfo).port;
   }
 
-  /** Returns a URL that opens the page once, within a minute. Invalidates the previous URL. */
+  /** Returns a single-use URL for opening the page, valid for one minute. Invalidates the previous URL. */
   invite(): string {
     if (this.#accessControl === undefined) throw new Error('invite() was called before listen()');
     return `http://127.0.0.1:${this.port}/#${this.#accessControl.invite()}`;

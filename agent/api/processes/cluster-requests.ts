@@ -23,7 +23,8 @@ const LIST_TIMEOUT_MS = 2000; // the command-line client waits for 3 s
 // A node that the failure detector already suspects gets less time before being reported as unreachable.
 const SUSPECT_TIMEOUT_MS = 1000;
 const RPC_TIMEOUT_MS = 2000;
-const MAX_SPANS = 60_000; // per reply, which is then a few megabytes
+// A span is a period in which one process used CPU on one node.
+const MAX_SPANS = 60_000; // per history reply, which is then a few megabytes
 
 interface BroadcastResult<Reply> {
   readonly replies: readonly { readonly node: ClusterNode; readonly reply: Reply }[];

@@ -66,7 +66,7 @@ interface CachedProcess {
   readonly cmdline: string;
   readonly uid: number;
   readonly gid: number;
-  /** The status file rewritten with cluster-wide IDs, and the relations that were used for the rewrite. */
+  /** The status file rewritten with cluster-wide IDs, and the IDs and state that the rewrite inserted. */
   rewritten?: { readonly relations: Relations; readonly status: string };
 }
 
@@ -176,7 +176,7 @@ export class ViewSource {
 
   /**
    * Takes a snapshot for another node, and returns only the rows that changed since the `series` and
-   * `generation` that the other node last received.
+   * `generation` (a snapshot's number within its series) that the other node last received.
    */
   async snapshotDelta({ kinds, series, generation }: ProcViewRequest__Output): Promise<ProcViewReply> {
     const name = [...kinds].sort().join(',');
@@ -381,8 +381,9 @@ function isCacheFresh({ schedstat, stat }: NodeProcess, previous: CachedProcess 
 
 const taskState = (taskMs: number | undefined): string => (taskMs === undefined ? '' : 'R');
 
-// Drops the private files of a process that does not belong to a single user, unless root requested them with
-// the restricted kind. Only root may read those files, whatever the process's current UID is.
+// Drops the private files (PRIVATE_FILES, such as `environ`) of a process that does not belong to a single
+// user, such as a setuid program, unless root requested them with RESTRICTED_KIND. Only root may read those
+// files, whatever the process's current UID is.
 function permittedFileNames(
   outerPid: number,
   { names, restricted }: RequestedFiles,

@@ -5,7 +5,8 @@ import { VIEW_FILES, VIEW_LINKS } from '../../platform/linux/proc/view-files';
 
 /**
  * The part numbers of a row. Optional files are numbered from `files` upward, in the order of the lists in
- * view-files.ts.
+ * view-files.ts. `head`, `middle` and `tail` are the pieces of the stat line around the start time and the
+ * processor, which are sent as numbers.
  */
 const PART = { head: 1, middle: 2, tail: 3, status: 4, cmdline: 5, files: 6 } as const;
 

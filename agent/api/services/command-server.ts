@@ -20,7 +20,7 @@ const MAX_REQUEST_BYTES = 512; // enough for a long list of columns
 const MAX_REPLY_BYTES = 1 << 20; // about 5,000 processes
 const LIST_METHODS = /^(ListProcesses|Log|Inventories)$/; // calls with large replies that are safe to repeat
 // Formatting a reply as a table takes eight times as long as reading the same number of bytes. With this
-// factor, a user's budget covers one or two large tables per second.
+// factor, a user's formatting budget (a rate limit on reply bytes) covers one or two large tables per second.
 const FORMATTING_COST_FACTOR = 8;
 const BACKOFF_MS = 2000;
 const CLIENT_READ_TIMEOUT_MS = 60_000; // for the client to read the output

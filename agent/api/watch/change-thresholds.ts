@@ -34,6 +34,7 @@ const NODE_TOLERANCES: Partial<Record<keyof NodeStatus, Tolerance>> = {
 const SETTLE_TIME_MS = 5000; // after this long, smaller changes are sent too
 const SETTLED_TOLERANCE_SCALE = 0.4;
 
+// F (frozen until the home node responds) and m (post-copy) are krg's additions to the letters of ps(1).
 const STABLE_STATE_LETTERS = /[FTXZm]/g; // other letters are ignored: R and S alternate constantly
 
 /**

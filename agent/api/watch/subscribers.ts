@@ -1,6 +1,6 @@
-// Tracks the subscribers of a watch stream and the version of the store that each has received. Nothing is
-// queued for a slow subscriber: once ready, the subscriber gets one update with the latest state of
-// everything that changed.
+// Tracks the subscribers of a watch stream, which reports changes to a versioned store of the cluster's
+// state, and the version that each subscriber has received. Nothing is queued for a slow subscriber: once
+// ready, the subscriber gets one update with the latest state of everything that changed.
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import type { ClusterChange, Viewer, WatchRequest__Output } from '../../../proto';
 import type { VersionedStore, ClusterUpdate } from './versioned-store';

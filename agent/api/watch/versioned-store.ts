@@ -1,6 +1,6 @@
-// The state behind a watch stream: nodes, processes, migrations and journal entries, each tagged with the
-// version in which it last changed. A subscriber can therefore be sent only the changes since the last
-// version that the subscriber received. No I/O.
+// The state behind the `Watch` RPC, which streams cluster changes to its subscribers: nodes, processes,
+// migrations and journal (event log) entries, each tagged with the version in which it last changed. A
+// subscriber can therefore be sent only the changes since the last version that it received. No I/O.
 import type {
   ClusterChange,
   IdleCount,

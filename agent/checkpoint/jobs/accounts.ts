@@ -5,7 +5,7 @@ import { execFile, ProgramFailure } from '../../platform/linux/child-process';
 import { userNames } from '../../platform/linux/user-names';
 
 const LOOKUP_TIMEOUT_MS = 15_000; // a directory service may be slow to respond
-const NO_ACCOUNT_NAME = '-'; // what `reportedUserName` records without a local account
+const NO_ACCOUNT_NAME = '-'; // a checkpoint's user name if the UID had no local account
 const GETENT_NOT_FOUND = 2;
 
 /**

@@ -1,5 +1,6 @@
 // Detects that an automatically restarted job is blocked reading its standard input, whose original writer
-// disappeared with the reboot. `krgadm jobs` shows this, so that the user knows to attach new input.
+// disappeared when the job's home node rebooted (see auto-restart.ts). `krgadm jobs` shows the blocked input,
+// so that the user knows to attach new input.
 import { readFileSync } from 'node:fs';
 import { attempt, readProcLink, readStat } from '../../platform/linux/proc/proc';
 import type { AgentContext } from '../../context';
@@ -18,7 +19,7 @@ export function describeBlockedInput(
 ): string | undefined {
   const root = table.byPid(pid);
   if (root === undefined || !existsSync(streamSocketPath(config.paths.run, pid))) return undefined;
-  // the parent, krg-restart, has the same input
+  // The job's parent, krg-restart, has the same standard input as the job had at the restart.
   const input = readProcLink(readStat(root.outerPid)?.ppid ?? 0, 'fd/0');
   const isBlocked = table.treeOf(root).some(({ outerPid }) => {
     const fd = READ_SYSCALL_PATTERN.exec(

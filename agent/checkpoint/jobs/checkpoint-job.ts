@@ -121,8 +121,8 @@ async function preserveOpenFiles(
   return missingFileReason;
 }
 
-// Also returns the current command name, because a job discovered as krgrun has executed the real program by
-// the time of its checkpoint.
+// Also returns the current command name, because a job can be registered while its process is still krgrun,
+// which then executes the real program.
 function locateJob(
   { remoteTrees, peers, table }: Dependencies,
   { pid, comm }: JobRecord,

@@ -40,9 +40,9 @@ export function findJobs({
   const surviving = new Map<number, NodeProcess>();
   for (const { outerPid, record } of candidates) {
     const process = table.byOuterPid(outerPid);
-    // migrated, or launched on another node
+    // True for the deputy of a process that has migrated or was launched on another node.
     const isRemote = process?.kind === 'deputy' && remoteTrees.findByProcess(outerPid) !== undefined;
-    // the PID belongs to this home node
+    // Only processes of this home node count. Their cluster-wide PID equals their outer PID.
     const hasHomePid = (process?.kind === 'local' || isRemote) && process?.pid === outerPid;
     const sets = hasHomePid ? effectiveSetsFor(record, outerPid) : undefined;
     if (sets !== undefined && hasCapability(sets.effective, 'SURVIVE'))

@@ -130,7 +130,8 @@ export class Jobs {
   start(): () => void {
     const { log, table } = this.agent;
     for (const record of this.store.readAll()) this.adoptRecord(record);
-    // makes the existing capability cgroups known to findJobs
+    // findJobs searches the known cgroups whose names encode capabilities. Reading a process's capabilities
+    // makes such a cgroup known.
     for (const process of table.all()) this.deps.capabilities.sets(process);
     return every(POLL_INTERVAL_MS, log, () => this.poll(performance.now()));
   }
@@ -209,8 +210,9 @@ export class Jobs {
       await pause(SHUTDOWN_POLL_INTERVAL_MS);
   }
 
-  // Makes the job's checkpoint due immediately. If the tree is no longer a job, releases the tree, which
-  // would otherwise keep waiting for a checkpoint.
+  // Makes the job's checkpoint due immediately. Called for a remote tree whose replay buffer is full, so that
+  // the tree's input is blocked until the next checkpoint. If the tree is no longer a job, no checkpoint will
+  // come, so the input is unblocked at once.
   private checkpointSoon(pid: number): void {
     const members = this.agent.remoteTrees.get(pid)?.record.pids ?? [];
     const [job] = [pid, ...members].flatMap((treePid) => this.jobs.get(treePid) ?? []);

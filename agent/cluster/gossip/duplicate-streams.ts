@@ -4,7 +4,7 @@
 
 /** The stream that this node already has to a peer when the peer opens another stream. */
 export interface ExistingStream {
-  /** True once the peer's hello has arrived. Always true for a stream that the peer opened. */
+  /** True once the peer's hello (first message) has arrived. Always true if the peer opened the stream. */
   readonly open: boolean;
   /** The epoch (run number) of the peer's agent, from the hello; 0 before the hello. */
   readonly epoch: number;

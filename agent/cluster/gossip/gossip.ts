@@ -117,7 +117,8 @@ export class Gossip extends EventEmitter<GossipEvents> {
   /**
    * Sends load reports to a peer, or does nothing if no stream to the peer exists.
    *
-   * @param compose builds the reports, given the versions of node facts that the stream has already carried
+   * @param compose builds the reports. A node's *facts* (CPU count, speed, memory) are resent only after a
+   *   change, so `compose` receives the version of the facts that the stream has carried, by node ID.
    */
   sendLoads(
     peer: number,

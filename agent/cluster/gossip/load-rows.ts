@@ -1,8 +1,9 @@
 // Compact wire encoding for gossiped load reports: rows of positional integers, half the size of protobuf
-// messages with named fields. Rows go only to peers whose hello sets `acceptsRows`.
+// messages with named fields. Rows go only to peers that set `acceptsRows` in their hello, the first message
+// of a gossip stream.
 //
 // A row omits the epoch (the run number of the reporting agent). The receiver takes the epoch from the node
-// facts (see load-reports.ts) that arrived earlier on the same stream.
+// facts (CPU count, speed, memory; see load-reports.ts) that arrived earlier on the same stream.
 import type {
   GossipMessage__Output,
   LoadReport,

@@ -1,6 +1,6 @@
 // One bidirectional gRPC gossip stream to a peer, dialed by either side. Handles the hello handshake, batches
-// outgoing messages, tracks which node facts each side has sent, and distinguishes a graceful close from a
-// failure. streams.ts owns all streams.
+// outgoing messages, tracks which node facts (CPU count, speed, total memory) each side has sent, and
+// distinguishes a graceful close from a failure. streams.ts owns all streams.
 import { connectivityState, type ClientDuplexStream, type ServerDuplexStream } from '@grpc/grpc-js';
 import type { GossipHello__Output, GossipMessage, GossipMessage__Output, PeerClient } from '../../../proto';
 import { classifyProbe } from './swim-messages';
@@ -139,7 +139,7 @@ export class GossipStream implements ExistingStream {
   }
 
   // Omits reports about the peer itself, which the peer would ignore, and packs the rest as rows if the peer
-  // accepts rows.
+  // accepts rows (the compact encoding in load-rows.ts).
   private encodeWindow(window: GossipMessage['window']): GossipMessage['window'] {
     if (!window) return window;
     const filtered = { ...window, reports: window.reports?.filter(({ node }) => node !== this.peer) };

@@ -89,8 +89,8 @@ export class GossipStreams extends EventEmitter<StreamsEvents> implements Stream
   }
 
   /**
-   * Returns the live map of the fact versions sent on the peer's current stream. Entries that the caller adds
-   * count as sent.
+   * Returns, by node ID, the version of each node's facts (CPU count, speed, memory; see load-reports.ts)
+   * already sent on the peer's current stream. The map is live: entries that the caller adds count as sent.
    */
   sentVersionsFor(peer: number): Map<number, number> | undefined {
     return this.streams.get(peer)?.sentVersions;

@@ -115,8 +115,8 @@ export class JoinServer {
     };
     addServices(server, [{ service: definition.krg.Join.service, handlers }]);
     const injector = server.createConnectionInjector(ServerCredentials.createInsecure());
-    // Clients never authenticate by certificate here, so a connection counts until it closes. A machine sends
-    // only one request.
+    // The limiter caps unauthenticated connections. Clients never authenticate by certificate here, so each
+    // connection counts toward the cap until the connection closes. A machine sends only one request.
     const connectionLimiter = new HandshakeLimiter(MAX_CONNECTIONS);
     const listener = createServer({
       // Include the CA certificate in the chain, because a joining machine knows only the CA's fingerprint.

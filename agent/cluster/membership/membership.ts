@@ -62,8 +62,8 @@ export interface Membership {
 }
 
 /**
- * Opens the roster. Returns undefined if this node's certificate is not a roster entry, which means that the
- * configuration lists all nodes statically.
+ * Opens the roster. Returns undefined if this node's certificate is not a roster entry (a certificate that
+ * states the node's address), which means that the configuration lists all nodes statically.
  */
 function openRoster({ paths }: Pick<Config, 'paths'>, identity: Identity): Roster | undefined {
   const certPem = identity.cert.toString();

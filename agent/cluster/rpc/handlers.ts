@@ -37,7 +37,8 @@ type Handler = (call: Call, respond?: (error: CallError) => void) => void;
 
 /**
  * Adds services to a server, and isolates calls from each other. Calls without a request stream start through
- * the fair queue. An exception in a handler, or in a later event listener of the call, affects no other call.
+ * the fair queue, in which callers take turns. An exception in a handler, or in a later event listener of the
+ * call, affects no other call.
  *
  * @param caller the fair queue key for all calls; defaults to each client's IP address
  */

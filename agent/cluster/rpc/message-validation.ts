@@ -63,8 +63,8 @@ export function guardMessages(
       else call.sendStatus(refusal);
     });
     const responder = new ResponderBuilder().withStart((next) => {
-      // Check restricted callers when the call starts, because a streaming handler runs before any message
-      // arrives.
+      // Check rootless agents, and untrusted nodes that call a forbidden method, when the call starts,
+      // because a streaming handler runs before any message arrives.
       const earlyRefusal = owner === undefined && !isForbiddenMethod ? undefined : checkAuthorization({});
       const refusal = earlyRefusal ?? (owner && admitRootlessCall(openCalls.get(method), owner, listener));
       if (refusal === undefined) next(listener.build());

@@ -34,7 +34,7 @@ export const ALLOWED_CALLERS: Readonly<Record<Method, CallerRole>> = {
   FileLocks: 'any',
   TransferLocks: 'any', // names only locks known to the home node, and cannot release any
   TransferSockets: 'any', // the home node has already chosen the destination
-  CreateSavepoint: 'any', // requires the secret token of a transfer
+  CreateSavepoint: 'any', // requires the secret token of a checkpoint in progress
   SandboxUsage: 'any',
   ExportFiles: 'any', // only for a node to which the caller could also migrate the program
   Migrate: 'any',

@@ -1,5 +1,6 @@
-// Spreads membership updates for the SWIM failure detector in three ways: gossip while rumors are queued, a
-// periodic full state exchange (anti-entropy), and the announcement of a graceful leave.
+// Spreads membership updates for the SWIM failure detector in three ways: gossip while rumors (updates that
+// this node still has to pass on) are queued, a periodic full state exchange (anti-entropy), and the
+// announcement of a graceful leave.
 import { applyUpdate } from './member-updates';
 import { MAX_NODE_ID, type MembershipConfig } from './config';
 import type { MemberUpdate, SyncMessage } from './messages';

@@ -1,5 +1,6 @@
-// Applies membership updates in the SWIM failure detector. An update that takes precedence over the table's
-// entry is accepted and may be gossiped further. A wrong update about this node itself is refuted.
+// Applies membership updates in the SWIM failure detector. An update that takes precedence over a node's
+// entry in the member table is accepted and may be gossiped further. A wrong update about this node itself is
+// refuted.
 import type { MemberUpdate } from './messages';
 import { memberAt, withMember } from './member-table';
 import { comparePrecedence, isValidUpdate } from './precedence';
@@ -39,7 +40,8 @@ export function applyUpdate(context: StepContext, update: MemberUpdate, origin: 
 /**
  * Marks a node as suspect, or confirms an existing suspicion.
  *
- * @param by the node that failed to reach the suspect: this node, or a helper that sent a nack
+ * @param by the node that failed to reach the suspect: this node, or a peer that probed the suspect on this
+ *   node's behalf and reported failure (a nack)
  */
 export function suspectNode(
   context: StepContext,

@@ -17,7 +17,7 @@ export function handlePing(context: StepContext, from: number, seq: number): voi
 
 /**
  * Pings the target on the requester's behalf. If `maxRelays` indirect probes are already open, the request is
- * ignored and left to the other helpers.
+ * ignored and left to the other nodes that the requester has asked.
  */
 export function handlePingRequest(
   context: StepContext,

@@ -194,7 +194,8 @@ function probeIndirectlyIfDue(context: StepContext, pending: Probe): Probe {
 }
 
 // Suspects the target of a failed probe. Each helper that sent neither an ack nor a nack points to a local
-// problem, and adds one to the health score. If there were no helpers, the failure itself adds one.
+// problem, and adds one to this node's health score, which is 0 when healthy and slows probing as it grows.
+// If there were no helpers, the failure itself adds one.
 function handleFailedProbe(context: StepContext, { target, helpers, nacks }: Probe): void {
   recordProbeResult(context, target, false);
   if (!isAliveOrSuspect(context, target)) return;
@@ -206,7 +207,8 @@ function handleFailedProbe(context: StepContext, { target, helpers, nacks }: Pro
   sendUntrackedPing(context, target);
 }
 
-// Returns the ring successor on every second call, and 0 on the other calls.
+// Returns this node's ring successor on every second call, and 0 on the other calls. The successor is the
+// next alive node in a fixed circular order of the node IDs (see probe-ring.ts).
 function ringTarget({ draft }: StepContext): number {
   draft.probedSuccessorLast = !draft.probedSuccessorLast;
   if (!draft.probedSuccessorLast) return 0;

@@ -63,11 +63,11 @@ export interface MembershipState {
   /** The latest update about every known node, including this node. */
   readonly table: MemberTable;
   /**
-   * The nodes of the last `known` event. Unless `acceptUnknownNodes` is set, only these can be added to the
-   * table.
+   * The configured nodes, as listed by the last `known` input event (messages.ts). Unless
+   * `acceptUnknownNodes` is set, only these can be added to the table.
    */
   readonly configured: ReadonlySet<number>;
-  /** Nodes with an open stream. Empty if the caller sends no `peers` events. */
+  /** Nodes to which a gossip stream is open. Empty if the caller sends no `peers` events (messages.ts). */
   readonly peers: readonly number[];
   readonly suspicions: readonly Suspicion[];
   readonly rumors: readonly Rumor[];

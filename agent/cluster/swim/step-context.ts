@@ -65,8 +65,9 @@ export function liveCount({ draft }: StepContext): number {
 }
 
 /**
- * Takes up to `count` updates for a message to the node `to`. If the recipient is suspect or dead, that
- * update goes first, so that the recipient can refute (Lifeguard's buddy system).
+ * Takes up to `count` rumors (membership updates that are still being spread) for a message to the node `to`.
+ * If the recipient is suspect or dead, the update with that status goes first, so that the recipient can
+ * refute (the buddy system of Lifeguard, an extension of SWIM).
  */
 export function rumorsFor(context: StepContext, to: number, count: number): readonly MemberUpdate[] {
   const { draft } = context;

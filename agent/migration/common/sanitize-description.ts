@@ -9,7 +9,7 @@ const PTY_MASTER_PATTERN = /^\/dev\/(pts\/)?ptmx$/; // the devices that create p
 /**
  * Returns a copy of `reported` in which the user and the cgroup limits are replaced by the home node's own
  * values, given in the second argument. Also drops capability sets that cannot be decoded, pty masters with
- * an unexpected path, and any claim to a sandbox.
+ * an unexpected path, any claim to a sandbox, and any reported reason why homefs may not serve the tree.
  */
 export function sanitizeDescription(
   reported: TreeDescription__Output,

@@ -68,8 +68,8 @@ export class CheckpointSource implements MigrationSource {
       throw new RefusalError(refusal('remote-node-returned', { node: peers.name(tree.record.node) }));
     // Stop reconnecting. The failed node may come back from now on, and the old copy must not continue there.
     tree?.suspend();
-    // This must precede Prepare. Otherwise the failed node, if it came back as the target, would be given its
-    // old file server.
+    // Fence before the Prepare RPC to the target. Otherwise the failed node, if it came back as the target,
+    // would be given its old file server.
     await this.fenceAndRollBackFiles();
     const processes = description.processes.map((process) => ({
       ...process,

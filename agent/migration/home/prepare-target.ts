@@ -23,7 +23,7 @@ import type { BorrowedServer } from '../sandbox/file-servers';
 import { PREPARE_TIMEOUT_MS } from '../sandbox/endpoint';
 import type { AgentContext } from '../../context';
 
-const CONSIDER_TIMEOUT_MS = 5_000; // shorter than the timeout of the client that lists destinations
+const CONSIDER_TIMEOUT_MS = 5_000; // shorter than a client's timeout for the Destinations RPC
 // Paths that homefs does not serve. A sandbox (the tree's namespaces on the target) has the remote node's
 // /run; only /run/krg is equivalent there.
 const NODE_LOCAL_RUN_PATTERN = /^\/run\/(?!krg(\/|$))/;

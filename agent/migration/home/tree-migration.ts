@@ -167,8 +167,9 @@ export class TreeMigration {
     return reply;
   }
 
-  // Tells the network proxies which server now owns the tree's sockets; 0 means the home node itself. If this
-  // fails, the agent repeats the notification at its next start.
+  // Tells the network proxies which proxy now owns the tree's sockets. `server` is the number of that proxy's
+  // homefs server; 0 means no proxy, because the tree runs on the home node. If the notification fails, the
+  // agent repeats the notification at its next start.
   private settleSockets(server = 0): Promise<void> {
     return this.agent.homeSockets
       .settle(this.pid, server)

@@ -222,7 +222,8 @@ function restrictedFileReason(
   const isSameFile = fileSystemOf(stat, mountView) === file.fileSystem && stat.inode === file.inode;
   if (isSameFile) return undefined;
   if (file.use !== 'cwd') return differentFileRefusal(file);
-  // Without any permission, the user can only have the directory as working directory, which is harmless.
+  // A user without any permission on the directory can only have it as the working directory, which is
+  // harmless.
   return hasAnyPermission(user, stat) ? restrictedFileRefusal(file) : undefined;
 }
 

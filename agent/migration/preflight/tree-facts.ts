@@ -117,7 +117,7 @@ export interface HomeSocket extends NetworkSocket {
   readonly isDirect: boolean;
 }
 
-/** Selects the file locks that do not prevent a migration, by lock kind and path. */
+/** Selects, by lock kind and path, the file locks that migrate with the tree and so are no obstacle. */
 export type IgnoredLocks = (kind: string, path: string) => boolean;
 
 /** The source node's services and knowledge that the preflight needs in addition to /proc. */
@@ -130,7 +130,10 @@ export interface PreflightContext {
    * namespace.
    */
   readonly reference: number | 'self';
-  /** Returns a process's krg capability record, even while the process is frozen in another cgroup. */
+  /**
+   * Returns a process's Kerrighed capabilities. A process's cgroup determines this record, which is found
+   * even while the process is temporarily in a freeze cgroup.
+   */
   readonly record: (proc: NodeProcess) => CapabilityRecord | undefined;
   /** By default, no lock is ignored. */
   readonly ignoresLock?: IgnoredLocks | undefined;

@@ -77,7 +77,7 @@ function treeFileOfFd(fd: ProcFd): TreeFile[] {
   return isRegular(fd) ? [{ path, use: useOf(fd), procPath, inode }] : [];
 }
 
-// A writable shared mapping can change during a comparison of contents, so the file counts as written.
+// A writable shared mapping gets its own use, because the file can change during a comparison of contents.
 function useOfMap({ perms }: ProcMap): FileUse {
   return perms[1] === 'w' && perms[3] === 's' ? 'shared' : 'mapped';
 }

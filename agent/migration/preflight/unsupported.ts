@@ -1,5 +1,6 @@
 // Builds the preflight's refusals for descriptors that prevent a migration: kernel objects that CRIU cannot
-// dump, and file locks that cannot stay behind. No I/O.
+// dump, and file locks that would be lost. A lock can stay behind, and so survives the migration, if a
+// process outside the tree keeps the lock. No I/O.
 
 import type { ProcFd } from '../../platform/linux/proc/proc';
 import { refusal, type Refusal } from '../../../proto/errors';
@@ -29,7 +30,7 @@ export function unsupportedObjectReason(link: string, holder: { pid: number; fd?
 }
 
 // These locks belong to the open file description, so any process that shares the description keeps them. In
-// contrast, a POSIX lock belongs to one process, and a lease signals one process.
+// contrast, a POSIX lock belongs to one process, and a file lease (F_SETLEASE) signals one process.
 const OPEN_FILE_LOCK_KINDS = new Set(['FLOCK', 'OFDLCK']);
 
 /**

@@ -36,8 +36,9 @@ export class ReservedPids {
   ) {}
 
   /**
-   * Runs the first round of queries. Call before the agent answers other nodes. A node that learns that its
-   * guest is unknown here kills the guest immediately, but the guest's PID remains in use for a moment.
+   * Runs the first round of queries. Call before the agent answers other nodes. Otherwise a node could learn
+   * that its guest is unknown here and kill the guest before the query. The query would then miss a PID that
+   * remains in use for a moment.
    */
   static async start(agent: Dependencies): Promise<ReservedPids> {
     const reservedPids = new ReservedPids(agent, recordAgentStart(agent));
@@ -96,8 +97,8 @@ export class ReservedPids {
   }
 
   // Moves the PID cursor of the guest namespace to the largest free range. Children forked by guests get
-  // their PIDs from the upper half of this node's PIDs. krg-init manages that cursor, and continues from the
-  // value written here.
+  // their PIDs from the upper half of this node's PIDs. krg-init, PID 1 of the guest namespace, manages that
+  // cursor, and continues from the value written here.
   private async setGuestCursor(): Promise<void> {
     const range = guestRange(this.agent.peers.self.id);
     const freeRange = largestFreeRange(range, this.reserved);

@@ -49,8 +49,8 @@ interface FileServerRecord {
   /** Paths that the server hides, in addition to /proc, /sys, /dev and /run. */
   readonly hidden: readonly string[];
   /**
-   * A digest of the mount table at the server's start. The server never sees later mounts, and keeps these
-   * mounts busy.
+   * A digest of the mount table at the server's start. The server never sees later mounts, and keeps the file
+   * systems in that table busy.
    */
   readonly mounts: string;
   /**
@@ -249,8 +249,7 @@ export class FileServers {
    * sandbox and migrates separately. Returns the connection details for the target.
    *
    * @param nodeNetwork whether the child uses the target's own network; treated as true if the existing
-   *   sandbox
-   *   uses its node's network
+   *   sandbox uses its node's network
    */
   async shareWithNode(
     sandboxId: string,

@@ -28,8 +28,8 @@ import type { StepTimer } from '../../platform/daemon/step-timer';
 import { patchWaitsInImages, type ThreadWait } from './thread-waits';
 
 const DUMP_TIMEOUT_MS = 120_000; // A dump that takes longer is considered stuck, and the tree is thawed.
-// The signal numbers are passed to the deputy (the relay that replaces the original process) through the
-// original's memory, where space is limited.
+// Per process. The numbers of the pending signals are passed to the deputy (the relay that replaces the
+// original process) through the original's memory, where space is limited.
 const MAX_PENDING_SIGNALS = 1000;
 
 /** The facts about a frozen tree that the dump needs in addition to the tree's record. */
@@ -124,7 +124,7 @@ export async function runDump(
 
 // Sends the dump request, and resolves with CRIU's exit status once the images are in the tree's directory.
 // A worker with a `sandbox` writes to a directory of its own, from which the images are collected. If
-// `sandbox.user` is set, CRIU runs with that user's credentials, and needs ownership of the freezer because
+// `sandbox.user` is set, CRIU runs with that user's credentials, and must own the freezer cgroup, because
 // CRIU insists on being able to freeze the tree.
 async function requestDump(
   frozen: FrozenTrees,

@@ -49,7 +49,7 @@ const O_ACCMODE = 3; // missing from Node's `constants`
 /** A lock that a tree must release before the tree can migrate. */
 interface BlockingLock {
   readonly pid: number;
-  /** Undefined if the kernel's lock table was the source, because the table has no paths. */
+  /** The locked file. Undefined if the lock was found in /proc/locks, which lists no paths. */
   readonly path?: string;
   /** The tree can also migrate with this lock held, but releasing the lock first is cheaper. */
   readonly canStayAtHome?: boolean;
@@ -91,7 +91,10 @@ export async function createBlockingLockFinder(
   };
 }
 
-/** Reads /proc/locks a few milliseconds ahead, so that `createBlockingLockFinder` waits less. */
+/**
+ * Starts the slow first read of /proc/locks (10 ms or more) early, so that `createBlockingLockFinder` waits
+ * less for its own read.
+ */
 export function warmUpLockTable(agent: Dependencies, root: NodeProcess): void {
   if (!hasHomeFiles(agent, root)) void warmUpProcLocks();
 }

@@ -88,8 +88,8 @@ function isAtOrigin(agent: Dependencies, root: NodeProcess): boolean {
 }
 
 /**
- * Writes the tree's recovery record, which lets the next agent thaw the tree after a crash. Does not freeze
- * anything yet.
+ * Writes the tree's recovery record, which lets a restarted agent thaw the tree after a crash. Does not
+ * freeze anything yet.
  *
  * @param directory the image directory, if not the agent's default
  */
@@ -182,8 +182,8 @@ async function gatherInFreezeCgroup(
   throw new Error('the process tree forks faster than it can be frozen');
 }
 
-// Records an origin cgroup for each process that was forked after the gathering. Such a process belongs in
-// the original cgroup of its parent.
+// Records the origin (the cgroup to return to after the thaw) of each process that was forked after the
+// gathering. Such a process belongs in the original cgroup of its parent.
 function inheritOrigins(table: ProcessTable, frozen: FrozenTrees, tree: FrozenTree, root: NodeProcess): void {
   const origins = { ...tree.record.origins };
   for (const { outerPid, parentOuterPid } of table.treeOf(root)) {

@@ -39,7 +39,10 @@ export interface FrozenProcess {
    * helper krg-locks keeps these locks.
    */
   readonly ownLocked?: readonly number[];
-  /** Resources of the tree that the deputy must give up or represent. */
+  /**
+   * What the deputy must do for the tree's own resources: give up a terminal (TTY), leave an IPC namespace
+   * (IPC), or forward the signals of a process group (GROUP).
+   */
   readonly privateResources: readonly PrivateResource[];
   /** Whether the images omit part of the process's memory, which krg-pages transfers separately. */
   readonly isLazy: boolean;
@@ -236,7 +239,7 @@ export class FrozenTrees {
     return this.cgroups.path(freezeCgroupName({ ...record, isRelocated: false }));
   }
 
-  /** Returns the tree's unique image path under the agent's run directory. */
+  /** Returns the tree's default image directory, under the agent's run directory. */
   imageDirectory({ record: { pid, generation } }: Pick<FrozenTree, 'record'>): string {
     return join(this.paths.run, 'images', `${pid}.${generation}.out`);
   }

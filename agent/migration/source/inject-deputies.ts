@@ -99,8 +99,8 @@ export function injectArguments(
 
 /**
  * Turns every process of the tree into a deputy, children before parents. With `needsMemoryHolder`, each
- * process whose pages are still needed for post-copy leaves a memory holder behind, which is added to the
- * tree's record.
+ * process whose pages are still needed for post-copy leaves behind a memory holder, a process that keeps the
+ * original's memory alive. The holder is added to the tree's record.
  *
  * @returns undefined on success, or the last failure. Processes that failed stay frozen and never run the
  *   original program again.
@@ -199,7 +199,7 @@ function argumentsFor(
     locks: (process.ownLocked ?? []).length > 0 ? agent.homeLocks.addressFor(record.pid) : '',
   };
   const holderProcs = needsMemoryHolder ? join(freezeCgroup, 'cgroup.procs') : undefined;
-  // Continue the deputies of stopped descendants. Whether a descendant is stopped concerns only its parent,
+  // --wake continues the deputy of a stopped descendant. A descendant's stop concerns only its parent,
   // which has migrated too. Only the root's deputy must mirror a stop.
   const wake = process.pid === record.pid ? [] : ['--wake'];
   return [...wake, ...injectArguments(process, { procs, finalProcs }, deputy, record.channels, holderProcs)];
@@ -210,8 +210,8 @@ function toInjectFailure(error: unknown): InjectFailure {
   return { message, waitsForMemory: (error as { code?: unknown }).code === EXIT_NO_MEMORY_HOLDER };
 }
 
-// Returns the directory of krg's programs as the tree sees it. In a sandbox, all other paths lead to the
-// files of the sandbox's home node.
+// Returns the directory of krg's programs as the tree sees it. A tree that a guest forked on this node lives
+// in the guest's sandbox, where `nativeDirectory` would lead to the files of the guest's home node.
 function programDirectoryFor(
   { guests, nativeDirectory }: InjectorContext,
   { parentCgroup }: FrozenRecord,

@@ -44,7 +44,7 @@ export async function lockLmdbExclusively(
       .map((fd) => ({ pid, outerPid, fd })),
   );
   if (holders.length === 0) return [];
-  // Record first, so that the next agent can release the locks after a crash.
+  // Record first, so that a restarted agent can release the locks after a crash.
   frozen.update(tree, { lmdbLocks: holders.map(formatHolderArg) });
   for (const group of groupByDatabase(holders))
     await agent.files.run(['lock-exclusive', ...group.map(formatHolderArg)]).catch((error: unknown) => {

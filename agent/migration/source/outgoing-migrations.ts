@@ -211,8 +211,8 @@ export class OutgoingMigrations {
       if (tree !== undefined) this.sourceOutcome.rollBack(tree);
       return { ok: false, error: failure(`freezing or dumping ${ref.pid} failed`, error) };
     } finally {
-      // Finish the socket handover before replying. Sockets that are handed over after the home node has
-      // decided on their owner would stay in transit forever.
+      // Finish passing the tree's sockets to the network proxy before replying. Sockets that arrive after the
+      // home node has committed or aborted the migration would stay in transit forever.
       await tree?.socketHandover?.catch(() => undefined);
       stopPrecopy(tree);
     }
@@ -363,8 +363,8 @@ export class OutgoingMigrations {
     user: UserCredentials__Output | null,
   ): CriuWorker {
     const isGuest = root.kind === 'guest';
-    // An original tree inside a sandbox needs a special worker, because the tree is frozen in a separate
-    // cgroup.
+    // A tree that a guest forked in a sandbox (`isOriginal`: never migrated) is frozen in its own
+    // cgroup, not in the guest's cgroup. Such a tree needs a new worker that is given that cgroup.
     const sandbox = record.isOriginal ? sandboxOf(this.agent, root) : undefined;
     if (user === null && sandbox === undefined) return this.warmWorkers.take(record.pid, isGuest);
     return this.warmWorkers.takeUnprivileged(record.pid, isGuest, { user, ...sandbox, freezer });

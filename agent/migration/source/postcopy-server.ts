@@ -44,6 +44,7 @@ export interface RetainedMemoryRecord {
   readonly generation: number;
   /** The name of the frozen cgroup that contains the memory holders. */
   readonly cgroup: string;
+  /** True if the memory comes from the original processes on the home node, and false for a guest. */
   readonly isOriginal: boolean;
   /**
    * The ID of the migration that brought the tree to this node, needed to find the tree's shim. 0 if the tree

@@ -57,7 +57,7 @@ const ROUND_TIMEOUT_MS = 120_000;
 const MAX_ATTEMPTS = 25;
 const MIN_PRESCAN_BYTES = 32 << 20;
 const RETRY_DELAY_MS = 2; // multiplied by the attempt number
-const POLL_INTERVAL_MS = 20; // fallback in case inotify does not report the file that CRIU opens
+const POLL_INTERVAL_MS = 20; // fallback for inotify while waiting for CRIU to detach
 
 /** The tree whose memory is being pre-copied. */
 export interface PrecopyContext {
@@ -281,8 +281,8 @@ function startWorker(
   });
 }
 
-// Calls `callback` once, as soon as CRIU has detached from the processes. The returned function cancels the
-// callback.
+// Calls `callback` once, as soon as CRIU has detached from the processes. CRIU creates a pagemap image in
+// `directory` right after detaching. The returned function cancels the callback.
 function onCriuDetached(directory: string, callback: () => void): () => void {
   const stop = (): void => {
     watcher.close();

@@ -9,7 +9,8 @@ import type { ProcMap } from '../../platform/linux/proc/proc';
 // Kernel process flag: the process has not called execve since it was created by fork or by CRIU.
 const PF_FORKNOEXEC = 0x40;
 const PAGE_BYTES = 4096;
-// The length takes 18 bits and the start page 35 bits, which fills the 53 bits of a safe integer.
+// A mapping is encoded as one number: 18 bits for the length in pages and 35 bits for the start page, which
+// fills the 53 bits of a safe integer.
 const MAX_PAGES = 2 ** 18;
 
 /**

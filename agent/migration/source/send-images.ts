@@ -20,8 +20,8 @@ type Dependencies = Pick<
 >;
 
 const IMAGES_TIMEOUT_MS = 300_000;
-// In copy mode, the least memory that krg-pages sends separately from the images. Below this size, sending
-// the memory in the images is faster than making CRIU skip the ranges.
+// In copy (stop-and-copy) mode, the least memory that krg-pages sends separately from the images. Below this
+// size, sending the memory in the images is faster than making CRIU skip the ranges.
 const MIN_LAZY_BYTES = 4 << 20;
 
 /**

@@ -204,7 +204,8 @@ export class SourceOutcome {
   }
 }
 
-// A frozen guest needs no separate memory holders: its own processes keep the memory.
+// Returns the memory holders: the processes from which post-copy reads the memory that the target lacks. A
+// frozen guest needs no separate holders, because its own processes keep the memory.
 function guestMemoryHolders({ record: { processes } }: FrozenTree): MemoryHolder[] {
   return processes
     .filter(({ isLazy }) => isLazy)

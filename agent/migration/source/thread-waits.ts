@@ -68,8 +68,8 @@ export function pickThreadToInterrupt(
   const call = readThreadSyscall(outerPid, tid, 1);
   if (call === undefined) return { tid, asleepMs: 0 };
   const earlier = sleepTimes.interruptedCall(tid, call);
-  // `sleepTimes.asleepMs` expects the one extra run that a freeze causes. This thread is not frozen, so add
-  // one.
+  // `sleepTimes.asleepMs` expects a frozen thread, and a freeze schedules a thread once more. This thread is
+  // not frozen, so add one to `runs`, the number of times that the thread has been scheduled.
   const runs = (readThreadTimes(outerPid, tid)?.runs ?? 0) + 1;
   const startMs = earlier?.startMs ?? nowMs - sleepTimes.asleepMs(tid, runs, nowMs);
   sleepTimes.recordInterrupted(tid, { call: earlier?.call ?? call, startMs });

@@ -13,7 +13,8 @@ const MIN_TRACKED_BYTES = 8 << 20; // Per process. Dumping less memory is faster
 /**
  * Starts krg-precopy for all processes of a tree.
  *
- * @param tracksWrites false if the helper should only prepare for the freeze, without tracking writes
+ * @param tracksWrites false if the helper should only read the memory mappings (smaps) before the freeze,
+ *   without tracking writes
  * @throws {PrecopyHelperError} if the helper cannot attach to the processes
  */
 export function trackMemory(

@@ -293,7 +293,8 @@ export class TreeInspector {
         effectiveSetsFor(this.capabilityName(job.pid, process), process.pid)?.effective ?? 0,
         'SURVIVE',
       );
-    // A child that was forked on this node is not a job of its own, so its SURVIVE capability does not count.
+    // The guest's tree is a job only if a process that arrived with the guest has SURVIVE. A child that was
+    // forked on this node is not a job of its own, so the child's SURVIVE capability does not count.
     return this.agent.table
       .treeOf(job)
       .some((process) => !isNestedRoot(this.agent, process) && survives(process))

@@ -1,6 +1,6 @@
 // The target node's checks of whether an incoming process tree can run here: PIDs, CRIU version, CPU
-// features, users, memory, disk space and files. Most checks run during Prepare, before the source freezes
-// the tree.
+// features, users, memory, disk space and files. Most checks run during the Prepare RPC, before the source
+// freezes the tree.
 import {
   ok,
   type FileIdentity__Output,

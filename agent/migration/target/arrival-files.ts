@@ -65,8 +65,8 @@ async function openFileSandbox(
   offered: HomeFiles__Output,
   shared: readonly string[],
 ): Promise<Result<ArrivalFiles>> {
-  // The sandbox gets CRIU's cached probe results at creation, and CRIU cannot probe the kernel from inside a
-  // sandbox.
+  // Wait until CRIU has probed the kernel's features. A sandbox gets the cached results when it is created,
+  // and CRIU cannot probe from inside a sandbox.
   await agent.criuFeatures.probed;
   const sandbox = await openSandboxWith(agent, tree, offered, async (address) => {
     const opened = await agent.sandboxes.open(address, offered, tree.user, shared);

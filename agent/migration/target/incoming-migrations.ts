@@ -245,7 +245,7 @@ export class IncomingMigrations {
       ? undefined
       : startShimEarly(this.agent, plan);
     const expected = this.add({ ...tree, pages, phase: { name: 'expected', plan, rootOpened, earlyShim } });
-    // If the tree has its own ptys, wait for the shim. The pty numbers must be reserved here before the tree
+    // If the tree has its own ptys, wait for the shim, which must reserve the pty numbers before the tree
     // is frozen.
     const planned = (description.terminals?.internal.length ?? 0) > 0 ? await earlyShim : undefined;
     if (planned === undefined || planned.ok)

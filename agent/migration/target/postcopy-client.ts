@@ -49,7 +49,7 @@ export class PostcopyClient {
   }
 
   /**
-   * Takes over a guest that the previous agent resumed. If krg-pages is gone, no memory remains to be
+   * Tracks a guest resumed before the agent restarted. If krg-pages is gone, no memory remains to be
    * fetched: the helper runs until the agent ends it, and if the helper dies earlier, the guest is killed
    * too.
    */

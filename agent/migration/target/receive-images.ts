@@ -64,7 +64,9 @@ export async function listenForData(
 }
 
 /**
- * Waits until all images have arrived, and returns the tree's description and memory plan from the manifest.
+ * Waits until all images have arrived, and returns the tree's description and memory plan (the migration
+ * mode, and the memory ranges that the images omit). Both come from the manifest, the files that krg adds to
+ * the images.
  */
 export async function waitForImages({ pages, directory }: IncomingTree): Promise<ArrivedImages> {
   if (pages === undefined) throw new Error('the image transfer was not prepared');

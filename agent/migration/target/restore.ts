@@ -142,7 +142,7 @@ export async function checkStillPaused(node: string, tree: IncomingTree): Promis
     .catch(() => undefined);
   phase.shim.send(FRAME.paused);
   const isPaused = (await answer)?.type === FRAME.paused && tree.phase === phase;
-  // The home node may commit on this vote, so restart the timeout for an unreachable home node.
+  // The home node may commit on this answer, so restart the timeout for an unreachable home node.
   if (isPaused) tree.silentSinceMs = undefined;
   return isPaused ? undefined : notPausedRefusal(node, tree.pid);
 }

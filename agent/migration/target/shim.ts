@@ -191,7 +191,7 @@ export function startLaunch(shim: NativeLink, pid: number, program: Buffer): voi
 /**
  * Builds the payload of the START frame: the PIDs to restore, and the restore request for CRIU.
  *
- * @param isLazy whether the images omit some memory
+ * @param isLazy true for post-copy, where the images omit some memory
  */
 export function startPayload(
   { pid, description, directory, sandbox, isFromUntrusted = false, handedFiles = [] }: ShimPlan,

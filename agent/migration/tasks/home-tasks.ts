@@ -230,7 +230,7 @@ export class HomeTasks {
 
   /**
    * Converts a PID in the agent's namespace to the cluster-wide PID. A PID outside this node's range gets an
-   * alias.
+   * alias, a cluster-wide number above all real PIDs (see proto/pid.ts).
    */
   clusterPid(outerPid: number): number {
     const { id } = this.hostContext.peers.self;

@@ -12,7 +12,7 @@ import type { MessageHandler, TaskMessage } from './task-messages';
 import type { TaskOutput } from './task-output';
 import type { TaskState } from './task-state';
 
-const READY_TIMEOUT_MS = 15_000; // covers starting a process and possibly sending the bundle
+const READY_TIMEOUT_MS = 15_000; // covers starting a process and possibly sending the task's code
 const PRECOPY_TIMEOUT_MS = 120_000; // covers the largest state on a slow network
 const START_TIMEOUT_MS = 15_000;
 

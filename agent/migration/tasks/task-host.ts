@@ -102,7 +102,7 @@ export class TaskHost extends EventEmitter<TaskHostEvents> {
     task.close();
     if (start === undefined) return;
     if (runningInfo === undefined) this.admission.recordArrival(start.pid, false);
-    // the task may already have migrated back
+    // If the task has already migrated back, a newer run with the same PID exists, so emit nothing.
     else if (!this.isRunning(start.pid)) this.emit('ended', start.pid);
   }
 

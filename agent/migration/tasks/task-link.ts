@@ -18,6 +18,7 @@ import { ChunkReader, sendInChunks, type MessageHandler } from './task-messages'
  * ask whether an old copy is still running.
  */
 export interface TaskLink {
+  /** Returns false if the caller should pause its output (backpressure). */
   send: MessageHandler;
   /** The size of the partially received message. */
   readonly bufferedBytes: number;

@@ -7,7 +7,9 @@ import { truncateArguments } from '../../platform/native/proc-memory-reader';
 import type { RunningTask } from './hosted-task';
 import type { Usage } from '../../../scheduler/load/samples';
 
-const OVERDUE_THRESHOLD_MS = 2000; // A task whose checkpoint is this overdue would only stall a migration.
+// A task migrates only at a checkpoint, where the task hands over its state. A task that is this late with a
+// requested checkpoint would only stall a migration.
+const OVERDUE_THRESHOLD_MS = 2000;
 
 interface SampleTimes {
   /** The estimated cost of migrating the task. */

@@ -95,8 +95,8 @@ export class StateWait {
 }
 
 /**
- * Forwards a task's checkpoints to a krgrun that saves them to disk. If krgrun is slow, only one checkpoint
- * is in flight. Checkpoints are skipped until krgrun has caught up.
+ * Forwards a task's checkpoints to the krgrun that started the task, if that krgrun saves them to disk. If
+ * krgrun is slow, only one checkpoint is in flight. Checkpoints are skipped until krgrun has caught up.
  */
 export class StateForwarder {
   private isBusy = false;

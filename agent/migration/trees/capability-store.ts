@@ -32,7 +32,10 @@ const SET_NAMES: ReadonlyMap<string, SetName> = new Map([
   ['inheritable_permitted', 'inheritablePermitted'],
 ]);
 
-/** The fields of a record other than the capability sets and their owner. */
+/**
+ * The fields of a record other than the capability sets and the PID for which the sets were assigned.
+ * `locked` forbids migration, and `filtered` means that the process has krgrun's seccomp filter.
+ */
 type RecordFlags = Pick<CapabilityRecord, 'locked' | 'filtered' | 'nodes'>;
 
 const DEFAULT_FLAGS: RecordFlags = { locked: false, filtered: false, nodes: ANYWHERE };

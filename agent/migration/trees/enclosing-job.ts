@@ -7,7 +7,8 @@ import type { CapabilityStore } from './capability-store';
 
 /**
  * Returns the nearest ancestor whose effective capabilities include SURVIVE, or undefined if there is none.
- * The search stops at the first ancestor whose `kind` differs from that of `process`.
+ * The search stops at the first ancestor whose `kind` (such as local or guest) differs from that of
+ * `process`.
  */
 export function findEnclosingJob(
   table: Pick<ProcessTable, 'byOuterPid'>,

@@ -8,7 +8,8 @@ import type { ProcStat } from '../../platform/linux/proc/proc';
 import { isHidden, type NodeProcess } from '../../platform/linux/process-table';
 
 /**
- * Returns the cluster-wide PID of a process on this node. A PID outside the cluster's ranges gets an alias.
+ * Returns the cluster-wide PID of a process on this node. A PID outside the ranges assigned to the nodes is
+ * replaced by an alias, a number above all real PIDs (proto/pid.ts).
  */
 export function clusterVisiblePid(
   agent: Pick<AgentContext, 'peers'>,

@@ -252,7 +252,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
       this.isReplayBufferFull = true;
       this.emit('full');
     }
-    // Dropping a frame is safe, because the deputy retransmits after the next HELLO.
+    // Dropping a frame is safe. After each reconnection, the deputy and the shim exchange their positions in
+    // HELLO frames, and the deputy retransmits what is missing.
     if (!isEndToEnd(frame) || this.relay === undefined || !this.joined) return;
     if (!isAllowedFromDeputy(frame, pid, (channel) => this.holderOf(channel) === pid))
       return void this.emit('foreign', pid);
@@ -287,8 +288,8 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     if (payload.length >= 8) this.continuedStops.set(payload.readUInt32LE(0), payload.readUInt32LE(4));
   }
 
-  // An already stopped deputy must not receive FRAME.stopped, or the deputy would stop again after being
-  // continued.
+  // FRAME.stopped reports that the guest has stopped, and makes the deputy stop too. An already stopped
+  // deputy must not receive that frame, or the deputy would stop again after being continued.
   private isDeputyStopped({ payload }: ReceivedFrame): boolean {
     const pid = payload.readUInt32LE(0);
     this.continuedStops.delete(pid);

@@ -21,7 +21,7 @@ import { RecordStore, type HomeRecord, type CheckpointRecord } from '../../platf
 
 const END_TIMEOUT_MS = 5000;
 const DISCARD_TIMEOUT_MS = 5000;
-// time between the first and the last exit in a cgroup, on a busy machine
+// How long to wait for a deputy's cgroup to empty. On a busy machine, killed processes exit this far apart.
 const CGROUP_EMPTY_TIMEOUT_MS = 3000;
 const POLL_INTERVAL_MS = 100;
 
@@ -80,8 +80,8 @@ export class RemoteTrees {
   }
 
   /**
-   * Reconnects to the deputies of an earlier agent and to their guests. Also repeats the messages after a
-   * commit that the earlier agent may not have sent.
+   * Reconnects to the deputies of an earlier agent and to their guests. Also repeats the calls that follow
+   * a commit, such as Discard, which the earlier agent may not have sent.
    */
   async adopt(): Promise<void> {
     await Promise.all(

@@ -30,7 +30,7 @@ export function outerPidOf(
   agent.table.refreshChanged();
   if (aliasedPid === undefined) return agent.table.byPid(pid)?.outerPid;
   const process = agent.table.byOuterPid(aliasedPid);
-  // a process with a cluster PID has no alias
+  // A process whose PID already identifies its home node has no alias.
   return process === undefined || hasHome(process) ? undefined : aliasedPid;
 }
 

@@ -89,8 +89,8 @@ export function whyRootCannotUseHomefs(outerPids: readonly number[], user: FileU
 export function namespaceReferenceOf(agent: Dependencies, process: NodeProcess): number | 'self' {
   if (process.kind !== 'guest') return 'self';
   const sandbox = sandboxOf(agent, process)?.sandboxPid;
-  // Accept any kind but a local process, because a holder that an earlier krg version started is not
-  // recognized as one of this version's helpers.
+  // The holder is the process that keeps the sandbox alive. Accept any kind but a local process, because a
+  // holder that an earlier krg version started is not recognized as one of this version's helpers.
   const holder = agent.table.all().find(({ pid, kind }) => pid === sandbox && kind !== 'local');
   return holder?.outerPid ?? agent.guestNamespace.initPid;
 }

@@ -36,7 +36,7 @@ const DEFAULTS_TABLE = {
     nbmin: withReason(1, 'number of nodes that must have been seen before automatic migration starts'),
     // In a simulation of 100 nodes, an interval of 1 s gave a mean slowdown (elapsed time divided by the time
     // on an idle CPU) one seventh higher than an interval of 200 ms. An interval of 100 ms gave a slowdown
-    // one tenth lower, but its CPU cost to the agent was not measured. See docs/design/scheduler.md.
+    // one tenth lower than 200 ms did, but its CPU cost to the agent was not measured.
     interval_ms: withReason(
       250,
       'how often the scheduler samples processes while any process waits for a CPU; otherwise once a second',

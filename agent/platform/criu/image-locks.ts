@@ -53,8 +53,8 @@ export function withFileLocks(
   const retained = entriesOf(image).filter(({ message }) =>
     shouldKeep(numberIn(message, LOCK.pid) ?? 0, numberIn(message, LOCK.fd) ?? 0),
   );
-  // Among the added locks, whole-file (FLOCK) locks come first, because the range locks of an open file are
-  // tied to its whole-file lock.
+  // Among the added locks, whole-file (FLOCK) locks come first. If an open file holds both a FLOCK lock and
+  // range locks, krg-homefs hands the open file over only to the FLOCK request (incoming-locks.c).
   const order = [...added].sort(
     (one, other) => Number(other.kind === 'FLOCK') - Number(one.kind === 'FLOCK'),
   );

@@ -97,7 +97,7 @@ export function withoutServices(image: Buffer, inodes: ReadonlySet<number>): Buf
 
 /**
  * Returns the file flags and socket options of each Unix socket, indexed by CRIU's key `unix[INODE]`. Each
- * value has the form `FLAGS,OPTION:HEX,...`, which follows a channel in the START frame to the shim
+ * value has the form `FLAGS,OPTION:HEX,...`, and is appended to a channel in the shim's START frame
  * (docs/reference/native-protocol.md).
  */
 export function socketSettings(directory: string): Map<string, string> {

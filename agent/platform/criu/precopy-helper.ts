@@ -8,8 +8,8 @@ import { startProgram, type Program } from '../linux/child-process';
 const REPLY_TIMEOUT_MS = 600_000; // generous: the disk may be slow, and the processes keep running
 
 /**
- * A process whose memory is pre-copied. krg-precopy briefly borrows `thread` to set up write tracking.
- * `thread` is undefined if tracking is not worthwhile.
+ * A process whose memory is pre-copied. krg-precopy briefly stops `thread` with ptrace and makes the thread
+ * run the system calls that set up write tracking. `thread` is undefined if tracking is not worthwhile.
  */
 export interface PrecopyProcess {
   /** The PID in CRIU's images. `outerPid` is the PID in the agent's namespace. */
@@ -95,8 +95,8 @@ export class PrecopyHelper {
 
   /**
    * Call once the processes are frozen. Hides the copied pages that are still unchanged from CRIU's dump. If
-   * `wipes` is true, MADV_WIPEONFORK memory is hidden too and is restored as zeros, because only one copy of
-   * a program may have its contents.
+   * `wipes` is true, MADV_WIPEONFORK memory is hidden too and is restored as zeros, because a program expects
+   * that no copy of the process ever sees the contents of such memory.
    *
    * @returns the number of pre-copied bytes that CRIU need not dump
    */

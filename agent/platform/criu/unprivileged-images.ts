@@ -161,7 +161,7 @@ export function withGroups(image: Buffer, groups: readonly number[]): Buffer {
 
 /**
  * Returns one entry "sched=TID:NICE:POLICY:PRIORITY:OOM" for each thread whose scheduling attributes an
- * unprivileged CRIU cannot set. The entries go into the START frame, and root applies the attributes
+ * unprivileged CRIU cannot set. The entries go into the shim's START frame, and root applies the attributes
  * (native/lib/user-credentials.h).
  */
 export function schedulingAttributeLines(directory: string): string[] {

@@ -139,7 +139,7 @@ export class Cgroups {
     if (entered !== undefined) return void this.externalRecordPaths.add(join(entered, name));
     const path = this.make(`${guest ?? 'cap'}/${name}`);
     const previousPath = this.pathOf(pid);
-    // The guest's parent process may have frozen the previous cgroup (native/shim/lease.c).
+    // The shim may have frozen the previous cgroup when the guest's lease expired (native/shim/lease.c).
     if (guest !== undefined && previousPath !== undefined) Cgroups.copyFreezeState(path, previousPath);
     Cgroups.add(path, pid);
   }

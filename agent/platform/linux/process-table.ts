@@ -52,7 +52,7 @@ const KRG_PROGRAM_PATTERN = /\/(krg-(?!command|proc-view)[a-z-]+)( \(deleted\))?
  */
 export const SANDBOX_PROGRAM_DIRECTORY = '/run/krg-programs';
 
-// These helpers represent a user's program, which is their child, so they count as the user's processes.
+// Each of these helpers stands in for its child, a user's program, and so counts as a process of the user.
 const USER_OWNED_HELPERS: ReadonlySet<string> = new Set(['krg-restart', 'krg-parent']);
 
 const CRIU = /\/criu( \(deleted\))?$/;

@@ -30,7 +30,7 @@ export function terminalName(ttyNr: number): string {
 
 /**
  * Whether a terminal is in noncanonical mode, in which a reader such as an editor gets each key immediately.
- * `settings` is the result of `UserFiles.terminal`.
+ * `settings` is the result of `UserFiles.terminal`, whose last field is the struct termios in hex.
  */
 export function isNonCanonical(settings: string): boolean {
   const digits = settings.slice(settings.lastIndexOf(':') + 1);

@@ -1,8 +1,8 @@
 // The agent's client for krg-exec-watch, the helper that intercepts each execve so that the agent can start
 // the program on another node instead (docs/design/remote-exec.md). The two exchange text lines.
 //
-// The helper exits with the agent, on request, or when its watchdog fires. Every intercepted execve then
-// continues locally.
+// The helper exits with the agent, on request, or when a watchdog process finds the helper hung. Every
+// intercepted execve then continues locally.
 import { EventEmitter } from 'node:events';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -13,7 +13,7 @@ const READY_TIMEOUT_MS = 2_000;
 interface ExecMonitorEvents {
   /**
    * Process `pid` is about to execute the program `name`, and waits for a placement. Pass `id` to `answer`.
-   * `workMs` is the CPU time so far of an instance of the program that is still running.
+   * `workMs` is the highest CPU time so far among a sample of the running local programs with that name.
    */
   query: [id: number, pid: number, name: string, workMs: number];
   /** A program exited after `workMs` of CPU time, including the children that it waited for. */

@@ -1,8 +1,8 @@
 // Builds the credentials and limits for remote exec, in which the launcher krgrun asks the agent to start a
 // program on another node (docs/design/remote-exec.md). krgrun sends a launch specification of `key=value`
-// strings, which is later forwarded in PROGRAM frames. krgrun runs as the user and is not trusted. The agent
-// keeps only the keys that give the caller no new privilege, and takes the credentials and the remaining
-// settings from /proc. Does no I/O.
+// strings, which is later forwarded to the target's shim. krgrun runs as the user and is not trusted. The
+// agent keeps only the keys that give the caller no new privilege, and takes the credentials and the
+// remaining settings from /proc. Does no I/O.
 import { ok, refuse, refusal, refused, type Refusal, type Result } from '../../../proto/errors';
 import type { Caller } from './peer-credentials';
 import { bytesOf } from '../../../proto/byte-text';

@@ -118,7 +118,7 @@ export class Balancer {
     peers.on('changed', syncMembers);
     gossip.failureDetector.on('degraded', (degraded) => void this.step({ kind: 'degraded', degraded }));
     this.workload.onExit((pid) => void this.step({ kind: 'ended', pid }));
-    // Rootless agents in a cluster of root agents are left out, because they are not automatic targets.
+    // Rootless agents in a cluster of root agents are left out, because the scheduler never picks them.
     gossip.on('peers', (nodeIds) =>
       this.step({ kind: 'peers', nodeIds: nodeIds.filter((id) => this.isRootNode(id)) }),
     );

@@ -79,8 +79,8 @@ export class MigratableProcesses {
     capabilities.on('changed', (process) => this.permissionCache.delete(process));
   }
 
-  // A tree that executes new programs must avoid nodes with CPU features that the home node lacks. Programs
-  // started on such a node could not migrate home.
+  // A tree that executes new programs must avoid nodes with CPU features that the home node lacks. A program
+  // started on such a node could choose to use those features, and then could not migrate home.
   private denyIncompatibleCpus(nodes: NodeSets, root: NodeProcess, tree: readonly NodeProcess[]): NodeSets {
     if (!spawnsPrograms([root, ...tree.filter((treeProcess) => treeProcess !== root)])) return nodes;
     const { nodes: all, self } = this.agent.peers;

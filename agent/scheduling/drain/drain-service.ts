@@ -10,7 +10,7 @@ import { refusalIn, callRefusal, toRefusalMessage } from '../../cluster/rpc/peer
 import { failure, formatRefusal, refusal } from '../../../proto/errors';
 
 const UNTRUSTED_DRAIN_TIMEOUT_MS = 600_000; // the longest that a migration may take
-// Short, because an untrusted node has no remote processes to bring home.
+// The timeout with `allGoHome`. Short, because an untrusted node has no remote processes to bring home.
 const UNTRUSTED_GATHER_TIMEOUT_MS = 60_000;
 
 type DrainStream = ServerDuplexStream<DrainRequest__Output, DrainEvent>;

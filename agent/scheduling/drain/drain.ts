@@ -39,7 +39,7 @@ type Dependencies = Pick<
 // Each round rescans the node for children of trees that could not leave, and for processes that started or
 // arrived since the last round.
 const MAX_ROUNDS = 20;
-const POLL_INTERVAL_MS = 250; // for awaiting accepted arrivals and post-copy
+const POLL_INTERVAL_MS = 250; // for awaiting the end of incoming migrations and of post-copy
 
 type ReportEvent = (event: DrainEvent) => void;
 

@@ -193,7 +193,7 @@ export class ExecPlacement {
 
 /**
  * Returns whether a cgroup's name, which encodes capabilities, makes `DISTANT_FORK` effective for the
- * cgroup's owner process or its descendants. Always false for a locked record (`krgrun --lock`).
+ * cgroup's owner process or its descendants. Always false if the name records a lock (`krgrun --lock`).
  */
 export function grantsDistantFork(cgroup: string): boolean {
   const record = decodeSets(cgroup);

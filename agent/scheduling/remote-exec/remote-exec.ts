@@ -44,8 +44,8 @@ const AWAIT_PAUSED_TIMEOUT_MS = 30_000; // files on a network file system may op
 // How long to wait for krgrun to execute the deputy, which closes the connection. A niced krgrun on a busy
 // node may take longer, and the agent then attaches to the deputy later.
 const DEPUTY_EXEC_TIMEOUT_MS = 2_000;
-// Within this time of `AwaitPaused`, the `StillPaused` check is skipped, because the call would take about as
-// long.
+// Before the commit, a `StillPaused` call checks that the target still has the paused process. The check is
+// skipped if the reply to `AwaitPaused` is at most this old, because the call would take about as long.
 const PAUSED_RECHECK_AFTER_MS = 5;
 
 /** A program that krgrun has asked to start on another node. */

@@ -16,12 +16,14 @@ export interface RunRequest extends NodeLocalResources {
   readonly pid: number;
   /** krgrun's descriptor number for the connection to the agent. */
   readonly connection: number;
+  /** Whether `--lock` was given, which forbids the program to migrate once it has started. */
   readonly locked: boolean;
   /**
    * Capabilities beyond those that krgrun always grants. `SURVIVE` requests periodic checkpoints and a
    * restart after a failure. `HOLD_OUTPUT` delays output until a checkpoint covers the output.
    */
   readonly capabilities: readonly CapabilityName[];
+  /** Whether krgrun has installed its seccomp filter, which blocks io_uring and Landlock. */
   readonly filtered: boolean;
   /** How to choose the node on which the program starts. */
   readonly placement: (typeof PLACEMENTS)[number];

@@ -160,8 +160,8 @@ export class RunServer {
     );
   }
 
-  // Returns whether the process's seccomp filter is krgrun's own. Trusts root's claim, and verifies other
-  // users' claims with the kernel.
+  // Returns whether the process's seccomp filter is the one that krgrun installs to block io_uring and
+  // Landlock. Trusts root's claim, and verifies other users' claims with the kernel.
   private async isFiltered(
     { filtered }: RunRequest,
     { outerPid }: NodeProcess,
@@ -209,9 +209,9 @@ export class RunServer {
     client.end('ok\n');
   }
 
-  // Forwards `SURVIVE` to the home node when krgrun runs inside a guest, because only a home node checkpoints
-  // jobs. On failure the command still runs, without checkpoints: a script must not fail merely because the
-  // script has migrated.
+  // Forwards the `SURVIVE` capability, which makes a tree a job, to the home node when krgrun runs inside a
+  // guest, because only a home node checkpoints jobs. On failure the command still runs, without checkpoints:
+  // a script must not fail merely because the script has migrated.
   private async registerJobAtHome(
     { pid, capabilities, caller }: CallerRunRequest,
     process: NodeProcess,

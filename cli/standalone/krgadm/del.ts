@@ -25,6 +25,7 @@ export async function removeNodes(options: DelOptions, terminal: Terminal): Prom
   const obstacle = validateSelection(options);
   if (obstacle !== undefined) return reportRefusal(obstacle, terminal);
   return withAgent(async (agent) => {
+    // Only root may list tokens, so `listTokens` checks the caller's permission before any node is drained.
     const [all, permission] = [await agent.nodes(), await agent.listTokens()];
     if (!all.ok) return reportRefusal(all.error, terminal);
     if (!permission.ok) return reportRefusal(permission.error, terminal);

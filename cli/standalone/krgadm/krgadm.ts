@@ -1,5 +1,6 @@
 // krgadm, the cluster administration command, with the subcommands and exit codes of Kerrighed 3. This is the
-// standalone version with all verbs; the agent can also run the verbs in cli/in-agent/krgadm itself.
+// version that runs in its own process and has all subcommands ("verbs"). The verbs in cli/in-agent/krgadm
+// can also run inside the agent.
 import type { Command } from 'commander';
 import type { Terminal } from '../../in-agent/command';
 import {

@@ -1,5 +1,7 @@
 // `krgadm node` and its openMosix name `mosctl`: set the scheduler switches of one node (stay, lstay, block,
-// quiet), expel or recall processes, and query the node's state.
+// quiet), expel or recall processes, and query the node's state. `stay` stops automatic migration off the
+// node, and `lstay` does so for local processes only. `block` rejects new guests. `quiet` stops the node's
+// load reports and work stealing.
 import { Argument, type Command } from 'commander';
 import type { NodeStatus__Output as NodeStatus } from '../../../proto';
 import { ok, refusal, type Result } from '../../../proto/errors';

@@ -79,14 +79,14 @@ export class Session implements Listener {
 
   onLogEntries(entries: readonly LogEntry[]): void {
     this.setState(withLogEntries(this.state, entries, performance.now()));
-    setTimeout(() => this.redraw(), MARKER_DURATION_MS).unref(); // redraw when the migration markers expire
+    setTimeout(() => this.redraw(), MARKER_DURATION_MS).unref(); // redraw to unmark the migrations' nodes
   }
 
   onProcesses(nodeId: number, processes: readonly Process[] | undefined): void {
     const isFirst = this.state.detail?.source === 'asked';
     this.setState(withProcesses(this.state, nodeId, processes));
-    // The first list determines which processes are on the screen. Poll again to fetch the reasons that
-    // prevent those processes from migrating.
+    // A node's first process list determines which processes are on the screen. Poll again to fetch the
+    // reasons that prevent those processes from migrating.
     if (isFirst && processes !== undefined) void this.watcher.pollProcesses();
   }
 

@@ -20,7 +20,10 @@ void log_append(uint32_t tree_pid, int file, const struct stat *before, size_t s
  */
 void forget_appends(uint32_t tree_pid, const struct stat *file);
 
-/* Pins the logged files again. Call at the start of each worker process. */
+/*
+ * Pins the logged files again (pin_node() in inodes.h), which keeps each file open. Call at the start of
+ * each worker process.
+ */
 void recover_append_log(void);
 
 /* Truncates the files of the trees that are being rolled back, unless another writer has appended since. */

@@ -120,8 +120,8 @@ bool is_same_time(const struct timespec *left, const struct timespec *right) {
 
 /*
  * Records that `tree_pid` changes a file that another tree changed last. Rolling back the other tree would
- * destroy this change. Only the latest record needs the flag, because earlier trees were flagged when their
- * successors wrote.
+ * destroy this change. Only the latest record needs `foreign_change_ms`, because the record of each earlier
+ * tree got that time when the next tree wrote.
  */
 static void log_foreign_change_locked(uint32_t tree_pid, const struct stat *file) {
     struct change *latest = find_change(ANY_TREE, file, WHOLE_FILE);
@@ -339,8 +339,8 @@ static bool has_foreign_journal(uint32_t tree_pid, int directory, const char *na
 
 /*
  * Whether the file still has the name known to this server, and has no foreign SQLite journal. A file that
- * the sandbox itself removed also passes. A file that another process moved may have been changed in an
- * unwatched directory.
+ * the sandbox itself removed also passes. A file that another process moved does not pass, because the file
+ * may have been changed in a directory that fanotify does not watch.
  */
 static bool is_in_place(const struct change *change, const struct stat *file) {
     struct stat found;

@@ -7,7 +7,8 @@
  * SQLite's locking is defined in its os_unix.c. Every process with an open database holds a read lock on the
  * DMS (dead-man switch) byte of NAME-shm, and a process that opens the database briefly locks the PENDING
  * byte of the database file. This server write-locks both bytes for the whole sandbox. The sandbox's
- * processes do share memory, and lock against each other in a shadow range (SHADOW_OFFSET).
+ * processes do share memory, and lock against each other in a shadow range: the requested bytes, shifted by
+ * SHADOW_OFFSET. In this file, `node` is the FUSE node ID of a file, not a machine.
  */
 #include "homefs/home/database-locks.h"
 
@@ -81,7 +82,7 @@ static struct owner *add_sandbox_owner(uint32_t pid, enum owner_kind kind, int f
     return add_owner(&(struct owner){.node = find_node(&file), .kind = kind}, copy >= 0 ? copy : fd);
 }
 
-/* Tries to write-lock both bytes. After success, no process at home has the database open or can open it. */
+/* Tries to write-lock the PENDING and DMS bytes, which keeps all processes at home out of the database. */
 static bool lock_exclusively(struct owner *shm) {
     const struct owner *database = find_sandbox_owner(shm->database, OWNER_SQLITE_DATABASE);
     shm->is_exclusive = (database == NULL || lock_byte(database->fd, F_WRLCK, PENDING_BYTE)) &&
@@ -220,8 +221,8 @@ bool prepare_database_query(uint64_t node, struct flock *range) {
 }
 
 /*
- * Copies the readers' PID locks from the shadow range to the real bytes, through the open file that goes
- * home, so that LMDB at home sees which readers are alive.
+ * Copies the readers' PID locks from the shadow range to the real bytes, through the open file that a
+ * process takes along when migrating back home, so that LMDB at home sees which readers are alive.
  */
 void return_lmdb_to_home(struct owner *environment) {
     environment->is_returned_home = true;

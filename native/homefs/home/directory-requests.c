@@ -74,7 +74,10 @@ static int list_directory(struct request *request, int directory) {
     static __thread _Alignas(8) char names[1 << 15];
     const struct fuse_read_in *in = (const void *)request->argument;
     struct stat file;
-    /* Hidden names are checked against the request's node ID, so the handle must be that same directory. */
+    /*
+     * Names that must never be served (hidden-paths.c) are checked against the directory that the request's
+     * FUSE node ID identifies, so the handle must be that same directory.
+     */
     if (fstat(directory, &file) != 0 || find_node(&file) != request->in.nodeid) return -EBADF;
     char *body = request->reply->body;
     struct listing listing = {.request = request,

@@ -9,8 +9,9 @@
 int home_open_flags(uint32_t flags);
 
 /*
- * Creates a handle for `file`, which is the inode `id` opened with `flags`, and chooses the cache mode. Takes
- * over `file`. Returns 0 or -errno.
+ * Creates a handle for `file`, which is the inode `id` opened with `flags`, and chooses how the remote kernel
+ * caches the file. `tree_pid` is the process tree that opens the file. Takes over `file`. Returns 0 or
+ * -errno.
  */
 int fill_open_reply(struct fuse_open_out *out, uint32_t tree_pid, uint32_t id, int file, uint32_t flags);
 

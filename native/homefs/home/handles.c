@@ -1,7 +1,8 @@
 /*
  * Table of open files (FUSE file handles) in the homefs file server on the home node. The remote node's
- * kernel refers to an open file by a slot index and a generation, never by a descriptor number. The table is
- * in shared memory, so a new worker process inherits the open files of a killed worker.
+ * kernel refers to an open file by a slot index and a generation (a counter that detects reuse of the slot),
+ * never by a descriptor number. The table is in shared memory, so a new worker process inherits the open
+ * files of a killed worker.
  */
 #include "homefs/home/handles.h"
 

@@ -100,7 +100,7 @@ static void roll_back_changes(const struct frame *frame) {
     roll_back_appends();
     roll_back_names(departed_ms);
     finish_rollback(frame->type, reader);
-    /* The sandbox stays in use after FRAME_ROLLBACK, so its caches must drop the rolled-back data. */
+    /* After FRAME_ROLLBACK, unlike FRAME_FENCE, the sandbox stays in use, and its caches are now stale. */
     if (frame->type == FRAME_ROLLBACK) invalidate_all();
 }
 

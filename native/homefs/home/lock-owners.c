@@ -20,7 +20,10 @@
 #include <unistd.h>
 
 enum { MAX_OWNERS = 4096, CALL_TIMEOUT_MS = 1000 };
-/* Placeholder in fdinfo format, for locks that cannot be listed right now. */
+/*
+ * Placeholder in fdinfo format, for the locks of an owner that still awaits their handover, or whose
+ * krg-locks does not reply. agent/migration/source/file-locks.ts recognizes the kind PROMISED.
+ */
 static const char PENDING_LOCK_TEXT[] = "\nlock: 1: PROMISED ADVISORY WRITE 0 0 0 EOF";
 
 static struct owner *owners;  /* shared memory; outlives a killed worker process */

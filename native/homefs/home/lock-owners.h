@@ -1,8 +1,7 @@
 /*
  * Table of lock owners in the homefs file server on the home node. Each owner, usually a remote process, has
  * its own open file description here. The home's kernel therefore arbitrates among the owners, and between
- * owners and local processes. Not thread-safe. Every `node` is a
- * FUSE node ID.
+ * owners and local processes. Not thread-safe. Every `node` is a FUSE node ID.
  */
 #pragma once
 #include "lib/lock-copies.h"

@@ -115,8 +115,9 @@ static int lock_range(const struct owner *owner, const struct flock *range) {
     struct flock shadow_range = *range;
     shadow_range.l_start += SHADOW_OFFSET;
     /*
-     * Unlock the shadow range too (see database-locks.h). The sandbox may have acquired or released the
-     * database since the lock was taken.
+     * Unlock the shadow range too. While the sandbox holds a database exclusively (database-locks.h), its
+     * processes lock at SHADOW_OFFSET beyond the requested bytes, and the sandbox may have acquired or
+     * released the database since the lock was taken.
      */
     if (range->l_type == F_UNLCK && range->l_len != 0) set_lock(owner, shadow_range);
     return set_lock(owner, *range);
@@ -277,8 +278,8 @@ void start_lock_retries(void) {
 }
 
 /*
- * Answers a query for LOCK_ID_PROBE_OFFSET: reports the owner's number as the start of a fake lock, or
- * F_UNLCK if the caller has no locks.
+ * Answers an F_GETLK for the byte at LOCK_ID_PROBE_OFFSET, by which a caller asks for its lock's ID. Reports
+ * the ID (the owner's number) as the start of a fake lock, or F_UNLCK if the caller has no locks.
  */
 static void report_lock_number(const struct owner *owner, struct flock *range) {
     range->l_type = owner == NULL ? F_UNLCK : F_WRLCK;

@@ -58,8 +58,9 @@ static bool mask_path(int mask_source, const char *path, struct stat *mask_stat)
 }
 
 /*
- * Masks a path, and also registers the path for checks by name. The mask disappears when a local process
- * removes or replaces the covered file, and the replacement is just as secret.
+ * Masks a path, and also registers the path for the check by name that the server makes on each request
+ * (hidden-paths.h). The mask disappears when a local process removes or replaces the covered file, and the
+ * replacement is just as secret.
  */
 static bool hide_path(int mask_source, const char *path) {
     struct stat mask_stat = {0};

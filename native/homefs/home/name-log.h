@@ -2,7 +2,8 @@
  * Undo log for file names, in the homefs file server on the home node. Records the names that a remote
  * process tree has created, renamed and removed since a savepoint (see savepoints.h). A tree that restarts
  * from the matching checkpoint repeats these operations, and must find the directories as they were. Nothing
- * is logged for a tree before its first savepoint.
+ * is logged for a tree before its first savepoint. The server pins a removed file, that is, keeps the file
+ * open, so that a rollback can bring the file back.
  */
 #pragma once
 #include <stdint.h>
@@ -41,6 +42,7 @@ void check_rename_conflicts(uint64_t departed_ms);
 /*
  * Reverses the logged changes, newest first, and skips files that other processes have changed too. Skips a
  * tree entirely if its overwritten contents cannot be restored, because the files next to a database indicate
- * whether the database is consistent. See roll_back_contents() for `departed_ms`.
+ * whether the database is consistent. `departed_ms` is the Unix time at which the trees left this server's
+ * sandbox.
  */
 void roll_back_names(uint64_t departed_ms);

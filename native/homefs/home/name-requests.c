@@ -35,8 +35,9 @@ static int reply_with_entry(struct request *request, int directory) {
 }
 
 /*
- * The home's / is registered without a name, so that its descriptor is never closed. No name in the FUSE root
- * could reopen that directory.
+ * Replies with the home's /, which appears as the only entry of the otherwise empty FUSE root. The inode
+ * table (inodes.h) closes only descriptors that it can reopen by name. The FUSE root is no real directory, so
+ * the home's / is registered without a name, and its descriptor stays open.
  */
 static int reply_with_home_root(struct request *request) {
     struct fuse_entry_out *entry = (void *)request->reply->body;
@@ -112,8 +113,8 @@ int do_link(struct request *request) {
 }
 
 /*
- * Pins a file that is about to lose its name. The file may still be in use, and could not be reopened
- * afterward. Returns the FUSE node ID, or 0.
+ * Pins (keeps open the descriptor of) a file that is about to lose its name. The file may still be in use,
+ * and could not be reopened afterward. Returns the FUSE node ID, or 0.
  */
 static uint32_t pin_by_name(int directory, const char *name) {
     struct stat file;

@@ -68,7 +68,10 @@ static void clear_entry_ttl(struct fuse_entry_out *entry) {
     entry->entry_valid_nsec = entry->attr_valid_nsec = 0;
 }
 
-/* Makes an entry uncacheable if its file has changed since the change count `since`, or if `all` is set. */
+/*
+ * Makes an entry uncacheable if `all` is set, or if the entry's file has changed since `since`, an earlier
+ * value of current_change_count() (see watches.h).
+ */
 static void clear_entry_ttl_if_changed(struct fuse_entry_out *entry, uint64_t since, bool all) {
     if (all || has_changed(since, (uint32_t)entry->nodeid)) clear_entry_ttl(entry);
 }

@@ -142,10 +142,11 @@ static int parse_request(struct request *request, const struct operation *operat
 static bool is_hidden_name(uint64_t directory, const char *name) {
     uint64_t dev, ino;
     identify_node(directory, &dev, &ino);
-    return is_hidden(dev, ino, name, UINT64_MAX); /* UINT64_MAX: no exception for the masking mount */
+    /* UINT64_MAX matches no device, so the name counts as hidden even if an empty mount covers the name. */
+    return is_hidden(dev, ino, name, UINT64_MAX);
 }
 
-/* Whether the request would create, remove or rename a hidden name. */
+/* Whether the request would create, remove or rename a path that is never served (hidden-paths.h). */
 static bool changes_hidden(const struct request *request, const struct operation *operation) {
     const struct fuse_rename_in *in = (const void *)request->argument;
     if (operation->names == 0 || request->in.opcode == FUSE_LOOKUP) return false;

@@ -32,7 +32,7 @@ bool is_undo_logged(uint32_t tree_pid);
 
 /*
  * Records that the tree's changes since `savepoint` cannot all be rolled back. A partial rollback would be
- * worse than none, so a rollback to this or an earlier savepoint only truncates appended data.
+ * worse than none, so a rollback to this or an earlier savepoint only removes data appended to files.
  */
 void mark_unrecoverable(uint32_t tree_pid, uint64_t savepoint);
 

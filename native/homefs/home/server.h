@@ -19,7 +19,10 @@ uint16_t listener_port(void);
 /* Starts the threads that accept connections and execute requests. */
 void start_serving(void);
 
-/* Sends NOTIFY_GOODBYE to the remote end, and exits when that end disconnects, or after one second. */
+/*
+ * Tells `krg-homefs remote` that the server is exiting (NOTIFY_GOODBYE), and exits when that end disconnects,
+ * or after one second.
+ */
 _Noreturn void shut_down_server(void);
 
 int listener_descriptor(void);

@@ -146,7 +146,10 @@ static void forward_request(struct fuse_in_header *in, uint64_t kernel_unique) {
     pthread_mutex_unlock(&send_lock);
 }
 
-/* Evicts a file that the kernel has forgotten, and closes its shared read-only handle at the home. */
+/*
+ * Evicts a file that the kernel has forgotten from the cache, and closes the handle at the home that the
+ * file's read-only opens shared.
+ */
 static void release_shared(uint64_t node) {
     static uint64_t count; /* for request IDs: even like the kernel's, but far higher */
     uint64_t handle = evict_cached_node(node);

@@ -141,7 +141,8 @@ static void *run_link_thread(void *unused) {
 void start_home_link(bool is_restart) {
     pthread_t thread;
     /*
-     * A killed worker may have lost invalidations. An impossible count makes the home invalidate everything.
+     * A killed worker may have lost invalidations. An impossible count of received invalidations makes the
+     * home invalidate everything.
      */
     if (is_restart) hello.invalidation_count = UINT64_MAX;
     if (pthread_create(&thread, NULL, run_link_thread, NULL) != 0)

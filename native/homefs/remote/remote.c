@@ -93,7 +93,7 @@ static void protect_from_reclaim(void) {
 
 /*
  * Caps this process's memory, which cannot be swapped, because a malicious home node controls how much the
- * cache stores. A million files need half of the limit.
+ * attribute cache stores. The cache entries for a million files take half of the limit.
  */
 static void limit_memory(void) {
     static const struct rlimit LIMIT = {512 << 20, 512 << 20};

@@ -44,7 +44,7 @@ static uint32_t read_cgroup_tree_pid(uint32_t thread) {
     const char *name = strstr(text, GUEST_CGROUP_PREFIX);
     if (name == NULL) return NO_TREE;
     name += strlen(GUEST_CGROUP_PREFIX);
-    /* Skip the "@" levels, which exist only to share resource limits among trees. */
+    /* Skip the cgroups whose names start with "@", which exist only to share resource limits among trees. */
     while (name[0] == '@' && strchr(name, '/') != NULL) name = strchr(name, '/') + 1;
     uint32_t pid = (uint32_t)strtoul(name, &end, 10);
     /*

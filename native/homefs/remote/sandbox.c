@@ -105,8 +105,8 @@ static void add_run(const struct sandbox_config *sandbox) {
     if (access("/run/krg", F_OK) == 0)
         add_bind_layer("/run/krg", "/run/krg", NOSUID_NODEV | MOUNT_ATTR_RDONLY);
     /*
-     * krg's own executables. If a process that was started in the sandbox migrates away, the part that stays
-     * behind executes one of these.
+     * krg's own executables. If a process that was started in the sandbox migrates away, the deputy that
+     * replaces the process here is executed from this directory.
      */
     char programs[4096];
     ssize_t length = readlink("/proc/self/exe", programs, sizeof programs - 1);
@@ -213,9 +213,10 @@ static void pivot_to_home(int mount, int read_ahead) {
  * Keeps the namespaces alive for as long as the FUSE server runs. Runs as root without capabilities, out of
  * reach of the user's `kill -9 -1`.
  *
- * The lifeline pipe alone is not enough. A killed server thread may itself be blocked on a FUSE reply, which
- * keeps the pipe open and would block the whole sandbox forever. The holder therefore also watches the
- * supervisor's pidfd, and aborts the FUSE connection before exiting.
+ * The lifeline pipe reports EOF when the server exits, but the pipe alone is not enough. A killed server
+ * thread may itself be blocked on a FUSE reply, which keeps the pipe open and would block the whole sandbox
+ * forever. The holder therefore also watches the pidfd of the supervisor (the holder's parent), and aborts
+ * the FUSE connection before exiting.
  */
 static _Noreturn void hold_sandbox(int lifeline_fd, int supervisor_fd, int abort) {
     static const struct user ROOT_USER = {0};

@@ -15,7 +15,7 @@ struct sandbox_config {
     char *const *shared; /* file systems that both nodes mount from the same server */
     size_t shared_count;
     bool has_network; /* create a network namespace, for krg-netproxy */
-    int device;       /* open /dev/fuse, which the parent serves */
+    int device;       /* open /dev/fuse, which the holder's parent serves */
 };
 
 /*

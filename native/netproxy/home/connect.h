@@ -1,6 +1,6 @@
 /*
  * Outgoing TCP connections that krg-netproxy's home endpoint makes for guests (processes that run on a remote
- * node), with the user's credentials.
+ * node), with the user's credentials. A flow is one proxied connection.
  */
 #pragma once
 #include "netproxy/flows.h"

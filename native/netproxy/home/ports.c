@@ -235,8 +235,9 @@ void handle_port_list(struct reader *reader) {
 }
 
 /*
- * Selects the sockets to omit from the list of used ports: sockets that this endpoint holds for its own
- * guests, and connected UDP sockets, which belong to short-lived clients such as DNS lookups.
+ * Selects the sockets to omit from MESSAGE_USED_PORTS, which tells the remote endpoint the ports that are
+ * taken on the home node. Omits sockets that this endpoint holds for its own guests, and connected UDP
+ * sockets, which belong to short-lived clients such as DNS lookups.
  */
 static bool is_ignored_socket(const struct inet_diag_msg *socket) {
     int at = 0;

@@ -23,7 +23,7 @@
 
 enum { MAX_SERVICES = 256, RETRY_INTERVAL_MS = 5, IDLE_MS = 10000 };
 
-/* The check uses the user's credentials, which are the only credentials that this process has. */
+/* access(2) checks as the guests' user, because this process has only that user's credentials. */
 static bool is_world_writable_socket(const char *path) {
     struct stat file_stat;
     return stat(path, &file_stat) == 0 && S_ISSOCK(file_stat.st_mode) && (file_stat.st_mode & S_IWOTH) != 0 &&
@@ -124,8 +124,9 @@ void send_service_list(void) {
 }
 
 /*
- * Tries to connect the flow to its service, and answers the flow. Returns false, without answering, if the
- * service's backlog is full: a local process would block in that case.
+ * Tries to connect a flow (one proxied connection of a guest) to its service, and reports the result to the
+ * remote endpoint. Returns false, without reporting, if the service's backlog is full: a local process would
+ * block in that case.
  */
 static bool try_service(struct flow *flow) {
     struct sockaddr_un socket_address;

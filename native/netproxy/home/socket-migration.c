@@ -50,8 +50,8 @@ static int loop_epoll_fd, listener;
 
 /*
  * Copies the socket's receive queue without consuming it, so that the data can be sent ahead and the guest
- * finds it on resuming. The total is limited to the normal read-ahead window. Otherwise a process that never
- * reads would carry more data with every migration.
+ * finds it on resuming. The total is limited to WINDOW_BYTES. Otherwise a process that never reads
+ * would carry more data with every migration.
  */
 static bool peek_unread(struct incoming_socket *incoming) {
     int size = 0;
@@ -234,7 +234,7 @@ static void send_tree_sockets(int to, uint32_t tree_pid) {
         /*
          * A flow without a socket cannot be handed over. If its connection was never established, skip the
          * flow. If its connection has already ended at home, the guest must read the remaining data on its
-         * current node, so return without the end marker.
+         * current node, so return without the end marker (`end`), which makes the handover fail.
          */
         bool has_socket = flow->channel.io.fd >= 0;
         if (flow->tree_pid == tree_pid && (has_socket ? !send_connection(to, flow) : flow->is_answered))

@@ -2,7 +2,7 @@
  * Socket handover in krg-netproxy's home endpoint, for process trees that migrate to or from the remote node
  * that this endpoint serves. The real sockets never leave the home node; only the process that holds them
  * changes. Until the migration's outcome is known, both the old and the new holder keep the socket and can
- * continue.
+ * continue. A flow is one proxied connection.
  */
 #pragma once
 #include "netproxy/flows.h"
@@ -16,7 +16,7 @@ void watch_migration_listener(int epoll_fd);
 
 /*
  * Matches a connect request from a restored process with the connection that the process had before
- * migrating. Returns false if no waiting socket has the flow's addresses.
+ * migrating. Returns false if no socket that was handed over to this endpoint has the flow's addresses.
  */
 bool claim_socket(struct flow *flow);
 

@@ -28,8 +28,8 @@
 /* Packets with this firewall mark are delivered locally, regardless of their destination. */
 enum { LOCAL_FWMARK = 0x6b7267 };
 /*
- * The range lies above Linux's default range of ephemeral ports, so a guest's source port is usually free at
- * home too.
+ * The ephemeral ports of the guests. The range lies above Linux's default range, so a guest's source port is
+ * usually free at home too.
  */
 static const char EPHEMERAL_PORT_RANGE[] = "61000 65535";
 

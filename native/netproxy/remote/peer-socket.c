@@ -66,7 +66,7 @@ bool enable_delayed_acks(int fd) {
 }
 
 int create_peer_socket(const struct packet *packet, uint32_t sequence) {
-    /* for SO_REUSEADDR, which leaving repair mode clears; other peer sockets need the same address */
+    /* Set SO_REUSEADDR after leaving repair mode, which clears it. Other peer sockets share the address. */
     static const int ENABLED = 1;
     union socket_address guest_address;
     socklen_t size = to_sockaddr(&packet->endpoints.local, &guest_address);

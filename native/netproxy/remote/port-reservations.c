@@ -45,8 +45,9 @@ static bool set_socket_option(int fd, int name, const void *value, socklen_t siz
  *
  * The home node's list may be stale, so CRIU must be able to restore a guest's socket on a reserved port.
  * That works because both sockets have SO_REUSEPORT and the same user. UDP placeholders also set
- * SO_REUSEADDR, because a program that shares ports could do so at home too. A UDP placeholder is bound to
- * the loopback device and receives nothing, since all traffic arrives through the TUN device.
+ * SO_REUSEADDR, so that a guest that sets SO_REUSEADDR can share the port, as it could at home. A UDP
+ * placeholder is bound to the loopback device and receives nothing, since all traffic arrives through the TUN
+ * device.
  */
 static int bind_port(const struct port *port) {
     static const int ENABLED = 1;

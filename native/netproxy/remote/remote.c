@@ -307,7 +307,7 @@ static void handle_echo_error(struct reader *reader) {
 }
 
 static void handle_hello(struct reader *reader) {
-    /* a different home endpoint, which has none of our flows */
+    /* The home endpoint echoes our session ID. Any other ID means that it has none of our flows. */
     if (read_u64(reader) != session) abort_all_flows();
     resync_flows();
     resend_departures();

@@ -14,7 +14,7 @@ void init_services(long sandbox_pid);
 
 /*
  * Requests the list of services from the home endpoint, at most every 2 s. Returns true once a list has
- * arrived and the link is up, or if the sandbox has no /run.
+ * arrived and the connection to the home endpoint is up, or if the sandbox has no /run.
  */
 bool poll_services(int epoll_fd);
 

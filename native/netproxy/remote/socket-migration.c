@@ -6,7 +6,8 @@
  *
  * The guest is frozen meanwhile. All packets between the guest's socket and its peer socket (the local
  * stand-in for the real peer) pass through this thread, so neither socket changes while both are being
- * inspected. A "flow" is one proxied connection.
+ * inspected. A "flow" is one proxied connection. A service connection leads to a Unix socket on the home
+ * node.
  */
 #include "netproxy/remote/socket-migration.h"
 
@@ -153,7 +154,7 @@ static struct ring gather_unread(const struct flow *flow, int socket) {
 
 /*
  * Reads what the guest has written into the flow's buffer. Returns true when the guest's send queue is empty
- * and the buffered data is below MAX_QUEUED_BYTES. If the flow's own socket is closed, returns true when the
+ * and the buffered data is below MAX_QUEUED_BYTES. If the flow's peer socket is closed, returns true when the
  * guest's socket has received everything.
  */
 static bool is_drained(struct flow *flow, int socket) {

@@ -19,7 +19,8 @@ void handle_port_departure_ack(struct reader *reader);
 
 /*
  * Records that the home endpoint could not restore a service connection of the arriving process tree
- * `tree_pid`. The errno `error` becomes the result for krg-user-files.
+ * `tree_pid`. A service connection is a Unix socket connected to a service of the home node (services.h). The
+ * errno `error` becomes the result for krg-user-files.
  */
 void record_reconnect_error(uint32_t tree_pid, int error);
 

@@ -75,7 +75,7 @@ test('launches a program only on an allowed node, even with automatic placement 
   await crashLab.shell('n1').run('krgadm scheduler set policy=none; krgadm cluster stop --stay');
   expect(await runRemotely(`krgrun --allow n3 ${PRINT_NODE}`)).toBe('n3\n[0]');
   expect(await run('n1', `krgrun --allow n1,n2 ${PRINT_NODE}`)).toBe('n1\n[0]');
-  // A private IPC namespace cannot be re-created by a remote launch, so krgrun itself migrates before it
+  // A remote launch cannot create the IPC namespace that --ipc requests, so krgrun itself migrates before it
   // executes the program.
   expect(await runRemotely(`krgrun --ipc --allow n2 ${PRINT_NODE}`)).toBe('n2\n[0]');
 });

@@ -29,7 +29,7 @@ let scratch: { path: string; remove: () => void };
 let counter: string;
 
 beforeAll(async () => {
-  process.env.KRG_FAILPOINTS = '1'; // the lab passes it on to its agents
+  process.env.KRG_FAILPOINTS = '1'; // enables failpoints; the lab's agents inherit the variable
   lab = await startLab({ nodes: 2, balance: false, cpus: '0,1', scratch: 'everywhere' });
   scratch = scratchDirectory();
   chmodSync(scratch.path, 0o755);

@@ -126,7 +126,7 @@ describe.each<[MigrationKind]>([['first'], ['onward']])('%s migration', (migrati
 
   // If CRIU is killed while its parasite code is inside the program, nothing can repair the program, which
   // may then die of SIGTRAP or SIGSEGV. No other damage is acceptable. The kill may also come too late, in
-  // which case the migration succeeds.
+  // which case the migration succeeds. The unharmed program exits with status 7.
   test.each([4, 8, 12])(
     'neither duplicates the program nor corrupts its output when criu dump is killed after %d ms',
     async (afterMs) => {

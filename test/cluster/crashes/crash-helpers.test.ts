@@ -27,8 +27,8 @@ afterAll(async () => {
   scratch.remove();
 });
 
-// Kills `killTarget` for each paused migration. krg-pages and the shim are selected by the program's PID in
-// their command line. For CRIU, every restore on the node is killed.
+// Kills `killTarget` for each migration that waits at a failpoint. krg-pages and the shim are selected by the
+// program's PID in their command line. For CRIU, every restore on the node is killed.
 async function kill(
   migration: MigrationKind,
   killTarget: KillTarget,

@@ -45,6 +45,7 @@ describe.each(sample(POWER_LOST, 3))(
 );
 
 test('keeps in-doubt copies frozen until their home node is back, and shows that in krgps', async () => {
+  // One character per failpoint, in the notation of test/helpers/crash-table.ts. A `-` skips the failpoint.
   const cells = cellsOf('---- --G- -G- --- ---');
   const listProcesses = (): Promise<string> =>
     crashLab.shell('n2').run("krgps --no-headers -o comm,stat,cantmove | grep '^journal'");

@@ -28,7 +28,8 @@ afterAll(async () => {
   scratch.remove();
 });
 
-// A script that prints "still" if no copy of the journal fixture on the node gets any CPU time for 0.3 s.
+// A script that prints "still" if no copy of the migrating test program (`journal`) on the node gets any CPU
+// time for 0.3 s.
 const CHECK_FROZEN_SCRIPT = `look() { cat /dev/null $(pgrep -x journal | sed 's|.*|/proc/&/schedstat|'); }
 a=$(look); sleep 0.3; [ "$a" = "$(look)" ] && echo still`;
 

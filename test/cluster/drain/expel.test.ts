@@ -1,7 +1,7 @@
 // Tests draining a node with `krgadm nodes expel`, and the reboots and rolling upgrades that depend on
 // draining. Guests (processes that started on another node) go home or to a third node, and the node's own
 // migratable processes go to other nodes. The draining node accepts no new processes, and the command reports
-// why a locked process stays.
+// why a process that is locked to its node (`krgcapset --lock`) stays.
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { eventually, migrateTo, locateProcess } from '../../helpers/migration';

@@ -209,7 +209,7 @@ for number, line in enumerate(sys.stdin):
 print(*base.execute('pragma integrity_check').fetchone(), *base.execute('select count(*) from rows').fetchone(), count + 1)`;
 
 // Another program of the same user on the same node. Its children create files and exit before the home node
-// learns that the children exist.
+// learns that the children exist. The job's rollback must keep those files.
 const OTHER_PROGRAM = 'while [ -e config ]; do touch $((++i)).o; echo made; sleep 0.05; done';
 
 test('rolls back in-place writes while another program of the same user runs on the node', async () => {

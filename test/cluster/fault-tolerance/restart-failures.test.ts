@@ -88,7 +88,8 @@ test('restarts other jobs while one restore hangs, and restarts that job once ev
   // `krgadm` fails while no agent is running, so retry until the new agent answers.
   await runInNode(`kill -9 ${agent}; until krgadm jobs > /dev/null 2>&1; do sleep 0.1; done`);
   await waitForJob(ANNA, (job) => job?.reason === 'restart in progress');
-  expect(await linesOf('log')).toEqual(before); // not truncated while the restart may still fail
+  // A restart truncates the log to its length at the checkpoint, but not while the restart may still fail.
+  expect(await linesOf('log')).toEqual(before);
   await runInNode(`echo 0 >> /srv/jobs/kept; rm /srv/hold.${ANNA}`);
   await waitForJob(ANNA, (job) => job?.state === 'running');
   const lines = await eventually(
@@ -96,7 +97,8 @@ test('restarts other jobs while one restore hangs, and restarts that job once ev
     (now) => now.length > before.length + 5,
   );
   expect(lines).toEqual(lines.map((_, index) => index + 1));
-  expect(await linesOf('kept')).toContain(0); // another process wrote the 0 after the checkpoint
+  // The restart must not truncate this file, because another process appended the 0 after the checkpoint.
+  expect(await linesOf('kept')).toContain(0);
 }, 120_000);
 
 test('restarts a job a second time, from the previous checkpoint if the latest is corrupt', async () => {

@@ -61,7 +61,8 @@ test('restores ports and resets connections after the remote node fails', async 
     'cd /srv/jobs; krgrun --node n2 --survive python3 server.py 8077 9077 away > out 2>&1 & echo $! > pid';
   await lab.exec('n1', ['su', 'anna', '-c', script], { cwd: '/' });
   await waitForContents('away', 'ready');
-  // Restarted from an earlier checkpoint, the server might make a new connection instead of seeing a reset.
+  // Take a checkpoint now that the server is connected. Restarted from an earlier checkpoint, the server
+  // might make a new connection instead of seeing a reset.
   await runInNode('checkpoint $(cat pid)');
   expect(await runInNode('python3 ask.py 8077 9077')).toBe('here heard you');
   const jobs = (): Promise<string> => runInNode('krgadm jobs');

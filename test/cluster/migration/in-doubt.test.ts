@@ -140,8 +140,9 @@ test('keeps the capability cgroup of a frozen program until the program resumes'
   writeFileSync(failpoint('n1', 'source-dumped'), 'pause');
   const migration = lab.exec('n1', ['migrate', String(pid), 'n2']);
   await waitForFailpoint('n1', 'source-dumped');
-  // Create a second capability cgroup. Once that cgroup has been garbage-collected, the collector has also
-  // examined the cgroup of the frozen program.
+  // krgrun records a program's capabilities in a cgroup, and the agent removes such cgroups when they are no
+  // longer used. Create a second one: once the agent has removed that cgroup, the agent has also examined the
+  // cgroup of the frozen program.
   await lab.exec('n1', ['krgrun', 'true']);
   await eventually(caps, (text) => text.trim().split('\n').length === 1);
   writeFileSync(failpoint('n1', 'source-sent'), 'fail');

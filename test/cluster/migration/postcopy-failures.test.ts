@@ -1,6 +1,7 @@
 // Tests failures during the post-copy window, in which a program already runs on the target while part of its
 // memory is still on the source. The tests keep the window open by stopping the memory sender (`krg-pages
-// serve`) before the program is restored.
+// serve`) before the program is restored. On the home node, the unsent memory stays in the memory holder, a
+// krg-holder process.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CrashLab } from '../../helpers/crash-lab';

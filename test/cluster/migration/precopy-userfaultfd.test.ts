@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
 import { compileFixture, eventually, readFileOrEmpty, scratchDirectory } from '../../helpers/migration';
 
-// The fixture's memory size and its pause between writes are chosen so that even a busy machine copies the
-// memory faster than the fixture dirties it.
+// The test program's memory size and its pause between writes are chosen so that even a busy machine copies
+// the memory faster than the program dirties the memory.
 const MIB = '96';
 const PAUSE_MS = 100;
 const CHECK_COUNT = 3;

@@ -153,7 +153,8 @@ test("refuses when the target's CPU lacks an instruction set extension", async (
   const older = lab.spawn('n2', ['python3', '-c', script]);
   const pid = (await older.waitForOutput(/^ready (\d+)$/m))[1] ?? '';
   for (const node of ['n1', 'n2', 'n1']) await lab.output('n2', ['migrate', pid, node]);
-  // Makes the program load new code on n1, whose CPU has sse4_2.
+  // Makes the program load new code on n1, whose CPU has sse4_2. The new code may use that extension, so the
+  // program can no longer return to n2.
   await lab.output('n2', ['kill', '-USR1', pid]);
   await eventually(
     () => lab.output('n1', ['bash', '-c', `cat /proc/[0-9]*/maps | grep -c '_sqlite3.*so$' || true`]),

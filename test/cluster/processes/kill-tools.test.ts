@@ -137,7 +137,8 @@ test.each([
   ['krgkill 130000', 1, 'krgkill: (130000): No such process\n'],
   ['krgkill -- -130000', 1, 'krgkill: (-130000): No such process\n'],
   ['krgkill 4000000', 1, 'krgkill: (4000000): No such process\n'],
-  // 8388609 is the cluster-wide alias of PID 1 on n2, and kill(2) takes -1 to mean all processes.
+  // 8388609 (2 * 2^22 + 1) is the cluster-wide alias of PID 1 on n2. The group must be refused, because n2
+  // would call kill(2) with -1, which means all processes.
   ['krgkill -0 -- -8388609', 1, 'krgkill: (-8388609): Operation not permitted\n'],
   [
     'krgkill -s NOSUCH 130000',
@@ -293,8 +294,8 @@ test('krgwait waits from any node for local and migrating processes, and exits w
 });
 
 const SETS = /^Permitted Capabilities: 011067\n/;
-// The second PID lies in the range of node 12. A machine that ran for months before krg was installed has
-// such PIDs.
+// krg gives each node its own range of PIDs, and 812,300 lies in the range of node 12. A machine that ran for
+// months before krg was installed has such PIDs.
 test.each([3000, 812_300])(
   'the tools accept and show the alias of PID %i, which predates krg and cannot migrate',
   async (before) => {

@@ -254,7 +254,8 @@ test('runs a krgrun command locally while no agent is reachable, and lets the ne
       OWNER,
       `krgrun bash -c 'sleep 1000 & ${setuidRoot} --reuid 0 --regid 0 --clear-groups sleep 1001 & echo $$; wait; while :; do :; done'`,
     );
-    // OTHER tries to register a process that belongs to OWNER.
+    // A krgrun that found no agent keeps trying to register its command with a `late` request. OTHER forges
+    // that request for a process that belongs to OWNER.
     const forged = `python3 -c '
 import socket
 s = socket.socket(socket.AF_UNIX); s.connect("/run/krg/away.sock"); s.sendall(b"late pid=${loop.pid} lock=1 filter=0\\n")

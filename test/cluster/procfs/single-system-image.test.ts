@@ -131,7 +131,7 @@ test("lists the same processes on every node, each once, matching the nodes' ker
         user: users.get(row.pid) === USER ? String(USER) : 'root',
       });
       expect(row.state).toMatch(row.args.startsWith('sleep') ? /^S/ : /^R/);
-      // The process is younger than the lab, whatever the clock offset of its node.
+      // The nodes' uptimes differ by multiples of OFFSET_S, and that difference must not appear in the age.
       expect(row.ageS).toBeLessThan(OFFSET_S / 2);
     }
     expect(rows.filter(({ user }) => user === String(USER)).length).toBe(3);

@@ -86,7 +86,8 @@ time.sleep(60)`;
 import socket
 made = socket.socket(type=socket.SOCK_DGRAM); made.connect(('10.77.0.1', 7004)); made.settimeout(10)
 for _ in range(9): made.send(b'hello'); print(made.recv(99).decode())`;
-  // No datagram may go to the socket that only reserves the port on the remote node.
+  // krg-netproxy reserves the home's busy ports by binding its own sockets on the remote node. No datagram
+  // may go to such a socket instead of the server.
   expect(await lab.output('n3', python(send))).toBe(Array(9).fill('hello').join('\n'));
   other.kill();
   server.kill();

@@ -12,7 +12,8 @@ beforeAll(async () => {
 });
 afterAll(() => lab.stop());
 
-// Prelude that opens three files: one for flock, one for an OFD lock and one for a POSIX lock.
+// Python code shared by HOLDER and INTRUDER. Opens three files: one for flock, one for an OFD lock and one
+// for a POSIX lock.
 const COMMON = `
 import fcntl, os, struct, time
 names = ("flock", "ofd", "posix")

@@ -75,8 +75,8 @@ if __name__ == '__main__':
     print(memory.buf[0], said, queue.get(), [one.exitcode for one in adding])
     os.unlink('/dev/shm/' + memory.name + '.kept'); memory.close(); memory.unlink()`;
 
-// Requests each new process from the fork server through one Unix socket. The new process reaches the shared
-// dictionary through another Unix socket.
+// Requests each new process from Python's fork server through one Unix socket. The new process reaches the
+// shared dictionary through another Unix socket.
 const FORKSERVER = `
 import multiprocessing, os
 def add(known): known['count'] += 1

@@ -29,8 +29,8 @@ async function start(
   argv: readonly string[],
   readyPattern: RegExp,
 ): Promise<{ running: TestProcess; pid: number }> {
-  // Without SHELL, script(1) runs its command through sh, so a bash in that command is not the session
-  // leader.
+  // Remove SHELL from the environment. script(1) then runs its command through sh, so a bash in that command
+  // is not the session leader.
   const { SHELL: _shell, ...env } = process.env;
   const running = lab.spawn('n1', ['bash', '-c', 'echo $$; exec "$@"', 'bash', ...argv], {
     env: { ...env, TERM: 'dumb' },

@@ -102,7 +102,7 @@ export interface MigrationModel {
 /**
  * The argument of `simulate` (simulate.ts), for example `simulate({ nodes: 100, seed: 7, seconds: 300,
  * workload })`. The simulation is synchronous, reads the real clock only for `wallMs`, and gives the same
- * result and hash for the same options.
+ * result, including the hash of the run's trace, for the same options.
  *
  * `simulate` throws a `SimulationError` as soon as an invariant (checks/invariants.ts) is violated. The error
  * message ends with the command that replays the run.
@@ -187,7 +187,8 @@ export interface MigrationRecord {
 }
 
 /**
- * How quickly the cluster detected one crash. Infinity means that the stage was not reached during the run.
+ * How quickly the cluster detected one crash. A time of Infinity means that the event did not happen during
+ * the run.
  */
 export interface Detection {
   readonly node: number;

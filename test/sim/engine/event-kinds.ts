@@ -2,11 +2,17 @@
 // whose meaning depends on the kind. engine.ts dispatches the events.
 
 export const PROCESS_START = 1;
-/** A process on the machine exits or goes to sleep. `arg` is the machine's `finishVersion`. */
+/**
+ * A process on the machine exits or goes to sleep. `arg` is the machine's `finishVersion` when the event was
+ * queued, which reveals an outdated event.
+ */
 export const FINISH = 2;
 /** A sleeping or remotely launched process starts to run. `arg` is the PID. */
 export const WAKE = 3;
-/** Agent timers (this kind and the next three). `arg` is the agent's restart count, `Agent.generation`. */
+/**
+ * Agent timers (this kind and the next three; ROTATE reviews the choice of gossip peers). `arg` is the
+ * agent's restart count, `Agent.generation`.
+ */
 export const SAMPLE = 4;
 export const GOSSIP_DUE = 5;
 export const MEMBERSHIP_DUE = 6;
@@ -20,7 +26,10 @@ export const PROTOCOL_MESSAGE = 11;
 export const CALL_TIMEOUT = 12;
 /** The migration protocol's timer. `arg` is the agent's restart count, `Agent.generation`. */
 export const PROTOCOL_DUE = 20;
-/** A memory transfer is complete. `payload` is the Flow, and `arg` the flow's version. */
+/**
+ * A memory transfer is complete. `payload` is the Flow, and `arg` the flow's version when the event was
+ * queued, which reveals an outdated event.
+ */
 export const FLOW = 13;
 /** A timed migration operation ends. `payload` is the Operation; `arg` is 1 if the connection was lost. */
 export const WORK = 14;

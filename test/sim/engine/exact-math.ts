@@ -1,6 +1,7 @@
 // Logarithm, exponential and power functions that give bit-identical results in every JavaScript engine. The
-// simulator's trace hash depends on this property, and Math does not guarantee it. The functions use only
-// operations with exactly specified results: basic arithmetic, square root, rounding and bit manipulation.
+// simulator needs this property, so that one seed always gives the same run, and Math does not guarantee the
+// property. The functions use only operations with exactly specified results: basic arithmetic, square root,
+// rounding and bit manipulation.
 
 const double = new Float64Array(1);
 const words = new Uint32Array(double.buffer); // assumes little-endian, like every machine that krg runs on

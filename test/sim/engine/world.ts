@@ -1,5 +1,6 @@
 // The state shared by all components of the cluster simulator: the event queue, the current time, the
-// machines, the network, the processes, the trace hash and the counters.
+// machines, the network, the processes, the trace hash (a digest of the recorded events, for comparing runs)
+// and the counters.
 import type { Counters, SimulationOptions } from './api';
 import { TraceHash } from './hash';
 import { Machine, type MachineShape } from './machines/machine';
@@ -78,8 +79,9 @@ export class World {
   }
 
   /**
-   * Schedules the machine's next FINISH event. Call this after any change to the machine's running processes
-   * or memory use, because such a change invalidates the queued event.
+   * Schedules the machine's next FINISH event, at which a process exits or goes to sleep. Call this after any
+   * change to the machine's running processes or memory use, because such a change invalidates the queued
+   * event.
    */
   reschedule(node: number): void {
     const machine = this.machine(node);

@@ -4,6 +4,8 @@
 // - A program is lost only if its home node (where it started) or the node that holds it fails, or if a
 //   partition between those nodes outlasts a timeout.
 // - A program's generation (migration counter) only increases.
+//
+// A home record is the home node's record of where a program runs, written at each commit.
 import type { HomeRecord, KernelCopy } from './model/messages';
 
 export interface ObservedNode {
@@ -86,8 +88,8 @@ export class InvariantChecker {
 
   /**
    * Records a power loss, which justifies losing the programs whose home is that node or whose home record
-   * names that node. Also remembers the node's paused copies: the home node may already have the target's
-   * vote, and may still commit to a copy that no longer exists.
+   * names that node. Also remembers the node's paused copies: the target may already have reported a copy as
+   * restored, so the home node may still commit to a copy that no longer exists.
    */
   recordPowerLoss(node: number, copies: readonly KernelCopy[]): void {
     for (const { pid, generation, state } of copies)

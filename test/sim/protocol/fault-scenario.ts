@@ -26,8 +26,8 @@ export interface ScenarioResult {
   readonly commits: number;
   readonly moved: number;
   /**
-   * The number of programs that ended, and the number whose loss a power failure or timeout would have
-   * justified.
+   * The number of programs that ended, and the number that the invariant checker allows to be lost because of
+   * a power failure or a timeout.
    */
   readonly ended: number;
   readonly excused: number;

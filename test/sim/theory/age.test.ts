@@ -1,5 +1,6 @@
 // Checks that the ages of load reports in the production load table match, to within 10%, the closed forms
-// published by the inventors of the gossip algorithm (closed-forms.ts).
+// published by the inventors of the gossip algorithm (closed-forms.ts). The window is the number of freshest
+// table entries that a node sends in each gossip round.
 import { mulberry32 } from '../../helpers/random';
 import { GossipRounds } from './gossip-rounds';
 import {

@@ -29,6 +29,7 @@ export class GossipRounds {
   constructor(
     private readonly config: RoundsConfig,
     private readonly rng: Rng,
+    /** Whether the node with this index adds its own report to the window that it sends. */
     private readonly hasUpdate: (node: number) => boolean = () => true,
   ) {
     this.tables = Array.from({ length: config.nodes }, (): LoadTable => emptyTable());

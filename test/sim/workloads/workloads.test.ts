@@ -1,4 +1,6 @@
 // Checks that the workload generators are deterministic and have the documented statistical properties.
+// HBD is the process lifetime distribution of Harchol-Balter and Downey, and BORG_ALPHA is the Pareto
+// exponent of the job sizes in Google's Borg cluster (see lifetimes.ts).
 import { mulberry32 } from '../../helpers/random';
 import { churn, forkTrees, nodesFor, unequalNodes, WORKLOADS } from './catalog';
 import { BORG_ALPHA, HBD, logUniform, pareto, shareOfLongest, type Lifetimes } from './lifetimes';

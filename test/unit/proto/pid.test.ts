@@ -49,7 +49,7 @@ test('uses an alias for a process from before krg whose PID lies in a range rese
   expect(localPid(2, 131_200)).toBe(131_200);
   expect(localPid(2, 300)).toBe(300);
   expect(localPid(2, 812_300)).toBe(alias(2, 812_300));
-  // a PID in the node's own guest range
+  // A PID in the node's own guest range, which is reserved for the guest PID namespace.
   expect(localPid(2, 2 * 65_536 + 40_000)).toBe(alias(2, 2 * 65_536 + 40_000));
 });
 

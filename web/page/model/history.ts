@@ -78,8 +78,8 @@ export interface ClusterHistory {
 
 /**
  * Reconstructs the cluster at the Unix time `ms`. `nodes` is the current node list; a node without a load
- * sample for that time appears as unreachable. The history has no node memory usage or idle counts, so those
- * are 0.
+ * sample for that time appears as unreachable. The history records neither a node's memory usage nor its
+ * number of idle processes, so those are 0.
  */
 export function snapshotAt(
   { loads, spans }: ClusterHistory,

@@ -126,8 +126,8 @@ const WIDTH = 320;
 const HEIGHT = 22;
 const MIN_LABELED_SHARE = 0.1; // a smaller fraction of the timeline cannot fit a node name
 
-// Draws the process's stays as a horizontal bar, each in the color of its node, with sparklines of CPU demand
-// and memory below.
+// Draws a horizontal bar with one segment for each period that the process spent on a node, in that node's
+// color, with sparklines of CPU demand and memory below.
 function Timeline({ details, process, cluster, color }: TimelineProps): JSX.Element {
   const nowMs = cluster.clock(Date.now());
   const startMs = nowMs - Math.min(3_600_000, Math.max(10_000, details.process.ageMs));

@@ -1,5 +1,6 @@
-// A brick on krgview's stage (stage.ts): the DOM element that represents one process. When bricks would be
-// too small to tell apart, one brick, called a block, represents all processes of one color on a node.
+// A brick is the DOM element that represents one process on krgview's stage, the drawing of the nodes
+// (stage.ts). A process has the color of its home node. When bricks would be too small to tell apart, one
+// brick, called a block, represents all processes of one color on a node.
 import type { ProcessRow } from '../../wire';
 import { element } from './element';
 

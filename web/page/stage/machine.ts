@@ -1,5 +1,6 @@
-// The DOM elements of one node on krgview's stage (stage.ts): a rack with one seat (a slot) per CPU, and a
-// nameplate with the node's name and metrics. An element is updated only when its value has changed.
+// The DOM elements of one node on krgview's stage, the drawing of the cluster (stage.ts): a rack with one
+// seat (a slot) per CPU, and a nameplate with the node's name and metrics. Processes are drawn as "bricks"
+// that fill the seats. An element is updated only when its value has changed.
 import type { NodeRow } from '../../wire';
 import { healthOf, isReachable } from '../model/cluster';
 import { pluralize } from '../model/format';

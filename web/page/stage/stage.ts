@@ -37,8 +37,8 @@ export interface View {
   readonly color: (home: number) => string;
 }
 
-// The maximum number of migration trails per update, by machine size. Between small machines, trails would
-// only be clutter.
+// The maximum number of trails (lines that trace a migration) per update, by machine size. Between small
+// machines, trails would only be clutter.
 const MAX_TRAILS: Readonly<Record<Size, number>> = { xl: 12, l: 12, m: 8, s: 0, xs: 0 };
 /**
  * The maximum number of concurrent migration animations, each of which needs its own compositing layer.

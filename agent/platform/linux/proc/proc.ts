@@ -83,8 +83,8 @@ export interface ProcFd {
   readonly mode: number;
   readonly flags: number;
   /**
-   * The file offset. For a TCP connection, the bytes transferred, plus a penalty for each small segment
-   * (native/user-files/inet-sockets.c).
+   * The file offset. For a TCP connection, the cost of relaying its traffic through the home node: the bytes
+   * transferred, plus a penalty for each small segment (native/user-files/inet-sockets.c).
    */
   readonly pos: number;
   /**

@@ -33,7 +33,7 @@ export interface DecisionExecutor {
   placed(node: number, decision: PlacedDecision): void;
 }
 
-/** The number that represents each kind of decision in the trace hash. */
+/** The number that represents each kind of decision in `world.hash`, the fingerprint of a simulation run. */
 const DECISION_HASH_CODES = {
   gossip: 1,
   note: 2,

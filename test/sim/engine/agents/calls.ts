@@ -102,7 +102,10 @@ export class Calls {
     this.agents.stepScheduler(agent.id, event, event.kind === 'reserve-response' ? event.hints : undefined);
   }
 
-  /** Handles a call's timer: if the call is still pending, gives the scheduler a negative response. */
+  /**
+   * Handles a call's timer: if the call is still pending, gives the scheduler a negative response.
+   * `generation` is the agent's restart count at the time of the call.
+   */
   timeOutCall(agent: Agent, id: number, generation: number): void {
     const call = agent.calls.get(id);
     if (call === undefined || generation !== agent.generation) return;

@@ -85,17 +85,21 @@ export class InvariantChecker {
       );
   }
 
-  /** Checks the length of the rumor queue. Called after every step of a failure detector. */
+  /**
+   * Checks the length of the queue of rumors (membership updates to be gossiped). Called after every step of
+   * a failure detector.
+   */
   checkDetector({ id }: Agent, { rumors, config }: MembershipState): void {
     if (rumors.length > config.maxRumors)
       this.fail(`n${id} has ${rumors.length} queued rumors; the limit is ${config.maxRumors}`);
   }
 
   /**
-   * Checks that a process that has just migrated is within the residency bound of the `balance` policy. After
-   * its first migration, a process must stay for `residencyFactor` times the migration cost. The stay doubles
-   * with each further migration, up to `maxResidencyMs` (five minutes). These stays limit the number of
-   * migrations in a given lifetime. Processes that were sent away because of a memory shortage are exempt.
+   * Checks that a process that has just migrated has not migrated more often than the `balance` policy
+   * allows. After its first migration, a process must stay on the node for `residencyFactor` times the
+   * migration cost. The stay doubles with each further migration, up to `maxResidencyMs` (five minutes).
+   * These stays limit the number of migrations in a given lifetime. Processes that were sent away because of
+   * a memory shortage are exempt.
    *
    * @param costMs a lower bound on the cost of one migration of this process
    */

@@ -1,6 +1,6 @@
 // Records when each simulated node was unreachable, and why. The loss checker (copies.ts) uses this history
 // to decide whether other nodes were justified in declaring the node dead. Network partitions are recorded
-// under node 0.
+// under the pseudo node ID 0.
 
 /** How far back outages count: twice the protocol's one-minute timeout for a silent node. */
 const WINDOW_US = 120_000_000;

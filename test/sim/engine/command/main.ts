@@ -1,6 +1,7 @@
 // Entry point of `npm run sim -- [OPTION]...`. Runs one simulation, then prints its metrics and, on the last
-// line, the trace hash. The exit status is 2 for an invalid argument or an invalid setting or event in a
-// scenario. The status is 1 if an invariant was violated, or if an expectation failed or is unknown.
+// line, a hash of the run's event trace. The exit status is 2 for an invalid argument or an invalid setting
+// or event in a scenario. The status is 1 if an invariant was violated, or if one of the scenario's
+// expectations (expectations.ts) failed or cannot be parsed.
 import { SimulationError } from '../checks/invariants';
 import { BadInput, HELP, readArguments, type SimCommand } from './command';
 import { runScenario, type Verdict } from './expectations';

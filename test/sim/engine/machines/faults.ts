@@ -120,7 +120,10 @@ export class Faults {
     for (let id = 1; id <= this.world.size; id += 1) this.agents.stepScheduler(id, event);
   }
 
-  /** Crashes an agent between two effects of the migration protocol. The agent restarts within 3 s. */
+  /**
+   * Crashes an agent between two effects (such as sending a message or writing a record) of the migration
+   * protocol. The agent restarts within 3 s.
+   */
   agentDies(node: number): void {
     this.agentCrash(node, between(this.rng, 100, 3_000));
   }

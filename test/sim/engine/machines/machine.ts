@@ -29,12 +29,15 @@ export class Machine {
   readonly processes: Process[] = [];
   up = true;
   hasInteractiveUser = false;
-  /** Memory used by something other than the simulated processes. Set by `memory` faults. */
+  /** Memory used by something other than the simulated processes. Set by injected `memory` faults. */
   otherBytes = 0;
   usedBytes = 0;
   /** The current number of runnable threads. */
   runnable = 0;
-  /** Incremented by every change that could affect completion times, to invalidate queued FINISH events. */
+  /**
+   * Incremented by every change that could affect completion times. This invalidates the simulator's queued
+   * FINISH events, which mark the predicted end of a process's CPU burst.
+   */
   finishVersion = 0;
 
   private lastUs = 0;

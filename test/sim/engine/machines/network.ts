@@ -41,7 +41,7 @@ export class Network {
   lost = 0;
   duplicated = 0;
   private partitions: Partition[] = [];
-  /** For each clogged node, the extra delay in microseconds of all messages to and from the node. */
+  /** By node, the clog: an extra delay, in microseconds, of all messages to and from the node. */
   private readonly clogs = new Map<number, number>();
   private readonly delays = new Float64Array(QUANTILES);
   private readonly delayRng: Rng;

@@ -57,7 +57,10 @@ export class ProcessLifecycle {
     this.spawn(arrival);
   }
 
-  /** Creates a process now. If the home node's agent is up, a `placed` process first waits for placement. */
+  /**
+   * Creates a process now. If `arrival.placed` is set and the home node's agent is up, the process first
+   * waits for the scheduler to choose its node.
+   */
   spawn(arrival: Arrival): Process {
     const { world } = this;
     const parent = arrival.parentKey === undefined ? undefined : this.byKey.get(arrival.parentKey);

@@ -83,8 +83,8 @@ export interface Process {
   resumesAs: 'running' | 'sleeping';
   frozenFromUs: number;
   /**
-   * Whether the checker accepts the loss of this process. True if a node with a copy of the process failed
-   * while no other copy was running, and the process has not run since.
+   * Whether the simulator's invariant checks accept the loss of this process. True if a node with a copy of
+   * the process failed while no other copy was running, and the process has not run since.
    */
   isLossExcused: boolean;
   endedUs: number;

@@ -18,6 +18,7 @@ export interface PendingSend {
   readonly from: number;
   readonly to: number;
   readonly message: ProtocolMessage;
+  /** The sending agent's restart count when the message was sent; not a tree's generation. */
   readonly generation: number;
   readonly untilUs: number;
 }
@@ -69,8 +70,8 @@ export class Connections {
   }
 
   /**
-   * Sends a message. Requests are tracked until their reply arrives, except for the periodic `join` and
-   * `where` polls.
+   * Sends a message. Requests are tracked until their reply arrives, except for the periodic polls: `join`
+   * (from the home node to the guest's node) and `where` (a query to the home node about a tree's location).
    */
   transmit(from: number, to: number, message: ProtocolMessage): void {
     const { world } = this;

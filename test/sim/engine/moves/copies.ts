@@ -30,7 +30,7 @@ export class Copies {
   private readonly byPid = new Map<number, Copy[]>();
   /** The time of each node's last power loss. */
   private readonly lostUs = new Map<number, number>();
-  /** The history of agent crashes, stalls, clogs and network partitions. */
+  /** The history of agent crashes, stalls, clogs (added network delay) and network partitions. */
   readonly outages = new Outages();
 
   constructor(

@@ -149,7 +149,10 @@ export class ProtocolDriver {
     this.step(node, { kind: 'tick' });
   }
 
-  /** Restarts the protocol on a node from the records on disk and the process copies in the kernel. */
+  /**
+   * Restarts the protocol on a node from the records on disk and from the running, frozen or paused copies of
+   * processes that remain on the node (copies.ts).
+   */
   startAgent(node: number, rebooted: boolean): void {
     const runningNode = this.nodes.get(node);
     if (runningNode === undefined) return;

@@ -34,8 +34,8 @@ const TRANSITIONS: Readonly<
   dump: { done: 'await-paused', failed: 'roll-back' },
   'await-paused': { done: 'recheck-paused', failed: 'roll-back' },
   'recheck-paused': { done: 'check-home', failed: 'roll-back' },
-  // The parent has seen the death of a process that was killed on the home node, so the process must not
-  // resume on another node.
+  // Fails if the process was killed on the home node meanwhile. The parent has seen that death, so the
+  // process must not resume on another node.
   'check-home': { done: 'commit', failed: 'roll-back' },
   commit: { done: 'finish', failed: 'roll-back' },
   finish: {},

@@ -210,8 +210,8 @@ function checkAliveAtHome(draft: Draft, attempt: Attempt): void {
   advance(draft, isAlive ? attempt : withFailure(attempt, KILLED), isAlive);
 }
 
-// Suspends the periodic `join` requests during a migration, which also suspends the timeout for the remote
-// node.
+// During a migration, suspends the periodic `join` requests (the home node's heartbeats to the node that runs
+// the tree; see home-monitor.ts). The timeout for that node's silence is thereby suspended too.
 function suspendJoins(draft: Draft, pid: number): void {
   const tree = draft.state.homes.get(pid);
   if (tree !== undefined) draft.set('homes', pid, { ...tree, joinId: 0, nextJoinMs: Infinity });

@@ -54,7 +54,8 @@ export function onRemoteExited(draft: Draft, remote: number, request: ProtocolRe
 
 /**
  * Handles the killing of a deputy, or of the frozen original process, by ending the guest too. The home
- * record is deleted, so a remote node that misses the `end` request kills the guest after its next poll.
+ * record is deleted, so a remote node that misses the `end` request kills the guest when it next queries the
+ * home node.
  */
 export function onKilledAtHome(draft: Draft, pid: number): void {
   const tree = draft.state.homes.get(pid);

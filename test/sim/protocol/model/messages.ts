@@ -9,7 +9,8 @@ import type { HomeAnswer, TreeRef } from '../../../../agent/migration/protocol/t
 /**
  * Requests sent to the home node are `migrate` (from any node), `where` (from a node that is unsure whether
  * its copy of a tree is still valid) and `exited` (from the guest's node). The source sends `images` to the
- * target. The home node sends all other requests.
+ * target. The home node sends all other requests, including `join`, its heartbeat to a guest's node, and
+ * `end`, which kills a guest.
  */
 export type RequestKind =
   | 'migrate'

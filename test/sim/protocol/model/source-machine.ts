@@ -41,7 +41,7 @@ export function onDescribe(draft: Draft, home: number, request: ProtocolRequest)
   );
 }
 
-/** Handles `dump`. Writes the recovery record before freezing the tree. */
+/** Handles `dump`. Records the frozen copy on disk before freezing the tree. */
 export function onDump(draft: Draft, home: number, request: ProtocolRequest): void {
   const { tree, peer: target = 0 } = request;
   const { pid, generation } = tree;

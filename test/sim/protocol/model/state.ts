@@ -92,7 +92,7 @@ export interface HomeTree {
   readonly attempt: Attempt | undefined;
   /** Whether the tree ended during the migration in progress: the tree was killed, exited or was lost. */
   readonly isKilled: boolean;
-  /** The ID of the latest `join` request, and the awake time of the remote node's latest reply. */
+  /** The ID of the latest `join` request, and the time (`ProtocolState.awake`) of the latest reply. */
   readonly joinId: number;
   readonly lastContactMs: number;
   readonly nextJoinMs: number;

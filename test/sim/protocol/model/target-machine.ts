@@ -161,7 +161,8 @@ export function newGuest(draft: Draft, tree: TreeRef, home: number, hasExited = 
   };
 }
 
-// A suspended guest polls the home node immediately, to learn whether it may resume.
+// Returns the delay before a guest's next `where` poll, which asks the home node where the tree should run. A
+// guest that was suspended while the home node was silent polls immediately, to learn whether it may resume.
 function pollDelayOf({ isSuspended }: GuestCopy, { config }: ProtocolState): number {
   return isSuspended === true ? 0 : config.detachedTimeoutMs;
 }

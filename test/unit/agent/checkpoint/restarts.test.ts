@@ -1,4 +1,4 @@
-// Tests that a failure during the preparation of a restart leaves no temporary files behind.
+// Tests that a failure during the preparation of a restart removes the temporary copy of the images.
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

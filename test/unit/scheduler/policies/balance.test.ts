@@ -31,8 +31,8 @@ test('migrates one of six processes to an idle node, and states the saving and t
     reason:
       'n1 has 6.0 runnable per CPU, n2 would have 1.0: migrating 65601 (awk), which would save 47 s for a cost of 100 ms',
   });
-  // The break-even load on the target is 6 − 0.1 s / 10 s = 5.99. The limit subtracts the process itself (1)
-  // and the noise margin (0.25).
+  // The break-even load on the target is the source's load minus the migration cost per second of CPU time
+  // used: 6 − 0.1 s / 10 s = 5.99. The limit subtracts the process itself (1) and the noise margin (0.25).
   expect(choice.kind === 'move' && choice.limitRunnable).toBeCloseTo(5.99 - 1.25, 6);
 });
 

@@ -1,4 +1,6 @@
-// Tests the access control of krgview's HTTP server over real connections.
+// Tests the access control of krgview's HTTP server over real connections. The page trades a one-time token
+// for two keys: the page key, which authenticates its requests, and the server key, which authenticates the
+// server's replies.
 import { spawn } from 'node:child_process';
 import { request } from 'node:http';
 import { join } from 'node:path';

@@ -1,5 +1,5 @@
 // Tests that two nodes that dial each other simultaneously end up with a single gossip stream, at network
-// latencies from 1 to 700 ms.
+// latencies from 1 to 700 ms. A "dial" is an attempt to open a stream; later dials have higher numbers.
 import { EventEmitter } from 'node:events';
 import { connectivityState, type ServerDuplexStream } from '@grpc/grpc-js';
 import {

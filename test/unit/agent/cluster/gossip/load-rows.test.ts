@@ -1,6 +1,6 @@
 // Tests the compact encoding of load reports as rows of integers, and the fallback to named fields for agents
 // that do not support rows. A row omits the epoch (the ID of an agent's run) if the receiver can take the
-// epoch from the node's facts, which are sent separately.
+// epoch from the node's facts (CPU count, speed, memory), which are sent separately.
 import { EventEmitter } from 'node:events';
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { unpackRows, packRows } from '../../../../../agent/cluster/gossip/load-rows';

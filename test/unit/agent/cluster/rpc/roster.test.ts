@@ -173,6 +173,7 @@ describe('the roster', () => {
 
 describe('join tokens', () => {
   const authority = Buffer.alloc(32, 7);
+  // The claim is what a joining machine states about itself.
   const claim = { requestPem: 'request', name: 'n2', address: '10.0.0.2', port: 7700 };
 
   test('parse back from their text form, and malformed text is rejected', () => {

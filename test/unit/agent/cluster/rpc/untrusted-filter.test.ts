@@ -132,7 +132,8 @@ test('keeps only SWIM rumors about the sender, and plausible rumors that the rec
   const message = filterMembershipMessage(5, self, { kind: 'rumors', updates });
   const { state } = membershipStep(before, { kind: 'message', from: 5, message }, 1, () => 0.5);
   expect(selfUpdate(state)).toMatchObject({ status: 'alive', incarnation: 2 });
-  // A degraded node receives no work, so the sender could otherwise keep this node idle at will.
+  // A degraded node (one that distrusts its own timing) receives no work, so the sender could otherwise keep
+  // this node idle at will.
   expect(isDegraded(state)).toBe(false);
 });
 

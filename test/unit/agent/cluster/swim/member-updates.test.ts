@@ -65,7 +65,7 @@ test('declares a suspect dead after the timeout, and revives it on a late refuta
     previous: 'dead',
     rebooted: false,
   });
-  // The node may have been partitioned, so the detector requests a full state exchange.
+  // Node 2 may have been cut off by a network partition, so the detector requests a full state exchange.
   expect(driver.sent('sync').at(-1)).toMatchObject({ to: 2, wantsReply: true });
 });
 

@@ -1,5 +1,5 @@
 // Tests the choice of peers to which a node keeps gossip streams: all nodes in a small cluster, and a
-// bounded, slowly rotating subset in a large cluster.
+// bounded, slowly rotating subset in a large cluster. The chosen peers are the node's "view".
 import {
   admitPeer,
   createPeerView,

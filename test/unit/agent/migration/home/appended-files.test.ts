@@ -1,5 +1,6 @@
 // Tests which appended files the home node truncates before restarting a job whose remote node has died. The
-// remote node wrote the checkpoint's images and could have named any file.
+// remote node wrote the checkpoint's images and could have named any file. Truncation to the length at the
+// checkpoint keeps the restarted job from appending the same data twice.
 import { mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

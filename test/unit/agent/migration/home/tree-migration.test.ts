@@ -62,6 +62,7 @@ interface Faults {
 
 /**
  * The calls that implement each step of the protocol model, which the simulator tests under injected faults.
+ * The number after the name of an RPC is the ID of the node that is called.
  */
 const CALLS_BY_ACTION: Readonly<Record<MigrationStep, readonly string[]>> = {
   describe: ['Describe 1'],

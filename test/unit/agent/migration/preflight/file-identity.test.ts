@@ -134,7 +134,7 @@ test('reports a missing file, or a different type, owner or mode', async () => {
   expect(await compareOnTarget('read')).toEqual(refusalLike('file-mode-differs', 'open file /f ', 644, 600));
 });
 
-// the digest for a user who cannot read the file
+// The `contentId` of a file that the user cannot read: the digest of zero bytes.
 const EMPTY_CONTENT_DIGEST = `head ${createHash('sha256').digest('hex')}`;
 const OTHER_USER = { uid: 4711, gid: 4711, groups: [] };
 

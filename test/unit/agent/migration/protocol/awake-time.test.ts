@@ -1,5 +1,6 @@
 // Tests that the timeouts of the migration protocol count only the time during which the measuring agent was
-// running. A stalled agent must not declare its peers dead on waking up.
+// running. A stalled agent must not declare its peers dead on waking up. A tick is late, and indicates a
+// stall, if more than STALL_THRESHOLD_MS have passed since the previous tick.
 import {
   STALL_THRESHOLD_MS,
   tickAwakeTime,

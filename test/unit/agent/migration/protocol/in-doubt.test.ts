@@ -11,8 +11,8 @@ import {
 } from '../../../../../agent/migration/protocol/in-doubt';
 import type { HomeAnswer } from '../../../../../agent/migration/protocol/types';
 
-// Builds a reply from the home node. In most tests, node 2 has the frozen copy of generation 3, and node 3
-// has the paused copy of generation 4.
+// Builds a reply from the home node; node 0 means that the home node has no record of the tree. In most
+// tests, node 2 has the frozen copy of generation 3, and node 3 has the paused copy of generation 4.
 const location = (node: number, generation: number, migrating = false): HomeAnswer => ({
   node,
   generation,

@@ -8,7 +8,7 @@ import {
 } from '../../../../../agent/migration/source/required-cpu-features';
 import { parseMaps } from '../../../../../agent/platform/linux/proc/proc';
 
-const FORKED_ONLY = 0x40;
+const FORKED_ONLY = 0x40; // PF_FORKNOEXEC: the process has not called execve since it was forked
 const LINES = [
   '55d0c0a00000-55d0c0a28000 r--p 00000000 fe:00 1 /usr/bin/sleep',
   '55d0c0a28000-55d0c0b00000 r-xp 00028000 fe:00 1 /usr/bin/sleep',

@@ -1,5 +1,6 @@
 // Tests that the renamed Unix socket files of a process tree get their names back after a rollback. Clients
-// cannot find the sockets otherwise.
+// cannot find the sockets otherwise. A migration renames the files because the restore binds new sockets to
+// the same paths.
 import type { FrozenTree } from '../../../../../agent/migration/source/frozen-trees';
 import { settleSocketFiles } from '../../../../../agent/migration/source/socket-files';
 import { readStat } from '../../../../../agent/platform/linux/proc/proc';

@@ -26,7 +26,7 @@ test('pauses a task that writes to stderr while krgrun is slow, and does not que
     freeBytes,
   });
   expect(await task.start(1)).toBeUndefined();
-  sendFromTask({ kind: 'ready' }); // the task's process can repeat this message endlessly
+  sendFromTask({ kind: 'ready' }); // a task can repeat this endlessly, so krgrun must not get it
   sendFromTask({ kind: 'log', data: Buffer.from('a') });
   sendFromTask({ kind: 'progress', value: 0.5 });
   while (commands.at(-1)?.kind !== 'hold') await new Promise((resolve) => setImmediate(resolve));

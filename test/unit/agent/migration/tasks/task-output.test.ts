@@ -1,5 +1,6 @@
 // Tests when the output of a task (a JavaScript program that migrates without CRIU) is delivered, and whether
-// a task may restart after its node has failed.
+// a task may restart after its node has failed. A "state" is a checkpoint of the task, which says how many
+// bytes of output precede the checkpoint.
 import { TaskOutput } from '../../../../../agent/migration/tasks/task-output';
 import { whyNotRestartable } from '../../../../../agent/migration/policy/task-loss';
 

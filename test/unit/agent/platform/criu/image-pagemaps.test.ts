@@ -6,7 +6,7 @@ import { clearLazyFlags, withEagerPages } from '../../../../../agent/platform/cr
 import { entriesOf, imageOf, numberIn } from '../../../../../agent/platform/criu/image-format';
 
 // A pagemap image has a head entry (pages_id), followed by entries with the fields vaddr, compat_nr_pages,
-// flags and nr_pages.
+// flags and nr_pages. The flags are 1 (in the parent image), 2 (lazy) and 4 (present in the pages file).
 const HEADER = Buffer.from([1, 2, 3, 4, 5, 6, 7, 8]);
 const ENTRY = (flags: number, pages: number): number[] => [
   0x08,

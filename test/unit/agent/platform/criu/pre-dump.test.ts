@@ -14,8 +14,8 @@ import {
 import { bytesIn, numberIn } from '../../../../../agent/platform/criu/image-format';
 
 // The stats-dump image of `criu dump --leave-running` (CRIU 4.2.1) for a program with 32 MiB of random data,
-// on a kernel without soft-dirty tracking. Almost all scanned pages were written, and no page was left to a
-// parent image.
+// on a kernel without soft-dirty tracking. Almost all scanned pages were written, and no page was skipped as
+// unchanged since an earlier dump.
 const RECORDED_STATS = Buffer.from(
   '4059105506330957270000000a2508c6011094' +
     '8c0e18c89c0d20c0c00c28ab403000389d404000480050095809603268' +

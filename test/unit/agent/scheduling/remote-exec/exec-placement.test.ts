@@ -1,5 +1,6 @@
 // Tests the placement of programs at execve. The DISTANT_FORK capability, which is encoded in the name of a
-// process's cgroup, allows the scheduler to start the process's next program on another node.
+// process's cgroup, allows the scheduler to start the process's next program on another node. The name also
+// records whether the user has locked the process to its node (`krgrun --lock`).
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ExecPlacement, grantsDistantFork } from '../../../../../agent/scheduling/remote-exec/exec-placement';

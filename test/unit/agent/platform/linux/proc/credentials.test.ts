@@ -61,7 +61,7 @@ test("allows homefs for root only with all of root's IDs and file capabilities",
   expect(rootHomefsRefusalReason([restrictedRoot], rootStatus)).toBe(
     'the process runs as root but has dropped some file capabilities',
   );
-  // the agent lacks the capability too
+  // The second argument is the agent's own status. A capability that the agent lacks too is not required.
   expect(rootHomefsRefusalReason([restrictedRoot], restrictedRoot)).toBeUndefined();
 });
 
