@@ -78,8 +78,10 @@ test('records the memory holder of a process so that a restarted agent finds the
   const original = spawn('sleep', ['60']);
   const outerPid = original.pid ?? 0;
   try {
-    // The fake injector kills the original, and reports the test process as the memory holder.
-    writeFileSync(join(scratch, 'injector'), `#!/bin/sh\nkill -9 $2; echo ${process.pid}\n`, { mode: 0o755 });
+    // The fake injector kills the original, and reports the test process as the memory holder. The fake waits
+    // until the original is gone, because the agent injects again while the original still exists.
+    const injector = `#!/bin/sh\nkill -9 $2; while [ -e /proc/$2 ]; do sleep 0.01; done; echo ${process.pid}\n`;
+    writeFileSync(join(scratch, 'injector'), injector, { mode: 0o755 });
     const cgroups = {
       path: (name: string) => join(scratch, name),
       make: () => undefined,
