@@ -31,9 +31,9 @@ install_packages() {
     ok packages "$wanted_packages"
     return
   fi
-  begin packages "installing ${missing% }"
+  begin packages "installing with apt-get: ${missing% }"
   # shellcheck disable=SC2086 # a list of words
-  quietly "apt-get could not install ${missing% }: see above; check that the Debian mirror is reachable." \
+  quietly "apt-get could not install ${missing% }: see above; check that the package mirror is reachable." \
     fetch_packages $missing
   finish 'done'
 }

@@ -5,6 +5,9 @@
 # ok NAME TEXT: reports that the step NAME is already complete.
 ok() { printf '%-10s ok: %s\n' "$1" "$2"; }
 
+# note NAME TEXT: reports a limitation that is not an error.
+note() { printf '%-10s %s\n' "$1" "$2"; }
+
 # fail MESSAGE: prints MESSAGE, which should say what failed and what to do, and exits with status 1.
 fail() { printf '%s\n' "$1" >&2; exit 1; }
 
