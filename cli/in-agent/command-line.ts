@@ -35,6 +35,24 @@ export function lastCommand(): Command | undefined {
   return last;
 }
 
+const defaultSubcommands = new WeakSet<Command>();
+
+/** Marks `subcommand` as the one that runs when the command line names none of its parent's subcommands. */
+export function asDefault(subcommand: Command): Command {
+  defaultSubcommands.add(subcommand);
+  return subcommand.description(`${subcommand.description()} (default)`);
+}
+
+/** Returns the subcommand of `command` that `asDefault` has marked. */
+export function defaultSubcommandOf(command: Command): Command | undefined {
+  return command.commands.find((subcommand) => defaultSubcommands.has(subcommand));
+}
+
+/** Returns the words that select `command`, such as `krgadm nodes status`. */
+export function fullName(command: Command): string {
+  return command.parent === null ? command.name() : `${fullName(command.parent)} ${command.name()}`;
+}
+
 /**
  * Parses the arguments into `command`.
  *
@@ -47,16 +65,41 @@ export function parseArguments(
   terminal: Terminal,
 ): number | undefined {
   last = command;
+  const { selected, args } = selectSubcommand(command, argv);
   try {
-    command.parse([...argv], { from: 'user' });
+    command.parse([...fullName(selected).split(' ').slice(1), ...args], { from: 'user' });
     return undefined;
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error;
     // commander reports --help and --version as errors with exit code 0.
     if (error.exitCode === 0) return 0;
-    terminal.printError(`${describeError(error)}; see ${command.name()} --help`);
+    terminal.printError(`${describeError(error, selected, args)}; see ${fullName(selected)} --help`);
     return 2;
   }
+}
+
+// Finds the innermost subcommand that `argv` selects, and the arguments that remain for that subcommand. As
+// in Kerrighed, a subcommand's options may precede its name: `krgadm nodes -n 2 del`.
+function selectSubcommand(
+  command: Command,
+  argv: readonly string[],
+): { selected: Command; args: readonly string[] } {
+  for (const subcommand of command.commands) {
+    const index = firstOperandIndex(subcommand, argv);
+    if (argv[index] === subcommand.name())
+      return selectSubcommand(subcommand, [...argv.slice(0, index), ...argv.slice(index + 1)]);
+  }
+  const [first = '-'] = argv;
+  const usesDefault = first.startsWith('-') && first !== '-h' && first !== '--help';
+  return { selected: (usesDefault ? defaultSubcommandOf(command) : undefined) ?? command, args: argv };
+}
+
+// Returns the index of the first argument that is neither an option of `command` nor an option's value.
+function firstOperandIndex(command: Command, argv: readonly string[]): number {
+  const needsValue = (arg: string | undefined): boolean =>
+    arg !== undefined &&
+    command.options.some(({ required, short, long }) => required && (arg === short || arg === long));
+  return argv.findIndex((arg, index) => !arg.startsWith('-') && !needsValue(argv[index - 1]));
 }
 
 /** A commander callback that collects the values of a repeatable option. */
@@ -64,10 +107,22 @@ export function collect(value: string, previous: readonly string[]): readonly st
   return [...previous, value];
 }
 
-function describeError(error: CommanderError): string {
-  if (error.code === 'commander.help') return 'missing subcommand';
-  return error.message
+function describeError(error: CommanderError, command: Command, [word = '']: readonly string[]): string {
+  if (error.code === 'commander.help') return `missing subcommand; use one of ${subcommandNames(command)}`;
+  const message = error.message
     .replace(/^error: /, '')
     .replace(/\n/g, ' ')
     .replace(/\.$/, '');
+  if (error.code !== 'commander.unknownCommand' || command.parent === null) return message;
+  // The word may belong to another command, as in `krgadm node expel` for `krgadm nodes expel`.
+  const namesakes = command.parent.commands
+    .flatMap(({ commands }) => commands)
+    .filter((subcommand) => subcommand.name() === word);
+  return namesakes.length > 0
+    ? `${message}; you may mean ${namesakes.map(fullName).join(' or ')}`
+    : `${message}; use one of ${subcommandNames(command)}`;
+}
+
+function subcommandNames({ commands }: Command): string {
+  return commands.map((subcommand) => subcommand.name()).join(', ');
 }

@@ -67,6 +67,15 @@ export function reportRefusal(refusal: Refusal, terminal: Terminal): number {
 }
 
 /**
+ * Prints the output of a `--json` option. JSON.stringify leaves C1 control characters unescaped, and these
+ * could let another user's program name control the terminal, so they are escaped here.
+ */
+export function printJson(value: unknown, terminal: Terminal): void {
+  const escape = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  terminal.print(`${JSON.stringify(value, undefined, 2).replace(/[\u007f-\u009f]/g, escape)}\n`);
+}
+
+/**
  * Formats an error message for stderr. The message is sanitized, because it may name other users' programs or
  * originate from another user.
  */

@@ -671,12 +671,6 @@ export const CLUSTER_REFUSALS = {
     summary: 'systemd could not enable or start the agent.',
     remedy: 'See `journalctl -u krgd` for the cause.',
   },
-  'reboot-needs-node': {
-    kind: 'bad-input',
-    message: () => 'no node specified',
-    summary: '`krgadm nodes reboot` needs a node.',
-    remedy: 'Run `krgadm nodes reboot NODE`.',
-  },
   'upgrade-needs-command': {
     kind: 'bad-input',
     message: () => '--command is missing',
@@ -781,18 +775,6 @@ export const CLUSTER_REFUSALS = {
     summary: 'The node did not come online after its reboot.',
     remedy: 'Check the console of the node. Its former guests keep running on their current nodes.',
   },
-  'speed-required': {
-    kind: 'bad-input',
-    message: () => 'setspeed needs a speed',
-    summary: '`setspeed` was given no argument.',
-    remedy: 'Give a number, where 1 is the standard node, or `default` for the measured speed.',
-  },
-  'too-many-node-arguments': {
-    kind: 'bad-input',
-    message: ({ argument }: { argument: string }) => `unexpected argument ${argument}`,
-    summary: '`krgadm node` or `mosctl` was given more than one node.',
-    remedy: 'Name one node, or none for this node.',
-  },
   'node-load-hidden': {
     kind: 'failed',
     message: ({ node }: { node: string }) => `${node} is in quiet mode and does not report its load`,
@@ -841,12 +823,6 @@ export const CLUSTER_REFUSALS = {
     message: ({ user }: { user: string }) => `there is no user ${user} on this machine`,
     summary: 'The user for the token has no account on the first node.',
     remedy: 'Check the name, or create the account on this machine.',
-  },
-  'token-id-required': {
-    kind: 'bad-input',
-    message: () => 'no token specified',
-    summary: '`krgadm token revoke` needs a token or its ID.',
-    remedy: 'Run `krgadm token list` to see the IDs of the valid tokens.',
   },
   'wake-needs-node': {
     kind: 'bad-input',

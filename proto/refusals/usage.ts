@@ -168,31 +168,12 @@ export const USAGE_REFUSALS = {
     summary: 'The agent sent an incomplete reply.',
     remedy: 'Check that krgcapset and krgd have the same version.',
   },
-  'invalid-automatic-mode': {
-    kind: 'bad-input',
-    message: ({ modes }: { modes: string }) => `expected exactly one mode: ${modes} or default`,
-    summary: '`krgadm scheduler automatic` takes one mode.',
-    remedy: 'See `krgadm scheduler --help`.',
-  },
   'invalid-account-name': {
     kind: 'bad-input',
     message: ({ accountType, value }: { accountType: string; value: string }) =>
       `invalid ${accountType} name ${value}`,
     summary: 'The value of --user or --group is not a valid name.',
     remedy: 'Check the spelling.',
-  },
-  'unexpected-scheduler-settings': {
-    kind: 'bad-input',
-    message: ({}: { settings: string }) => 'show takes no settings',
-    advice: ({ settings }: { settings: string }) => `Use \`krgadm scheduler set ${settings}\`.`,
-    summary: '`krgadm scheduler show` was given settings.',
-    remedy: 'Use `krgadm scheduler set`.',
-  },
-  'missing-scheduler-setting': {
-    kind: 'bad-input',
-    message: () => 'no setting specified',
-    summary: '`krgadm scheduler set` needs a setting.',
-    remedy: 'Use NAME=VALUE, such as policy=mosix.',
   },
   'malformed-scheduler-setting': {
     kind: 'bad-input',

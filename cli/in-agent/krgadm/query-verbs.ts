@@ -1,8 +1,8 @@
 // Defines the krgadm subcommands (verbs) that can run either inside the agent or in a standalone krgadm
 // process (cli/standalone/krgadm). Of the `nodes` actions, only `status` runs inside the agent.
-import { Argument, type Command } from 'commander';
+import { Option, type Command } from 'commander';
 import type { Terminal } from '../command';
-import { newCommand, parseArguments } from '../command-line';
+import { asDefault, newCommand, parseArguments } from '../command-line';
 import { showConfig, type ConfigOptions } from './config';
 import { showJobs, type JobsOptions } from './jobs';
 import { showLog, type LogOptions } from './log';
@@ -31,32 +31,11 @@ export async function runVerb(
 ): Promise<number> {
   let chosen: Verb | undefined;
   const command = newCommand('krgadm', 'Administer the cluster.', terminal);
-  command.hook('preAction', (_krgadm, subcommand) => rejectForeignOptions(subcommand));
   addVerbs(command, (verb) => {
     chosen = verb;
   });
   const done = parseArguments(command, argv.length === 0 ? ['--help'] : argv, terminal);
   return done ?? (await chosen?.()) ?? 0;
-}
-
-// Rejects an option that belongs to a different verb, instead of ignoring the option: `cluster reboot --nodes
-// 2` must not reboot all nodes. If an option applies to only some verbs, its help text starts with their
-// names, as in `add, del: ...`. This function parses that prefix.
-function rejectForeignOptions(subcommand: Command): void {
-  const verbs = subcommand.registeredArguments[0]?.argChoices ?? [];
-  const verb = String(subcommand.processedArgs[0]);
-  for (const option of subcommand.options) {
-    const parts = option.description.split('; ').map((part) => part.split(': ', 1)[0]?.split(', ') ?? []);
-    const optionVerbs = parts.flat().filter((name) => verbs.includes(name));
-    if (
-      optionVerbs.length > 0 &&
-      !optionVerbs.includes(verb) &&
-      subcommand.getOptionValueSource(option.attributeName()) === 'cli'
-    )
-      subcommand.error(
-        `${option.long} is for ${subcommand.name()} ${optionVerbs.join(', ')}, not for ${verb}`,
-      );
-  }
 }
 
 /**
@@ -86,56 +65,70 @@ export function addNodesVerb<Options extends NodesOptions>(
   selectVerb: SelectVerb,
   run: (verb: string, node: string | undefined, options: Options) => Promise<number>,
 ): void {
-  command
-    .command('nodes')
-    .description(
-      'manage nodes: status (default), add (wait for nodes), del (remove permanently), expel (drain), reboot, or wake (power on)',
-    )
-    .addArgument(
-      new Argument('[verb]', 'the action')
-        .choices(['status', 'add', 'del', 'expel', 'reboot', 'wake'])
-        .default('status'),
-    )
-    .argument('[node...]', 'the nodes to show, drain (default: this node), reboot or wake')
-    .option('-n, --nodes <list>', 'status, add, del, wake: these nodes, such as 1,3-5,node7')
-    .option('-c, --count <number>', 'add, del: number of nodes to add or remove')
-    .option('-t, --total <number>', 'add, del: number of nodes to end up with')
-    .option('-l, --long', 'status: show load, speed, memory, migrated processes and hardware')
-    .option('--json', 'status: print all details as JSON')
-    .option(
-      '-a, --all',
-      'add: all available nodes; del: all other nodes; expel: include processes excluded from automatic migration',
-    )
-    .option(
-      '-f, --force',
-      'del, reboot: proceed even if the node is down or cannot be drained; its remaining processes are lost',
-    )
-    .option('--wait <seconds>', 'reboot: timeout for the node to come back online (default: 900)')
-    .action((verb: string, names: readonly string[], options: Options) => {
-      const node = names.length === 0 ? undefined : names.join(',');
+  const nodes = command.command('nodes').description('list, add, remove, drain, reboot or wake nodes');
+  const addVerb = (verb: string, description: string): Command => {
+    const subcommand = nodes.command(verb).description(description);
+    return subcommand.action(() => {
+      const node = subcommand.args.length === 0 ? undefined : subcommand.args.join(',');
+      const options = subcommand.opts<Options>();
       selectVerb(() => run(verb, node, node === undefined ? options : { nodes: node, ...options }));
     });
+  };
+  const addListVerb = (verb: string, description: string): Command =>
+    addVerb(verb, description)
+      .argument('[node...]', 'the same as --nodes')
+      .option('-n, --nodes <list>', 'these nodes, such as 1,3-5,node7');
+
+  asDefault(addListVerb('status', 'list the nodes and their states'))
+    .option('-l, --long', 'show load, speed, memory, migrated processes and hardware')
+    .option('--json', 'print all details as JSON');
+  addListVerb('add', 'wait until nodes are online; machines join with krgadm join')
+    .option('-c, --count <number>', 'wait for this many more nodes')
+    .option('-t, --total <number>', 'wait for this many nodes in total')
+    .option('-a, --all', 'all available nodes');
+  addListVerb('del', 'drain nodes and remove them permanently')
+    .option('-c, --count <number>', 'number of nodes to remove')
+    .option('-t, --total <number>', 'number of nodes to keep')
+    .option('-a, --all', 'all other nodes')
+    .option('-f, --force', 'remove a node that is down or cannot be drained; its remaining guests are lost');
+  addVerb('expel', 'drain a node: migrate its processes to other nodes')
+    .argument('[node]', 'the node to drain (default: this node)')
+    .option('-a, --all', 'include processes that are excluded from automatic migration')
+    .addOption(new Option('--guests', 'migrate only the processes of other home nodes').conflicts('all'));
+  addVerb('reboot', 'drain another node, reboot it, and return its guests')
+    .argument('<node>', 'the node to reboot')
+    .option('-f, --force', 'reboot even if the node cannot be drained; its remaining processes are lost')
+    .option('--wait <seconds>', 'timeout for the node to come back online (default: 900)');
+  addListVerb('wake', 'power on nodes with Wake-on-LAN');
 }
 
 /** Registers `krgadm scheduler`. */
 export function addScheduler(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
-  command
-    .command('scheduler')
-    .description(
-      'scheduler settings: show (default), set (policy, speed and tunables), or automatic (which processes migrate automatically)',
-    )
-    .addArgument(new Argument('[verb]', 'the action').choices(['show', 'set', 'automatic']).default('show'))
+  const group = command.command('scheduler').description('show or change the scheduler settings');
+  const addVerb = (verb: SchedulerVerb, description: string): Command => {
+    const subcommand = group.command(verb).description(description);
+    return subcommand
+      .option('--node <node>', 'only this node, instead of all')
+      .action(() =>
+        selectVerb(() => scheduler(verb, subcommand.args, subcommand.opts<SchedulerOptions>(), terminal)),
+      );
+  };
+
+  asDefault(addVerb('show', 'show the policy, the node speeds and the tunables')).option(
+    '--json',
+    'print JSON',
+  );
+  addVerb('set', 'change the policy, a node speed or a tunable').argument(
+    '<setting...>',
+    'NAME=VALUE, such as policy=mosix or reservation-ms=2000; the value default resets a setting',
+  );
+  addVerb('automatic', 'choose which processes migrate automatically')
     .argument(
-      '[settings...]',
-      'set: NAME=VALUE, such as policy=mosix or reservation-ms=2000; automatic: everything (except system services), sessions (login sessions, cron and at) or opt-in (processes with CAN_MIGRATE); the value default resets a setting',
+      '<mode>',
+      'everything (except system services), sessions (login sessions, cron and at), opt-in (processes with CAN_MIGRATE), or default',
     )
-    .option('--node <node>', 'only this node, instead of all')
-    .option('--user <name>', 'automatic: only processes of this user')
-    .option('--group <name>', 'automatic: only processes of members of this group')
-    .option('--json', 'show: print JSON')
-    .action((verb: SchedulerVerb, settings: string[], options: SchedulerOptions) =>
-      selectVerb(() => scheduler(verb, settings, options, terminal)),
-    );
+    .option('--user <name>', 'only processes of this user')
+    .option('--group <name>', 'only processes of members of this group');
 }
 
 /** Registers `krgadm allow` and `krgadm deny`. */
@@ -157,12 +150,10 @@ export function addNodeSets(command: Command, terminal: Terminal, selectVerb: Se
 
 /** Registers `krgadm config`. */
 export function addConfig(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
-  command
-    .command('config')
-    .description('show the configuration of the local agent, and the source of each value')
-    .addArgument(new Argument('[verb]', 'the action').choices(['show']).default('show'))
+  const config = command.command('config').description('show the configuration of the local agent');
+  asDefault(config.command('show').description('show each value and its source'))
     .option('--json', 'print JSON')
-    .action((_verb: string, options: ConfigOptions) => selectVerb(() => showConfig(options, terminal)));
+    .action((options: ConfigOptions) => selectVerb(() => showConfig(options, terminal)));
 }
 
 /** Registers `krgadm why`, `krgadm jobs` and `krgadm log`. */

@@ -2,12 +2,7 @@
 // its current node.
 import type { SchedulerReply__Output as SchedulerReply, SchedulerSetting } from '../../../proto';
 import { ok, refuse, type Result } from '../../../proto/errors';
-import {
-  AUTOMATIC,
-  AUTOMATIC_MODES,
-  automaticNameFor,
-  isAutomaticName,
-} from '../../../proto/automatic-modes';
+import { AUTOMATIC, automaticNameFor, isAutomaticName } from '../../../proto/automatic-modes';
 import { parsePid } from '../arguments/pid-list';
 import { printable } from '../../format/printable';
 import { schedulerText } from '../../format/scheduler-table';
@@ -65,15 +60,12 @@ export async function why(text: string, terminal: Terminal): Promise<number> {
 
 const READERS: Readonly<
   Record<SchedulerVerb, (args: readonly string[], options: SchedulerOptions) => Result<SchedulerSetting[]>>
-> = { show: expectNoArguments, set: readSettings, automatic: readAutomatic };
+> = { show: () => ok([]), set: readSettings, automatic: readAutomatic };
 
 function readAutomatic(
-  args: readonly string[],
+  [value = '']: readonly string[],
   { user, group }: SchedulerOptions,
 ): Result<SchedulerSetting[]> {
-  const [value] = args;
-  if (value === undefined || args.length > 1)
-    return refuse('invalid-automatic-mode', { modes: AUTOMATIC_MODES.join(', ') });
   if (user !== undefined && group !== undefined)
     return refuse('exclusive-options', { options: '--user and --group' });
   const [kind, account] = user === undefined ? (['group', group] as const) : (['user', user] as const);
@@ -83,12 +75,7 @@ function readAutomatic(
     : refuse('invalid-account-name', { accountType: kind, value: JSON.stringify(account) });
 }
 
-function expectNoArguments(args: readonly string[]): Result<SchedulerSetting[]> {
-  return args.length === 0 ? ok([]) : refuse('unexpected-scheduler-settings', { settings: args.join(' ') });
-}
-
 function readSettings(args: readonly string[]): Result<SchedulerSetting[]> {
-  if (args.length === 0) return refuse('missing-scheduler-setting');
   const pairs = args.map((arg) => /^([^=]+)=(.+)$/.exec(arg));
   const invalidIndex = pairs.indexOf(null);
   if (invalidIndex >= 0)

@@ -1,4 +1,4 @@
-// `krgadm nodes expel`, `krgadm node expel` and `krgadm node bring`: migrate processes off a node or back to
+// `krgadm nodes expel`, `mosctl expel` and `krgadm node bring`: migrate processes off a node or back to
 // their home node. The commands print where each process went, and why any process stayed.
 import type { DrainEvent__Output as ExpelEvent, DrainRequest } from '../../../proto';
 import { withAgent } from '../connection';
@@ -6,6 +6,8 @@ import { reportRefusal, type Terminal } from '../../in-agent/command';
 
 export interface ExpelOptions {
   readonly all?: boolean;
+  /** Migrate only the guests. */
+  readonly guests?: boolean;
 }
 
 /** The phrases of the summary line, which follow the node's name. */
@@ -52,8 +54,12 @@ interface Progress {
  * Drains a node. Returns exit status 0 if no migratable process remains. After SIGINT, running migrations
  * finish, no new migration starts, and the exit status is 1.
  */
-export function expelNode(node: string, { all = false }: ExpelOptions, terminal: Terminal): Promise<number> {
-  return runDrain({ node, all }, DRAINED, terminal);
+export function expelNode(
+  node: string,
+  { all = false, guests = false }: ExpelOptions,
+  terminal: Terminal,
+): Promise<number> {
+  return guests ? expelGuests(node, terminal) : runDrain({ node, all }, DRAINED, terminal);
 }
 
 /**

@@ -53,22 +53,17 @@ export interface MaintenancePlan {
 }
 
 /** Drains and reboots a node. Returns exit status 0 once the node is online again, or 1 on failure. */
-export function rebootNode(
-  name: string | undefined,
-  options: MaintenanceOptions,
-  terminal: Terminal,
-): Promise<number> {
+export function rebootNode(name: string, options: MaintenanceOptions, terminal: Terminal): Promise<number> {
   return withDurableTerminal(terminal, (durableTerminal) => runReboot(name, options, durableTerminal));
 }
 
 async function runReboot(
-  name: string | undefined,
+  name: string,
   { force = false, wait }: MaintenanceOptions,
   terminal: DurableTerminal,
 ): Promise<number> {
   const waitS = parseWaitSeconds(wait);
   if (!waitS.ok) return reportRefusal(waitS.error, terminal);
-  if (name === undefined) return reportRefusal(refusal('reboot-needs-node'), terminal);
   return withAgent(async (agent) => {
     const cluster = await listNodesAndSelf(agent);
     if (!cluster.ok) return reportRefusal(cluster.error, terminal);

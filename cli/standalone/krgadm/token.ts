@@ -65,8 +65,7 @@ export async function listTokens(terminal: Terminal): Promise<number> {
 }
 
 /** Revokes a token, given either its ID or the whole token. */
-export async function revokeToken(id: string | undefined, terminal: Terminal): Promise<number> {
-  if (id === undefined) return reportRefusal(refusal('token-id-required'), terminal);
+export async function revokeToken(id: string, terminal: Terminal): Promise<number> {
   const tokenId = /^krg1\.([A-Za-z0-9]+)\./.exec(id)?.[1] ?? id; // accept a whole token as well as an ID
   const reply = await withAgent((agent) => agent.revokeToken(tokenId));
   return reply.ok ? 0 : reportRefusal(reply.error, terminal);

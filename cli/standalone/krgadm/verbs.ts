@@ -1,6 +1,6 @@
 // Registers the krgadm subcommands (verbs) that manage the cluster, its nodes and its membership, and
 // dispatches each verb to its implementation.
-import { Argument, type Command } from 'commander';
+import type { Command } from 'commander';
 import { addNodes, waitStart } from './add';
 import { clusterStatus, setBalance, startCluster, type StartOptions } from './cluster';
 import { removeNodes, type DelOptions } from './del';
@@ -16,82 +16,72 @@ import { shutDownCluster, stopCluster } from './shutdown';
 import { updateImages } from './image-update';
 import { init, join, type CreateClusterOptions, type JoinOptions } from './join';
 import { rebootNode, upgradeCluster, type MaintenanceOptions, type UpgradeOptions } from './maintenance';
-import { node, addNodeArguments } from './node';
+import { addNodeVerbs } from './node';
 import { nodesStatus, type NodesOptions } from '../../in-agent/krgadm/nodes';
 import { createToken, listTokens, revokeToken, type TokenOptions } from './token';
 import { addNodesVerb, type SelectVerb } from '../../in-agent/krgadm/query-verbs';
-import { netboot, type NetbootOptions, type NetbootVerb } from './netboot';
+import { netboot, type NetbootOptions } from './netboot';
 import { wakeNodes } from './wake';
 import type { Terminal } from '../../in-agent/command';
+import { asDefault } from '../../in-agent/command-line';
 
 type NodesFlags = NodesOptions & ExpelOptions & DelOptions & { readonly wait?: string };
 
-type ClusterVerb = 'status' | 'start' | 'stop' | 'wait_start' | 'poweroff' | 'reboot' | 'upgrade';
-type ClusterFlags = StartOptions &
-  UpgradeOptions & {
-    readonly json?: boolean;
-    readonly stay?: boolean;
-  };
-
 /** Registers `krgadm cluster` and `krgadm nodes`. */
 export function addCluster(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
-  command
+  const cluster = command
     .command('cluster')
-    .description(
-      'manage the cluster: show its status (default), start automatic migration, stop it and bring all processes home, poweroff or reboot all nodes, upgrade them one at a time, or wait_start until the agent is up',
-    )
-    .addArgument(
-      new Argument('[verb]', 'action to perform')
-        .choices(['status', 'start', 'stop', 'wait_start', 'poweroff', 'reboot', 'upgrade'])
-        .default('status'),
-    )
-    .option('--json', 'status: print JSON')
-    .option('-n, --nodes <list>', 'start: wait for these nodes, such as 1,3-5; upgrade: only these nodes')
-    .option('-a, --await <number>', 'start: wait until this many nodes are online')
-    .option('--stay', 'stop: leave migrated processes on their current nodes')
-    .option(
-      '-f, --force',
-      'poweroff, reboot: continue if processes cannot return home; upgrade: continue if processes would be killed',
-    )
-    .option(
-      '--command <command>',
-      "upgrade: command to run as root on each node, such as 'apt-get -y upgrade'",
-    )
-    .option('--reboot', 'upgrade: reboot every node, not only those that require it')
-    .option('--wait <seconds>', 'upgrade: timeout for each reboot (default: 900)')
-    .action((verb: ClusterVerb, options: ClusterFlags) => selectVerb(() => cluster(verb, options, terminal)));
+    .description('show, start, stop, reboot or upgrade the whole cluster');
+  asDefault(cluster.command('status').description('show whether the cluster is up'))
+    .option('--json', 'print JSON')
+    .action((options: { json?: boolean }) => selectVerb(() => clusterStatus(terminal, options)));
+  cluster
+    .command('start')
+    .description('enable automatic migration')
+    .option('-n, --nodes <list>', 'first wait for these nodes, such as 1,3-5')
+    .option('-a, --await <number>', 'first wait until this many nodes are online')
+    .action((options: StartOptions) => selectVerb(() => startCluster(options, terminal)));
+  cluster
+    .command('stop')
+    .description('bring all processes home and disable automatic migration')
+    .option('--stay', 'leave migrated processes on their current nodes')
+    .action(({ stay }: { stay?: boolean }) =>
+      selectVerb(() => (stay === true ? setBalance(false, terminal) : stopCluster(terminal))),
+    );
+  cluster
+    .command('wait_start')
+    .description('wait until the local agent is up')
+    .action(() => selectVerb(() => waitStart(terminal)));
+  for (const [verb, action] of [
+    ['poweroff', 'power off'],
+    ['reboot', 'reboot'],
+  ] as const)
+    cluster
+      .command(verb)
+      .description(`bring all processes home, then ${action} all nodes`)
+      .option('-f, --force', 'continue if processes cannot return home')
+      .action(({ force }: { force?: boolean }) =>
+        selectVerb(() => shutDownCluster(verb, force === true, terminal)),
+      );
+  cluster
+    .command('upgrade')
+    .description('drain and upgrade the nodes, one at a time')
+    .option('--command <command>', "command to run as root on each node, such as 'apt-get -y upgrade'")
+    .option('-n, --nodes <list>', 'only these nodes, such as 1,3-5,node7')
+    .option('--reboot', 'reboot every node, not only those that require it')
+    .option('-f, --force', 'continue if processes would be killed')
+    .option('--wait <seconds>', 'timeout for each reboot (default: 900)')
+    .action((options: UpgradeOptions) => selectVerb(() => upgradeCluster(options, terminal)));
 
   addNodesVerb<NodesFlags>(command, selectVerb, (verb, node, options) =>
     nodes(verb, node, options, terminal),
   );
 }
 
-function cluster(verb: ClusterVerb, options: ClusterFlags, terminal: Terminal): Promise<number> {
-  switch (verb) {
-    case 'status':
-      return clusterStatus(terminal, options);
-    case 'start':
-      return startCluster(options, terminal);
-    case 'stop':
-      return options.stay === true ? setBalance(false, terminal) : stopCluster(terminal);
-    case 'wait_start':
-      return waitStart(terminal);
-    case 'upgrade':
-      return upgradeCluster(options, terminal);
-    default:
-      return shutDownCluster(verb, options.force === true, terminal);
-  }
-}
-
 /** Registers `krgadm node`. */
 export function addNode(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
-  addNodeArguments(
-    command
-      .command('node')
-      .description(
-        'control one node: restrict automatic migration (stay, lstay, block, quiet; prefix "no" to undo), expel guests, bring processes home, or query its state; same as mosctl',
-      ),
-  ).action((verb: string, args: string[]) => selectVerb(() => node([verb, ...args], terminal)));
+  const group = command.command('node').description('query one node, or set its switches, as mosctl does');
+  addNodeVerbs(group, terminal, selectVerb);
 }
 
 function nodes(
@@ -100,7 +90,7 @@ function nodes(
   options: NodesFlags,
   terminal: Terminal,
 ): Promise<number> {
-  if (verb === 'reboot') return rebootNode(node, options, terminal);
+  if (verb === 'reboot') return rebootNode(node ?? '', options, terminal);
   if (verb === 'expel') return expelNode(node ?? '', options, terminal);
   if (verb === 'wake') return wakeNodes(options.nodes, terminal);
   if (verb === 'add') return addNodes(options, terminal);
@@ -143,79 +133,89 @@ export function addMembership(command: Command, terminal: Terminal, selectVerb: 
     .description('find clusters on the local network that accept new nodes')
     .action(() => selectVerb(() => discover(terminal)));
 
-  command
-    .command('token')
-    .description('list (default), create or revoke join tokens; run on the first node')
-    .addArgument(
-      new Argument('[verb]', 'action to perform').choices(['list', 'create', 'revoke']).default('list'),
-    )
-    .argument('[id]', 'revoke: the token or its ID')
-    .option('--hours <hours>', 'create: lifetime of the token (default: 24)')
-    .option('--once', 'create: admit only one machine')
+  const token = command.command('token').description('list, create or revoke join tokens, on the first node');
+  asDefault(token.command('list').description('list the valid tokens')).action(() =>
+    selectVerb(() => listTokens(terminal)),
+  );
+  token
+    .command('create')
+    .description('create a token and print the join command')
+    .option('--hours <hours>', 'lifetime of the token (default: 24)')
+    .option('--once', 'admit only one machine')
     .option(
       '--user <name>',
-      "create: admit rootless agents of this user (krgd --user), which run only that user's tasks",
+      "admit rootless agents of this user (krgd --user), which run only that user's tasks",
     )
     .option(
       '--untrusted',
-      'create: admit untrusted nodes, such as classroom PCs, which run guests but cannot control other nodes',
+      'admit untrusted nodes, such as classroom PCs, which run guests but cannot control other nodes',
     )
-    .action((verb: string, id: string | undefined, options: TokenOptions) =>
-      selectVerb(() => {
-        if (verb === 'create') return createToken(options, terminal);
-        return verb === 'revoke' ? revokeToken(id, terminal) : listTokens(terminal);
-      }),
-    );
+    .action((options: TokenOptions) => selectVerb(() => createToken(options, terminal)));
+  token
+    .command('revoke')
+    .description('revoke a token')
+    .argument('<id>', 'the token, or its ID as shown by krgadm token list')
+    .action((id: string) => selectVerb(() => revokeToken(id, terminal)));
 }
 
 /** Registers `krgadm netboot`. */
 export function addNetboot(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
-  command
+  const group = command
     .command('netboot')
-    .description(
-      'manage network boot and join requests, on the first node: start, stop or show the status (default) of network boot; list, approve or deny requests; allow or forbid new requests; forget a remembered machine; update nodes that run an older image',
-    )
-    .addArgument(
-      new Argument('[verb]', 'action to perform')
-        .choices([
-          ...['status', 'start', 'stop', 'list', 'approve', 'deny', 'forget'],
-          ...['allow', 'forbid', 'update'],
-        ])
-        .default('status'),
-    )
-    .argument('[code]', 'approve, deny: the approval code that the machine shows; forget: the node')
-    .option(
-      '--interface <name>',
-      "start: network interface to serve (default: the one with this node's address)",
-    )
-    .option(
-      '--all [count]',
-      'deny, forget: apply to all machines; approve: approve up to this many machines automatically',
-    )
-    .option('--for <span>', 'approve: with --all, how long to approve automatically, such as 10m')
-    .option(
-      '--remember',
-      'approve: approve the machine automatically after later reboots, by TPM attestation',
-    )
-    .option('-f, --force', 'update: continue if the reboot would kill processes')
-    .option('--wait <seconds>', 'update: timeout for each reboot (default: 900)')
-    .action(
-      (
-        verb: string,
-        number: string | undefined,
-        options: NetbootOptions & ApprovalOptions & MaintenanceOptions,
-      ) =>
-        selectVerb(() => {
-          if (verb === 'approve' || verb === 'deny' || verb === 'forget')
-            return answerJoinRequest(verb, number, options, terminal);
-          if (verb === 'list') return listJoinRequests(terminal);
-          if (verb === 'allow' || verb === 'forbid')
-            return setJoinRequestsAllowed(verb === 'allow', terminal);
-          return verb === 'update'
-            ? updateImages(options, terminal)
-            : netboot(verb as NetbootVerb, options, terminal);
-        }),
-    );
+    .description('manage network boot and join requests, on the first node');
+  asDefault(group.command('status').description('show whether and where the boot image is served')).action(
+    (options: NetbootOptions) => selectVerb(() => netboot('status', options, terminal)),
+  );
+  group
+    .command('start')
+    .description('serve the boot image by PXE')
+    .option('--interface <name>', "network interface to serve (default: the one with this node's address)")
+    .action((options: NetbootOptions) => selectVerb(() => netboot('start', options, terminal)));
+  group
+    .command('stop')
+    .description('stop serving the boot image and accepting join requests')
+    .action(() => selectVerb(() => netboot('stop', {}, terminal)));
+  addJoinRequestVerbs(group, terminal, selectVerb);
+  group
+    .command('update')
+    .description('reboot the nodes that run an older image, one at a time')
+    .option('-f, --force', 'continue if the reboot would kill processes')
+    .option('--wait <seconds>', 'timeout for each reboot (default: 900)')
+    .action((options: MaintenanceOptions) => selectVerb(() => updateImages(options, terminal)));
+}
+
+function addJoinRequestVerbs(group: Command, terminal: Terminal, selectVerb: SelectVerb): void {
+  const addAnswer = (verb: 'approve' | 'deny' | 'forget', description: string): Command =>
+    group
+      .command(verb)
+      .description(description)
+      .action((code: string | undefined, options: ApprovalOptions) =>
+        selectVerb(() => answerJoinRequest(verb, code, options, terminal)),
+      );
+
+  group
+    .command('list')
+    .description('list the pending join requests')
+    .action(() => selectVerb(() => listJoinRequests(terminal)));
+  addAnswer('approve', 'admit a machine')
+    .argument('[code]', 'the approval code that the machine shows')
+    .option('--all [count]', 'approve up to this many machines automatically')
+    .option('--for <span>', 'with --all: how long to approve automatically, such as 10m')
+    .option('--remember', 'approve the machine automatically after later reboots, by TPM attestation');
+  addAnswer('deny', 'reject a join request')
+    .argument('[code]', 'the approval code that the machine shows')
+    .option('--all', 'reject all requests, and stop approving automatically');
+  addAnswer('forget', 'stop approving a remembered machine automatically')
+    .argument('[node]', 'the node to forget')
+    .option('--all', 'forget all machines');
+  group
+    .command('allow')
+    .description('accept join requests; each request still needs approval')
+    .action(() => selectVerb(() => setJoinRequestsAllowed(true, terminal)));
+  group
+    .command('forbid')
+    .description('stop accepting join requests')
+    .action(() => selectVerb(() => setJoinRequestsAllowed(false, terminal)));
 }
 
 function addNodeOptions(command: Command): Command {

@@ -95,19 +95,14 @@ test('sends settings to the agent verbatim', async () => {
 });
 
 test.each([
-  [
-    ['scheduler', 'set'],
-    expect.stringMatching(refusalStderr('krgadm', 'missing-scheduler-setting')) as string,
-  ],
+  [['scheduler', 'set'], "krgadm: missing required argument 'setting'; see krgadm scheduler set --help\n"],
   [
     ['scheduler', 'set', 'mosix'],
     expect.stringMatching(refusalStderr('krgadm', 'malformed-scheduler-setting', '"mosix"')) as string,
   ],
   [
     ['scheduler', 'show', 'policy=none'],
-    expect.stringMatching(
-      refusalStderr('krgadm', 'unexpected-scheduler-settings', 'krgadm scheduler set policy=none'),
-    ) as string,
+    "krgadm: too many arguments for 'show'. Expected 0 arguments but got 1; see krgadm scheduler show --help\n",
   ],
   [['why', 'init'], expect.stringMatching(refusalStderr('krgadm', 'invalid-pid', '"init"')) as string],
 ])('rejects %j without calling the agent', async (argv, err) => {

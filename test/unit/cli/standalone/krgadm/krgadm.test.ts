@@ -184,27 +184,44 @@ test.each([
   [['foo'], /^krgadm: unknown command 'foo'; see krgadm --help\n$/],
   [
     ['cluster', 'foo'],
-    /^krgadm: .*'foo' is invalid.*Allowed choices are status, start, stop, wait_start, poweroff, reboot, upgrade; see krgadm --help\n$/,
+    /^krgadm: unknown command 'foo'; use one of status, start, stop, wait_start, poweroff, reboot, upgrade; see krgadm cluster --help\n$/,
   ],
   [
     ['nodes', 'sub'],
-    /^krgadm: .*'sub' is invalid.*Allowed choices are status, add, del, expel, reboot, wake; see krgadm --help\n$/,
+    /^krgadm: unknown command 'sub'; use one of status, add, del, expel, reboot, wake; see krgadm nodes --help\n$/,
   ],
-  [['nodes', 'status', '--foo'], /^krgadm: unknown option '--foo'; see krgadm --help\n$/],
   [
-    ['cluster', 'reboot', '-n', '2'],
-    /^krgadm: --nodes is for cluster start, upgrade, not for reboot; see krgadm --help\n$/,
+    ['node', 'expel', 'n2'],
+    /^krgadm: unknown command 'expel'; you may mean krgadm nodes expel; see krgadm node --help\n$/,
   ],
-  [['cluster', 'poweroff', '--command=true'], /^krgadm: --command is for cluster upgrade, not for poweroff;/],
+  [['nodes', 'block'], /^krgadm: unknown command 'block'; you may mean krgadm node block; see/],
+  [['node'], /^krgadm: missing subcommand; use one of status, isup, .*; see krgadm node --help\n$/],
+  [['nodes', 'status', '--foo'], /^krgadm: unknown option '--foo'; see krgadm nodes status --help\n$/],
+  [['cluster', 'reboot', '-n', '2'], /^krgadm: unknown option '-n'; see krgadm cluster reboot --help\n$/],
+  [['cluster', '--force'], /^krgadm: unknown option '--force'; see krgadm cluster status --help\n$/],
   [
-    ['nodes', 'expel', '--nodes', '2'],
-    /^krgadm: --nodes is for nodes status, add, del, wake, not for expel;/,
+    ['cluster', 'poweroff', '--command=true'],
+    /^krgadm: unknown option '--command=true'; see krgadm cluster poweroff --help/,
   ],
-  [['token', 'revoke', '--once'], /^krgadm: --once is for token create, not for revoke;/],
+  [['nodes', 'expel', '--nodes', '2'], /^krgadm: unknown option '--nodes'; see krgadm nodes expel --help/],
+  [['token', 'revoke', 'abc', '--once'], /^krgadm: unknown option '--once'; see krgadm token revoke --help/],
 ])('rejects %j with a usage error', async (argv, message) => {
   const { status, out, err } = await runTool(krgadm, argv);
   expect({ status, out }).toEqual({ status: 2, out: '' });
   expect(err).toMatch(message);
+});
+
+test('accepts the options of a subcommand before its name', async () => {
+  expect(await runTool(krgadm, ['cluster', '--stay', 'stop'])).toMatchObject({ status: 0, err: '' });
+  expect(balanceRequests).toEqual([false]);
+  const { out } = await runTool(krgadm, ['nodes', '-n', '2', 'status', '--json']);
+  expect(JSON.parse(out)).toMatchObject([{ id: 2 }]);
+});
+
+test('the help of a subcommand lists only the options of that subcommand', async () => {
+  const { status, out } = await runTool(krgadm, ['nodes', 'expel', '--help']);
+  expect(status).toBe(0);
+  expect(out.match(/--[a-z]+/g)).toEqual(['--all', '--guests', '--help']);
 });
 
 test('prints the help and exits 0 when run without arguments', async () => {

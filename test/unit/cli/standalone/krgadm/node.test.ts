@@ -6,7 +6,7 @@ import type { DrainRequest__Output, SchedulerRequest__Output } from '../../../..
 import { runTool } from '../captured-terminal';
 import { startFakeAgent, type FakeAgent } from '../fake-agent';
 import { sampleNode } from '../samples';
-import { refusalStderr, refusalText } from '../../../../helpers/refusal-matchers';
+import { refusalStderr } from '../../../../helpers/refusal-matchers';
 
 let agent: FakeAgent;
 let requests: (SchedulerRequest__Output | DrainRequest__Output)[] = [];
@@ -90,10 +90,10 @@ test.each([
     ['stay', '1', '2'],
     2,
     '',
-    expect.stringMatching(refusalStderr('mosctl', 'too-many-node-arguments', '"2"')) as string,
+    "mosctl: too many arguments for 'stay'. Expected 1 argument but got 2; see mosctl stay --help\n",
   ],
-  [['setspeed'], 2, '', expect.stringMatching(refusalText('speed-required')) as string],
-  [['getyard'], 2, '', expect.stringContaining("'getyard' is invalid") as string],
+  [['setspeed'], 2, '', "mosctl: missing required argument 'speed'; see mosctl setspeed --help\n"],
+  [['getyard'], 2, '', "mosctl: unknown command 'getyard'; see mosctl --help\n"],
 ])('%j exits with status %d and changes nothing', async (argv, status, out, err) => {
   expect(await runTool(mosctl, argv)).toEqual({ status, out, err });
   expect(requests).toEqual([]);
