@@ -347,7 +347,7 @@ export const CLUSTER_REFUSALS = {
   'netboot-already-running': {
     kind: 'busy',
     message: ({ name }: { name: string }) => `network boot is already running on ${name}`,
-    summary: 'Network boot is running on another interface.',
+    summary: 'Network boot is running with other settings.',
     remedy: 'Run `krgadm netboot stop` first.',
   },
   'netboot-start-failed': {
@@ -368,7 +368,7 @@ export const CLUSTER_REFUSALS = {
     message: ({ name, available }: { name: string; available: string }) =>
       `there is no network interface ${name} with an IPv4 address (available: ${available})`,
     summary: 'The interface does not exist or has no IPv4 address.',
-    remedy: 'Choose another interface with `--interface`.',
+    remedy: 'Give the interface a static address, or choose another interface with `--interface`.',
   },
   'boot-image-missing': {
     kind: 'failed',
@@ -399,8 +399,22 @@ export const CLUSTER_REFUSALS = {
   'no-dhcp-server': {
     kind: 'failed',
     message: ({ name }: { name: string }) => `no DHCP server answers on ${name}`,
-    summary: 'Booting machines get their addresses from a DHCP server, and krg does not provide one.',
-    remedy: 'Set up a DHCP server to give the booting machines their addresses.',
+    summary: 'Booting machines get their addresses from a DHCP server.',
+    remedy: 'If this network has no DHCP server, add `--dhcp`, so that krg assigns the addresses itself.',
+  },
+  'other-dhcp-server': {
+    kind: 'failed',
+    message: ({ server, name }: { server: string; name: string }) =>
+      `another DHCP server, ${server}, already assigns addresses on ${name}`,
+    summary: 'A second DHCP server would disrupt the other machines on the network.',
+    remedy: 'Start network boot without `--dhcp`, or choose another interface with `--interface`.',
+  },
+  'invalid-dhcp-range': {
+    kind: 'bad-input',
+    message: ({ range, reason }: { range: string; reason: string }) =>
+      `cannot assign the addresses ${range}: ${reason}`,
+    summary: 'The DHCP range does not fit the interface.',
+    remedy: 'Choose unused addresses of the subnet with `--dhcp-range FIRST-LAST`.',
   },
   'peer-timeout': {
     kind: 'unreachable',

@@ -118,7 +118,9 @@ const fetchByHttp = (host, port, name) =>
 async function main() {
   const addressIn = (offers) => offers.find((offer) => offer.address !== '0.0.0.0')?.address;
   const pxeIn = (offers) =>
-    offers.find(({ options }) => textOf(options.get(60) ?? Buffer.alloc(0)) === 'PXEClient');
+    offers.find(
+      ({ file, options }) => file !== '' || textOf(options.get(60) ?? Buffer.alloc(0)) === 'PXEClient',
+    );
   const isComplete = (offers) => addressIn(offers) !== undefined && pxeIn(offers) !== undefined;
   const offers = await sendAndCollect(dhcpMessage(DISCOVER), 67, '255.255.255.255', isComplete);
   const [address, pxe] = [addressIn(offers), pxeIn(offers)];
@@ -127,12 +129,11 @@ async function main() {
     .get(MENU)
     ?.subarray(0, 2);
   const chosen = item === undefined ? [] : [option(43, BOOT_ITEM, 4, ...item, 0, 0, 255)];
-  const [answer] = await sendAndCollect(
-    dhcpMessage(REQUEST, ...chosen),
-    4011,
-    pxe.from,
-    ({ length }) => length > 0,
-  );
+  // A server that assigns the address names the boot file in its offer. A proxy needs a second request.
+  const [answer] =
+    pxe.address !== '0.0.0.0'
+      ? [pxe]
+      : await sendAndCollect(dhcpMessage(REQUEST, ...chosen), 4011, pxe.from, ({ length }) => length > 0);
   const fetched = {};
   const recordChecksum = (name, bytes) => (fetched[name] = createHash('sha256').update(bytes).digest('hex'));
   const byTftp = async (name) => {

@@ -4,6 +4,7 @@
 // that `krgadm image` builds.
 import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import type { DhcpRange } from './dhcp-range';
 
 /**
  * The TCP port of the HTTP file server; UDP port 69 is TFTP. The port is privileged, so no user can bind the
@@ -15,6 +16,8 @@ export const FILE_PORT = 69;
 export interface BootInterface {
   readonly interface: string;
   readonly address: string;
+  /** The address with its prefix length, such as `10.0.0.1/24`. */
+  readonly cidr: string;
   readonly mac: string;
 }
 
@@ -77,26 +80,29 @@ export function writeBootFiles(
 }
 
 /**
- * Returns the arguments that run dnsmasq as a proxy DHCP and TFTP server. dnsmasq supplies only boot
- * information, and the network's existing DHCP server assigns the addresses.
+ * Returns the arguments that run dnsmasq as a DHCP and TFTP server. Without a `range`, dnsmasq is a proxy DHCP
+ * server, which supplies only boot information while the network's own DHCP server assigns the addresses.
+ * With a `range`, dnsmasq assigns the addresses too, and records the leases in its working directory.
  *
  * An iPXE client receives the boot script directly if DHCP option 175 shows support for HTTP and Linux
  * kernels. Any other iPXE client first receives a newer loader, as plain firmware does.
  */
-export function dnsmasqArguments(directory: string, bootInterface: BootInterface): string[] {
-  const options: readonly (string | readonly [name: string, value: string])[] = [
+export function dnsmasqArguments(
+  directory: string,
+  bootInterface: BootInterface,
+  range?: DhcpRange,
+): string[] {
+  const options: readonly DnsmasqOption[] = [
     ['conf-file', '/dev/null'],
     ['pid-file', ''],
     ['log-facility', '-'],
     'keep-in-foreground',
     'quiet-dhcp',
     'quiet-tftp',
-    'leasefile-ro',
     'bind-interfaces',
     ['interface', bootInterface.interface],
     ['except-interface', 'lo'],
     ['port', '0'],
-    ['dhcp-range', `${bootInterface.address},proxy`],
     'dhcp-no-override',
     'enable-tftp',
     ['tftp-root', directory],
@@ -107,6 +113,30 @@ export function dnsmasqArguments(directory: string, bootInterface: BootInterface
     ['dhcp-match', 'set:efi,175,36'],
     ['tag-if', 'set:ipxe,tag:http,tag:pxe,tag:bzimage'],
     ['tag-if', 'set:ipxe,tag:http,tag:efi'],
+    ...(range === undefined ? proxyOptions(bootInterface) : serverOptions(range)),
+  ];
+  return options.map((option) => (typeof option === 'string' ? `--${option}` : `--${option.join('=')}`));
+}
+
+type DnsmasqOption = string | readonly [name: string, value: string];
+
+function serverOptions({ first, last }: DhcpRange): DnsmasqOption[] {
+  return [
+    ['dhcp-range', `${first},${last},12h`],
+    ['dhcp-leasefile', 'leases'],
+    ['dhcp-match', 'set:bios,option:client-arch,0'],
+    ['dhcp-match', 'set:uefi,option:client-arch,7'],
+    ['dhcp-match', 'set:uefi,option:client-arch,9'],
+    ['dhcp-boot', `tag:ipxe,${IPXE_SCRIPT}`],
+    ['dhcp-boot', 'tag:!ipxe,tag:bios,undionly.kpxe'],
+    ['dhcp-boot', 'tag:!ipxe,tag:uefi,shimx64.efi'],
+  ];
+}
+
+function proxyOptions({ address }: BootInterface): DnsmasqOption[] {
+  return [
+    ['dhcp-range', `${address},proxy`],
+    'leasefile-ro',
     ['pxe-service', `tag:ipxe,X86PC,krg,${IPXE_SCRIPT}`],
     ['pxe-service', 'tag:!ipxe,X86PC,krg,undionly.kpxe'],
     // Client architectures 7 and 9 both occur for x86-64 UEFI, because RFC 4578 and its errata disagree.
@@ -115,5 +145,4 @@ export function dnsmasqArguments(directory: string, bootInterface: BootInterface
       ['pxe-service', `tag:!ipxe,${firmware},krg,shimx64.efi`] as const,
     ]),
   ];
-  return options.map((option) => (typeof option === 'string' ? `--${option}` : `--${option.join('=')}`));
 }

@@ -1,11 +1,12 @@
 // Supervises the two programs that serve PXE clients from the first node: the HTTP file server
-// (file-server-main.ts), and dnsmasq for proxy DHCP and TFTP. Both programs die with the agent, even after a
+// (file-server-main.ts), and dnsmasq for DHCP and TFTP. Both programs die with the agent, even after a
 // crash. If either program exits, both are restarted.
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { startProgram } from '../../platform/linux/child-process';
+import { execFile, startProgram } from '../../platform/linux/child-process';
 import { dropPrivilegesPrefix } from '../../platform/linux/unprivileged';
 import { dnsmasqArguments, FILE_PORT, type BootInterface } from './boot-files';
+import type { DhcpRange } from './dhcp-range';
 
 /** Installed by Debian's dnsmasq-base package, which also creates the `dnsmasq` user. */
 export const DNSMASQ = '/usr/sbin/dnsmasq';
@@ -16,6 +17,7 @@ const DNSMASQ_CAPABILITIES = [...BIND_CAPABILITIES, 'net_admin', 'net_raw'];
 const DIE_WITH_PARENT = ['--pdeathsig', 'KILL'];
 const START_TIMEOUT_MS = 10_000;
 const RESTART_DELAY_MS = 10_000;
+const CONFLICT_CHECK_INTERVAL_MS = 10_000;
 const STDERR_TAIL_LENGTH = 500;
 
 export interface BootSetup {
@@ -26,6 +28,16 @@ export interface BootSetup {
    */
   readonly imageDirectory: string;
   readonly bootDirectory: string;
+  /** Present if krg assigns the addresses itself. */
+  readonly dhcp?: DhcpSetup | undefined;
+}
+
+export interface DhcpSetup {
+  readonly range: DhcpRange;
+  /** The directory for dnsmasq's lease file. The directory belongs to dnsmasq, so the agent never reads it. */
+  readonly leaseDirectory: string;
+  /** Probes the network, and returns the reason to stop serving if another server answers. */
+  readonly findConflict: () => Promise<string | undefined>;
 }
 
 interface BootServer {
@@ -84,7 +96,7 @@ export class BootServers {
   }
 
   // Starts the file server first, so that dnsmasq never advertises files that are not yet available.
-  private async start({ bootInterface, imageDirectory, bootDirectory }: BootSetup): Promise<void> {
+  private async start({ bootInterface, imageDirectory, bootDirectory, dhcp }: BootSetup): Promise<void> {
     const fileServer = [process.execPath, join(__dirname, 'file-server-main.js'), bootInterface.address];
     await this.startOne('the file server', [
       ...[
@@ -95,10 +107,16 @@ export class BootServers {
       ],
       ...[...fileServer, String(FILE_PORT)],
     ]);
+    if (dhcp !== undefined)
+      await execFile('install', ['-d', '-o', USER, '-m', '700', dhcp.leaseDirectory], {
+        timeout: START_TIMEOUT_MS,
+      });
     await this.startOne('dnsmasq', [
+      ...['env', `--chdir=${dhcp?.leaseDirectory ?? '/'}`],
       ...[...dropPrivilegesPrefix(USER, DNSMASQ_CAPABILITIES), ...DIE_WITH_PARENT],
-      ...[DNSMASQ, ...dnsmasqArguments(bootDirectory, bootInterface)],
+      ...[DNSMASQ, ...dnsmasqArguments(bootDirectory, bootInterface, dhcp?.range)],
     ]);
+    if (dhcp !== undefined) this.running.push(watchForConflict(dhcp));
   }
 
   /**
@@ -133,4 +151,20 @@ export class BootServers {
     for (const { kill } of this.running) kill();
     await this.done;
   }
+}
+
+/**
+ * Returns a pseudo-server that exits when another DHCP server appears, for example because someone has
+ * connected the switch to the office network. The exit stops the real servers.
+ */
+function watchForConflict({ findConflict }: DhcpSetup): BootServer {
+  const killed = new AbortController();
+  const watch = async (): Promise<string> => {
+    for (;;) {
+      await pause(CONFLICT_CHECK_INTERVAL_MS, undefined, { signal: killed.signal });
+      const conflict = await findConflict();
+      if (conflict !== undefined) return conflict;
+    }
+  };
+  return { kill: () => killed.abort(), exited: watch().catch(String) };
 }

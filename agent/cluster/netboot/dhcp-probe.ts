@@ -1,5 +1,5 @@
 // Broadcasts a DHCPDISCOVER as a PXE client would, to find the DHCP and PXE servers on a network.
-// prerequisites.ts runs this probe before netboot starts. See RFC 2131 for DHCP and RFC 4578 for the PXE
+// The probe runs before netboot starts, and repeatedly while krg assigns addresses. See RFC 2131 for DHCP and RFC 4578 for the PXE
 // options.
 import { randomInt } from 'node:crypto';
 import { createSocket, type Socket } from 'node:dgram';
@@ -36,8 +36,8 @@ export interface DhcpOffer {
 }
 
 /**
- * Returns the offers of all responding servers, without duplicates. Takes longer, because of retries, if no
- * server offers an address.
+ * Returns the offers of all other servers that respond, without duplicates. Takes longer, because of
+ * retries, if no server offers an address.
  */
 export async function probeDhcp({ address, mac }: BootInterface): Promise<DhcpOffer[]> {
   const transactionId = randomInt(2 ** 32 - FIRMWARES.length);
@@ -48,7 +48,8 @@ export async function probeDhcp({ address, mac }: BootInterface): Promise<DhcpOf
   try {
     receiver.on('message', (message, { address: from }) => {
       const offer = readOffer(message, from, (id) => id - transactionId in FIRMWARES);
-      if (offer !== undefined) offers.set(`${offer.server} ${offer.offersBootFile}`, offer);
+      if (offer !== undefined && offer.server !== address)
+        offers.set(`${offer.server} ${offer.offersBootFile}`, offer);
     });
     await Promise.all([bind(receiver), bind(sender, address)]);
     sender.setBroadcast(true);

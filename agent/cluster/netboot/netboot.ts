@@ -15,9 +15,16 @@ import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
 import { removePrivateDirectory } from '../../platform/daemon/private-directory';
 import { tryReadFile, replaceFile } from '../../platform/daemon/replace-file';
 import type { ClusterContext } from '../membership/cluster-context';
-import { FILE_PORT, writeBootFiles } from './boot-files';
-import { BootServers, type BootSetup } from './boot-servers';
-import { checkPrerequisites, findBootInterface, missingFilesReason } from './prerequisites';
+import { FILE_PORT, writeBootFiles, type BootInterface } from './boot-files';
+import { BootServers, type BootSetup, type DhcpSetup } from './boot-servers';
+import { probeDhcp } from './dhcp-probe';
+import { chooseDhcpRange, formatDhcpRange } from './dhcp-range';
+import {
+  checkPrerequisites,
+  dhcpProblemReason,
+  findBootInterface,
+  missingFilesReason,
+} from './prerequisites';
 
 type Dependencies = Pick<ClusterContext, 'config' | 'journal' | 'peers'>;
 
@@ -27,12 +34,18 @@ type Dependencies = Pick<ClusterContext, 'config' | 'journal' | 'peers'>;
  */
 type JoinRequestControl = (act: 'allow' | 'forbid' | '') => Promise<PendingJoinsReply>;
 
+interface NetbootSettings {
+  readonly interfaceName: string;
+  /** FIRST-LAST, or empty if another DHCP server assigns the addresses. */
+  readonly dhcpRange: string;
+}
+
 export class Netboot {
   private servers: BootServers | undefined;
   private readonly mutex = new KeyedMutex();
   private readonly imageDirectory: string;
   private readonly bootDirectory: string;
-  // Holds the interface name. The file exists only while netboot is on.
+  // Holds the interface name and the DHCP range, if any, on one line. The file exists only while netboot is on.
   private readonly interfaceFile: string;
 
   constructor(
@@ -45,7 +58,8 @@ export class Netboot {
     this.interfaceFile = join(lib, 'netboot-interface');
   }
 
-  async handleRequest({ action, interface: wanted }: NetbootRequest__Output): Promise<NetbootReply> {
+  async handleRequest(request: NetbootRequest__Output): Promise<NetbootReply> {
+    const { action } = request;
     // Skip the first-node check if the servers were started, so that the status and stop actions work even
     // when the join service fails.
     const notAuthority =
@@ -53,39 +67,54 @@ export class Netboot {
     if (notAuthority !== undefined) return { refusal: toRefusalMessage(notAuthority) };
     return this.mutex.runExclusive(0, async () => {
       const refusal =
-        action === 'start' ? await this.start(wanted) : action === 'stop' ? await this.stop() : undefined;
+        action === 'start' ? await this.start(request) : action === 'stop' ? await this.stop() : undefined;
       return { ...this.status(), refusal: toRefusalMessage(refusal) };
     });
   }
 
   private status(): NetbootReply {
-    const bootInterface = findBootInterface(this.servedInterface ?? '', '');
+    const { interfaceName = '', dhcpRange = '' } = this.settings ?? {};
+    const bootInterface = findBootInterface(interfaceName, '');
     const isServed = this.servers?.failureReason === '' && bootInterface.ok;
     return {
       on: this.servers !== undefined,
       filesAddress: isServed ? `${bootInterface.value.address}:${FILE_PORT}` : '',
-      interface: this.servedInterface ?? '',
+      interface: interfaceName,
+      dhcpRange,
       problem: this.servers?.failureReason ?? '',
       version: tryReadFile(join(this.imageDirectory, 'version'))?.trim() ?? '',
     };
   }
 
-  private get servedInterface(): string | undefined {
-    return tryReadFile(this.interfaceFile);
+  private get settings(): NetbootSettings | undefined {
+    const [interfaceName, dhcpRange = ''] = tryReadFile(this.interfaceFile)?.split(' ') ?? [];
+    return interfaceName === undefined ? undefined : { interfaceName, dhcpRange };
   }
 
-  private async start(wanted: string): Promise<Refusal | undefined> {
+  private async start({
+    interface: wanted,
+    dhcp,
+    dhcpRange: wantedRange,
+  }: NetbootRequest__Output): Promise<Refusal | undefined> {
     const bootInterface = findBootInterface(wanted, await this.ownAddress());
     if (!bootInterface.ok) return bootInterface.error;
     const { interface: name } = bootInterface.value;
-    if (this.servedInterface !== undefined)
-      return this.servedInterface === name
+    const range = dhcp ? chooseDhcpRange(bootInterface.value.cidr, wantedRange) : undefined;
+    if (range?.ok === false) return range.error;
+    const dhcpRange = range === undefined ? '' : formatDhcpRange(range.value);
+    const running = this.settings;
+    if (running !== undefined)
+      return running.interfaceName === name && running.dhcpRange === dhcpRange
         ? undefined
-        : refuse('netboot-already-running', { name: this.servedInterface }).error;
-    const problem = await checkPrerequisites(bootInterface.value, this.imageDirectory);
-    if (problem !== undefined) return problem;
-    replaceFile(this.interfaceFile, name, { sync: true });
-    const servers = this.startServers(name);
+        : refuse('netboot-already-running', { name: running.interfaceName }).error;
+    const problem = await checkPrerequisites(bootInterface.value, this.imageDirectory, dhcp);
+    return problem ?? this.enable({ interfaceName: name, dhcpRange });
+  }
+
+  private async enable(settings: NetbootSettings): Promise<Refusal | undefined> {
+    const { interfaceName: name, dhcpRange } = settings;
+    replaceFile(this.interfaceFile, `${name} ${dhcpRange}`.trim(), { sync: true });
+    const servers = this.startServers(settings, { isProbed: true });
     await servers.firstAttempt;
     const refusal =
       servers.failureReason === ''
@@ -97,7 +126,7 @@ export class Netboot {
   }
 
   private async stop(): Promise<Refusal | undefined> {
-    const { servedInterface } = this;
+    const servedInterface = this.settings?.interfaceName;
     await this.disable();
     if (servedInterface !== undefined)
       this.agent.journal.add('node', `network boot stopped on ${servedInterface}`);
@@ -112,7 +141,8 @@ export class Netboot {
 
   /** Starts the servers if netboot was on when the previous agent exited. */
   resume(): void {
-    if (this.servedInterface !== undefined) this.startServers(this.servedInterface);
+    const { settings } = this;
+    if (settings !== undefined) this.startServers(settings, { isProbed: false });
   }
 
   /**
@@ -123,14 +153,23 @@ export class Netboot {
     this.servers = undefined;
   }
 
-  private startServers(interfaceName: string): BootServers {
+  /** @param isProbed whether the caller has just checked the network for other DHCP servers */
+  private startServers(settings: NetbootSettings, { isProbed }: { isProbed: boolean }): BootServers {
+    let needsProbe = !isProbed;
     return (this.servers = new BootServers(
-      () => this.prepare(interfaceName),
-      (trouble) => this.agent.journal.add('error', `network boot failed on ${interfaceName}: ${trouble}`),
+      async () => {
+        const setup = await this.prepare(settings);
+        const conflict = needsProbe ? await setup.dhcp?.findConflict() : undefined;
+        if (conflict !== undefined) throw new Error(conflict);
+        needsProbe = true;
+        return setup;
+      },
+      (reason) =>
+        this.agent.journal.add('error', `network boot failed on ${settings.interfaceName}: ${reason}`),
     ));
   }
 
-  private async prepare(interfaceName: string): Promise<BootSetup> {
+  private async prepare({ interfaceName, dhcpRange }: NetbootSettings): Promise<BootSetup> {
     const { imageDirectory, bootDirectory } = this;
     const reply = await this.controlJoinRequests('');
     const refusal = refusalIn(reply);
@@ -144,7 +183,20 @@ export class Netboot {
     const files = `${bootInterface.value.address}:${FILE_PORT}`;
     writeBootFiles(bootDirectory, imageDirectory, files, { address, authority });
     chmodSync(imageDirectory, 0o755);
-    return { bootInterface: bootInterface.value, imageDirectory, bootDirectory };
+    const dhcp = dhcpRange === '' ? undefined : this.prepareDhcp(bootInterface.value, dhcpRange);
+    return { bootInterface: bootInterface.value, imageDirectory, bootDirectory, dhcp };
+  }
+
+  // Validates the range again, because the interface's address may have changed.
+  private prepareDhcp(bootInterface: BootInterface, dhcpRange: string): DhcpSetup {
+    const range = chooseDhcpRange(bootInterface.cidr, dhcpRange);
+    if (!range.ok) throw new RefusalError(range.error);
+    return {
+      range: range.value,
+      leaseDirectory: join(this.agent.config.paths.lib, 'netboot-leases'),
+      findConflict: async () =>
+        dhcpProblemReason(await probeDhcp(bootInterface), bootInterface, true)?.message,
+    };
   }
 
   private ownAddress(): Promise<string> {

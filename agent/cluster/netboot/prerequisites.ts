@@ -1,5 +1,5 @@
 // Checks that run before `krgadm netboot start` starts any server: the boot image and dnsmasq must exist, the
-// ports must be free, and the network must have a DHCP server but no other PXE server. Each check returns a
+// ports must be free, and the network must have exactly one DHCP server and no other PXE server. Each check returns a
 // refusal for the administrator, or undefined on success.
 import { existsSync, statSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
@@ -21,7 +21,7 @@ export function findBootInterface(wanted: string, ownAddress: string): Result<Bo
   const interfaces = Object.entries(networkInterfaces()).flatMap(([name, addresses = []]) =>
     addresses
       .filter(({ family, internal }) => family === 'IPv4' && !internal)
-      .map(({ address, mac }) => ({ interface: name, address, mac })),
+      .map(({ address, cidr, mac }) => ({ interface: name, address, cidr: cidr ?? `${address}/32`, mac })),
   );
   const found = interfaces.find((bootInterface) =>
     wanted === '' ? bootInterface.address === ownAddress : bootInterface.interface === wanted,
@@ -42,11 +42,12 @@ export function findBootInterface(wanted: string, ownAddress: string): Result<Bo
 export async function checkPrerequisites(
   bootInterface: BootInterface,
   imageDirectory: string,
+  assignsAddresses: boolean,
 ): Promise<Refusal | undefined> {
   return (
     missingFilesReason(imageDirectory) ??
     portConflictReason(await listListeningSockets(), bootInterface, REQUIRED_PORTS) ??
-    dhcpProblemReason(await probeDhcp(bootInterface), bootInterface)
+    dhcpProblemReason(await probeDhcp(bootInterface), bootInterface, assignsAddresses)
   );
 }
 
@@ -94,15 +95,20 @@ export function portConflictReason(
   return undefined;
 }
 
-/** Returns a refusal if no DHCP server offers addresses, or if another server already offers a boot file. */
+/**
+ * Returns a refusal if another server already offers a boot file, or unless exactly one side assigns the
+ * addresses: either krg (`assignsAddresses`) or another DHCP server.
+ */
 export function dhcpProblemReason(
   offers: readonly DhcpOffer[],
   bootInterface: BootInterface,
+  assignsAddresses: boolean,
 ): Refusal | undefined {
   const other = offers.find(({ offersBootFile }) => offersBootFile);
   if (other !== undefined)
     return refusal('other-boot-server', { server: other.server, name: bootInterface.interface });
-  return offers.some(({ givesAddress }) => givesAddress)
-    ? undefined
-    : refusal('no-dhcp-server', { name: bootInterface.interface });
+  const server = offers.find(({ givesAddress }) => givesAddress)?.server;
+  const name = bootInterface.interface;
+  if (server === undefined) return assignsAddresses ? undefined : refusal('no-dhcp-server', { name });
+  return assignsAddresses ? refusal('other-dhcp-server', { server, name }) : undefined;
 }

@@ -8,6 +8,8 @@ export type NetbootVerb = 'status' | 'start' | 'stop';
 
 export interface NetbootOptions {
   readonly interface?: string;
+  readonly dhcp?: boolean;
+  readonly dhcpRange?: string;
 }
 
 /**
@@ -20,15 +22,21 @@ export async function netboot(
   terminal: Terminal,
 ): Promise<number> {
   const reply = await withAgent((agent) =>
-    agent.netboot({ action: verb === 'status' ? '' : verb, interface: options.interface ?? '' }),
+    agent.netboot({
+      action: verb === 'status' ? '' : verb,
+      interface: options.interface ?? '',
+      dhcp: options.dhcp === true || options.dhcpRange !== undefined,
+      dhcpRange: options.dhcpRange ?? '',
+    }),
   );
   if (!reply.ok) return reportRefusal(reply.error, terminal);
   terminal.print(`${statusText(reply.value)}\n`);
   return 0;
 }
 
-function statusText({ on, interface: name, problem, version }: NetbootReply__Output): string {
+function statusText({ on, interface: name, problem, version, dhcpRange }: NetbootReply__Output): string {
   if (!on) return 'network boot is off';
   if (problem !== '') return `network boot on ${name} has failed and will be retried: ${problem}`;
-  return `network boot is serving krg ${version} on ${name}; run \`krgadm netboot list\` to see join requests`;
+  const addresses = dhcpRange === '' ? '' : ` and assigning the addresses ${dhcpRange}`;
+  return `network boot is serving krg ${version} on ${name}${addresses}; run \`krgadm netboot list\` to see join requests`;
 }

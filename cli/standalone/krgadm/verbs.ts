@@ -170,6 +170,8 @@ export function addNetboot(command: Command, terminal: Terminal, selectVerb: Sel
     .command('start')
     .description('serve the boot image by PXE')
     .option('--interface <name>', "network interface to serve (default: the one with this node's address)")
+    .option('--dhcp', 'also assign addresses, on a network without a DHCP server')
+    .option('--dhcp-range <first-last>', 'addresses to assign; implies --dhcp (default: half of the subnet)')
     .action((options: NetbootOptions) => selectVerb(() => netboot('start', options, terminal)));
   group
     .command('stop')

@@ -34,7 +34,8 @@ beforeAll(async () => {
 }, 60_000);
 afterAll(() => lab.stop());
 
-const start = async (): Promise<string> => (await lab.exec('n1', ['krgadm', 'netboot', 'start'])).stderr;
+const start = async (...options: string[]): Promise<string> =>
+  (await lab.exec('n1', ['krgadm', 'netboot', 'start', ...options])).stderr;
 const boot = async (...args: string[]): Promise<Booted> =>
   JSON.parse(await lab.output('n3', ['node', CLIENT, ...args])) as Booted;
 /** Returns the names of the boot server processes on n1, which all run as the user dnsmasq. */
@@ -76,6 +77,26 @@ withServers(
     expect(await start()).toMatch(refusalStderr('krgadm', 'other-boot-server', '10.77.0.2', 'eth0'));
     await stopOtherDhcp();
     expect(await servers()).toBe('');
+  },
+  120_000,
+);
+
+withServers(
+  'assigns addresses itself with --dhcp, but only while no other DHCP server answers',
+  async () => {
+    expect(await start('--dhcp')).toBe('');
+    const address = expect.stringMatching(/^10\.77\.0\.(1[2-9]\d|2\d\d)$/) as string;
+    const words = expect.arrayContaining(['krg.at=10.77.0.1:7701']) as string[];
+    expect(await boot(BIOS)).toMatchObject({ address, boots: 'undionly.kpxe' });
+    expect(await boot(BIOS, '--ipxe')).toMatchObject({ address, boots: 'boot.ipxe', words });
+    expect(await boot(UEFI)).toMatchObject({ address, boots: 'shimx64.efi', words });
+    const stopOtherDhcp = await serveDhcp('n2');
+    await eventually(servers, (names) => names === '', 60_000);
+    expect(await lab.output('n1', ['krgadm', 'netboot'])).toContain('another DHCP server, 10.77.0.2');
+    await lab.output('n1', ['krgadm', 'netboot', 'stop']);
+    expect(await start('--dhcp')).toMatch(refusalStderr('krgadm', 'other-dhcp-server', '10.77.0.2', 'eth0'));
+    expect(await servers()).toBe('');
+    await stopOtherDhcp();
   },
   120_000,
 );

@@ -26,7 +26,7 @@ test.each<[string, PendingJoinsReply, string]>([
   const netboot = new Netboot(agent, () => Promise.resolve(joinReply));
   netboot.resume();
   const line = await journalLine;
-  const status = await netboot.handleRequest({ action: '', interface: '' });
+  const status = await netboot.handleRequest({ action: '', interface: '', dhcp: false, dhcpRange: '' });
   const isWritten = existsSync(run);
   await netboot.close();
   rmSync(directory, { recursive: true });

@@ -3,7 +3,12 @@
 import { portConflictReason, dhcpProblemReason } from '../../../../../agent/cluster/netboot/prerequisites';
 import { refusalLike } from '../../../../helpers/refusal-matchers';
 
-const networkInterface = { interface: 'eth0', address: '10.0.0.2', mac: '02:00:00:00:00:01' };
+const networkInterface = {
+  interface: 'eth0',
+  address: '10.0.0.2',
+  cidr: '10.0.0.2/24',
+  mac: '02:00:00:00:00:01',
+};
 const dnsmasq = 'users:(("dnsmasq",pid=812,fd=4))';
 
 test.each([
@@ -28,12 +33,16 @@ test('ignores servers on other interfaces, such as those of libvirt', () => {
   expect(portConflictReason(sockets, networkInterface, [67, 69, 4011])).toBeUndefined();
 });
 
-test('requires a DHCP server that assigns addresses, and no other boot server', () => {
+test('requires exactly one DHCP server that assigns addresses, and no other boot server', () => {
   const router = { server: '10.0.0.1', givesAddress: true, offersBootFile: false };
   const bootServer = { server: '10.0.0.9', givesAddress: false, offersBootFile: true };
-  expect(dhcpProblemReason([router], networkInterface)).toBeUndefined();
-  expect(dhcpProblemReason([router, bootServer], networkInterface)).toEqual(
+  expect(dhcpProblemReason([router], networkInterface, false)).toBeUndefined();
+  expect(dhcpProblemReason([router, bootServer], networkInterface, false)).toEqual(
     refusalLike('other-boot-server', '10.0.0.9', 'eth0'),
   );
-  expect(dhcpProblemReason([], networkInterface)).toEqual(refusalLike('no-dhcp-server', 'eth0'));
+  expect(dhcpProblemReason([], networkInterface, true)).toBeUndefined();
+  expect(dhcpProblemReason([router], networkInterface, true)).toEqual(
+    refusalLike('other-dhcp-server', '10.0.0.1', 'eth0'),
+  );
+  expect(dhcpProblemReason([], networkInterface, false)).toEqual(refusalLike('no-dhcp-server', 'eth0'));
 });
