@@ -8,6 +8,7 @@
  */
 #pragma once
 
+#include <pthread.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -133,6 +134,9 @@ bool inspect_user_execve(uid_t user, pid_t pid, enum file_kind kind, char name[N
  */
 void raise_priority(void);
 
+/* Gives a new thread the same priority, which threads do not inherit. Defined in priority.c. */
+void raise_thread_priority(pthread_t thread);
+
 /* Stores the process's user ID in `user`. Returns false if the process has exited. Defined in inspect.c. */
 bool read_process_uid(pid_t pid, uid_t *user);
 
@@ -179,10 +183,9 @@ const char *base_name(const char *path);
  */
 int mark_mounts(int fanotify);
 
-/*
- * redirect.c: tracks processes that wait in execve(2) for the agent's placement decision, and processes that
- * are being redirected to krgrun. Both waits have short timeouts.
- */
+/* placement.c: tracks processes that wait in execve(2) for the agent's placement decision. */
+
+enum { MAX_PENDING = 128 };
 
 struct pending_exec {
     pid_t pid;
@@ -210,11 +213,28 @@ void expire_pending_execs(void (*allow_exec)(int event), void (*start_tracking)(
 /* Returns whether any query or redirect is in progress. */
 bool has_pending_execs(void);
 
+/* tracer.c: one thread for each process that is being redirected to krgrun. */
+
+/* Call once at startup. `krgrun` is the path of the krgrun executable. */
+void init_tracers(const char *krgrun);
+
 /*
- * Collects the ptrace stops of processes that are being redirected, and advances each redirect. `krgrun` is
- * the path of the krgrun executable.
+ * Starts a thread that redirects the process and calls `allow_exec` for the event. Returns false if no thread
+ * is available; the caller must then allow the execve.
  */
-void poll_redirects(const char *krgrun);
+bool start_tracer(const struct pending_exec *exec, void (*allow_exec)(int event));
+
+/*
+ * Call for each further execve event of a process. Returns true if the process still has a tracer. A tracer
+ * that may have attached too late for its own execve is cancelled, so that it cannot redirect the wrong
+ * program.
+ */
+bool cancel_redirect(pid_t pid);
+
+bool has_tracers(void);
+
+/* Reports failed redirects to the agent, frees finished tracers, and interrupts overdue tracers. */
+void poll_tracers(void);
 
 /*
  * redirect.c: the state of one redirect. After the process's own execve completes, and before the new
@@ -222,8 +242,9 @@ void poll_redirects(const char *krgrun);
  */
 
 struct redirect {
-    pid_t pid; /* 0 if the slot is free */
+    pid_t pid;
     bool is_script;
+    _Atomic bool is_cancelled; /* set by the main thread; see cancel_redirect() */
     enum { STEP_AWAIT_EXEC, STEP_AWAIT_EXEC_RETURN, STEP_AWAIT_KRGRUN_CALL, STEP_AWAIT_KRGRUN_EXEC } step;
     int stop_signal; /* stop signal received meanwhile; resent after detaching */
     struct user_regs_struct registers;
@@ -232,20 +253,8 @@ struct redirect {
 enum redirect_result { REDIRECT_PENDING, REDIRECT_DONE, REDIRECT_FAILED };
 
 /*
- * Attaches to the process with ptrace. Call while the process's execve(2) still waits for the fanotify
- * response. Returns false after fail(), with the process unaffected.
- */
-bool start_redirect(struct redirect *redirect, pid_t pid, bool is_script);
-
-/*
  * Advances the redirect after waitpid() has reported `status` for the process. Returns REDIRECT_FAILED after
  * fail(); the process then runs the original program or has exited. If krg-exec-watch dies at any step, the
  * process is left running either the original program or krgrun.
  */
 enum redirect_result advance_redirect(struct redirect *redirect, int status, const char *krgrun);
-
-/*
- * Interrupts a process whose execve was not observed in time, because ptrace can detach only from a stopped
- * process.
- */
-void interrupt_redirect(const struct redirect *redirect);

@@ -19,7 +19,7 @@
 #include <sys/epoll.h>
 #include <sys/fanotify.h>
 #include <sys/signalfd.h>
-#include <sys/utsname.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 enum { TAG_FANOTIFY = 1, TAG_AGENT, TAG_MOUNTS, TAG_CHILDREN, TAG_WATCHDOG, TAG_PROCESS_EXIT };
@@ -27,7 +27,6 @@ enum { MAX_EVENTS = 64, EVENT_BYTES = 8192, MAX_SCRIPTS = 64, FLUSH_INTERVAL_MS 
 static const uint64_t PROCESS_EXIT_TAG = (uint64_t)TAG_PROCESS_EXIT << 32;
 
 static int fanotify, epoll_fd, watchdog_fd;
-static const char *krgrun;
 static pid_t scripts[MAX_SCRIPTS]; /* processes whose next event is for a script's interpreter */
 static size_t next_script;
 
@@ -91,8 +90,8 @@ static bool handle_exec_event(pid_t pid, int event) {
     if (strcmp(exec.name, "krgrun") == 0) return false; /* krgrun decides the placement itself */
     if (is_krgrun(pid)) return handle_exec_from_krgrun(pid, exec.name), false;
     exec.is_script = kind == KIND_SCRIPT;
-    if (can_run_remotely(user, pid, kind, exec.name) && should_query_agent(exec.name) &&
-        request_placement(&exec))
+    if (!cancel_redirect(pid) && can_run_remotely(user, pid, kind, exec.name) &&
+        should_query_agent(exec.name) && request_placement(&exec))
         return true;
     track_process(epoll_fd, PROCESS_EXIT_TAG, pid, exec.name, false);
     return false;
@@ -145,31 +144,19 @@ static void dispatch_event(const struct epoll_event *event, int children, int mo
         return;
     case TAG_CHILDREN:
         while (read(children, signals, sizeof signals) > 0) continue;
-        return poll_redirects(krgrun);
+        /* __WNOTHREAD leaves the ptrace stops to the tracer threads. */
+        while (waitpid(-1, NULL, __WNOTHREAD | WNOHANG) > 0) continue;
+        return poll_tracers();
     case TAG_WATCHDOG: return answer_watchdog(watchdog_fd);
     default: return report_process_exit((uint32_t)event->data.u64);
     }
-}
-
-/*
- * Before Linux 6.8, execve opened the file while holding a lock that ptrace also needs, so a process could
- * not be attached to while waiting for fanotify.
- */
-static void require_kernel_version(void) {
-    struct utsname name;
-    int major = 0, minor = 0;
-    if (uname(&name) == 0 && sscanf(name.release, "%d.%d", &major, &minor) == 2 &&
-        (major > 6 || (major == 6 && minor >= 8)))
-        return;
-    die(EXIT_REFUSED, "DISTANT_FORK requires Linux 6.8 or later, but this node runs %s", name.release);
 }
 
 int main(int argc, char **argv) {
     struct epoll_event events[MAX_EVENTS];
     program_name = "krg-exec-watch";
     if (argc != 2) die(EXIT_USAGE, "usage: krg-exec-watch KRGRUN_PATH");
-    krgrun = argv[1];
-    require_kernel_version();
+    init_tracers(argv[1]);
     /* Fork first, so that the watchdog does not inherit the fanotify descriptor. */
     watchdog_fd = start_watchdog();
     start_memory_reader();
