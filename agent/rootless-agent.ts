@@ -33,6 +33,7 @@ import { executeMigrationDecision } from './scheduling/balancing/execute-migrati
 import { SocketListener } from './platform/native/socket-listener';
 import { HomeTasks, createTasksService } from './migration/tasks/home-tasks';
 import { actorOf, LocalService, viewerOf } from './api/services/local-service';
+import { diagnoseHandler } from './api/doctor/diagnose-service';
 import { Inventory } from './api/inventory/inventory';
 import type { LiveConfig } from './platform/config/live-config';
 import { guardMessages } from './cluster/rpc/message-validation';
@@ -52,7 +53,7 @@ import {
 } from './migration/tasks/task-host';
 import { TaskMemoryQuota } from './migration/tasks/task-memory';
 import { TaskRequests } from './api/processes/task-requests';
-import { refuseService, unary, type ServiceBinding } from './cluster/rpc/handlers';
+import { refuseService, unary, unaryFrom, type ServiceBinding } from './cluster/rpc/handlers';
 import { ClusterWatch } from './api/watch/cluster-watch';
 import { NodeWatch } from './api/watch/node-watch';
 import { TaskProcessSource } from './api/watch/task-source';
@@ -125,6 +126,7 @@ export async function startRootlessAgent(
     {
       service: services.krg.Peer.service,
       handlers: peerHandlers({
+        context,
         requests,
         inventory,
         gossip,
@@ -194,6 +196,7 @@ interface SharedServices {
 }
 
 interface PeerServices extends SharedServices {
+  readonly context: ClusterContext;
   readonly gossip: Gossip;
   readonly balancer: Balancer;
   readonly nodeWatch: NodeWatch;
@@ -202,6 +205,7 @@ interface PeerServices extends SharedServices {
 }
 
 function peerHandlers({
+  context,
   requests,
   inventory,
   gossip,
@@ -228,7 +232,8 @@ function peerHandlers({
     Log: unary((request) => requests.localLog(request)),
     Watch: (stream) => nodeWatch.serve(stream),
     History: unary((request) => requests.localHistory(request)),
-    Inventory: unary(() => inventory.ofLocalNode()),
+    Inventory: unaryFrom((caller) => inventory.shownTo(caller)),
+    Diagnose: diagnoseHandler(context),
     Migrate: unary((request) =>
       isOwnerOrRoot(request.actor, owner) ? requests.migrate(request) : forbidden(request.pid),
     ),

@@ -138,6 +138,7 @@ export type * from './generated/krg/FileLock';
 export type * from './generated/krg/HomeMount';
 export type * from './generated/krg/TargetFiles';
 export type * from './generated/krg/ImageChunk';
+export type * from './generated/krg/Diagnosis';
 export type * from './generated/krg/Inventory';
 export type * from './generated/krg/InventoryList';
 export type * from './generated/krg/Job';

@@ -19,3 +19,9 @@ export function userRunDirectory(environment: UserEnvironment): string {
   const { XDG_RUNTIME_DIR: runtime = '' } = environment;
   return runtime === '' ? `${userDirectory(environment)}/run` : `${runtime}/krg`;
 }
+
+/**
+ * The places of a root agent's krg.toml: the file that `krgadm init` and `join` write, and the file of a lab
+ * node. A machine with neither is not in a cluster. native/lib/agent-absence.c has the same list.
+ */
+export const SYSTEM_CONFIG_FILES = ['/etc/krg/krg.toml', '/run/krg/krg.toml'] as const;

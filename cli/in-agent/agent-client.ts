@@ -148,10 +148,17 @@ const DEADLINES: Deadlines = {
 
 type RpcCallback<T> = (error: ServiceError | null, reply?: T) => void;
 
-/** Wraps a gRPC client of the agent's Local service. `socketPath` is used only in error messages. */
+/** Describes the agent's socket, for error messages only. */
+export interface AgentEndpoint {
+  readonly socketPath: string;
+  /** Returns the refusal for a socket on which nothing listens. */
+  readonly explainAbsence?: ((socketPath: string) => Refused) | undefined;
+}
+
+/** Wraps a gRPC client of the agent's Local service. */
 export function createAgentClient(
   client: LocalClient,
-  socketPath: string,
+  endpoint: AgentEndpoint,
   { listMs, migrateMs, otherMs, controlMs = otherMs, netbootMs = controlMs }: Deadlines = DEADLINES,
 ): LocalAgent {
   const call = <T>(
@@ -161,7 +168,7 @@ export function createAgentClient(
     new Promise((resolve) => {
       start({ deadline: Date.now() + timeoutMs }, (error, reply) => {
         if (error === null && reply !== undefined) resolve(ok(reply));
-        else resolve(toRefusal(error, socketPath, timeoutMs));
+        else resolve(toRefusal(error, endpoint, timeoutMs));
       });
     });
   return {
@@ -226,12 +233,12 @@ export function createAgentClient(
       unwrapRefusal(
         await new Promise<Result<AwaitExitReply__Output>>((resolve) => {
           client.awaitExit({ pid }, (error, reply) =>
-            resolve(error === null && reply !== undefined ? ok(reply) : toRefusal(error, socketPath, 0)),
+            resolve(error === null && reply !== undefined ? ok(reply) : toRefusal(error, endpoint, 0)),
           );
         }),
       ),
-    drain: (request, onEvent, stop) => drain(client, socketPath, request, onEvent, stop),
-    watch: (onEvent, stop) => watch(client, { socketPath, idleTimeoutMs: otherMs }, onEvent, stop),
+    drain: (request, onEvent, stop) => drain(client, endpoint, request, onEvent, stop),
+    watch: (onEvent, stop) => watch(client, { endpoint, idleTimeoutMs: otherMs }, onEvent, stop),
     destinations: (pid) =>
       call(controlMs, (options, callback) => client.destinations({ pid }, options, callback)),
     history: (request) => call(otherMs, (options, callback) => client.history(request, options, callback)),
@@ -241,7 +248,7 @@ export function createAgentClient(
 
 function drain(
   client: LocalClient,
-  socketPath: string,
+  endpoint: AgentEndpoint,
   request: DrainRequest,
   onEvent: (event: DrainEvent__Output) => void,
   stop: AbortSignal,
@@ -253,7 +260,7 @@ function drain(
       if (result.ok) onEvent(printableEvent(event));
       else resolve(result);
     });
-    stream.on('error', (error: ServiceError) => resolve(toRefusal(error, socketPath, 0)));
+    stream.on('error', (error: ServiceError) => resolve(toRefusal(error, endpoint, 0)));
     stream.on('end', () => resolve(ok(undefined)));
     stop.addEventListener('abort', () => stream.end(), { once: true });
     stream.write(request);
@@ -269,7 +276,7 @@ function printableEvent(event: DrainEvent__Output): DrainEvent__Output {
 
 function watch(
   client: LocalClient,
-  { socketPath, idleTimeoutMs }: { readonly socketPath: string; readonly idleTimeoutMs: number },
+  { endpoint, idleTimeoutMs }: { readonly endpoint: AgentEndpoint; readonly idleTimeoutMs: number },
   onEvent: ChangeHandler,
   stop: AbortSignal,
 ): Promise<Result<undefined>> {
@@ -280,7 +287,7 @@ function watch(
     // A healthy agent sends a change every second, so a long silence means that the agent is unreachable.
     const armIdleTimer = (): void => {
       idleTimer = setTimeout(() => {
-        resolve(timeoutRefusal(socketPath, idleTimeoutMs));
+        resolve(timeoutRefusal(endpoint.socketPath, idleTimeoutMs));
         cancel();
       }, idleTimeoutMs);
     };
@@ -293,7 +300,7 @@ function watch(
     };
     stream.on('data', (change: ClusterChange__Output) => void handleChange(change));
     stream.on('error', (error: ServiceError) =>
-      resolve(stop.aborted ? ok(undefined) : toRefusal(error, socketPath, 0)),
+      resolve(stop.aborted ? ok(undefined) : toRefusal(error, endpoint, 0)),
     );
     stream.on('end', () => resolve(ok(undefined)));
     stop.addEventListener('abort', cancel, { once: true });
@@ -314,10 +321,11 @@ function unwrapRefusal<T extends { refusal: Refusal__Output | null }>(result: Re
   return refused(decodeRefusal({ ...refusal, message: message === '' ? `refused (${kind})` : message }));
 }
 
-function toRefusal(error: ServiceError | null, socketPath: string, timeoutMs: number): Refused {
+function toRefusal(error: ServiceError | null, endpoint: AgentEndpoint, timeoutMs: number): Refused {
+  const { socketPath } = endpoint;
   switch (error?.code) {
     case status.UNAVAILABLE:
-      return unavailableRefusal(socketPath, error.details);
+      return unavailableRefusal(endpoint, error.details);
     // Only `watch` cancels a call, and ignores the resulting error. So CANCELLED here means that the server
     // is shutting down and has aborted the pending calls.
     case status.CANCELLED:
@@ -338,9 +346,10 @@ function toRefusal(error: ServiceError | null, socketPath: string, timeoutMs: nu
 }
 
 // grpc-js distinguishes these causes of UNAVAILABLE only in the error text.
-function unavailableRefusal(socketPath: string, details: string): Refused {
+function unavailableRefusal({ socketPath, explainAbsence }: AgentEndpoint, details: string): Refused {
   if (/\bE(?:ACCES|PERM)\b/.test(details)) return refuse('agent-socket-denied', { socketPath });
-  if (/No connection established/.test(details)) return refuse('agent-not-running', { socketPath });
+  if (/No connection established/.test(details))
+    return explainAbsence?.(socketPath) ?? refuse('agent-not-running', { socketPath });
   return refuse('agent-disconnected', { socketPath });
 }
 

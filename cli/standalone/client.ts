@@ -1,7 +1,12 @@
 // Creates the gRPC connection from a standalone command (a command that runs in its own process) to the Unix
 // socket of the local agent.
 import * as grpc from '@grpc/grpc-js';
-import { createAgentClient, type Deadlines, type LocalAgent } from '../in-agent/agent-client';
+import {
+  createAgentClient,
+  type AgentEndpoint,
+  type Deadlines,
+  type LocalAgent,
+} from '../in-agent/agent-client';
 import { packageDefinition, type LocalPackage } from '../../proto';
 
 const CHANNEL_OPTIONS: grpc.ChannelOptions = {
@@ -20,12 +25,16 @@ const CHANNEL_OPTIONS: grpc.ChannelOptions = {
  * Creates a client for the agent at `socketPath`. Nothing is sent until the first call. The caller must close
  * the client, or the process will not exit.
  */
-export function connect(socketPath: string, deadlines?: Deadlines): LocalAgent {
+export function connect(
+  socketPath: string,
+  deadlines?: Deadlines,
+  explainAbsence?: AgentEndpoint['explainAbsence'],
+): LocalAgent {
   const service = grpc.loadPackageDefinition(packageDefinition) as unknown as LocalPackage;
   const client = new service.krg.Local(
     `unix:${socketPath}`,
     grpc.credentials.createInsecure(),
     CHANNEL_OPTIONS,
   );
-  return createAgentClient(client, socketPath, deadlines);
+  return createAgentClient(client, { socketPath, explainAbsence }, deadlines);
 }

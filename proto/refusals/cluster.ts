@@ -4,9 +4,27 @@ import type { RefusalDefinitions } from './definition';
 export const CLUSTER_REFUSALS = {
   'agent-not-running': {
     kind: 'unreachable',
-    message: ({ socketPath }: { socketPath: string }) => `cannot reach the agent at ${socketPath}`,
+    message: ({ socketPath }: { socketPath: string; start?: string }) =>
+      `krgd is not running: nothing listens on ${socketPath}`,
+    advice: ({ start }: { socketPath: string; start?: string }) =>
+      start === undefined
+        ? 'Start that agent, or check KRG_SOCKET.'
+        : `Start it with \`${start}\`; if that fails, run \`krgadm doctor\`.`,
     summary: 'No agent listens on the local socket.',
-    remedy: 'Check that krgd is running.',
+    remedy: 'Run `systemctl start krgd`, or `krgd --user` for a rootless agent.',
+  },
+  'not-in-cluster': {
+    kind: 'unreachable',
+    message: () => 'this machine is not in a cluster yet',
+    summary: 'The machine has no krg.toml, and no agent is running.',
+    remedy:
+      'Run `krgadm init` to create a cluster, or `krgadm join` to join one; without root, add `--user`.',
+  },
+  'doctor-failed': {
+    kind: 'failed',
+    message: ({ error }: { error: string }) => `cannot run the checks of krgadm doctor: ${error}`,
+    summary: 'The helper program of `krgadm doctor` crashed or timed out.',
+    remedy: 'Fix the cause and run `krgadm doctor` again.',
   },
   'agent-socket-denied': {
     kind: 'unreachable',

@@ -19,7 +19,7 @@ const LAYERS = {
   ],
   'agent/scheduling': ['balancing', 'remote-exec', 'drain'],
   'agent/checkpoint': ['policy', 'jobs'],
-  'agent/api': ['inventory', 'processes', 'procfs', 'watch', 'services'],
+  'agent/api': ['inventory', 'doctor', 'processes', 'procfs', 'watch', 'services'],
   scheduler: ['config', 'load', 'load-exchange', 'state', 'policies', 'rules'],
   cli: ['format', 'in-agent', 'standalone'],
   'cli/standalone': ['arguments', 'processes', 'shell', 'task', 'mosmon', 'krgadm'],

@@ -33,6 +33,7 @@ const ALLOWED_CALLS = [
     'Watch',
     'History',
     'Inventory',
+    'Diagnose',
     'Scheduler',
     'Why',
     'ResolveThreads',

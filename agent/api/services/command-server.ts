@@ -141,7 +141,7 @@ export class CommandServer {
       disconnected,
       isAffordable,
     );
-    return createAgentClient(client, this.socketPath);
+    return createAgentClient(client, { socketPath: this.socketPath });
   }
 }
 

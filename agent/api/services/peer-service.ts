@@ -48,7 +48,8 @@ import { callDenialReason } from '../../cluster/rpc/peer-authorization';
 import type { AdminRequests } from '../../cluster/membership/admin-requests';
 import { attachRelay } from '../../migration/target/relay-server';
 import { receiveRound } from '../../migration/common/round-transfer';
-import { unary } from '../../cluster/rpc/handlers';
+import { unary, unaryFrom } from '../../cluster/rpc/handlers';
+import { diagnoseHandler } from '../doctor/diagnose-service';
 import type { NodeWatch } from '../watch/node-watch';
 import type { ViewSource } from '../procfs/node-view';
 
@@ -59,6 +60,7 @@ type Dependencies = Pick<
   | 'guests'
   | 'homeLocks'
   | 'homeSockets'
+  | 'identity'
   | 'log'
   | 'peers'
   | 'remoteTrees'
@@ -181,7 +183,8 @@ function createPeerHandlers({
     Log: unary((request) => requests.localLog(request)),
     Watch: (stream) => nodeWatch.serve(stream),
     History: unary((request) => requests.localHistory(request)),
-    Inventory: unary(() => inventory.ofLocalNode()),
+    Inventory: unaryFrom((caller) => inventory.shownTo(caller)),
+    Diagnose: diagnoseHandler(agent),
     Capabilities: unary(
       async (request) =>
         (await requests.localCapabilities(request)) ?? {

@@ -12,6 +12,7 @@ import {
   type UntypedServiceImplementation,
 } from '@grpc/grpc-js';
 import { enqueueFairly } from './fair-queue';
+import { memberOf, type NamedMember } from './member-names';
 
 /** The handlers of a service, without the grpc-js index signature that would allow any method name. */
 export type MethodsOf<Handlers> = {
@@ -108,6 +109,16 @@ export function unary<Request, Reply>(
       (reply) => callback(null, reply),
       (error: unknown) => callback(toInternalError(error)),
     );
+  };
+}
+
+/** Like `unary`, for a reply that depends on the member whose certificate the caller presented. */
+export function unaryFrom<Request, Reply>(
+  handle: (caller: NamedMember | undefined) => Reply | Promise<Reply>,
+): handleUnaryCall<Request, Reply> {
+  return (call, callback) => {
+    const caller = memberOf(call.getAuthContext().sslPeerCertificate?.subject.CN);
+    unary<Request, Reply>(() => handle(caller))(call, callback);
   };
 }
 

@@ -42,6 +42,11 @@ export function kindOf({ owner, isUntrusted }: MemberKind): MemberKind {
   return { ...(owner === undefined ? {} : { owner }), ...(isUntrusted === true ? { isUntrusted } : {}) };
 }
 
+/** Returns whether a member is a trusted node: neither an untrusted node nor a rootless agent. */
+export function isTrustedKind({ owner, isUntrusted }: MemberKind): boolean {
+  return owner === undefined && isUntrusted !== true;
+}
+
 /** Returns the common name for a member's certificate. */
 export function commonNameOf({ id, owner, isUntrusted }: NamedMember): string {
   if (owner !== undefined) return `krg-tasks-${id}-${owner.uid}-${owner.gid}`;

@@ -27,6 +27,7 @@ export const ALLOWED_CALLERS: Readonly<Record<Method, CallerRole>> = {
   Watch: 'any',
   History: 'any',
   Inventory: 'any',
+  Diagnose: 'any', // connects back only to the caller
   Scheduler: 'any',
   Why: 'any',
   ResolveThreads: 'any',
@@ -86,6 +87,7 @@ export const ROOTLESS_METHODS: ReadonlySet<string> = new Set<Method>([
   'Watch',
   'History',
   'Inventory',
+  'Diagnose',
   'Why',
   'Migrate',
   'Destinations',

@@ -43,7 +43,8 @@ export const UNTRUSTED_NODE_RULES: Readonly<Record<string, Rule>> = {
   Log: always,
   Watch: always,
   History: always,
-  Inventory: always,
+  Inventory: always, // the replies to Inventory and Diagnose omit the accounts
+  Diagnose: always,
   Why: always,
   Locate: always,
   ResolveThreads: always,

@@ -65,11 +65,12 @@ export async function runBootstrap(
   return refuse('node-setup-failed', { error: findErrorLine(await stderr) });
 }
 
-function findErrorLine(stderr: string): string {
+/** Extracts the error from the stderr of a Node.js program that crashed. */
+export function findErrorLine(stderr: string): string {
   return (
     stderr
       .split('\n')
       .find((line) => /Error/.test(line))
-      ?.trim() ?? 'the setup program exited without a result'
+      ?.trim() ?? 'the helper program exited without a result'
   );
 }

@@ -3,14 +3,13 @@
 import { hostname, networkInterfaces } from 'node:os';
 import { text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { NodeStatus__Output } from '../../../proto';
 import { ok, refusal, refuse, type Result } from '../../../proto/errors';
 import { readClusterSize } from '../../../proto/pid';
 import { AUTOMATIC, isAutomaticName } from '../../../proto/automatic-modes';
 import { runBootstrap, type BootstrapOptions, type CreatedNode } from './bootstrap';
 import { withAgent } from '../connection';
-import { userMismatchWarnings } from '../../format/inventory-table';
 import { countOnline } from '../../format/node-table';
+import { reportProblems } from './doctor';
 import { install } from './install';
 import { needsInstalling, startService } from './service';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
@@ -71,9 +70,8 @@ export async function init(options: CreateClusterOptions, terminal: Terminal): P
   terminal.print(
     `Created a new cluster: ${name} (${address}:${port}) is node 1.\n  Configuration:  /etc/krg/krg.toml\n  Authority key:  /etc/krg/authority/key.pem (keep it secret: it can add and remove nodes)\n`,
   );
-  const started = await startService();
-  if (!started.ok) return reportRefusal(started.error, terminal);
-  terminal.print(`${started.value}\n`);
+  if (!(await startAgent(terminal))) return 1;
+  await reportProblems(false, terminal);
   const set = await withAgent((agent) =>
     agent.scheduler({ node: '', settings: [{ name: AUTOMATIC, value: 'sessions' }] }),
   );
@@ -110,10 +108,22 @@ export async function join(seedAddress: string, options: JoinOptions, terminal: 
     );
   const { id, name, address, port } = created.value;
   terminal.print(`Joined the cluster: ${name} (${address}:${port}) is node ${id}.\n`);
+  if (!(await startAgent(terminal))) return 1;
+  const status = await awaitPeers(name, terminal);
+  // The machine has joined, so the problems do not change the exit status. Some concern other nodes.
+  await reportProblems(false, terminal);
+  return status;
+}
+
+// Starts the agent, and looks for the cause if the agent does not start.
+async function startAgent(terminal: Terminal): Promise<boolean> {
   const started = await startService();
-  if (!started.ok) return reportRefusal(started.error, terminal);
-  terminal.print(`${started.value}\n`);
-  return awaitPeers(name, terminal);
+  if (started.ok) terminal.print(`${started.value}\n`);
+  else {
+    reportRefusal(started.error, terminal);
+    await reportProblems(false, terminal);
+  }
+  return started.ok;
 }
 
 type Credentials = Result<Pick<BootstrapOptions, 'token' | 'asking'>>;
@@ -141,12 +151,13 @@ async function installIfNeeded({ user }: InitOptions, terminal: Terminal): Promi
 
 // Explains how to start a rootless agent. krg leaves it to the user whether and how the agent starts at
 // login.
-function printRootlessHint(
+async function printRootlessHint(
   { name, address, port }: CreatedNode,
   role: string,
   nextStep: string,
   terminal: Terminal,
-): number {
+): Promise<number> {
+  await reportProblems(true, terminal);
   terminal.print(
     `${name} (${address}:${port}) is ${role}. Start its agent:\n\n  krgd --user &\n\nThen ${nextStep}.\n`,
   );
@@ -182,14 +193,11 @@ async function awaitPeers(name: string, terminal: Terminal): Promise<number> {
     const online = nodes.ok ? countOnline(nodes.value.nodes) : 0;
     if (nodes.ok && online > 1) {
       terminal.print(`${name} is connected: ${online} of ${nodes.value.nodes.length} nodes are online.\n`);
-      await warnAboutUserMismatch(nodes.value.nodes, terminal);
       return copyAutomaticSettings(name, terminal);
     }
     await pause(POLL_INTERVAL_MS);
   }
-  terminal.printError(
-    `${name} joined the cluster but cannot reach any other node yet. Check that the nodes can connect to each other at the addresses shown by \`krgadm nodes status --long\`.`,
-  );
+  terminal.printError(`${name} joined the cluster but cannot reach any other node yet.`);
   return 1;
 }
 
@@ -202,18 +210,6 @@ async function copyAutomaticSettings(name: string, terminal: Terminal): Promise<
     return current.ok ? agent.scheduler({ node: name, settings }) : current;
   });
   return done.ok ? 0 : reportRefusal(done.error, terminal);
-}
-
-// Warns about UIDs that have different user names on different nodes, so that the administrator learns of a
-// mismatch now instead of when a migration is refused.
-async function warnAboutUserMismatch(
-  nodes: readonly NodeStatus__Output[],
-  terminal: Terminal,
-): Promise<void> {
-  const reply = await withAgent((agent) => agent.inventories());
-  const nameOf = (id: number): string => nodes.find((node) => node.id === id)?.name ?? String(id);
-  for (const line of reply.ok ? userMismatchWarnings(reply.value.nodes, nameOf) : [])
-    terminal.printError(line);
 }
 
 function readSeed(seedAddress: string): Result<{ host: string; port: number }> {

@@ -12,6 +12,7 @@ import {
   type SelectVerb,
 } from '../../in-agent/krgadm/query-verbs';
 import { attach } from './attach';
+import { doctor, type DoctorOptions } from './doctor';
 import { image, type ImageOptions } from './image';
 import { install, uninstall, type InstallOptions, type UninstallOptions } from './install';
 import { addCluster, addMembership, addNetboot, addNode } from './verbs';
@@ -28,8 +29,18 @@ export function krgadm(argv: readonly string[], terminal: Terminal): Promise<num
     addConfig(command, terminal, selectVerb);
     addInstallation(command, terminal, selectVerb);
     addDiagnostics(command, terminal, selectVerb);
+    addDoctor(command, terminal, selectVerb);
     addAttach(command, terminal, selectVerb);
   });
+}
+
+function addDoctor(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
+  command
+    .command('doctor')
+    .description('check this machine and its path to every other node, and show how to fix each problem')
+    .option('--json', 'print JSON')
+    .option('--user', 'check your rootless agent (krgd --user) instead of the root agent')
+    .action((options: DoctorOptions) => selectVerb(() => doctor(options, terminal)));
 }
 
 function addAttach(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
