@@ -12,6 +12,7 @@ import type { DirtyRates, HomeCooldowns } from './migration/trees/migration-hist
 import type { GuestNamespace } from './platform/linux/guest-namespace';
 import type { RemoteTrees } from './migration/trees/remote-trees';
 import type { ClusterContext } from './cluster/membership/cluster-context';
+import type { DialingHelpers } from './cluster/rpc/data-route';
 import type { NativeSockets } from './platform/native/native-sockets';
 import type { MigrationMetrics } from './migration/trees/migration-metrics';
 import type { PidCursor } from './platform/linux/pid-cursor';
@@ -55,4 +56,5 @@ export interface AgentContext extends ClusterContext {
   /** Directory of the built native programs. */
   readonly nativeDirectory: string;
   readonly nativeSockets: NativeSockets;
+  readonly dialingHelpers: DialingHelpers;
 }

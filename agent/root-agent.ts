@@ -5,6 +5,7 @@
 // the process on its home node, where the process started. A task is a JavaScript program that migrates by
 // serializing its own state.
 import { chmodSync, existsSync, mkdirSync, rmSync } from 'node:fs';
+import { isIPv6, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { localRange, type Refusal, type TaskStart__Output } from '../proto';
 import { mayRunOn } from '../proto/node-sets';
@@ -35,6 +36,10 @@ import { SourceOutcome } from './migration/source/source-outcome';
 import { DirtyRates, HomeCooldowns } from './migration/trees/migration-history';
 import { ExecPlacement } from './scheduling/remote-exec/exec-placement';
 import { NativeSockets } from './platform/native/native-sockets';
+import { Dispatcher, endpointDirectory } from './platform/native/dispatcher';
+import { DialingHelpers } from './cluster/rpc/data-route';
+import { resolveAddress } from './cluster/rpc/numeric-address';
+import type { PeerListener } from './cluster/rpc/peer-listener';
 import { SocketListener } from './platform/native/socket-listener';
 import { DrainService } from './scheduling/drain/drain-service';
 import { PostcopyServer } from './migration/source/postcopy-server';
@@ -153,6 +158,7 @@ async function openNode(config: Config, nativeDirectory: string) {
     ...member,
     nativeDirectory,
     nativeSockets: new NativeSockets(nativeDirectory, config.paths.state),
+    dialingHelpers: new DialingHelpers(member.peers),
     pidCursor,
     guestNamespace,
     table,
@@ -419,6 +425,7 @@ async function serve(
   const peerServer = await servePeers(
     { ...components, ...services, viewSource: clusterProcfs.source, roster: membership.exchange },
     agent.identity,
+    (accept) => openClusterPort(agent, accept),
   );
   const toolServices = localServiceFactory({
     ...services,
@@ -476,6 +483,18 @@ async function serve(
     await gossip.stop();
     for (const listener of [socketListener, localService, peerServer, membership]) listener.close();
   };
+}
+
+// Listens on all addresses of the machine, because the node's address can change while no agent runs.
+async function openClusterPort(
+  { config, log, nativeDirectory, peers, roster }: RootAgentContext,
+  accept: (socket: Socket) => void,
+): Promise<PeerListener> {
+  const { id, port } = peers.self;
+  const address = isIPv6(await resolveAddress(peers.self.address)) ? '::' : '0.0.0.0';
+  const directory = endpointDirectory(config.paths.run);
+  const dispatcher = await Dispatcher.start({ nativeDirectory, directory, address, port, log, accept });
+  return { close: () => (roster?.isRemoved(id) === true ? dispatcher.release() : dispatcher.close()) };
 }
 
 function reserveDirectories({ paths }: Config): string[] {

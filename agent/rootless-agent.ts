@@ -40,7 +40,7 @@ import { guardMessages } from './cluster/rpc/message-validation';
 import { startMembership, createClusterContext, type Membership } from './cluster/membership/membership';
 import { memberOf, type Owner } from './cluster/rpc/member-names';
 import { isOwnerOrRoot, memberKindDenialReason } from './cluster/rpc/peer-authorization';
-import { listenForPeers, type PeerListener } from './cluster/rpc/peer-listener';
+import { bindPort, listenForPeers, type PeerListener } from './cluster/rpc/peer-listener';
 import { every } from './platform/daemon/ticker';
 import { SchedulerSettings } from './scheduling/balancing/scheduler-settings';
 import { SettingsRequests } from './scheduling/balancing/settings-requests';
@@ -307,7 +307,7 @@ async function serveTaskPeers(
     [guardMessages('Peer', memberKindDenialReason), guardTaskHost(owner)],
     log,
   );
-  const listener = await listenForPeers(address, port, tls, roster, {
+  const listener = await listenForPeers(bindPort(address, port), tls, roster, {
     call: (socket, isRestricted) => calls.accept(socket, isRestricted),
     relay: (socket) => socket.destroy(),
   });

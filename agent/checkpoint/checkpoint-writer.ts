@@ -81,7 +81,7 @@ const SPACE_FACTOR_SPLIT = 2;
 const SPACE_FACTOR_MERGED = 3; // merging the pre-copy rounds needs another copy
 // open ports and connections do not prevent a checkpoint
 const PREFLIGHT_OPTIONS = { keepsNetwork: true, isCheckpoint: true };
-const NO_DATA_ENDPOINT = { id: '', target: 0, port: 0, token: '' };
+const NO_DATA_ENDPOINT = { id: '', target: 0, token: '' };
 
 /** Where a checkpoint is stored: on this node's disk, or on the home node of the process tree. */
 export interface CheckpointDestination {

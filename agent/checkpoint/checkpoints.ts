@@ -59,8 +59,8 @@ export function defaultCheckpointDirectory({ config }: Pick<AgentContext, 'confi
   return join(config.paths.lib, 'checkpoints');
 }
 
-/** A request to the home node, which adds the port and tokens for receiving images from another node. */
-type HomeCheckpointRequest = Omit<CheckpointRequest__Output, 'port' | 'token' | 'previousToken'>;
+/** A request to the home node, which adds the tokens for receiving images from another node. */
+type HomeCheckpointRequest = Omit<CheckpointRequest__Output, 'token' | 'previousToken'>;
 
 export class Checkpoints {
   private readonly writer: CheckpointWriter;
@@ -148,7 +148,7 @@ export class Checkpoints {
     capacity: DiskCapacity | undefined,
   ): Promise<CheckpointReply> {
     const { config, peers } = this.agent;
-    const nodeRequest = { ...request, port: 0, token: '', previousToken: '' };
+    const nodeRequest = { ...request, token: '', previousToken: '' };
     // The default directory, and any other below `paths.lib`, is on the home node's own disk, so the images
     // must be sent there. Other directories are written by the node where the tree runs.
     const isManagedDirectory =
@@ -195,7 +195,7 @@ export class Checkpoints {
   }
 
   /**
-   * Checkpoints a tree that runs on this node, to a directory or, if `request.port` is set, to the home node.
+   * Checkpoints a tree that runs on this node, to a directory or, if `request.token` is set, to the home node.
    * After any failure the tree keeps running and nothing is left on disk.
    */
   async checkpointLocal(
@@ -210,7 +210,7 @@ export class Checkpoints {
       if (root === undefined) return { refusal: toRefusalMessage(refusal('process-exited', { pid })) };
       const obstacle = await this.writer.findObstacle(request, root);
       if (obstacle !== undefined) return { refusal: toRefusalMessage(obstacle) };
-      if (request.port === 0)
+      if (request.token === '')
         return this.journalResult(
           request,
           root.stat.comm,

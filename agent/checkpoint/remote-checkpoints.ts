@@ -105,11 +105,11 @@ export async function fetchRemoteCheckpoint(
   };
   try {
     const tree = { pid, generation, migrationId: 0 };
-    const { pages, port, token } = await listenForData(agent, tree, node, paths.images, capacity.maxBytes);
+    const { pages, token } = await listenForData(agent, tree, node, paths.images, capacity.maxBytes);
     remoteTrees.savepointCallbacks.set(token, takeSavepoint);
     try {
       const baseCheckpoint = await linkBaseCheckpoint(paths, agent.peers.name(node));
-      const remoteRequest = { ...request, port, token, previousToken: baseCheckpoint.transferToken };
+      const remoteRequest = { ...request, token, previousToken: baseCheckpoint.transferToken };
       const reply = await agent.peers.call(node, 'WriteCheckpoint', remoteRequest, CHECKPOINT_TIMEOUT_MS);
       const refusal = refusalOfResult(reply);
       isRemoteReachable = refusal?.kind !== 'unreachable';
@@ -241,7 +241,7 @@ function explainCheckpointFailure(
  */
 export async function requestFileSavepoint(
   { peers }: Pick<AgentContext, 'peers'>,
-  { pid, port, token }: CheckpointRequest__Output,
+  { pid, token }: CheckpointRequest__Output,
   names?: JobFileNames,
 ): Promise<void> {
   const [readWriteFiles, variables] = [[...(names?.rewritten ?? [])], [...(names?.variables ?? [])]];
@@ -249,7 +249,7 @@ export async function requestFileSavepoint(
   const reply = await peers.call(
     homeNode(pid) ?? 0,
     'CreateSavepoint',
-    { port, token, readWriteFiles, variables },
+    { token, readWriteFiles, variables },
     timeoutMs,
   );
   const refusal = refusalOfResult(reply);
@@ -261,12 +261,12 @@ export async function requestFileSavepoint(
 /** Runs on the remote node: sends the images, and resolves when the home node has received all of them. */
 export async function sendCheckpoint(
   agent: Dependencies,
-  { pid, generation, port, token }: CheckpointRequest__Output,
+  { pid, generation, token }: CheckpointRequest__Output,
   directory: string,
 ): Promise<void> {
   const target = homeNode(pid) ?? 0;
   const id = pagesId({ pid, generation, migrationId: 0 });
-  const pages = await connectSender(agent, { id, target, port, token });
+  const pages = await connectSender(agent, { id, target, token });
   try {
     pages.send(FRAME.images, [`directory=${directory}`, 'phase=end']);
     await pages.until(

@@ -7,6 +7,9 @@
 #include <linux/fuse.h>
 #include <stdint.h>
 
+/* The service name from which the endpoint ID is derived (transport/transport.h). */
+#define HOMEFS_SERVICE "homefs"
+
 enum {
     MAX_DATA_BYTES = 1 << 20,
     MAX_MESSAGE_BYTES = MAX_DATA_BYTES + 8192,

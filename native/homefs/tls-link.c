@@ -4,8 +4,6 @@
  */
 #include "homefs/tls-link.h"
 
-#include "lib/clock.h"
-
 #include <errno.h>
 #include <poll.h>
 #include <sys/socket.h>
@@ -16,22 +14,6 @@ static bool wait_for(int fd, short events, int timeout_ms) {
     do ready = poll(&(struct pollfd){.fd = fd, .events = events}, 1, timeout_ms);
     while (ready < 0 && errno == EINTR);
     return ready > 0;
-}
-
-bool tls_link_open(struct tls_link *connection, SSL_CTX *context, int fd, bool server, int timeout_ms) {
-    long long deadline = now_ms() + timeout_ms;
-    short events = POLLIN;
-    enum tls_result result;
-    tune_socket(fd);
-    connection->fd = fd;
-    connection->session = tls_session(context, fd, server);
-    while ((result = tls_handshake(connection->session, NULL, &events)) == TLS_AGAIN) {
-        long long left = deadline - now_ms();
-        if (left <= 0 || !wait_for(fd, events, (int)left)) break;
-    }
-    if (result == TLS_DONE) return true;
-    tls_link_close(connection);
-    return false;
 }
 
 static int flush_session(struct tls_link *connection) {

@@ -15,12 +15,6 @@ struct tls_link {
     pthread_mutex_t session_lock; /* serializes calls into OpenSSL; never held while blocking */
 };
 
-/*
- * Performs the TLS handshake on a connected, non-blocking socket, and takes over `fd`. Closes `fd` and
- * returns false if the handshake fails or takes longer than `timeout_ms`.
- */
-bool tls_link_open(struct tls_link *connection, SSL_CTX *context, int fd, bool server, int timeout_ms);
-
 /* Sends all `size` bytes. Callers must serialize their calls. Returns false if the connection is broken. */
 bool tls_link_send(struct tls_link *connection, const void *bytes, size_t size);
 

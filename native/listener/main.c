@@ -8,6 +8,7 @@
  * needs 12 KiB.
  */
 #include "lib/errors.h"
+#include "lib/node-ipc.h"
 #include "lib/root-socket.h"
 
 #include <errno.h>
@@ -15,7 +16,6 @@
 #include <poll.h>
 #include <sched.h>
 #include <stdbool.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -52,38 +52,19 @@ static int listen_public(const char *path) {
     return fd;
 }
 
-static void send_message(int channel, struct msghdr *message, size_t size) {
-    ssize_t sent;
-    do sent = sendmsg(channel, message, MSG_NOSIGNAL);
-    while (sent < 0 && errno == EINTR);
-    if (sent != (ssize_t)size) exit(0); /* the agent has exited */
-}
-
 static void send_text(int channel, const char *text) {
-    struct iovec part = {(void *)(uintptr_t)text, strlen(text)};
-    send_message(channel, &(struct msghdr){.msg_iov = &part, .msg_iovlen = 1}, part.iov_len);
+    ssize_t sent;
+    do sent = send(channel, text, strlen(text), MSG_NOSIGNAL);
+    while (sent < 0 && errno == EINTR);
+    if (sent != (ssize_t)strlen(text)) exit(0); /* the agent has exited */
 }
 
-/*
- * Passes a connection in the format of Node.js's parent-child IPC channel: a NODE_HANDLE message with the
- * descriptor attached. `socket` is the index of the listening socket.
- */
+/* `socket` is the index of the listening socket. */
 static void send_connection(int channel, nfds_t socket, int connection, const struct ucred *peer) {
-    char text[256];
-    _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof connection)] = {0};
-    int length = snprintf(
-        text, sizeof text,
-        "{\"cmd\":\"NODE_HANDLE\",\"type\":\"net.Socket\",\"msg\":{\"socket\":%u,\"uid\":%u,\"gid\":%u,\"pid\":%d},\"options\":{}}\n",
-        (unsigned)socket, peer->uid, peer->gid, peer->pid);
-    struct iovec part = {text, (size_t)length};
-    struct msghdr message = {
-        .msg_iov = &part, .msg_iovlen = 1, .msg_control = control, .msg_controllen = sizeof control};
-    struct cmsghdr *header = CMSG_FIRSTHDR(&message);
-    header->cmsg_level = SOL_SOCKET;
-    header->cmsg_type = SCM_RIGHTS;
-    header->cmsg_len = CMSG_LEN(sizeof connection);
-    memcpy(CMSG_DATA(header), &connection, sizeof connection);
-    send_message(channel, &message, part.iov_len);
+    char json[128];
+    snprintf(json, sizeof json, "{\"socket\":%u,\"uid\":%u,\"gid\":%u,\"pid\":%d}", (unsigned)socket,
+             peer->uid, peer->gid, peer->pid);
+    send_socket_to_agent(channel, json, connection);
 }
 
 /*

@@ -19,10 +19,11 @@ static bool is_backpressured(const struct link *link) {
     return link->output.length > BACKPRESSURE_BYTES;
 }
 
-void link_open(struct link *link, SSL_CTX *context, int fd, bool server) {
+void link_open(struct link *link, const struct secure_socket *connection) {
     link_close(link);
-    link->fd = fd;
-    link->session = tls_session(context, fd, server);
+    link->fd = connection->fd;
+    link->session = connection->session;
+    link->is_established = true;
     link->events = POLLIN | POLLOUT;
     link->has_hello = false;
 }
@@ -106,16 +107,8 @@ static bool send_queue(struct link *link) {
     return flushed >= 0;
 }
 
-enum tls_result link_handshake(struct link *link) {
-    enum tls_result result = tls_handshake(link->session, NULL, &link->events);
-    link->is_established = result == TLS_DONE;
-    if (result == TLS_BROKEN) link_close(link);
-    return result;
-}
-
 bool link_transfer(struct link *link, bool is_ready, message_handler *handle) {
     if (link->fd < 0) return false;
-    /* Allocate the buffer only now, after the handshake, so that unauthenticated clients get none. */
     if (link->input == NULL) link->input = malloc(INPUT_BYTES);
     if (link->input == NULL) kill_self();
     bool ok = !is_ready || receive(link, handle);

@@ -6,12 +6,12 @@
 #include "lib/byte-queue.h"
 #include "lib/frames.h"
 #include "netproxy/protocol.h"
-#include "tls/tls.h"
+#include "transport/transport.h"
 
 struct link {
     int fd; /* -1: closed */
     SSL *session;
-    bool is_established; /* the TLS handshake is complete */
+    bool is_established; /* the link is open */
     bool has_hello;      /* MESSAGE_HELLO has been received */
     bool has_unhandled;  /* backpressure may have left input undispatched */
     bool keeps_descriptor;
@@ -27,14 +27,11 @@ struct link {
  */
 typedef void message_handler(enum message type, uint32_t flow, struct reader *reader);
 
-/* Starts a TLS session on a connected, non-blocking socket. Call link_handshake() next. */
-void link_open(struct link *link, SSL_CTX *context, int fd, bool server);
+/* Takes over a connection, in place of the previous connection. */
+void link_open(struct link *link, const struct secure_socket *connection);
 
 /* Closes the link and discards unsent messages. The socket stays open if `keeps_descriptor` is set. */
 void link_close(struct link *link);
-
-/* Advances the TLS handshake. Closes the link if the handshake fails. */
-enum tls_result link_handshake(struct link *link);
 
 /*
  * Sends queued messages, and receives messages if `is_ready` (poll reported the socket). Returns false if the

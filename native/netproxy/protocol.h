@@ -9,6 +9,9 @@
 #include <stdint.h>
 #include <string.h>
 
+/* The service name from which the endpoint ID is derived (transport/transport.h). */
+#define NETPROXY_SERVICE "netproxy"
+
 /*
  * Message types. Each message starts with a u32 length of the rest, a u8 type and a u32 flow ID (0: no flow).
  * A "home:" or "remote:" prefix below names the sender; other messages go in both directions.

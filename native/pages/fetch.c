@@ -16,6 +16,9 @@
 #include "pages/address-space.h"
 
 #include <errno.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <openssl/crypto.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -28,13 +31,10 @@
 static const long long STARTUP_TIMEOUT_MS = 10000, LINGER_TIMEOUT_MS = 600000, PROGRESS_INTERVAL_MS = 1000,
                        LIVENESS_INTERVAL_MS = 500;
 static const int POLL_ERROR_DELAY_MS = 20;
+/* Matches the amount of data that `krg-pages serve` keeps in flight. */
+static const int RECEIVE_WINDOW_BYTES = 1 << 22;
 
-enum {
-    POLL_LINK = AGENT_POLLS,
-    POLL_ACCEPTOR,
-    POLL_CRIU = POLL_ACCEPTOR + ACCEPTOR_POLLS,
-    POLL_SPACES = POLL_CRIU + CRIU_POLLS
-};
+enum { POLL_LINK = AGENT_POLLS, POLL_ACCEPTOR, POLL_CRIU, POLL_SPACES = POLL_CRIU + CRIU_POLLS };
 
 static bool handle_message(void *context, const struct message *message, const unsigned char *payload) {
     struct fetch *fetch = context;
@@ -84,9 +84,46 @@ static void handle_link_lost(struct fetch *fetch) {
     if (!fetch->complete) agent_queue_text(&fetch->agent, FRAME_DISCONNECTED, fetch->link.close_reason);
 }
 
+/* The first message of `krg-pages serve`, whose certificate the acceptor has already checked. */
+struct greeting {
+    struct message header;
+    unsigned char token[TOKEN_BYTES];
+};
+_Static_assert(sizeof(struct greeting) == sizeof(struct message) + TOKEN_BYTES, "no padding");
+_Static_assert(sizeof(struct greeting) <= MAX_GREETING_BYTES, "the acceptor can store the greeting");
+
+static bool is_valid_greeting(const struct greeting *greeting, const unsigned char *token) {
+    const struct message *header = &greeting->header;
+    return header->type == MESSAGE_HELLO && header->version == PROTOCOL_VERSION &&
+           header->size == TOKEN_BYTES && CRYPTO_memcmp(greeting->token, token, TOKEN_BYTES) == 0;
+}
+
+/*
+ * A fixed buffer size turns off the kernel's autotuning. On an established connection, the window would then
+ * keep its small initial limit, so that limit is raised too.
+ */
+static void widen_receive_window(int fd) {
+    set_buffer_size(fd, SO_RCVBUFFORCE, SO_RCVBUF, RECEIVE_WINDOW_BYTES / 2); /* the kernel doubles it */
+    setsockopt(fd, IPPROTO_TCP, TCP_WINDOW_CLAMP, &RECEIVE_WINDOW_BYTES, sizeof RECEIVE_WINDOW_BYTES);
+}
+
+static void accept_links(struct fetch *fetch) {
+    struct secure_socket connection;
+    struct greeting greeting;
+    while (acceptor_next(&fetch->acceptor, &connection, &greeting, sizeof greeting)) {
+        if (!is_valid_greeting(&greeting, fetch->settings.token)) {
+            reject_connection(&connection);
+            continue;
+        }
+        widen_receive_window(connection.fd);
+        link_open(&fetch->link, connection.session, connection.fd);
+        handle_new_link(fetch);
+    }
+}
+
 static void work_on_link(struct fetch *fetch, const struct pollfd *pollfds, long long now) {
     static const struct link_handlers HANDLERS = {.message = handle_message, .tail = handle_chunk_data};
-    if (acceptor_work(&fetch->acceptor, &pollfds[POLL_ACCEPTOR], &fetch->link, now)) handle_new_link(fetch);
+    if (pollfds[POLL_ACCEPTOR].revents != 0) accept_links(fetch);
     if (!is_linked(&fetch->link)) return;
     /* Handle only a few messages, so that page faults are not delayed. */
     int received = 1;
@@ -150,7 +187,7 @@ static const struct pollfd *wait_for_events(struct fetch *fetch) {
     agent_watch(&fetch->agent, pollfds);
     pollfds[POLL_LINK] = (struct pollfd){.fd = fetch->link.fd,
                                          .events = is_linked(&fetch->link) ? link_events(&fetch->link) : 0};
-    acceptor_watch(&fetch->acceptor, &pollfds[POLL_ACCEPTOR]);
+    pollfds[POLL_ACCEPTOR] = (struct pollfd){.fd = fetch->acceptor.ready_fd, .events = POLLIN};
     criu_watch(&fetch->criu, &pollfds[POLL_CRIU]);
     for (int i = 0; i < fetch->spaces.count; i++)
         pollfds[POLL_SPACES + i] = (struct pollfd){.fd = fetch->spaces.items[i]->uffd, .events = POLLIN};
@@ -168,7 +205,7 @@ static void handle_events(struct fetch *fetch, const struct pollfd *pollfds) {
     long long now = now_ms();
     if (agent_receive(&fetch->agent, pollfds, fetch_handle_frame, fetch)) fetch_report_state(fetch);
     if (fetch->deadline_ms != 0 && now > fetch->deadline_ms) exit(0);
-    if (fetch->acceptor.listener < 0 && has_agent_disconnected(&fetch->agent)) exit(0);
+    if (fetch->acceptor.ready_fd < 0 && has_agent_disconnected(&fetch->agent)) exit(0);
     if (fetch->shutdown_requested && fetch->criu.connection < 0) exit(0);
     work_on_spaces(fetch, pollfds, now);
     work_on_link(fetch, pollfds, now);
@@ -186,9 +223,8 @@ _Noreturn void fetch_run(void) {
     static struct fetch fetch;
     agent_prepare(&fetch.agent);
     fetch.guard = guard_prepare();
-    fetch.link.fd = fetch.acceptor.listener = fetch.store.directory = fetch.store.file = fetch.criu.listener =
+    fetch.link.fd = fetch.acceptor.ready_fd = fetch.store.directory = fetch.store.file = fetch.criu.listener =
         fetch.criu.connection = -1;
-    for (int i = 0; i < MAX_PENDING_CLIENTS; i++) fetch.acceptor.clients[i].fd = -1;
     fetch.deadline_ms = now_ms() + STARTUP_TIMEOUT_MS;
     window_prepare(&fetch.decoder.window);
     for (;;) handle_events(&fetch, wait_for_events(&fetch));
@@ -202,26 +238,24 @@ _Noreturn void fetch_abort(struct fetch *fetch, const char *reason) {
 }
 
 static void report_listening(struct fetch *fetch) {
-    unsigned char payload[2];
-    write_u16(payload, (uint16_t)fetch->acceptor.port);
-    agent_queue(&fetch->agent, FRAME_LISTENING, payload, sizeof payload);
+    agent_queue(&fetch->agent, FRAME_LISTENING, NULL, 0);
 }
 
 static void handle_listen(struct fetch *fetch, const struct frame *frame) {
     char *key, *value, *directory = NULL;
-    struct endpoint endpoint = {0};
-    struct pairs pairs = make_pairs(frame->payload, frame->size); /* never freed: `endpoint` points into it */
-    if (fetch->acceptor.listener >= 0) return report_listening(fetch);
+    if (fetch->acceptor.ready_fd >= 0) return report_listening(fetch);
+    struct pairs pairs = make_pairs(frame->payload, frame->size); /* never freed: `settings` points into it */
     while (next_pair(&pairs, &key, &value)) {
         if (strcmp(key, "directory") == 0) directory = value;
         if (strcmp(key, "quota") == 0) fetch->store.quota_bytes = strtoull(value, NULL, 10);
-        if (!parse_endpoint(&endpoint, key, value)) fetch_abort(fetch, failure());
+        parse_transport_setting(&fetch->settings, key, value);
     }
     if (directory == NULL) fetch_abort(fetch, "directory= is required");
     if (!store_open(&fetch->store, directory) ||
         (fetch->store.quota_bytes == 0 && !criu_listen(&fetch->criu, fetch->store.directory)) ||
-        !acceptor_open(&fetch->acceptor, &endpoint))
+        !has_peer_name(&fetch->settings) || !acceptor_open(&fetch->acceptor, &fetch->settings, PAGES_SERVICE))
         fetch_abort(fetch, failure());
+    acceptor_start(&fetch->acceptor);
     fetch->deadline_ms = 0;
     report_listening(fetch);
 }
@@ -266,7 +300,7 @@ static void report_images_received(struct fetch *fetch) {
 }
 
 void fetch_report_state(struct fetch *fetch) {
-    if (fetch->acceptor.listener >= 0) report_listening(fetch);
+    if (fetch->acceptor.ready_fd >= 0) report_listening(fetch);
     if (is_linked(&fetch->link)) agent_queue(&fetch->agent, FRAME_CONNECTED, NULL, 0);
     else if (fetch->link.close_reason != NULL)
         agent_queue_text(&fetch->agent, FRAME_DISCONNECTED, fetch->link.close_reason);

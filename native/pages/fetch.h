@@ -5,13 +5,13 @@
  */
 #pragma once
 #include "lib/agent-connection.h"
-#include "pages/accept.h"
 #include "pages/address-space.h"
 #include "pages/criu-socket.h"
 #include "pages/guard.h"
 #include "pages/images.h"
 #include "pages/link.h"
 #include "pages/page-window.h"
+#include "transport/acceptor.h"
 
 #include <stdbool.h>
 
@@ -25,6 +25,7 @@ struct urgent_request {
 struct fetch {
     struct agent agent;
     struct guard *guard;
+    struct transport_settings settings;
     struct acceptor acceptor;
     struct link link;
     struct store store;

@@ -7,6 +7,7 @@
 #include "pages/link.h"
 
 #include "lib/clock.h"
+#include "lib/errors.h"
 
 #include <poll.h>
 #include <stdlib.h>
@@ -16,6 +17,15 @@
 
 enum { LOW_WATER_BYTES = 1 << 16 };
 static const long long PING_INTERVAL_MS = 2000, IDLE_TIMEOUT_MS = 8000;
+
+bool has_peer_name(const struct transport_settings *settings) {
+    return settings->credentials.peer != NULL || fail("peer= is required");
+}
+
+void set_buffer_size(int fd, int forced_option, int option, int bytes) {
+    if (setsockopt(fd, SOL_SOCKET, forced_option, &bytes, sizeof bytes) != 0)
+        setsockopt(fd, SOL_SOCKET, option, &bytes, sizeof bytes);
+}
 
 void link_open(struct link *link, SSL *session, int fd) {
     link_close(link, "replaced by a new connection");

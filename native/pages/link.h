@@ -5,7 +5,7 @@
 #pragma once
 #include "lib/byte-queue.h"
 #include "pages/messages.h"
-#include "tls/tls.h"
+#include "transport/transport.h"
 
 #include <stdbool.h>
 #include <sys/uio.h>
@@ -45,6 +45,15 @@ struct link_handlers {
      */
     bool (*tail)(void *context, void **into, size_t *size);
 };
+
+/* The service name from which the endpoint ID is derived (transport/transport.h). */
+#define PAGES_SERVICE "pages"
+
+/* Checks that the settings select TLS with certificates, which this link requires. False after fail(). */
+bool has_peer_name(const struct transport_settings *settings);
+
+/* Sets a socket's buffer size with `forced_option`, or within the system's limit with `option`. */
+void set_buffer_size(int fd, int forced_option, int option, int bytes);
 
 /* Takes ownership of `fd` and of `session`, whose handshake is complete. */
 void link_open(struct link *link, SSL *session, int fd);

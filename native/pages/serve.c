@@ -12,10 +12,8 @@
 #include "lib/text-files.h"
 #include "pages/images.h"
 #include "pages/serve-memory.h"
+#include "transport/dialer.h"
 
-#include <arpa/inet.h>
-#include <errno.h>
-#include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,11 +29,18 @@ static const long long STARTUP_TIMEOUT_MS = 10000, LINGER_TIMEOUT_MS = 600000;
 /* Interval for scanning the image files while CRIU is writing them. */
 static const long long IMAGE_POLL_INTERVAL_MS = 1;
 
+/*
+ * With a large send buffer, the two sides stall each other less when they share their CPUs with other
+ * processes. The amount of page data in flight is limited separately, in serve-memory.c.
+ */
+static const int SEND_BUFFER_BYTES = 1 << 20;
+
 enum { POLL_LINK = AGENT_POLLS, POLL_DIAL, POLLS };
 
 struct serve {
     struct agent agent;
-    struct dial dial;
+    struct transport_settings settings;
+    struct dialer dialer;
     struct link link;
     struct images images;
     struct source source;
@@ -51,11 +56,11 @@ static _Noreturn void exit_with_error(struct serve *serve) {
 
 static void handle_connect(struct serve *serve, const struct frame *frame) {
     char *key, *value;
-    struct endpoint endpoint = {0};
-    struct pairs pairs = make_pairs(frame->payload, frame->size); /* never freed: `endpoint` points into it */
-    while (next_pair(&pairs, &key, &value))
-        if (!parse_endpoint(&endpoint, key, value)) exit_with_error(serve);
-    if (!dial_prepare(&serve->dial, &endpoint)) exit_with_error(serve);
+    if (serve->dialer.context != NULL) return read_new_address(frame, &serve->dialer.address);
+    struct pairs pairs = make_pairs(frame->payload, frame->size); /* never freed: `settings` points into it */
+    while (next_pair(&pairs, &key, &value)) parse_transport_setting(&serve->settings, key, value);
+    if (!has_peer_name(&serve->settings) || !dialer_init(&serve->dialer, &serve->settings, PAGES_SERVICE))
+        exit_with_error(serve);
     serve->deadline_ms = 0;
 }
 
@@ -146,7 +151,6 @@ static bool handle_message(void *context, const struct message *message, const u
 
 static void handle_link_lost(struct serve *serve) {
     serve->welcome = false;
-    serve->dial.next_ms = 0;
     if (!serve->complete) agent_queue_text(&serve->agent, FRAME_DISCONNECTED, serve->link.close_reason);
 }
 
@@ -175,11 +179,29 @@ static bool has_work(struct serve *serve) {
     return serve->images.dump_finished && !serve->images.end_sent;
 }
 
+static bool is_dialing(const struct serve *serve) {
+    return serve->dialer.context != NULL && !serve->complete && !is_linked(&serve->link);
+}
+
+/* Advances the connection attempt. On a new connection, presents the token. */
+static void dial(struct serve *serve) {
+    struct secure_socket connection;
+    if (!dialer_advance(&serve->dialer, &connection)) {
+        const char *error = dialer_new_error(&serve->dialer);
+        if (error != NULL) agent_queue_text(&serve->agent, FRAME_DISCONNECTED, error);
+        return;
+    }
+    set_buffer_size(connection.fd, SO_SNDBUFFORCE, SO_SNDBUF, SEND_BUFFER_BYTES);
+    link_open(&serve->link, connection.session, connection.fd);
+    link_queue_control(&serve->link, &(struct message){.type = MESSAGE_HELLO, .size = TOKEN_BYTES},
+                       serve->settings.token);
+    if (!link_send(&serve->link)) handle_link_lost(serve);
+}
+
 static int poll_timeout_ms(const struct serve *serve) {
     if (serve->welcome && serve->images.directory != NULL && !serve->images.dump_finished)
         return (int)IMAGE_POLL_INTERVAL_MS;
-    if (serve->dial.context != NULL && !is_linked(&serve->link)) return 50;
-    return 500;
+    return is_dialing(serve) ? dialer_timeout_ms(&serve->dialer) : 500;
 }
 
 static void wait_for_events(struct serve *serve, struct pollfd *pollfds) {
@@ -187,7 +209,7 @@ static void wait_for_events(struct serve *serve, struct pollfd *pollfds) {
     short events = is_linked(&serve->link) ? link_events(&serve->link) : 0;
     if (has_work(serve)) events |= POLLOUT;
     pollfds[POLL_LINK] = (struct pollfd){.fd = serve->link.fd, .events = events};
-    dial_watch(&serve->dial, &pollfds[POLL_DIAL]);
+    pollfds[POLL_DIAL] = is_dialing(serve) ? serve->dialer.wanted : (struct pollfd){.fd = -1};
     poll(pollfds, POLLS, poll_timeout_ms(serve));
 }
 
@@ -197,13 +219,8 @@ static void handle_events(struct serve *serve, const struct pollfd *pollfds) {
     int received;
     if (agent_receive(&serve->agent, pollfds, handle_frame, serve)) report_state(serve);
     if (serve->deadline_ms != 0 && now > serve->deadline_ms) exit(0);
-    if (serve->dial.context == NULL && has_agent_disconnected(&serve->agent)) exit(0);
-    if (!serve->complete && dial_work(&serve->dial, &serve->link, now) && !link_send(&serve->link))
-        handle_link_lost(serve);
-    if (serve->dial.last_error != NULL) {
-        agent_queue_text(&serve->agent, FRAME_DISCONNECTED, serve->dial.last_error);
-        serve->dial.last_error = NULL;
-    }
+    if (serve->dialer.context == NULL && has_agent_disconnected(&serve->agent)) exit(0);
+    if (is_dialing(serve)) dial(serve);
     while ((received = is_linked(&serve->link) ? link_receive(&serve->link, &HANDLERS, serve) : 0) > 0)
         continue;
     if (received < 0 || !link_tick(&serve->link, now)) handle_link_lost(serve);
@@ -215,7 +232,7 @@ static void handle_events(struct serve *serve, const struct pollfd *pollfds) {
 _Noreturn void serve_run(void) {
     static struct serve serve;
     agent_prepare(&serve.agent);
-    serve.link.fd = serve.dial.fd = -1;
+    serve.link.fd = -1;
     serve.deadline_ms = now_ms() + STARTUP_TIMEOUT_MS;
     source_prepare(&serve.source);
     if (getenv("KRG_NO_PAGEMAP_SCAN") != NULL) memory_disable_scan();
@@ -224,112 +241,4 @@ _Noreturn void serve_run(void) {
         wait_for_events(&serve, pollfds);
         handle_events(&serve, pollfds);
     }
-}
-
-/* ---- connecting to the target, with retries until shutdown ---- */
-
-static const long long RECONNECT_DELAY_MS = 500, CONNECT_TIMEOUT_MS = 5000;
-/*
- * With a large send buffer, the two sides stall each other less when they share their CPUs with other
- * processes. The amount of page data in flight is limited separately, in serve-memory.c.
- */
-static const int BUFFER_BYTES = 1 << 20;
-
-union address {
-    struct sockaddr any;
-    struct sockaddr_in ipv4;
-    struct sockaddr_in6 ipv6;
-};
-
-static socklen_t make_address(const struct endpoint *endpoint, union address *address) {
-    memset(address, 0, sizeof *address);
-    if (inet_pton(AF_INET, endpoint->host, &address->ipv4.sin_addr) == 1) {
-        address->ipv4.sin_family = AF_INET;
-        address->ipv4.sin_port = htons((uint16_t)endpoint->port);
-        return sizeof address->ipv4;
-    }
-    if (inet_pton(AF_INET6, endpoint->host, &address->ipv6.sin6_addr) == 1) {
-        address->ipv6.sin6_family = AF_INET6;
-        address->ipv6.sin6_port = htons((uint16_t)endpoint->port);
-        return sizeof address->ipv6;
-    }
-    return 0;
-}
-
-bool dial_prepare(struct dial *dial, const struct endpoint *endpoint) {
-    union address address;
-    if (!is_endpoint_complete(endpoint)) return false;
-    if (endpoint->host == NULL || endpoint->port == 0 || make_address(endpoint, &address) == 0)
-        return fail("host= must be a numeric IP address and port= a port number");
-    SSL_CTX *context = tls_context(&endpoint->credentials, false);
-    if (context == NULL) return false;
-    if (dial->context != NULL) SSL_CTX_free(dial->context);
-    *dial = (struct dial){.endpoint = *endpoint, .context = context, .fd = -1};
-    return true;
-}
-
-void dial_watch(const struct dial *dial, struct pollfd *pollfds) {
-    *pollfds = (struct pollfd){.fd = dial->fd, .events = dial->session == NULL ? POLLOUT : dial->events};
-}
-
-static bool abort_attempt(struct dial *dial, const char *reason, long long now) {
-    if (dial->session != NULL) SSL_free(dial->session);
-    if (dial->fd >= 0) close(dial->fd);
-    dial->session = NULL;
-    dial->fd = -1;
-    dial->next_ms = now + RECONNECT_DELAY_MS;
-    dial->last_error = reason;
-    return false;
-}
-
-static bool start_connect(struct dial *dial, long long now) {
-    union address address;
-    int yes = 1;
-    socklen_t size = make_address(&dial->endpoint, &address);
-    dial->fd = socket(address.any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (dial->fd < 0) return abort_attempt(dial, strerror(errno), now);
-    if (setsockopt(dial->fd, SOL_SOCKET, SO_SNDBUFFORCE, &BUFFER_BYTES, sizeof BUFFER_BYTES) != 0)
-        setsockopt(dial->fd, SOL_SOCKET, SO_SNDBUF, &BUFFER_BYTES, sizeof BUFFER_BYTES);
-    setsockopt(dial->fd, IPPROTO_TCP, TCP_NODELAY, &yes, sizeof yes);
-    dial->deadline_ms = now + CONNECT_TIMEOUT_MS;
-    if (connect(dial->fd, &address.any, size) != 0 && errno != EINPROGRESS)
-        return abort_attempt(dial, strerror(errno), now);
-    return true;
-}
-
-/*
- * Returns 1 if the TCP connection is established, 0 if the connect is still in progress, or -1 if it has
- * failed.
- */
-static int check_connected(struct dial *dial, long long now) {
-    int socket_error = 0;
-    socklen_t size = sizeof socket_error;
-    struct pollfd ready = {.fd = dial->fd, .events = POLLOUT};
-    if (dial->session != NULL) return 1;
-    if (poll(&ready, 1, 0) != 1) return 0;
-    getsockopt(dial->fd, SOL_SOCKET, SO_ERROR, &socket_error, &size);
-    if (socket_error != 0) return abort_attempt(dial, strerror(socket_error), now) - 1;
-    dial->session = tls_session(dial->context, dial->fd, false);
-    return 1;
-}
-
-static bool advance_handshake(struct dial *dial, struct link *link, long long now) {
-    enum tls_result result = tls_handshake(dial->session, dial->endpoint.credentials.peer, &dial->events);
-    if (result == TLS_AGAIN) return false;
-    if (result == TLS_BROKEN) return abort_attempt(dial, tls_last_error(), now);
-    link_open(link, dial->session, dial->fd);
-    dial->session = NULL;
-    dial->fd = -1;
-    dial->last_error = NULL;
-    link_queue_control(link, &(struct message){.type = MESSAGE_HELLO, .size = TOKEN_BYTES},
-                       dial->endpoint.token);
-    return true;
-}
-
-bool dial_work(struct dial *dial, struct link *link, long long now) {
-    if (dial->context == NULL || is_linked(link)) return false;
-    if (dial->fd < 0 && (now < dial->next_ms || !start_connect(dial, now))) return false;
-    if (now > dial->deadline_ms) return abort_attempt(dial, "connection timed out", now);
-    if (check_connected(dial, now) <= 0) return false;
-    return advance_handshake(dial, link, now);
 }

@@ -10,8 +10,6 @@
 
 #include <errno.h>
 #include <limits.h>
-#include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <openssl/err.h>
 #include <openssl/x509.h>
 #include <poll.h>
@@ -24,15 +22,6 @@ static const char CIPHERS[] = "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS
 enum { READ_AHEAD_BYTES = 1 << 18, WRITE_BUFFER_BYTES = 1 << 17 };
 
 static __thread char reason[256];
-
-void tune_socket(int fd) {
-    static const int ENABLED = 1, USER_TIMEOUT_MS = 8000, IDLE_S = 2, INTERVAL_S = 2;
-    setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &ENABLED, sizeof ENABLED);
-    setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &USER_TIMEOUT_MS, sizeof USER_TIMEOUT_MS);
-    setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &ENABLED, sizeof ENABLED);
-    setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &IDLE_S, sizeof IDLE_S);
-    setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &INTERVAL_S, sizeof INTERVAL_S);
-}
 
 const char *tls_last_error(void) {
     return reason;

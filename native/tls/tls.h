@@ -27,9 +27,6 @@ enum { TLS_TOKEN_BYTES = 32 };
  */
 SSL_CTX *tls_token_context(const unsigned char *token, bool server);
 
-/* Sets TCP_NODELAY, and enables keepalives so that the connection fails after 8 s without a response. */
-void tune_socket(int fd);
-
 /*
  * Creates a session on `fd`, which stays owned by the caller. Call tls_handshake() next. Never returns NULL.
  */

@@ -299,8 +299,8 @@ export const MIGRATION_REFUSALS = {
   },
   'home-connection-failed': {
     kind: 'failed',
-    message: ({ address, error }: { address: string; error: string }) =>
-      `cannot connect to the home node's files and network at ${address}: ${error}`,
+    message: ({ home, error }: { home: string; error: string }) =>
+      `the files and network of ${home} are unavailable: ${error}`,
     summary: 'The target cannot connect to the home node.',
     remedy: 'Check the firewall, or run `krgadm doctor`.',
   },

@@ -9,6 +9,7 @@ import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { FRAME } from '../../agent/platform/native/frames';
+import { clusterPort } from './cluster-port';
 import { SandboxEndpoint, encodeStrings } from './sandbox';
 
 export const UID = 1234; // assumed to be unused on this machine
@@ -38,8 +39,9 @@ export class ProxiedNetwork {
       `krg-test-${end}-${randomBytes(8).toString('hex')}`.padEnd(107, '.'),
     ) as [string, string];
     const home = await SandboxEndpoint.start('home', 'krg-netproxy');
-    const listen = encodeStrings('address=127.0.0.1', token, `user=${UID}:${UID}:`, `sockets=${homeSockets}`);
-    const port = (await home.request(FRAME.listen, listen, FRAME.listening)).readUInt16LE();
+    const { port, setting } = await clusterPort();
+    const listen = encodeStrings(setting, token, `user=${UID}:${UID}:`, `sockets=${homeSockets}`);
+    await home.request(FRAME.listen, listen, FRAME.listening);
     const holder = spawn('unshare', ['--net', 'sh', '-c', 'echo ready; exec sleep infinity']);
     await once(holder.stdout ?? holder, 'data');
     const remote = await SandboxEndpoint.start('remote', 'krg-netproxy');

@@ -12,6 +12,7 @@ import {
 } from '../../agent/cluster/rpc/certificates';
 import { defaults } from '../../agent/platform/config/defaults';
 import { clearLazyFlags } from '../../agent/platform/criu/image-pagemaps';
+import { preambleFor } from './cluster-port';
 import type { Lab } from './lab';
 import { waitForFileLine, eventually } from './migration';
 import type { NodeShell } from './node-shell';
@@ -23,6 +24,7 @@ const CRIU = existsSync(join(ROOT, 'dist/criu-command'))
   ? readFileSync(join(ROOT, 'dist/criu-command'), 'utf8').trim()
   : defaults.criu.command;
 const CGROUPS = '/sys/fs/cgroup/unified';
+const ENDPOINTS = '/run/endpoints';
 const MIN_MAPPING_BYTES = 1 << 20; // smaller mappings stay in the CRIU images
 const FRAME_TIMEOUT_MS = 30_000;
 
@@ -62,6 +64,12 @@ export async function writeCertificates(directory: string): Promise<void> {
     writeFileSync(join(directory, `n${nodeId}.key`), certificate.keyPem, { mode: 0o600 });
   }
 }
+
+/**
+ * A shell command that opens port 7700 on a node without an agent. krg-dispatch finds no agent on descriptor
+ * 0 and exits, which leaves its router running.
+ */
+export const OPEN_PORT = `NODE_CHANNEL_FD=0 ${NATIVE}/krg-dispatch ${ENDPOINTS} 0.0.0.0 7700 </dev/null`;
 
 /** Returns a shell command that starts krg-pages. `role` is `serve` or `fetch`. */
 export function startPages(role: string, id: string): string {
@@ -217,7 +225,7 @@ export class Transfer {
    * Starts krg-pages on both nodes and connects the two. `peer` is the certificate name that the target
    * expects from the source. `before` runs when the target is listening, but before the source connects.
    */
-  async connect(peer = 'krg-node-1', before?: (port: number) => Promise<unknown>): Promise<void> {
+  async connect(peer = 'krg-node-1', before?: (preamble: Buffer) => Promise<unknown>): Promise<void> {
     const token = randomBytes(32).toString('hex');
     const files = (node: string): string[] => [
       `ca=${this.scratch}/ca.pem`,
@@ -230,10 +238,16 @@ export class Transfer {
       this.target.run(startPages('fetch', this.id)),
     ]);
     await this.reconnect();
-    this.fetch.send(PAGES.listen, ...files('n2'), `peer=${peer}`, `directory=${this.directory}/target`);
-    const port = (await this.fetch.waitForFrame(PAGES.listening)).readUInt16LE(0);
-    await before?.(port);
-    this.serve.send(PAGES.connect, ...files('n1'), 'peer=krg-node-2', 'host=10.77.0.2', `port=${port}`);
+    this.fetch.send(
+      PAGES.listen,
+      ...files('n2'),
+      `peer=${peer}`,
+      `directory=${this.directory}/target`,
+      `endpoints=${ENDPOINTS}`,
+    );
+    await this.fetch.waitForFrame(PAGES.listening);
+    await before?.(preambleFor('pages', Buffer.from(token, 'hex')));
+    this.serve.send(PAGES.connect, ...files('n1'), 'peer=krg-node-2', 'host=10.77.0.2', 'port=7700');
   }
 
   /**

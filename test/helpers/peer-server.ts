@@ -7,7 +7,7 @@ import { createServer, type AddressInfo } from 'node:net';
 import { createSecureContext, type SecureContextOptions } from 'node:tls';
 import { packageDefinition } from '../../proto';
 import { servePeers, type PeerServiceDeps } from '../../agent/api/services/peer-service';
-import type { PeerListener } from '../../agent/cluster/rpc/peer-listener';
+import { bindPort, type PeerListener } from '../../agent/cluster/rpc/peer-listener';
 import type { TlsFiles } from '../../agent/cluster/rpc/peer-client';
 
 /** The gRPC status code and message of a call. The status is `closed` if the stream ended without a reply. */
@@ -82,7 +82,11 @@ export async function serveStubAgent(
     roster: undefined,
     ...parts,
   });
-  return servePeers(recordingProxy(onCall, '', { agent, ...parts }) as PeerServiceDeps, tls);
+  return servePeers(
+    recordingProxy(onCall, '', { agent, ...parts }) as PeerServiceDeps,
+    tls,
+    bindPort('127.0.0.1', port),
+  );
 }
 
 /** Opens an HTTP/2 session to the server. `credentials` holds the client certificate, if any. */

@@ -2,7 +2,8 @@
 // FUSE messages over TLS. Tests use this client to send arbitrary requests, as a compromised remote node
 // could.
 import { once } from 'node:events';
-import { connect, type TLSSocket } from 'node:tls';
+import type { TLSSocket } from 'node:tls';
+import { dialEndpoint } from './cluster-port';
 
 const MAGIC = 0x326d6f6f72677268n;
 const HELLO_BYTES = 24;
@@ -65,14 +66,7 @@ export class RawFuse {
    * different session.
    */
   static async connect(port: number, token: Buffer, session = 7n): Promise<RawFuse> {
-    const socket = connect({
-      port,
-      host: '127.0.0.1',
-      minVersion: 'TLSv1.3',
-      pskCallback: () => ({ psk: token, identity: 'krg' }),
-      checkServerIdentity: () => undefined,
-    });
-    await once(socket, 'secureConnect');
+    const socket = await dialEndpoint(port, 'homefs', token);
     const fuse = new RawFuse(socket);
     const hello = Buffer.alloc(HELLO_BYTES);
     hello.writeBigUInt64LE(MAGIC, 0);

@@ -1,7 +1,8 @@
 // A raw client for the home end of krg-netproxy, the relay that gives processes on a remote node the network
 // of their home node. Tests use this client to send arbitrary messages, as a malicious remote node could.
 import { once } from 'node:events';
-import { connect, type TLSSocket } from 'node:tls';
+import type { TLSSocket } from 'node:tls';
+import { dialEndpoint } from './cluster-port';
 
 /** Message types, as defined in native/netproxy/protocol.h. */
 export const MESSAGE = {
@@ -45,15 +46,7 @@ export class RawNetwork {
   }
 
   static async connect(port: number, token: Buffer): Promise<RawNetwork> {
-    const socket = connect({
-      port,
-      host: '127.0.0.1',
-      minVersion: 'TLSv1.3',
-      pskCallback: () => ({ psk: token, identity: 'krg' }),
-      checkServerIdentity: () => undefined,
-    });
-    await once(socket, 'secureConnect');
-    return new RawNetwork(socket);
+    return new RawNetwork(await dialEndpoint(port, 'netproxy', token));
   }
 
   send(type: number, flow: number, body: Buffer): void {

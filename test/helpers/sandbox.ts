@@ -10,6 +10,7 @@ import { connect, createServer, type AddressInfo, type Server, type Socket } fro
 import { join } from 'node:path';
 import { FRAME } from '../../agent/platform/native/frames';
 import { NativeLink } from '../../agent/platform/native/native-link';
+import { clusterPort } from './cluster-port';
 import { eventually } from './eventually';
 
 // Strip a trailing /dist, because the benchmarks load the compiled copy of this file from dist/.
@@ -209,8 +210,9 @@ export async function startHome({
     for (const pid of home.pids())
       execFileSync('prlimit', ['--pid', pid, `--nofile=${openFiles}:${openFiles}`]);
   const token = randomBytes(32);
-  const settings = ['address=127.0.0.1', `token=${token.toString('hex')}`, `user=${uid}:${uid}:${uid}`];
-  const listening = await home.request(
+  const { port, setting } = await clusterPort();
+  const settings = [setting, `token=${token.toString('hex')}`, `user=${uid}:${uid}:${uid}`];
+  await home.request(
     FRAME.listen,
     encodeStrings(
       ...settings,
@@ -219,7 +221,7 @@ export async function startHome({
     ),
     FRAME.listening,
   );
-  return { home, port: listening.readUInt16LE(), token };
+  return { home, port, token };
 }
 
 /**

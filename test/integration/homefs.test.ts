@@ -22,7 +22,7 @@ import {
   utimesSync,
   writeFileSync,
 } from 'node:fs';
-import type { AddressInfo } from 'node:net';
+import { createServer as createTcpServer, type AddressInfo } from 'node:net';
 import { constants } from 'node:os';
 import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -31,6 +31,7 @@ import { FRAME } from '../../agent/platform/native/frames';
 import { UserFiles } from '../../agent/platform/native/user-files';
 import { prefetchFiles } from '../../agent/migration/sandbox/prefetch-files';
 import { HomeLocks } from '../../agent/migration/sandbox/home-locks';
+import { dialEndpoint, PREAMBLE_BYTES } from '../helpers/cluster-port';
 import { eventually, scratchDirectory } from '../helpers/migration';
 import { FUSE, INVALIDATION, RawFuse, type Invalidation } from '../helpers/raw-fuse';
 import {
@@ -250,7 +251,7 @@ test('prefetches the resident parts of mapped files, which can then be read with
   const user = { uid: UID, gid: UID, groups: [], bounding: 0 };
   await prefetchFiles(
     host,
-    { id: '', holderPid: sandbox.holderPid, hasFiles: true, hasNetwork: false },
+    { id: '', home: 1, holderPid: sandbox.holderPid, hasFiles: true, hasNetwork: false },
     user,
     used,
   );
@@ -445,10 +446,16 @@ print(sum(os.stat(file).st_size for file in files) >> 20)`;
 
 test('limits memory use when a malicious server floods the remote node with invalidations', async () => {
   const token = randomBytes(32);
-  const server = createServer({ minVersion: 'TLSv1.3', pskCallback: () => token }).listen(0, '127.0.0.1');
-  await once(server, 'listening');
+  const server = createServer({ minVersion: 'TLSv1.3', pskCallback: () => token });
+  const listener = createTcpServer((client) =>
+    client.once('readable', () => {
+      client.read(PREAMBLE_BYTES);
+      server.emit('connection', client);
+    }),
+  ).listen(0, '127.0.0.1');
+  await once(listener, 'listening');
   const host = await SandboxEndpoint.start('remote');
-  const { port } = server.address() as AddressInfo;
+  const { port } = listener.address() as AddressInfo;
   const args = ['host=127.0.0.1', `port=${port}`, `token=${token.toString('hex')}`, 'name=bad', 'user=1:1'];
   host.link.send(FRAME.connect, encodeStrings(...args));
   const [socket] = (await once(server, 'secureConnection')) as [TLSSocket];
@@ -465,7 +472,7 @@ test('limits memory use when a malicious server floods the remote node with inva
   expect(host.memoryMib() - before).toBeLessThan(30);
   await host.end();
   socket.destroy();
-  server.close();
+  listener.close();
 });
 
 test('ends the sandbox when the server on the home node shuts down', async () => {
@@ -524,6 +531,7 @@ describe('the server, facing a malicious client,', () => {
 
   test('requires the token, and replaces the session when a new client presents the token', async () => {
     await expect(RawFuse.connect(port, Buffer.alloc(32, 1))).rejects.toThrow();
+    await expect(dialEndpoint(port, 'homefs', token, Buffer.alloc(32, 1))).rejects.toThrow();
     const first = await RawFuse.connect(port, token, 5n);
     // A new session ID makes the server close the connection and restart with empty state.
     await expect(RawFuse.connect(port, token)).rejects.toThrow('closed');

@@ -12,6 +12,7 @@ import { constants } from 'node:os';
 import { basename } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { FRAME } from '../../agent/platform/native/frames';
+import { clusterPort } from '../helpers/cluster-port';
 import {
   startConnected,
   takeOverSocket,
@@ -257,9 +258,9 @@ describe('the home endpoint, facing a malicious remote node,', () => {
   beforeEach(async () => {
     home = await SandboxEndpoint.start('home', 'krg-netproxy');
     const args = [`token=${token.toString('hex')}`, 'user=1234:1234:', `sockets=${sockets}`];
-    port = (
-      await home.request(FRAME.listen, encodeStrings('address=127.0.0.1', ...args), FRAME.listening)
-    ).readUInt16LE();
+    const shared = await clusterPort();
+    port = shared.port;
+    await home.request(FRAME.listen, encodeStrings(shared.setting, ...args), FRAME.listening);
     remote = await RawNetwork.connect(port, token);
     const linked = home.receive(FRAME.connected);
     remote.send(MESSAGE.hello, 0, encodeUint64(7));

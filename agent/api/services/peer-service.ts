@@ -42,7 +42,7 @@ import type { TreeInspector } from '../../migration/source/tree-inspector';
 import type { IncomingMigrations } from '../../migration/target/incoming-migrations';
 import { withTrace } from './migration-trace';
 import { guardMessages } from '../../cluster/rpc/message-validation';
-import { listenForPeers, type PeerListener } from '../../cluster/rpc/peer-listener';
+import { listenForPeers, type ConnectionSource, type PeerListener } from '../../cluster/rpc/peer-listener';
 import { guardTaskHost, taskHostHandlers } from '../../migration/tasks/task-host';
 import { callDenialReason } from '../../cluster/rpc/peer-authorization';
 import type { AdminRequests } from '../../cluster/membership/admin-requests';
@@ -140,7 +140,7 @@ function callerNodeId(call: Pick<ServerUnaryCall<unknown, unknown>, 'getAuthCont
   return memberOf(call.getAuthContext().sslPeerCertificate?.subject.CN)?.id ?? 0;
 }
 
-const NO_DATA_ENDPOINT = { port: 0, token: '', noPostcopyReason: '' };
+const NO_DATA_ENDPOINT = { token: '', noPostcopyReason: '' };
 const NO_TREE = { pid: 0, generation: 0, migrationId: 0 };
 
 function createPeerHandlers({
@@ -287,7 +287,11 @@ function createPeerHandlers({
  * Starts serving gRPC calls and relay connections (the stream traffic of migrated processes). Resolves when
  * the port is bound.
  */
-export async function servePeers(deps: PeerServiceDeps, tls: TlsFiles | Identity): Promise<PeerListener> {
+export async function servePeers(
+  deps: PeerServiceDeps,
+  tls: TlsFiles | Identity,
+  source: ConnectionSource,
+): Promise<PeerListener> {
   const { agent } = deps;
   const migrationEndpoints = {
     sourceOf: (pid: number) => deps.incomingMigrations.expected(pid)?.source,
@@ -314,8 +318,7 @@ export async function servePeers(deps: PeerServiceDeps, tls: TlsFiles | Identity
     guards,
     deps.agent.log,
   );
-  const { address, port } = deps.agent.peers.self;
-  const listener = await listenForPeers(address, port, tls, deps.agent.roster, {
+  const listener = await listenForPeers(source, tls, deps.agent.roster, {
     call: (socket, isBounded) => callServer.accept(socket, isBounded),
     relay: (socket, node) =>
       attachRelay(deps.agent, deps.sourceOutcome, deps.incomingMigrations, { socket, node }),

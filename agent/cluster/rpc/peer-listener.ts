@@ -1,8 +1,8 @@
 // The agent's TLS listener for other agents. One port carries both gRPC calls and relay connections, which
 // forward a migrated process's streams and signals (relay-socket.ts). The client selects the protocol through
-// ALPN.
+// ALPN. A root agent receives its connections from krg-dispatch, and a rootless agent binds the port itself.
 import { X509Certificate } from 'node:crypto';
-import type { Socket } from 'node:net';
+import { createServer as createTcpServer, type Socket } from 'node:net';
 import { createServer, type SecureContextOptions, type TLSSocket } from 'node:tls';
 import type { Identity } from './identity';
 import { commonNameIn, memberOf, type MemberKind, type NamedMember } from './member-names';
@@ -32,14 +32,25 @@ function contextOf({ ca, cert, key }: TlsFiles): SecureContextOptions {
   return { ca, cert, key, minVersion: 'TLSv1.3' };
 }
 
+/** Starts passing TCP connections to `accept`. Rejects if the port cannot be bound. */
+export type ConnectionSource = (accept: (socket: Socket) => void) => Promise<PeerListener>;
+
+/** Returns a source that binds the port in this process. */
+export function bindPort(address: string, port: number): ConnectionSource {
+  return async (accept) => {
+    const server = createTcpServer(accept);
+    await new Promise<void>((resolve, reject) => server.once('error', reject).listen(port, address, resolve));
+    return { close: () => void server.close() };
+  };
+}
+
 /**
  * Listens for cluster members, and resolves when the port is bound. Rejects removed nodes and clients without
  * a certificate from the cluster's CA. A member that the roster does not list yet is added, because its
  * certificate is a complete roster entry.
  */
 export async function listenForPeers(
-  address: string,
-  port: number,
+  source: ConnectionSource,
   tls: TlsFiles | Identity,
   roster: Roster | undefined,
   handlers: ConnectionHandlers,
@@ -80,17 +91,10 @@ export async function listenForPeers(
     requestCert: true,
     rejectUnauthorized: true,
     ALPNProtocols: [RELAY_PROTOCOL, RPC_PROTOCOL],
-    keepAlive: true,
-    keepAliveInitialDelay: KEEPALIVE_IDLE_MS,
     handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
   });
   // A renewed certificate applies only to new connections.
   if ('on' in tls) tls.on('changed', () => server.setSecureContext(contextOf(tls)));
-  server.on('connection', (socket: Socket) => {
-    openSockets.add(socket);
-    socket.once('close', () => openSockets.delete(socket));
-    handshakeLimiter.add(socket);
-  });
   server.on('secureConnection', (socket) => {
     handshakeLimiter.remove(socket);
     if (!admitPeer(socket)) socket.destroy();
@@ -101,10 +105,16 @@ export async function listenForPeers(
     for (const [socket, node] of nodeBySocket)
       if (node === removed && tls.isRemoved?.(node) === true) socket.destroy();
   });
-  await new Promise<void>((resolve, reject) => server.once('error', reject).listen(port, address, resolve));
+  const port = await source((socket) => {
+    socket.setKeepAlive(true, KEEPALIVE_IDLE_MS);
+    openSockets.add(socket);
+    socket.once('close', () => openSockets.delete(socket));
+    handshakeLimiter.add(socket);
+    server.emit('connection', socket);
+  });
   return {
     close: () => {
-      server.close();
+      port.close();
       for (const socket of openSockets) socket.destroy();
     },
   };

@@ -2,7 +2,7 @@
 // The helper program krg-pages does the transfer. This module starts krg-pages, connects it to the target,
 // and has it open the memory of the migrating processes.
 import type { AgentContext } from '../../context';
-import { resolveAddress } from '../../cluster/rpc/numeric-address';
+import { describeDialFailure, dialSettings, type DataRoute } from '../../cluster/rpc/data-route';
 import { commonNameOf } from '../../cluster/rpc/member-names';
 import { FRAME } from '../../platform/native/frames';
 import { PagesLink } from '../../platform/native/pages-link';
@@ -20,7 +20,6 @@ export interface DataLink {
   /** The ID of the krg-pages processes on both nodes. */
   readonly id: string;
   readonly target: number;
-  readonly port: number;
   readonly token: string;
 }
 
@@ -34,21 +33,20 @@ export function tlsArgumentsFor(agent: Dependencies, peer: number): string[] {
   return [`ca=${agent.config.tls.ca}`, `cert=${cert}`, `key=${key}`, `peer=${commonNameOf(peerNode)}`];
 }
 
+function routeOf({ peers }: Dependencies, { target }: DataLink): DataRoute {
+  const to = peers.nodes.find(({ id }) => id === target);
+  if (to === undefined) throw new Error(`${peers.name(target)} is no longer a member of the cluster`);
+  return { from: peers.self, to };
+}
+
 /**
  * Starts the sending krg-pages without waiting for the connection. The helper keeps retrying until it reaches
  * the target.
  */
 export async function openSender(agent: Dependencies, link: DataLink): Promise<PagesLink> {
-  const address = await resolveAddress(
-    agent.peers.nodes.find((node) => node.id === link.target)?.address ?? '',
-  );
+  const settings = await dialSettings(routeOf(agent, link).to);
   const pages = await PagesLink.start(agent, 'serve', link.id);
-  pages.send(FRAME.connect, [
-    `host=${address}`,
-    `port=${link.port}`,
-    `token=${link.token}`,
-    ...tlsArgumentsFor(agent, link.target),
-  ]);
+  pages.send(FRAME.connect, [...settings, `token=${link.token}`, ...tlsArgumentsFor(agent, link.target)]);
   return pages;
 }
 
@@ -60,15 +58,16 @@ export async function openSender(agent: Dependencies, link: DataLink): Promise<P
 export async function connectSender(agent: Dependencies, link: DataLink): Promise<PagesLink> {
   const pages = await openSender(agent, link);
   try {
-    await pages.until(
-      () => pages.isConnected,
-      CONNECT_TIMEOUT_MS,
-      `${agent.peers.name(link.target)} did not accept the page transfer connection`,
-    );
+    await pages.until(() => pages.isConnected, CONNECT_TIMEOUT_MS, 'no answer');
     return pages;
   } catch (error) {
+    const hasFailed = pages.failure !== undefined;
     pages.end();
-    throw error;
+    if (hasFailed) throw error;
+    const cause = pages.connectionError ?? `no answer within ${CONNECT_TIMEOUT_MS / 1000} s`;
+    throw new Error(describeDialFailure(routeOf(agent, link), 'the memory transfer', cause), {
+      cause: error,
+    });
   }
 }
 

@@ -109,8 +109,8 @@ async function prepareWithFileServer(
   const borrower = { ...subject, target: target.id, files: openFiles.flatMap(({ path }) => path ?? []) };
   const described = await fileServers.describe();
   const callPrepare = async (server?: BorrowedServer): Promise<PrepareReply__Output> => {
-    const { port = 0, token = '', networkPort = 0 } = server ?? {};
-    const offered = { ...request, files: { ...described, port, token, networkPort } };
+    const { token = '', hasNetwork = false } = server ?? {};
+    const offered = { ...request, files: { ...described, token, hasNetwork } };
     return unwrapReply(await peers.call(target.id, 'Prepare', offered, PREPARE_TIMEOUT_MS));
   };
   const unservedRefusal = whyRootFilesNotServed(agent, target, user, request);

@@ -3,6 +3,7 @@
 // when the agent restarts. See docs/reference/native-protocol.md for the frames.
 import { bytesOf } from '../../../proto/byte-text';
 import { join } from 'node:path';
+import { describeDialFailure, type DataRoute } from '../../cluster/rpc/data-route';
 import { startDaemon } from '../../platform/linux/child-process';
 import { FRAME, type Frame } from '../../platform/native/frames';
 import type { NativeLink } from '../../platform/native/native-link';
@@ -38,7 +39,7 @@ export async function startEndpoint(
   { nativeDirectory, nativeSockets }: EndpointContext,
   kind: EndpointKind,
   id: string,
-  { type, strings, answer, followUp, enter = [] }: EndpointRequest,
+  { type, strings, answer, followUp, route, enter = [] }: EndpointRequest,
 ): Promise<{ readonly link: NativeLink; readonly payload: Buffer }> {
   const [part = '', role = ''] = kind.split('-');
   const program = `krg-${part}`;
@@ -46,19 +47,29 @@ export async function startEndpoint(
   await startDaemon(program, [...enter, join(nativeDirectory, program), role, id], environment);
   const link = await nativeSockets.open(kind, id);
   const answered = link.expect([answer, FRAME.fatal], ENDPOINT_START_TIMEOUT_MS);
-  const ready =
-    followUp === undefined
-      ? undefined
-      : link.expect([followUp], ENDPOINT_START_TIMEOUT_MS).catch(() => undefined);
+  const ready = followUp === undefined ? undefined : link.expect([followUp], ENDPOINT_START_TIMEOUT_MS);
+  ready?.catch(() => undefined); // awaited only after the reply
+  let dialError: string | undefined;
+  const trackConnection = (frame: Frame): void => {
+    if (frame.type === FRAME.disconnected) dialError = readFailureReason(frame);
+    if (frame.type === FRAME.connected || frame.type === FRAME.fatal) dialError = undefined;
+  };
+  link.on('frame', trackConnection);
   link.send(type, bytesOf(strings.map((text) => `${text}\0`).join('')));
   try {
     const frame = await answered;
     if (frame.type === FRAME.fatal) throw new Error(readFailureReason(frame));
-    await ready;
+    await ready?.catch((error: unknown) => {
+      if (dialError !== undefined) throw error;
+    });
     return { link, payload: frame.payload };
   } catch (error) {
     stopEndpoint(link);
-    throw error;
+    if (route === undefined || dialError === undefined) throw error;
+    const service = part === 'homefs' ? 'the file server' : 'the network proxy';
+    throw new Error(describeDialFailure(route, service, dialError), { cause: error });
+  } finally {
+    link.off('frame', trackConnection);
   }
 }
 
@@ -66,8 +77,13 @@ interface EndpointRequest {
   readonly type: number;
   readonly strings: readonly string[];
   readonly answer: number;
-  /** The type of a second frame to wait for after the reply. A timeout on this frame is not an error. */
+  /**
+   * The type of a second frame to wait for after the reply. A timeout on this frame is an error only if the
+   * endpoint cannot connect.
+   */
   readonly followUp?: number;
+  /** For a remote endpoint: its connection to the home node, for error messages. */
+  readonly route?: DataRoute;
   readonly enter?: readonly string[];
 }
 
@@ -100,7 +116,7 @@ export function stopEndpoint(link: NativeLink, isAbandoned = false): void {
   link.finish();
 }
 
-/** Returns the error message in a FRAME.fatal frame. */
+/** Returns the error message in a FRAME.fatal or FRAME.disconnected frame. */
 export function readFailureReason({ payload }: Frame): string {
   return payload.toString('utf8').replace(/\0.*$/s, '');
 }

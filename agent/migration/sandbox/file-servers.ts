@@ -12,13 +12,13 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { ok, type HomeFiles, type Result } from '../../../proto';
 import { refuse } from '../../../proto/errors';
-import { resolveAddress } from '../../cluster/rpc/numeric-address';
 import type { Peers } from '../../cluster/rpc/peers';
 import type { Config } from '../../platform/config/config';
 import { RecordStore, type HomeRecord, type FileServerSavepoint } from '../../platform/daemon/record-store';
 import { readMounts } from '../../platform/linux/proc/proc';
 import type { FileUser } from '../../platform/linux/proc/credentials';
 import { homeDirectory, reportedUserName } from '../../platform/linux/user-names';
+import { endpointDirectory } from '../../platform/native/dispatcher';
 import { FRAME, type Frame } from '../../platform/native/frames';
 import type { NativeLink } from '../../platform/native/native-link';
 import type { UserFiles } from '../../platform/native/user-files';
@@ -40,9 +40,8 @@ interface FileServerRecord {
   readonly target: number;
   /** The server's credentials, as "uid:gid:group,group". */
   readonly user: string;
-  readonly port: number;
-  /** The port of krg-netproxy; 0 if the guests use the remote node's own network. */
-  readonly networkPort: number;
+  /** Whether the server includes krg-netproxy. If not, the guests use the remote node's own network. */
+  readonly hasNetwork: boolean;
   readonly token: string;
   /** True if the guests use the remote node's own network because they were launched with that option. */
   readonly nodeNetwork?: boolean;
@@ -104,8 +103,7 @@ export interface Borrower {
  */
 export interface BorrowedServer {
   readonly number: number;
-  readonly port: number;
-  readonly networkPort: number;
+  readonly hasNetwork: boolean;
   readonly token: string;
   readonly hidden: readonly string[];
   release(): void;
@@ -167,9 +165,10 @@ export class FileServers {
     for (const record of this.recordStore.readAll()) {
       this.lastNumber = Math.max(this.lastNumber, record.number);
       const link = await findEndpoint(this.home, 'homefs-home', idOf(record));
-      const network =
-        record.networkPort > 0 ? await findEndpoint(this.home, 'netproxy-home', idOf(record)) : undefined;
-      const hasLostNetwork = record.networkPort > 0 && network === undefined;
+      const network = record.hasNetwork
+        ? await findEndpoint(this.home, 'netproxy-home', idOf(record))
+        : undefined;
+      const hasLostNetwork = record.hasNetwork && network === undefined;
       const isRetired = hasLostNetwork || this.servers.has(formatServerKey(record));
       const name = isRetired ? `${formatServerKey(record)} ${record.number}` : formatServerKey(record);
       if (link === undefined) this.recordStore.remove(record.number);
@@ -180,7 +179,6 @@ export class FileServers {
   /** Returns the data that a remote node needs to decide whether it already has this node's files. */
   async describe(): Promise<HomeFiles> {
     return {
-      port: 0,
       token: '',
       hostName: hostname(),
       kernelId: await this.home.files.kernel(),
@@ -215,8 +213,8 @@ export class FileServers {
       this.pendingByPid.delete(pid);
       unpin();
     };
-    const { number, port, networkPort, token, hidden } = server;
-    return { number, port, networkPort, token, hidden, release };
+    const { number, hasNetwork, token, hidden } = server;
+    return { number, hasNetwork, token, hidden, release };
   }
 
   // A tree keeps its exported paths when migrating from one untrusted node to the next, even if the previous
@@ -271,8 +269,8 @@ export class FileServers {
       nodeNetwork: nodeNetwork || sourceServer.nodeNetwork === true,
     });
     setTimeout(pin(server), SHARE_GRACE_MS).unref();
-    const { port, token, networkPort } = server;
-    return ok({ files: { ...files, port, token, networkPort }, userName });
+    const { token, hasNetwork } = server;
+    return ok({ files: { ...files, token, hasNetwork }, userName });
   }
 
   private async serverFor(serverKey: ServerKey): Promise<RunningServer> {
@@ -322,7 +320,7 @@ export class FileServers {
     }, forget);
   }
 
-  // Restarts krg-netproxy on the same port after an exit, so that the remote node can reconnect. The guests
+  // Restarts krg-netproxy with the same token after an exit, so that the remote node can reconnect. The guests
   // see their connections reset, and can open new ones. Calls `onAbandoned` instead if krg-netproxy exits
   // soon after starting, or cannot start.
   private watchNetwork(server: RunningServer, onAbandoned: () => void): void {
@@ -331,36 +329,33 @@ export class FileServers {
       if (this.isClosing || server.link.closed) return;
       server.network = undefined;
       if (performance.now() - startMs < STARTUP_GRACE_MS) return onAbandoned();
-      this.startNetwork(server, server.networkPort).then(({ link }) => {
+      this.startNetwork(server).then(({ link }) => {
         server.network = link;
         this.watchNetwork(server, onAbandoned);
       }, onAbandoned);
     });
   }
 
-  private async startNetwork(
-    { target, token, user }: Pick<FileServerRecord, 'target' | 'token' | 'user'>,
-    port: number,
-  ): ReturnType<typeof startEndpoint> {
+  private startNetwork({
+    target,
+    token,
+    user,
+  }: Pick<FileServerRecord, 'target' | 'token' | 'user'>): ReturnType<typeof startEndpoint> {
     const id = sandboxIdFromToken(token);
     const { nativeSockets } = this.home;
     return startEndpoint(this.home, 'netproxy-home', id, {
       type: FRAME.listen,
       answer: FRAME.listening,
       strings: [
-        ...(await this.toPlacement({ token, user }, port)),
+        ...this.listenSettings({ token, user }),
         `sockets=${nativeSockets.address('netproxy-sockets', id)}`,
         ...(this.isUntrusted(target) ? ['filter-addresses=1'] : []),
       ],
     });
   }
 
-  private async toPlacement(
-    { token, user }: Pick<FileServerRecord, 'token' | 'user'>,
-    port: number,
-  ): Promise<string[]> {
-    const address = await resolveAddress(this.home.peers.self.address);
-    return [`address=${address}`, `port=${port}`, `token=${token}`, `user=${user}`];
+  private listenSettings({ token, user }: Pick<FileServerRecord, 'token' | 'user'>): string[] {
+    return [`endpoints=${endpointDirectory(this.home.config.paths.run)}`, `token=${token}`, `user=${user}`];
   }
 
   private async start({ target, user, nodeNetwork }: ServerKey): Promise<RunningServer> {
@@ -374,11 +369,11 @@ export class FileServers {
     };
     const id = sandboxIdFromToken(token);
     const locks = this.home.nativeSockets.address('homefs-locks', id);
-    const { link, payload } = await startEndpoint(this.home, 'homefs-home', id, {
+    const { link } = await startEndpoint(this.home, 'homefs-home', id, {
       type: FRAME.listen,
       answer: FRAME.listening,
       strings: [
-        ...(await this.toPlacement(record, 0)),
+        ...this.listenSettings(record),
         `locks=${locks}`,
         ...hidden.map((path) => `hide=${path}`),
         ...(isLimited ? ['exports_only=1'] : []),
@@ -386,9 +381,8 @@ export class FileServers {
       ],
     });
     const hasNetwork = this.home.config.sandbox.network && nodeNetwork !== true;
-    const network = hasNetwork ? await this.startNetwork(record, 0) : undefined;
-    const networkPort = network?.payload.readUInt16LE(0) ?? 0;
-    const server = { ...record, port: payload.readUInt16LE(0), networkPort };
+    const network = hasNetwork ? await this.startNetwork(record) : undefined;
+    const server = { ...record, hasNetwork };
     this.recordStore.write(server.number, server);
     const running = this.trackRunning(server, link, network?.link);
     await this.exportPaths(running, TEMP_DIRECTORIES);

@@ -3,6 +3,7 @@
 // files (native/homefs), and krg-netproxy provides the network (native/netproxy).
 import { closeSync, openSync } from 'node:fs';
 import type { HomeFiles__Output, UserCredentials__Output } from '../../../proto';
+import { dialSettings, type DataRoute, type DialingHelpers } from '../../cluster/rpc/data-route';
 import type { Journal } from '../../platform/daemon/log';
 import type { SandboxRecord } from '../../platform/daemon/record-store';
 import type { GuestNamespace } from '../../platform/linux/guest-namespace';
@@ -25,6 +26,7 @@ const COUNTS_TIMEOUT_MS = 2000;
 
 interface SandboxContext extends EndpointContext {
   readonly files: Pick<UserFiles, 'run'>;
+  readonly dialingHelpers: DialingHelpers;
   readonly guestNamespace: GuestNamespace;
   readonly journal: Journal;
 }
@@ -63,37 +65,36 @@ export class Sandboxes {
    * Returns the sandbox for a home node's file server, and creates the sandbox if necessary. Rejects if the
    * creation fails.
    *
-   * @param address the home node's address
+   * @param route leads from this node to the home node
    * @param user the guests' credentials; null for root
    * @param shared mount points of the file systems that this node has too, which bypass the file server
    */
   open(
-    address: string,
+    route: DataRoute,
     files: HomeFiles__Output,
     user: UserCredentials__Output | null,
     shared: readonly string[],
   ): Promise<SandboxRecord> {
     const id = sandboxIdFromToken(files.token);
     const found = this.sandboxes.get(id);
-    const creating = found ?? this.create(id, address, files, user, shared);
+    const creating = found ?? this.create(id, route, files, user, shared);
     if (found === undefined) this.register(id, creating);
     return creating.then(({ record }) => record);
   }
 
   private async create(
     id: string,
-    address: string,
+    route: DataRoute,
     files: HomeFiles__Output,
     user: UserCredentials__Output | null,
     shared: readonly string[],
   ): Promise<Sandbox> {
     const { commandPrefix } = this.context.guestNamespace;
-    const hasNetwork = files.networkPort > 0 && this.tunError === undefined;
+    const hasNetwork = files.hasNetwork && this.tunError === undefined;
     const { link, payload } = await startEndpoint(this.context, 'homefs-remote', id, {
       type: FRAME.connect,
       strings: [
-        `host=${address}`,
-        `port=${files.port}`,
+        ...(await dialSettings(route.to)),
         `token=${files.token}`,
         `user=${user?.uid ?? 0}:${user?.gid ?? 0}`,
         `name=${files.hostName}`,
@@ -101,12 +102,19 @@ export class Sandboxes {
         ...shared.map((path) => `share=${path}`),
       ],
       answer: FRAME.sandbox,
+      route,
       enter: commandPrefix,
     });
+    this.context.dialingHelpers.add(link, route.to.id);
     const holderPid = payload.readUInt32LE(0);
-    if (hasNetwork)
-      this.stopNetworkWithSandbox(link, (await this.startNetwork(id, address, files, holderPid)).link);
-    const record = { id, holderPid, hasFiles: true, hasNetwork };
+    try {
+      if (hasNetwork)
+        this.stopNetworkWithSandbox(link, (await this.startNetwork(id, route, files, holderPid)).link);
+    } catch (error) {
+      stopEndpoint(link);
+      throw error;
+    }
+    const record = { id, home: route.to.id, holderPid, hasFiles: true, hasNetwork };
     return { record, link, silentSinceMs: undefined };
   }
 
@@ -114,36 +122,35 @@ export class Sandboxes {
    * Returns a sandbox with only the home node's network, for a home node whose files this node already has.
    * Creates the sandbox if necessary, and rejects if the creation fails.
    */
-  openNetworkOnly(address: string, files: HomeFiles__Output): Promise<SandboxRecord> {
+  openNetworkOnly(route: DataRoute, files: HomeFiles__Output): Promise<SandboxRecord> {
     const id = sandboxIdFromToken(files.token);
     const found = this.sandboxes.get(id);
-    const creating = found ?? this.createNetworkOnly(id, address, files);
+    const creating = found ?? this.createNetworkOnly(id, route, files);
     if (found === undefined) this.register(id, creating);
     return creating.then(({ record }) => record);
   }
 
-  private async createNetworkOnly(id: string, address: string, files: HomeFiles__Output): Promise<Sandbox> {
+  private async createNetworkOnly(id: string, route: DataRoute, files: HomeFiles__Output): Promise<Sandbox> {
     if (this.tunError !== undefined) throw new Error(`TUN is unavailable (${this.tunError})`);
-    const { link, payload } = await this.startNetwork(id, address, files);
+    const { link, payload } = await this.startNetwork(id, route, files);
     const holderPid = payload.readUInt32LE(0);
-    const record = { id, holderPid, hasFiles: false, hasNetwork: true };
+    const record = { id, home: route.to.id, holderPid, hasFiles: false, hasNetwork: true };
     return { record, link, silentSinceMs: undefined };
   }
 
   // `holder` is the PID of the process that keeps an existing sandbox's namespaces alive. Without `holder`,
   // krg-netproxy creates its own sandbox.
-  private startNetwork(
+  private async startNetwork(
     id: string,
-    address: string,
-    { addresses, networkPort, token }: HomeFiles__Output,
+    route: DataRoute,
+    { addresses, token }: HomeFiles__Output,
     holder?: number,
   ): Promise<{ readonly link: NativeLink; readonly payload: Buffer }> {
     const { guestNamespace, nativeSockets } = this.context;
-    return startEndpoint(this.context, 'netproxy-remote', id, {
+    const started = await startEndpoint(this.context, 'netproxy-remote', id, {
       type: FRAME.connect,
       strings: [
-        `host=${address}`,
-        `port=${networkPort}`,
+        ...(await dialSettings(route.to)),
         `token=${token}`,
         `sockets=${nativeSockets.address('netproxy-leaving', id)}`,
         ...(holder === undefined ? [] : [`sandbox=${holder}`]),
@@ -151,8 +158,11 @@ export class Sandboxes {
       ],
       answer: FRAME.sandbox,
       followUp: FRAME.connected, // so that the first process already finds the home node's services
+      route,
       enter: guestNamespace.commandPrefix,
     });
+    this.context.dialingHelpers.add(started.link, route.to.id);
+    return started;
   }
 
   // The network proxy has no users once the sandbox is gone.
@@ -187,6 +197,8 @@ export class Sandboxes {
     const network = record.hasNetwork
       ? await findEndpoint(this.context, 'netproxy-remote', record.id)
       : undefined;
+    for (const found of [files, network])
+      if (found !== undefined) this.context.dialingHelpers.add(found, record.home);
     const link = record.hasFiles ? files : network;
     if (files !== undefined && network !== undefined) this.stopNetworkWithSandbox(files, network);
     if (link !== undefined)

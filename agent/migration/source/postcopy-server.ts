@@ -25,6 +25,7 @@ type Dependencies = Pick<
   | 'bandwidth'
   | 'cgroups'
   | 'config'
+  | 'dialingHelpers'
   | 'files'
   | 'guests'
   | 'identity'
@@ -150,7 +151,9 @@ export class PostcopyServer {
   }
 
   private watchSender(memory: RetainedMemory): void {
-    memory.pages?.on('changed', () => void this.checkSender(memory));
+    if (memory.pages === undefined) return;
+    memory.pages.on('changed', () => void this.checkSender(memory));
+    this.agent.dialingHelpers.add(memory.pages.link, memory.record.data.target);
   }
 
   private async checkSender(memory: RetainedMemory): Promise<void> {

@@ -5,7 +5,7 @@
 import { ok, type HomeFiles__Output, type Result, type TreeDescription__Output } from '../../../proto';
 import { homeNode } from '../../../proto/pid';
 import { refuse } from '../../../proto/errors';
-import { resolveAddress } from '../../cluster/rpc/numeric-address';
+import type { DataRoute } from '../../cluster/rpc/data-route';
 import type { RootOpenedFile } from '../../platform/criu/image-root-opened';
 import type { SandboxRecord } from '../../platform/daemon/record-store';
 import { readMounts } from '../../platform/linux/proc/proc';
@@ -46,15 +46,15 @@ export async function resolveArrivalFiles(
   if (refusal !== undefined) return { ok: false, error: refusal };
   const shared = offered === null ? 'everything' : await findMountsSharedWith(agent, offered);
   if (shared !== 'everything' && offered !== null)
-    return offered.port === 0 ? ok('needs-home-files') : openFileSandbox(agent, tree, offered, shared);
+    return offered.token === '' ? ok('needs-home-files') : openFileSandbox(agent, tree, offered, shared);
   const localCheck = await checkLocalFiles(agent, tree);
   if (!localCheck.ok) return localCheck;
   if (tree.sockets.length === 0 || offered === null)
     return ok({ sandbox: undefined, shared: [], rootOpened: localCheck.value });
-  if (offered.port === 0) return ok('needs-home-files');
-  if (offered.networkPort === 0) return refuse('network-proxy-disabled');
-  const sandbox = await openSandboxWith(agent, tree, offered, (address) =>
-    agent.sandboxes.openNetworkOnly(address, offered),
+  if (offered.token === '') return ok('needs-home-files');
+  if (!offered.hasNetwork) return refuse('network-proxy-disabled');
+  const sandbox = await openSandboxWith(agent, tree, offered, (route) =>
+    agent.sandboxes.openNetworkOnly(route, offered),
   );
   return sandbox.ok ? ok({ sandbox: sandbox.value, shared: [], rootOpened: localCheck.value }) : sandbox;
 }
@@ -68,8 +68,8 @@ async function openFileSandbox(
   // Wait until CRIU has probed the kernel's features. A sandbox gets the cached results when it is created,
   // and CRIU cannot probe from inside a sandbox.
   await agent.criuFeatures.probed;
-  const sandbox = await openSandboxWith(agent, tree, offered, async (address) => {
-    const opened = await agent.sandboxes.open(address, offered, tree.user, shared);
+  const sandbox = await openSandboxWith(agent, tree, offered, async (route) => {
+    const opened = await agent.sandboxes.open(route, offered, tree.user, shared);
     await prefetchFiles(agent, opened, tree.user, tree.residentRanges);
     return opened;
   });
@@ -80,16 +80,16 @@ async function openSandboxWith(
   { peers }: Pick<AgentContext, 'peers'>,
   tree: TreeDescription__Output,
   offered: HomeFiles__Output,
-  open: (address: string) => Promise<SandboxRecord>,
+  open: (route: DataRoute) => Promise<SandboxRecord>,
 ): Promise<Result<SandboxRecord>> {
   const home = offered.home > 0 ? offered.home : homeNode(tree.tree?.pid ?? 0);
-  const address = peers.nodes.find(({ id }) => id === home)?.address;
-  if (address === undefined) return refuse('home-node-unknown', { home: home ?? 0 });
+  const to = peers.nodes.find(({ id }) => id === home);
+  if (to === undefined) return refuse('home-node-unknown', { home: home ?? 0 });
   try {
-    return ok(await open(await resolveAddress(address)));
+    return ok(await open({ from: peers.self, to }));
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
-    return refuse('home-connection-failed', { address, error: reason });
+    return refuse('home-connection-failed', { home: to.name, error: reason });
   }
 }
 

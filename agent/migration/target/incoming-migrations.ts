@@ -151,7 +151,7 @@ export class IncomingMigrations {
     if (capacityError !== undefined) return { ok: false, error: capacityError };
     const admission = this.checkAdmission(request, description, pid);
     if (!admission.ok) return admission;
-    const arrivalFiles = await this.resolveFiles(pid, description, files && { ...files, port: 0 });
+    const arrivalFiles = await this.resolveFiles(pid, description, files && { ...files, token: '' });
     return arrivalFiles.ok ? ok({ needsHomeFiles: arrivalFiles.value === 'needs-home-files' }) : arrivalFiles;
   }
 
@@ -238,9 +238,9 @@ export class IncomingMigrations {
       const launched = this.add({ ...tree, pages: undefined, phase: expected });
       // A remote exec has no images to wait for.
       this.restore(launched, expected, { description, mode: 'copy', lazy: [] });
-      return ok({ port: 0, token: '', noPostcopyReason: '' });
+      return ok({ token: '', noPostcopyReason: '' });
     }
-    const { pages, port, token } = await listenForData(this.agent, tree, source, directory);
+    const { pages, token } = await listenForData(this.agent, tree, source, directory);
     const earlyShim = this.agent.failpoints.isOverridden('criu-restore')
       ? undefined
       : startShimEarly(this.agent, plan);
@@ -250,7 +250,6 @@ export class IncomingMigrations {
     const planned = (description.terminals?.internal.length ?? 0) > 0 ? await earlyShim : undefined;
     if (planned === undefined || planned.ok)
       return ok({
-        port,
         token,
         noPostcopyReason: postcopyUnavailableReason(this.agent.peers.self.name, description.user !== null),
       });

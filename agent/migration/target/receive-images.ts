@@ -4,8 +4,8 @@ import { randomBytes } from 'node:crypto';
 import { makePrivateDirectory } from '../../platform/daemon/private-directory';
 import type { TreeRef } from '../protocol/types';
 import type { AgentContext } from '../../context';
-import { resolveAddress } from '../../cluster/rpc/numeric-address';
 import { tlsArgumentsFor } from '../common/data-link';
+import { endpointDirectory } from '../../platform/native/dispatcher';
 import { FRAME } from '../../platform/native/frames';
 import { createFinalDirectory } from '../../platform/criu/pre-dump-rounds';
 import { expectedRanges } from '../../platform/criu/lazy-pages';
@@ -25,7 +25,6 @@ const TOKEN_BYTES = 32;
 
 export interface DataListener {
   readonly pages: PagesLink;
-  readonly port: number;
   readonly token: string;
 }
 
@@ -34,7 +33,7 @@ export interface DataListener {
  *
  * @param maxBytes the disk quota for the images of a checkpoint. With a quota, a sender that exceeds
  *   the quota or disconnects cannot connect again.
- * @returns the helper, its port, and the token that the source must present
+ * @returns the helper, and the token that the source must present
  */
 export async function listenForData(
   agent: Dependencies,
@@ -44,19 +43,18 @@ export async function listenForData(
   maxBytes?: number,
 ): Promise<DataListener> {
   makePrivateDirectory(directory);
-  const address = await resolveAddress(agent.peers.self.address);
   const token = randomBytes(TOKEN_BYTES).toString('hex');
   const pages = await PagesLink.start(agent, 'fetch', pagesId(tree));
   try {
     pages.send(FRAME.listen, [
       `directory=${directory}`,
       `token=${token}`,
-      `address=${address}`,
+      `endpoints=${endpointDirectory(agent.config.paths.run)}`,
       ...(maxBytes === undefined ? [] : [`quota=${Math.max(1, Math.floor(maxBytes))}`]),
       ...tlsArgumentsFor(agent, source),
     ]);
-    await pages.until(() => pages.port !== undefined, LISTEN_TIMEOUT_MS, 'krg-pages did not start listening');
-    return { pages, port: pages.port ?? 0, token };
+    await pages.until(() => pages.isListening, LISTEN_TIMEOUT_MS, 'krg-pages did not start listening');
+    return { pages, token };
   } catch (error) {
     pages.end();
     throw error;

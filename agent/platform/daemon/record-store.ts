@@ -198,6 +198,8 @@ export interface HomeRecord extends Partial<NodeLocalResources> {
 /** A sandbox: the namespaces in which a guest sees the files and network of its home node. */
 export interface SandboxRecord {
   readonly id: string;
+  /** The ID of the node that serves the files and the network. */
+  readonly home: number;
   /** An idle process that keeps the namespaces alive. The PID is in the guest PID namespace. */
   readonly holderPid: number;
   /** False if the guest uses this node's own files. */

@@ -38,8 +38,10 @@ export type PagesRole = 'serve' | 'fetch';
  * A connection to one krg-pages process. The public fields are updated from the frames of that process.
  */
 export class PagesLink extends EventEmitter<PagesEvents> {
-  port: number | undefined;
+  isListening = false;
   isConnected = false;
+  /** Why the last connection, or the last attempt to connect, failed. */
+  connectionError: string | undefined;
   hasReceivedImages = false;
   isOpened = false;
   completion: Completion | undefined;
@@ -47,7 +49,7 @@ export class PagesLink extends EventEmitter<PagesEvents> {
   /** Why the transfer cannot continue: krg-pages reported a fatal error, or the link was ended or closed. */
   failure: string | undefined;
 
-  private constructor(private readonly link: NativeLink) {
+  private constructor(readonly link: NativeLink) {
     super();
     link
       .on('frame', (frame) => this.handleFrame(frame))
@@ -86,7 +88,8 @@ export class PagesLink extends EventEmitter<PagesEvents> {
   }
 
   private handleFrame({ type, payload }: Frame): void {
-    if (type === FRAME.listening) this.port = payload.readUInt16LE(0);
+    if (type === FRAME.disconnected) this.connectionError = payload.toString('utf8');
+    if (type === FRAME.listening) this.isListening = true;
     else if (type === FRAME.connected) this.isConnected = true;
     else if (type === FRAME.disconnected) this.isConnected = false;
     else if (type === FRAME.imagesReceived) this.hasReceivedImages = true;

@@ -28,7 +28,6 @@
 #include "lib/pairs.h"
 #include "lib/privileges.h"
 #include "lib/supervisor.h"
-#include "lib/text-files.h"
 
 #include <linux/capability.h>
 #include <stdlib.h>
@@ -44,10 +43,9 @@ static const uint64_t FILE_CAPABILITIES =
 /* The configuration from the agent's FRAME_LISTEN. */
 static struct config {
     bool is_set;
-    const char *address, *locks;
-    long port;
-    unsigned char token[TLS_TOKEN_BYTES];
-    bool has_token, has_user;
+    struct transport_settings transport;
+    const char *locks;
+    bool has_user;
     struct user user;
     char *hidden[MAX_HIDDEN];
     size_t hidden_count;
@@ -56,11 +54,8 @@ static struct config {
 } config;
 
 static bool parse_config_pair(const char *key, char *value) {
-    if (strcmp(key, "address") == 0) config.address = value;
+    parse_transport_setting(&config.transport, key, value);
     if (strcmp(key, "locks") == 0) config.locks = value;
-    if (strcmp(key, "port") == 0 && !parse_number(value, 0, 65535, &config.port))
-        return fail("port=%.20s: invalid port number", value);
-    if (strcmp(key, "token") == 0) config.has_token = parse_hex(value, config.token, sizeof config.token);
     if (strcmp(key, "user") == 0) config.has_user = parse_user(value, &config.user);
     if (strcmp(key, "exports_only") == 0) config.exports_only = true;
     if (strcmp(key, "home") == 0) config.home = value;
@@ -78,7 +73,7 @@ static void handle_config_frame(void *context, const struct frame *frame) {
     struct pairs pairs = make_pairs(frame->payload, frame->size); /* never freed: `config` points into it */
     while (next_pair(&pairs, &key, &value))
         if (!parse_config_pair(key, value)) report_fatal(failure());
-    if (!config.has_token || !config.has_user) report_fatal("token= and user= are required");
+    if (!config.has_user) report_fatal("user= is required");
     config.is_set = true;
 }
 
@@ -124,7 +119,7 @@ static void handle_agent_frame(void *context, const struct frame *frame) {
 /* Performs the setup that needs root, and then drops privileges. Runs once, before any worker starts. */
 static void init_home(void) {
     umask(0); /* the remote kernel has already applied the requesting process's umask */
-    if (!open_listener(config.address, config.port, config.token)) report_fatal(failure());
+    if (!open_listener(&config.transport)) report_fatal(failure());
     if (config.locks != NULL && !open_lock_listener(config.locks))
         report_fatal("cannot listen on the lock handover socket");
     if (!init_invalidation()) report_fatal("cannot watch for file changes: fanotify is unavailable");
@@ -173,8 +168,7 @@ void run_home(void) {
     recover_replies();
     start_invalidation(is_restart);
     start_lock_retries();
-    uint16_t port = listener_port();
-    report_status(FRAME_LISTENING, &port, sizeof port);
+    report_status(FRAME_LISTENING, NULL, 0);
     start_serving();
     if (config.locks != NULL) start_lock_listener();
     serve_agent(handle_agent_frame, NULL);

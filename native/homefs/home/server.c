@@ -11,26 +11,18 @@
 #include "lib/agent-link.h"
 #include "lib/errors.h"
 #include "lib/supervisor.h"
+#include "transport/acceptor.h"
 
-#include <arpa/inet.h>
+#include <poll.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
-enum {
-    MAX_THREADS = 64,
-    MAX_HANDSHAKES = 16,
-    MAX_RETIRED_SESSIONS = 16,
-    HANDSHAKE_TIMEOUT_MS = 5000,
-    SHUTDOWN_TIMEOUT_S = 1
-};
+enum { MAX_THREADS = 64, MAX_RETIRED_SESSIONS = 16, SHUTDOWN_TIMEOUT_S = 1 };
 
-static int listener = -1;
-static uint16_t bound_port;
-static SSL_CTX *context;
+static struct acceptor acceptor;
 
 /*
  * A session is the random ID of one `krg-homefs remote` instance. One session is active at a time, and the
@@ -49,36 +41,13 @@ static struct tls_link current = {.fd = -1, .session_lock = PTHREAD_MUTEX_INITIA
 static int threads;
 static _Atomic int idle;
 
-/* Connections that are still in the handshake. A new connection evicts the oldest. */
-static int handshake_fds[MAX_HANDSHAKES];
-
-bool open_listener(const char *address, long port, const unsigned char *token) {
-    static const int ENABLED = 1;
-    struct sockaddr_in ipv4_address = {.sin_family = AF_INET, .sin_port = htons((uint16_t)port)};
-    struct sockaddr_in6 bound = {.sin6_family = AF_INET6, .sin6_port = htons((uint16_t)port)};
-    socklen_t size = sizeof bound;
-    bool is_ipv4 = address == NULL || inet_pton(AF_INET, address, &ipv4_address.sin_addr) == 1;
-    if (!is_ipv4 && inet_pton(AF_INET6, address, &bound.sin6_addr) != 1)
-        return fail("address=%.64s: expected a numeric IP address", address);
-    const void *at = is_ipv4 ? (void *)&ipv4_address : (void *)&bound;
-    listener = socket(is_ipv4 ? AF_INET : AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    if (listener < 0) return fail("cannot create a socket: %m");
-    setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &ENABLED, sizeof ENABLED);
-    if (bind(listener, at, is_ipv4 ? sizeof ipv4_address : sizeof bound) != 0 ||
-        listen(listener, MAX_HANDSHAKES) != 0 || getsockname(listener, (struct sockaddr *)&bound, &size) != 0)
-        return fail("cannot listen: %m");
-    bound_port = ntohs(bound.sin6_port); /* the port is at the same offset in both address families */
-    context = tls_token_context(token, true);
+bool open_listener(const struct transport_settings *settings) {
     sessions = allocate_shared(sizeof *sessions, true);
-    return true;
-}
-
-uint16_t listener_port(void) {
-    return bound_port;
+    return acceptor_open(&acceptor, settings, HOMEFS_SERVICE);
 }
 
 int listener_descriptor(void) {
-    return listener;
+    return acceptor.endpoint_socket;
 }
 
 /* The caller holds `receive_lock`. */
@@ -178,15 +147,6 @@ static void adopt_link(struct tls_link *connection, struct hello *hello) {
     pthread_mutex_unlock(&receive_lock);
 }
 
-/* Closes `fd`. Also frees its slot, unless a newer connection has already taken the slot. */
-static void release_handshake_slot(int fd) {
-    pthread_mutex_lock(&link_lock);
-    for (int i = 0; i < MAX_HANDSHAKES; i++)
-        if (handshake_fds[i] == fd) handshake_fds[i] = -1;
-    close(fd);
-    pthread_mutex_unlock(&link_lock);
-}
-
 /*
  * Returns false for a session that has been replaced. Does not return if a new session replaces the active
  * session.
@@ -205,42 +165,29 @@ static bool admit_session(uint64_t session) {
     reset_worker();
 }
 
-static void *run_handshake(void *fd_argument) {
-    struct tls_link connection = {.fd = -1, .session_lock = PTHREAD_MUTEX_INITIALIZER};
-    struct hello hello;
-    int fd = (int)(intptr_t)fd_argument;
-    bool is_authenticated = tls_link_open(&connection, context, dup(fd), true, HANDSHAKE_TIMEOUT_MS) &&
-                            tls_link_receive(&connection, &hello, sizeof hello, HANDSHAKE_TIMEOUT_MS) &&
-                            hello.magic == HELLO_MAGIC;
-    if (is_authenticated && hello.session != 0 && admit_session(hello.session)) {
-        adopt_link(&connection, &hello);
-    } else if (is_authenticated) {
-        hello.session = 0;
-        tls_link_send(&connection, &hello, sizeof hello);
-    }
-    if (!is_authenticated || hello.session == 0) tls_link_close(&connection);
-    release_handshake_slot(fd);
-    return NULL;
+static void handle_hello(const struct secure_socket *accepted, struct hello *hello) {
+    struct tls_link connection = {accepted->fd, accepted->session, PTHREAD_MUTEX_INITIALIZER};
+    bool is_valid = hello->magic == HELLO_MAGIC;
+    if (is_valid && hello->session != 0 && admit_session(hello->session))
+        return adopt_link(&connection, hello);
+    hello->session = 0;
+    if (is_valid) tls_link_send(&connection, hello, sizeof *hello);
+    tls_link_close(&connection);
 }
 
 static void *accept_connections(void *unused) {
-    pthread_t thread;
-    for (unsigned next = 0;; next = (next + 1) % MAX_HANDSHAKES) {
-        int fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
-        if (fd < 0) continue;
-        pthread_mutex_lock(&link_lock);
-        if (handshake_fds[next] >= 0) shutdown(handshake_fds[next], SHUT_RDWR);
-        handshake_fds[next] = fd;
-        pthread_mutex_unlock(&link_lock);
-        if (pthread_create(&thread, NULL, run_handshake, (void *)(intptr_t)fd) == 0) pthread_detach(thread);
-        else release_handshake_slot(fd);
+    struct secure_socket accepted;
+    struct hello hello;
+    for (;;) {
+        poll(&(struct pollfd){.fd = acceptor.ready_fd, .events = POLLIN}, 1, -1);
+        while (acceptor_next(&acceptor, &accepted, &hello, sizeof hello)) handle_hello(&accepted, &hello);
     }
     return unused;
 }
 
 void start_serving(void) {
     pthread_t thread;
-    for (int i = 0; i < MAX_HANDSHAKES; i++) handshake_fds[i] = -1;
+    acceptor_start(&acceptor);
     pthread_mutex_lock(&receive_lock);
     ensure_idle_thread();
     pthread_mutex_unlock(&receive_lock);

@@ -3,18 +3,13 @@
  * which reconnects after every break, and runs the threads that execute its FUSE requests.
  */
 #pragma once
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
+#include "transport/transport.h"
 
 /*
- * Listens on a numeric address (NULL: any IPv4 address). `token` is the TLS pre-shared key that a client must
- * know. Returns false with the reason in failure().
+ * Registers the server with krg-dispatch. Requires root, and `settings` must stay valid. Returns false with
+ * the reason in failure().
  */
-bool open_listener(const char *address, long port, const unsigned char *token);
-
-/* Returns the TCP port to which the listener is bound. */
-uint16_t listener_port(void);
+bool open_listener(const struct transport_settings *settings);
 
 /* Starts the threads that accept connections and execute requests. */
 void start_serving(void);

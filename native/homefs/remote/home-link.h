@@ -3,13 +3,16 @@
  * breaks, and resends the unanswered FUSE requests.
  */
 #pragma once
-#include <stdbool.h>
+#include "lib/frames.h"
+#include "transport/transport.h"
 
 /*
- * Sets the home's numeric IP address, the port and the TLS pre-shared key. Call before supervise_worker().
- * Returns false with the reason in failure().
+ * Call before supervise_worker(). `settings` must stay valid. Returns false with the reason in failure().
  */
-bool init_home_link(const char *host, long port, const unsigned char *token);
+bool init_home_link(const struct transport_settings *settings);
+
+/* Handles a repeated CONNECT frame: later connections go to the home node's new address. */
+void redirect_home_link(const struct frame *frame);
 
 /*
  * Starts the connection thread; call in each worker process. `is_restart` means that the previous worker was

@@ -15,7 +15,6 @@
 #include "lib/pairs.h"
 #include "lib/supervisor.h"
 #include "lib/text-files.h"
-#include "tls/tls.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -33,10 +32,8 @@ enum { MAX_SHARED = 256 };
 /* The configuration from the agent's FRAME_CONNECT. */
 static struct config {
     bool is_set;
-    const char *host;
-    long port;
-    unsigned char token[TLS_TOKEN_BYTES];
-    bool has_token, has_user;
+    struct transport_settings transport;
+    bool has_user;
     struct user user;
     char *shared[MAX_SHARED];
     struct sandbox_config sandbox;
@@ -46,10 +43,7 @@ static int holder, lifeline_fd, status_fd;
 static bool *is_sandbox_ready; /* shared memory; outlives a killed worker process */
 
 static bool parse_config_pair(const char *key, char *value) {
-    if (strcmp(key, "host") == 0) config.host = value;
-    if (strcmp(key, "port") == 0 && !parse_number(value, 1, 65535, &config.port))
-        return fail("port=%.20s: invalid port number", value);
-    if (strcmp(key, "token") == 0) config.has_token = parse_hex(value, config.token, sizeof config.token);
+    parse_transport_setting(&config.transport, key, value);
     if (strcmp(key, "user") == 0) config.has_user = parse_user(value, &config.user);
     if (strcmp(key, "name") == 0) config.sandbox.name = value;
     if (strcmp(key, "network") == 0) config.sandbox.has_network = strcmp(value, "own") == 0;
@@ -68,15 +62,14 @@ static void handle_config_frame(void *context, const struct frame *frame) {
     struct pairs pairs = make_pairs(frame->payload, frame->size); /* never freed: `config` points into it */
     while (next_pair(&pairs, &key, &value))
         if (!parse_config_pair(key, value)) report_fatal(failure());
-    if (!config.has_token || !config.has_user || config.host == NULL || config.port == 0 ||
-        config.sandbox.name == NULL)
-        report_fatal("host=, port=, token=, user= and name= are required");
+    if (!config.has_user || config.sandbox.name == NULL) report_fatal("user= and name= are required");
     config.is_set = true;
 }
 
 static void handle_agent_frame(void *context, const struct frame *frame) {
     (void)context;
     if (frame->type == FRAME_SHUTDOWN) _exit(0);
+    if (frame->type == FRAME_CONNECT) redirect_home_link(frame);
     if (frame->type != FRAME_STATS) return;
     struct wait_stats stats = get_wait_stats();
     reply_to_agent(FRAME_STATS, &stats, sizeof stats);
@@ -106,7 +99,7 @@ static void limit_memory(void) {
  */
 static void init_remote(void) {
     static const struct user UNPRIVILEGED_USER = {.uid = UNPRIVILEGED_UID, .gid = UNPRIVILEGED_UID};
-    if (!init_home_link(config.host, config.port, config.token)) report_fatal(failure());
+    if (!init_home_link(&config.transport)) report_fatal(failure());
     config.sandbox.user = &config.user;
     config.sandbox.shared = config.shared;
     config.sandbox.device = open("/dev/fuse", O_RDWR | O_CLOEXEC);

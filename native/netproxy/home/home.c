@@ -12,7 +12,6 @@
 #include "lib/errors.h"
 #include "lib/pairs.h"
 #include "lib/privileges.h"
-#include "lib/text-files.h"
 #include "netproxy/event-loop.h"
 #include "netproxy/home/address-filter.h"
 #include "netproxy/home/connect.h"
@@ -21,41 +20,35 @@
 #include "netproxy/home/services.h"
 #include "netproxy/home/socket-migration.h"
 #include "netproxy/listening-ports.h"
-#include "netproxy/sockets.h"
+#include "transport/acceptor.h"
 
-#include <arpa/inet.h>
 #include <errno.h>
 #include <linux/capability.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
 #include <unistd.h>
 
-enum { MAX_HANDSHAKES = 16, POLL_INTERVAL_MS = 200 };
+enum { POLL_INTERVAL_MS = 200 };
 
 /* Settings from the agent's LISTEN frame. */
 static struct config {
-    bool is_set, has_token, has_user;
+    bool is_set, has_user;
     /* `sockets`: abstract socket on which krg-user-files hands over migrating sockets, or NULL */
-    const char *address, *sockets;
-    long port;
-    unsigned char token[TLS_TOKEN_BYTES];
+    const char *sockets;
+    struct transport_settings transport;
     struct user user;
 } config;
 
 static struct event_handler listener_handler;
-static int listener, epoll_fd;
-static SSL_CTX *context;
+static struct acceptor acceptor;
+static int epoll_fd;
 static uint64_t session; /* session ID of the remote endpoint; 0: none has connected yet */
 
-static bool parse_config_pair(const char *key, char *value) {
-    if (strcmp(key, "address") == 0) config.address = value;
+static void parse_config_pair(const char *key, char *value) {
+    parse_transport_setting(&config.transport, key, value);
     if (strcmp(key, "sockets") == 0) config.sockets = value;
-    if (strcmp(key, "port") == 0 && !parse_number(value, 0, 65535, &config.port))
-        return fail("port=%.20s: invalid port number", value);
-    if (strcmp(key, "token") == 0) config.has_token = parse_hex(value, config.token, sizeof config.token);
     if (strcmp(key, "user") == 0) config.has_user = parse_user(value, &config.user);
     if (strcmp(key, "filter-addresses") == 0) enable_address_filter();
-    return true;
 }
 
 static void handle_config_frame(void *unused, const struct frame *frame) {
@@ -64,9 +57,8 @@ static void handle_config_frame(void *unused, const struct frame *frame) {
     if (frame->type == FRAME_SHUTDOWN) exit(0);
     if (frame->type != FRAME_LISTEN || config.is_set) return;
     struct pairs pairs = make_pairs(frame->payload, frame->size); /* never freed: `config` points into it */
-    while (next_pair(&pairs, &key, &value))
-        if (!parse_config_pair(key, value)) report_fatal(failure());
-    if (!config.has_token || !config.has_user) report_fatal("token= and user= are required");
+    while (next_pair(&pairs, &key, &value)) parse_config_pair(key, value);
+    if (!config.has_user) report_fatal("user= is required");
     config.is_set = true;
 }
 
@@ -82,29 +74,6 @@ static void handle_agent_frame(void *unused, const struct frame *frame) {
     if (frame->type != FRAME_MIGRATION_END) return;
     bool is_on_remote = read_u8(&reader) != 0;
     while (bytes_left(&reader) >= sizeof(uint32_t)) finish_tree_migration(read_u32(&reader), is_on_remote);
-}
-
-/* Opens the TCP listener to which the remote endpoint connects. Returns the port. */
-static uint16_t open_listener(void) {
-    static const int ENABLED = 1;
-    union socket_address bind_address = {
-        .ipv4 = {.sin_family = AF_INET, .sin_port = htons((uint16_t)config.port)}};
-    socklen_t size = sizeof bind_address.ipv4;
-    bool is_ipv4 =
-        config.address == NULL || inet_pton(AF_INET, config.address, &bind_address.ipv4.sin_addr) == 1;
-    if (!is_ipv4) {
-        bind_address.ipv6 =
-            (struct sockaddr_in6){.sin6_family = AF_INET6, .sin6_port = htons((uint16_t)config.port)};
-        size = sizeof bind_address.ipv6;
-        if (inet_pton(AF_INET6, config.address, &bind_address.ipv6.sin6_addr) != 1)
-            report_fatal("address=: expected a numeric IP address");
-    }
-    listener = socket(bind_address.any.sa_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    setsockopt(listener, SOL_SOCKET, SO_REUSEADDR, &ENABLED, sizeof ENABLED);
-    if (listener < 0 || bind(listener, &bind_address.any, size) != 0 ||
-        listen(listener, MAX_HANDSHAKES) != 0 || getsockname(listener, &bind_address.any, &size) != 0)
-        report_fatal("cannot listen");
-    return ntohs(bind_address.ipv6.sin6_port); /* same offset in sockaddr_in and sockaddr_in6 */
 }
 
 static void handle_hello(struct reader *reader) {
@@ -192,45 +161,15 @@ static void handle_message(enum message type, uint32_t id, struct reader *reader
     }
 }
 
-/* A client that has connected but has not yet proved that it knows the token. */
-struct handshake {
-    struct event_handler handler;
-    struct link link;
-};
-static struct handshake handshakes[MAX_HANDSHAKES];
-
-/*
- * Advances a TLS handshake. Only one remote endpoint is served at a time, so a completed handshake replaces
- * the current link.
- */
-static void handle_handshake_event(struct event_handler *self, uint32_t events) {
-    struct handshake *handshake = (struct handshake *)self;
-    (void)events;
-    if (handshake->link.fd < 0 || link_handshake(&handshake->link) != TLS_DONE) return;
-    link_close(&peer);
-    struct link old = peer;
-    peer = handshake->link;
-    peer.input = old.input; /* reuse the old link's buffers */
-    peer.output = old.output;
-    handshake->link = (struct link){.fd = -1};
-    watch_link();
-}
-
-/*
- * Accepts a client. The handshake slots are used in rotation, so a new client evicts the oldest pending one.
- */
+/* Only one remote endpoint is served at a time, so an authenticated connection replaces the current link. */
 static void handle_listener_event(struct event_handler *self, uint32_t events) {
-    static unsigned next;
-    struct handshake *handshake = &handshakes[next++ % MAX_HANDSHAKES];
+    struct secure_socket connection;
     (void)self;
     (void)events;
-    int fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
-    if (fd < 0) return;
-    tune_socket(fd);
-    handshake->handler.handle = handle_handshake_event;
-    link_open(&handshake->link, context, fd, true);
-    struct epoll_event event = {.events = EPOLLIN, .data.ptr = handshake};
-    epoll_ctl(epoll_fd, EPOLL_CTL_ADD, fd, &event);
+    while (acceptor_next(&acceptor, &connection, NULL, 0)) {
+        link_open(&peer, &connection);
+        watch_link();
+    }
 }
 
 static int tick(void) {
@@ -242,8 +181,7 @@ static int tick(void) {
 }
 
 static void init_home(void) {
-    context = tls_token_context(config.token, true);
-    uint16_t port = open_listener();
+    if (!acceptor_open(&acceptor, &config.transport, NETPROXY_SERVICE)) report_fatal(failure());
     if (config.sockets != NULL && !open_migration_listener(config.sockets))
         report_fatal("sockets=: address already in use");
     if (!init_listening_ports()) report_fatal("cannot list sockets: sock_diag is unavailable");
@@ -252,15 +190,15 @@ static void init_home(void) {
         !restrict_syscalls(true))
         report_fatal("cannot switch to the user's credentials");
     epoll_fd = create_loop(handle_message, handle_agent_frame);
-    for (int i = 0; i < MAX_HANDSHAKES; i++) handshakes[i].link.fd = -1;
+    acceptor_start(&acceptor);
     init_flows(epoll_fd, 1);
     init_ports(epoll_fd);
     init_log_forwarding(epoll_fd);
     if (config.sockets != NULL) watch_migration_listener(epoll_fd);
     listener_handler.handle = handle_listener_event;
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = &listener_handler};
-    epoll_ctl(epoll_fd, EPOLL_CTL_ADD, listener, &event);
-    report_status(FRAME_LISTENING, &port, sizeof port);
+    epoll_ctl(epoll_fd, EPOLL_CTL_ADD, acceptor.ready_fd, &event);
+    report_status(FRAME_LISTENING, NULL, 0);
 }
 
 void run_home(void) {

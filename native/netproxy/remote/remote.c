@@ -23,6 +23,7 @@
 #include "netproxy/remote/services.h"
 #include "netproxy/remote/socket-migration.h"
 #include "netproxy/sockets.h"
+#include "transport/dialer.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -41,8 +42,7 @@ enum {
     MAX_PORTS = 4096,
     PACKET_BATCH_SIZE = 64,
     MAX_DRAINED_PACKETS = 1000,
-    TICK_MS = 20,
-    CONNECT_TIMEOUT_MS = 5000
+    TICK_MS = 20
 };
 /*
  * BIND_RETRY_MS: delay before requesting again the ports that the home endpoint could not bind.
@@ -52,19 +52,17 @@ static const int BIND_RETRY_MS = 1000, PORT_SCAN_INTERVAL_MS = 200;
 
 /* Settings from the agent's CONNECT frame. */
 static struct config {
-    bool is_set, has_token;
+    bool is_set;
     /* `sockets`: abstract socket on which krg-user-files announces migrating sockets, or NULL */
-    const char *host, *sockets;
-    long port, sandbox_pid;
-    unsigned char token[TLS_TOKEN_BYTES];
+    const char *sockets;
+    long sandbox_pid;
+    struct transport_settings transport;
     char *addresses[MAX_ADDRESSES];
     size_t address_count;
 } config;
 
-static union socket_address home;
-static socklen_t home_size;
-static SSL_CTX *context;
-static int home_socket, epoll_fd;
+static struct dialer dialer;
+static int epoll_fd;
 static uint64_t session;
 static struct network guest_network, peer_network;
 
@@ -74,13 +72,10 @@ static long long ports_sent_ms;
 static bool is_link_unreported; /* the home endpoint sent HELLO, and the agent has not been notified */
 
 static bool parse_config_pair(const char *key, char *value) {
-    if (strcmp(key, "host") == 0) config.host = value;
+    parse_transport_setting(&config.transport, key, value);
     if (strcmp(key, "sockets") == 0) config.sockets = value;
-    if (strcmp(key, "port") == 0 && !parse_number(value, 1, 65535, &config.port))
-        return fail("port=%.20s: invalid port number", value);
     if (strcmp(key, "sandbox") == 0 && !parse_number(value, 1, 4194304, &config.sandbox_pid))
         return fail("sandbox=%.20s: invalid PID", value);
-    if (strcmp(key, "token") == 0) config.has_token = parse_hex(value, config.token, sizeof config.token);
     if (strcmp(key, "home-address") == 0 && config.address_count < MAX_ADDRESSES)
         config.addresses[config.address_count++] = value;
     return true;
@@ -94,14 +89,13 @@ static void handle_config_frame(void *unused, const struct frame *frame) {
     struct pairs pairs = make_pairs(frame->payload, frame->size); /* never freed: `config` points into it */
     while (next_pair(&pairs, &key, &value))
         if (!parse_config_pair(key, value)) report_fatal(failure());
-    if (!config.has_token || config.host == NULL || config.port == 0)
-        report_fatal("host=, port= and token= are required");
     config.is_set = true;
 }
 
 static void handle_agent_frame(void *unused, const struct frame *frame) {
     (void)unused;
     if (frame->type == FRAME_SHUTDOWN) exit_when_drained();
+    if (frame->type == FRAME_CONNECT) read_new_address(frame, &dialer.address);
 }
 
 /* ---- packets from guests ---- */
@@ -352,30 +346,27 @@ static void send_hello(void) {
     link_send(&peer, MESSAGE_HELLO, 0, bytes, sizeof bytes, NULL, 0);
 }
 
-/*
- * Advances the connection attempt to the home endpoint. The socket was created in the node's own network
- * namespace, which this process has since left, so the same socket is reused for every attempt.
- */
+static void handle_dial_event(struct event_handler *self, uint32_t events) {
+    (void)self;
+    (void)events;
+    schedule_tick_now();
+}
+
+/* Advances the connection attempt to the home endpoint, unless the link is open. */
 static void dial(void) {
-    static const struct sockaddr UNSPECIFIED_ADDRESS = {.sa_family = AF_UNSPEC};
-    static long long dial_started_ms;
-    static bool is_dialing;
-    struct pollfd state = {.fd = home_socket, .events = POLLOUT};
-    bool has_timed_out = now_ms() - dial_started_ms > CONNECT_TIMEOUT_MS;
-    if (peer.fd >= 0) {
-        if (!peer.is_established && link_handshake(&peer) == TLS_DONE) send_hello();
-        if (peer.fd >= 0 && !peer.is_established && has_timed_out) link_close(&peer);
-        return;
+    static struct event_handler handler = {.handle = handle_dial_event};
+    struct secure_socket connection;
+    if (peer.fd >= 0) return;
+    if (dialer_advance(&dialer, &connection)) {
+        link_open(&peer, &connection);
+        return send_hello();
     }
-    if (is_dialing && poll(&state, 1, 0) == 0 && !has_timed_out) return;
-    if (is_dialing && state.revents == POLLOUT) {
-        is_dialing = false;
-        link_open(&peer, context, home_socket, false);
-        return;
-    }
-    dial_started_ms = now_ms();
-    connect(home_socket, &UNSPECIFIED_ADDRESS, sizeof UNSPECIFIED_ADDRESS);
-    is_dialing = connect(home_socket, &home.any, home_size) == 0 || errno == EINPROGRESS;
+    const char *error = dialer_new_error(&dialer);
+    if (error != NULL) report_status_text(FRAME_DISCONNECTED, error);
+    struct epoll_event event = {.events = (uint32_t)dialer.wanted.events | EPOLLONESHOT,
+                                .data.ptr = &handler};
+    if (dialer.wanted.fd >= 0 && epoll_ctl(epoll_fd, EPOLL_CTL_MOD, dialer.wanted.fd, &event) != 0)
+        epoll_ctl(epoll_fd, EPOLL_CTL_ADD, dialer.wanted.fd, &event);
 }
 
 /*
@@ -442,13 +433,8 @@ static void enter_network(void) {
  */
 static void init_remote(void) {
     static const struct user UNPRIVILEGED_USER = {.uid = UNPRIVILEGED_UID, .gid = UNPRIVILEGED_UID};
-    struct address address = {.family = strchr(config.host, ':') == NULL ? 4 : 6,
-                              .port = htons((uint16_t)config.port)};
-    if (inet_pton(family_of(&address), config.host, address.bytes) != 1)
-        report_fatal("host=: expected a numeric IP address");
-    home_size = to_sockaddr(&address, &home);
-    home_socket = socket(family_of(&address), SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    tune_socket(home_socket);
+    if (!dialer_init(&dialer, &config.transport, NETPROXY_SERVICE)) report_fatal(failure());
+    dialer_keep_socket(&dialer);
     if (config.sockets != NULL && !open_departure_listener(config.sockets))
         report_fatal("sockets=: address already in use");
     if (config.sandbox_pid != 0) init_services(config.sandbox_pid);
@@ -461,7 +447,6 @@ static void init_remote(void) {
     if (holder < 0 || !open_network(&guest_network, config.addresses, config.address_count) ||
         unshare(CLONE_NEWNET) != 0 || !open_network(&peer_network, NULL, 0))
         report_fatal(failure());
-    context = tls_token_context(config.token, false);
     while (session == 0)
         if (getrandom(&session, sizeof session, 0) < 0) report_fatal("cannot generate random bytes");
     if (!switch_credentials(&UNPRIVILEGED_USER, 1ULL << CAP_NET_ADMIN) || !restrict_syscalls(true))

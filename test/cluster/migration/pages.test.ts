@@ -9,7 +9,14 @@ import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
 import { compileFixture, eventually, scratchDirectory } from '../../helpers/migration';
 import { NodeShell } from '../../helpers/node-shell';
-import { PAGES, PagesEndpoint, startPages, Transfer, writeCertificates } from '../../helpers/pages-transfer';
+import {
+  OPEN_PORT,
+  PAGES,
+  PagesEndpoint,
+  startPages,
+  Transfer,
+  writeCertificates,
+} from '../../helpers/pages-transfer';
 
 const TRANSFER = join(__dirname, '../../../dist/agent/migration/common/round-transfer.js');
 const DISK_FULL_MESSAGE = 'not enough disk space for the images';
@@ -23,6 +30,7 @@ beforeAll(async () => {
   await writeCertificates(scratch.path);
   lab = await startLab({ nodes: 2, agent: false, scratch: 'everywhere' });
   shells = [new NodeShell(lab, 'n1'), new NodeShell(lab, 'n2')];
+  await shells[1].run(OPEN_PORT);
 });
 
 afterAll(async () => {
@@ -300,10 +308,12 @@ test('rejects a connection from a node other than the expected one', async () =>
 
 test('does not let idle unauthenticated connections delay the real peer', async () => {
   const transfer = new Transfer(lab, shells, scratch.path);
-  const connectScript =
-    'for i in $(seq 40); do exec {fd}<>/dev/tcp/10.77.0.2/$0; done; echo in; read -r line';
-  await transfer.connect('krg-node-1', async (port) => {
-    const unauthenticatedPeers = lab.spawn('n1', ['bash', '-c', connectScript, String(port)]);
+  // Half of the connections wait in krg-dispatch, and half send the preamble and wait in krg-pages.
+  const connectScript = `for i in $(seq 40); do for sent in '' "$0"; do
+    exec {fd}<>/dev/tcp/10.77.0.2/7700; printf "$sent" >&$fd; done; done; echo in; read -r line`;
+  await transfer.connect('krg-node-1', async (preamble) => {
+    const escaped = preamble.toString('hex').replaceAll(/../g, '\\x$&');
+    const unauthenticatedPeers = lab.spawn('n1', ['bash', '-c', connectScript, escaped]);
     await unauthenticatedPeers.waitForOutput(/^in$/m);
   });
   await transfer.serve.waitForFrame(PAGES.connected, { timeoutMs: 3000 });

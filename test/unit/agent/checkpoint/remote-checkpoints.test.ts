@@ -14,7 +14,6 @@ import { refusalLike } from '../../../helpers/refusal-matchers';
 jest.mock('../../../../agent/migration/target/receive-images', () => ({
   listenForData: async () => ({
     pages: { until: async () => undefined, end: () => undefined },
-    port: 1,
     token: '',
   }),
 }));

@@ -14,7 +14,7 @@ import {
   readRefused,
   type ReceivedFrame,
 } from '../../../../../agent/platform/native/frames';
-import { listenForPeers, type PeerListener } from '../../../../../agent/cluster/rpc/peer-listener';
+import { bindPort, listenForPeers, type PeerListener } from '../../../../../agent/cluster/rpc/peer-listener';
 import { RelaySocket } from '../../../../../agent/cluster/rpc/relay-socket';
 import type { TlsFiles } from '../../../../../agent/cluster/rpc/peer-client';
 
@@ -47,7 +47,7 @@ describe('over TLS', () => {
     const authority = await createAuthority('a cluster', now);
     [home, remote] = [await tlsOf(authority, 1), await tlsOf(authority, 2)];
     foreignTls = { ...(await tlsOf(await createAuthority('another', now), 1)), ca: remote.ca };
-    listener = await listenForPeers('127.0.0.1', port, remote, undefined, {
+    listener = await listenForPeers(bindPort('127.0.0.1', port), remote, undefined, {
       call: () => kinds.push('call'),
       relay: (socket) => {
         kinds.push('relay');

@@ -38,8 +38,7 @@ async function adoptServers(): Promise<FileServers> {
     number: 1,
     target: 2,
     user: '1000:1000:',
-    port: 1,
-    networkPort: 0,
+    hasNetwork: false,
     token: 't',
     hidden: [],
   };

@@ -102,7 +102,7 @@ test('records the memory holder of a process so that a restarted agent finds the
         { ...member, args: [], dumpedSignals: [], keptFds: [], privateResources: [], isLazy: true },
       ],
       channels: [],
-      data: { id: '', target: 2, port: 0, token: '' },
+      data: { id: '', target: 2, token: '' },
       isPostcopy: true,
       origins: {},
     });

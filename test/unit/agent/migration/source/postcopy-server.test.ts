@@ -17,7 +17,7 @@ import { homeNode, localRange } from '../../../../../proto';
 
 const TARGET = 2;
 const PID = localRange(1).low;
-const DATA = { id: `none-${process.pid}`, target: TARGET, port: 1, token: '' };
+const DATA = { id: `none-${process.pid}`, target: TARGET, token: '' };
 const scratch = mkdtempSync(join(tmpdir(), 'krg-test-'));
 let cleared: string[];
 let frozen: FrozenTrees;
@@ -44,6 +44,7 @@ beforeEach(() => {
       remoteTrees: { locate: () => ({ node: TARGET, generation: 1, migrating: false }) },
       guests: { get: () => undefined, forget: () => undefined, dismissShim: () => undefined },
       bandwidth: { record: () => undefined },
+      dialingHelpers: { add: () => undefined },
       files: { clearRobustLists: () => Promise.resolve() },
       cgroups,
       journal: { add: () => undefined },

@@ -1,0 +1,97 @@
+// Runs krg-dispatch, the helper that owns the node's one TCP port. The helper passes data connections
+// directly to krg-pages, krg-homefs and krg-netproxy, and passes all other connections to this agent. A part
+// of the helper keeps the port and serves the data connections while no agent runs. See
+// docs/design/transport.md.
+import type { ChildProcess } from 'node:child_process';
+import { Socket } from 'node:net';
+import { join } from 'node:path';
+import type { Logger } from '../daemon/log';
+import { captureStderr, spawn } from '../linux/child-process';
+
+const RESTART_DELAY_MS = 10; // short, because the other nodes cannot connect to the agent meanwhile
+const RETRY_DELAY_MS = 1000; // after a failed restart
+
+/** Returns the directory in which krg-dispatch finds the sockets of the programs that accept connections. */
+export function endpointDirectory(runDirectory: string): string {
+  return join(runDirectory, 'endpoints');
+}
+
+export interface DispatcherOptions {
+  readonly nativeDirectory: string;
+  /** See endpointDirectory(). */
+  readonly directory: string;
+  /** A numeric IP address. */
+  readonly address: string;
+  readonly port: number;
+  readonly log: Pick<Logger, 'error'>;
+  /** Receives each connection that starts with a TLS handshake. The peer is not authenticated yet. */
+  readonly accept: (socket: Socket) => void;
+}
+
+/** A running krg-dispatch, which is restarted if it exits. */
+export class Dispatcher {
+  private child: ChildProcess | undefined;
+  private isClosed = false;
+
+  private constructor(private readonly options: DispatcherOptions) {}
+
+  /**
+   * Starts krg-dispatch, which takes over the port from the krg-dispatch of an earlier agent.
+   *
+   * @throws if the port cannot be bound
+   */
+  static async start(options: DispatcherOptions): Promise<Dispatcher> {
+    const dispatcher = new Dispatcher(options);
+    await dispatcher.run();
+    return dispatcher;
+  }
+
+  private run(): Promise<void> {
+    const { nativeDirectory, directory, address, port, log, accept } = this.options;
+    const child = spawn(join(nativeDirectory, 'krg-dispatch'), [directory, address, String(port)], {
+      stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+      cwd: '/',
+    });
+    this.child = child;
+    const readStderr = captureStderr(child);
+    let isReady = false;
+    return new Promise((resolve, reject) => {
+      child.on('message', (message, socket) => {
+        // The peer can disconnect at any moment, and an unhandled 'error' event would crash the agent.
+        if (socket instanceof Socket) accept(socket.on('error', () => socket.destroy()));
+        if (message !== 'ready') return;
+        isReady = true;
+        resolve();
+      });
+      child.on('error', reject).once('close', () => {
+        const reason = readStderr() || 'krg-dispatch exited';
+        if (!isReady) return reject(new Error(reason));
+        if (this.isClosed) return;
+        log.error({ error: reason }, 'restarting krg-dispatch');
+        this.restartAfter(RESTART_DELAY_MS);
+      });
+    });
+  }
+
+  private restartAfter(delayMs: number): void {
+    setTimeout(() => {
+      if (this.isClosed) return;
+      this.run().catch((error: unknown) => {
+        this.options.log.error({ error: String(error) }, 'cannot restart krg-dispatch');
+        this.restartAfter(RETRY_DELAY_MS);
+      });
+    }, delayMs).unref();
+  }
+
+  /** Stops receiving connections. The port stays open for data connections, and for the next agent. */
+  close(): void {
+    this.isClosed = true;
+    if (this.child?.connected === true) this.child.disconnect();
+  }
+
+  /** Closes the port entirely, for a node that has left its cluster. */
+  release(): void {
+    this.isClosed = true;
+    if (this.child?.connected === true) this.child.send('release', () => undefined);
+  }
+}
