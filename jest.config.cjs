@@ -1,8 +1,6 @@
 // Jest configuration: one project for each kind of test, each with its own timeout. To run one folder, pass
 // `test/unit`, `test/sim`, `test/integration`, `test/cluster` or `test/security` to jest.
 
-require('./scripts/jest/python.cjs');
-
 const millisecondsPerTest = {
   unit: 20_000, // these tests take milliseconds; the timeout only catches hangs
   sim: 60_000, // thousands of simulated nodes in one process
@@ -10,12 +8,14 @@ const millisecondsPerTest = {
   cluster: 120_000, // includes starting and stopping a lab (a cluster of virtual nodes)
 };
 
+const needsPrivileges = { testRunner: '<rootDir>/scripts/jest/privileged-runner.cjs' };
 const setUp = ['<rootDir>/scripts/jest/timeouts.cjs'];
 
 const project = (name, testMatch, more = {}) => ({
   displayName: name,
   rootDir: __dirname,
-  testEnvironment: 'node',
+  testEnvironment: '<rootDir>/scripts/jest/environment.cjs',
+  testEnvironmentOptions: { globalsCleanup: 'off' }, // the cleanup walks all global objects for every file
   testMatch,
   roots: ['<rootDir>/test'],
   globals: { krgTestTimeoutMs: millisecondsPerTest[name] },
@@ -38,13 +38,15 @@ const project = (name, testMatch, more = {}) => ({
 
 module.exports = {
   reporters: ['default', '<rootDir>/scripts/jest/skips.cjs'],
+  globalSetup: '<rootDir>/scripts/jest/global-setup.cjs',
   maxWorkers: 2,
   testSequencer: '<rootDir>/scripts/jest/order.cjs',
   projects: [
     project('unit', ['<rootDir>/test/*.test.ts', '<rootDir>/test/unit/**/*.test.ts']),
     project('sim', ['<rootDir>/test/sim/**/*.test.ts']),
-    project('integration', ['<rootDir>/test/integration/**/*.test.ts']),
+    project('integration', ['<rootDir>/test/integration/**/*.test.ts'], needsPrivileges),
     project('cluster', ['<rootDir>/test/{cluster,security,machines}/**/*.test.ts'], {
+      ...needsPrivileges,
       testEnvironment: '<rootDir>/scripts/jest/cluster-environment.cjs',
     }),
   ],

@@ -5,7 +5,7 @@
 const { execFileSync } = require('node:child_process');
 const { readdirSync, readFileSync } = require('node:fs');
 const { join } = require('node:path');
-const { TestEnvironment } = require('jest-environment-node');
+const TestEnvironment = require('./environment.cjs');
 
 const RUN_DIR = '/run';
 const krglab = join(__dirname, '../../bin/krglab');

@@ -1,5 +1,5 @@
-// Selects the cases to run from a large table of tests. `npm test` runs a sample of the cases, and `npm run
-// test:long` runs all cases.
+// Selects the cases to run from a large table of tests. Normally only a sample of the cases runs;
+// `npm run test:long` runs all cases.
 import { mulberry32 } from './random';
 
 // The seed is fixed, so that a new failure points to a code change and not to a different sample. Use

@@ -16,11 +16,11 @@ const REMOVE_CGROUP =
   'trap "" TERM; cat >/dev/null; echo 1 > "$1/cgroup.kill"; for try in 1 2 3 4 5; do find "$1" -type d -delete && break; sleep 0.2; done';
 
 /**
- * Returns the parent of all scratch directories. All tests use the same parent, because a lab must know the
- * directory to mount when the lab starts.
+ * Returns the parent of all scratch directories. All tests of a user have the same parent, because a lab must
+ * know the directory to mount when the lab starts.
  */
 export function scratchRoot(): string {
-  const root = join(tmpdir(), 'krg-tests');
+  const root = join(tmpdir(), `krg-tests-${process.getuid?.() ?? 0}`);
   mkdirSync(root, { recursive: true });
   return root;
 }

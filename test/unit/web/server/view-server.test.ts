@@ -1,12 +1,10 @@
 // Tests the access control of krgview's HTTP server over real connections. The page trades a one-time token
 // for two keys: the page key, which authenticates its requests, and the server key, which authenticates the
 // server's replies.
-import { spawn } from 'node:child_process';
 import { request } from 'node:http';
 import { join } from 'node:path';
 import { PAGE_KEY, SERVER_KEY, type FeedMessage, type Keys } from '../../../../web/wire';
 import { ViewServer } from '../../../../web/server/view-server';
-import { TestProcess } from '../../../helpers/running';
 import { FakeCluster } from '../../../view/fake-cluster';
 
 interface Reply {
@@ -114,26 +112,6 @@ test.each([
 ])('rejects a body with %s', async (_name, body) => {
   const headers = { ...validHeaders, 'content-type': 'application/json' };
   expect((await call('/do/balance', headers, body)).status).toBe(400);
-});
-
-// The other user has the correct key, as if read from the owner's screen.
-test('rejects another user of the machine', async () => {
-  const script = `fetch('http://127.0.0.1:${server.port}/api/loads', { headers: ${JSON.stringify({ [PAGE_KEY]: keys.page })} }).then((reply) => console.log(reply.status))`;
-  const otherUser = spawn(process.execPath, ['-e', script], { uid: 65_534, gid: 65_534, cwd: '/' });
-  let printed = '';
-  otherUser.stdout.on('data', (text) => (printed += String(text)));
-  await new Promise((resolve) => otherUser.on('close', resolve));
-  expect(printed).toBe('403\n');
-});
-
-test('limits the number of connections from another user', async () => {
-  const script = `let open = 40;
-    const end = () => { console.log(open); process.exit(); };
-    for (let at = 0; at < 40; at++)
-      require('net').connect(${server.port}, '127.0.0.1').on('error', () => undefined).on('close', () => --open === 16 && setTimeout(end, 100));
-    setTimeout(end, 3000);`;
-  const otherUser = new TestProcess(process.execPath, ['-e', script], { uid: 65_534, gid: 65_534, cwd: '/' });
-  expect((await otherUser.result()).stdout).toBe('16\n');
 });
 
 test('sends a page a snapshot first, and then only newer changes', async () => {

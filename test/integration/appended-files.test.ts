@@ -5,24 +5,18 @@ import { mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Writer } from 'protobufjs/minimal';
-import { imageOf } from '../../../../../agent/platform/criu/image-format';
-import {
-  readAppendedLengths,
-  truncateAppendedFiles,
-} from '../../../../../agent/migration/home/appended-files';
-import {
-  truncationArguments,
-  findAppendedFilesRemote,
-} from '../../../../../agent/checkpoint/jobs/appended-files';
-import { writeManifest } from '../../../../../agent/migration/common/tree-manifest';
-import { UserFiles } from '../../../../../agent/platform/native/user-files';
-import { identifyFiles } from '../../../../../agent/migration/preflight/file-identity';
-import type { FileIdentity } from '../../../../../proto';
+import { imageOf } from '../../agent/platform/criu/image-format';
+import { readAppendedLengths, truncateAppendedFiles } from '../../agent/migration/home/appended-files';
+import { truncationArguments, findAppendedFilesRemote } from '../../agent/checkpoint/jobs/appended-files';
+import { writeManifest } from '../../agent/migration/common/tree-manifest';
+import { UserFiles } from '../../agent/platform/native/user-files';
+import { identifyFiles } from '../../agent/migration/preflight/file-identity';
+import type { FileIdentity } from '../../proto';
 
 const APPEND_FLAGS = 0o2001; // O_APPEND | O_WRONLY
 let tempDir: string;
 let images: string;
-const files = new UserFiles(join(__dirname, '../../../../../native/build'));
+const files = new UserFiles(join(__dirname, '../../native/build'));
 const tempPath = (name: string): string => join(tempDir, name);
 
 beforeEach(() => {

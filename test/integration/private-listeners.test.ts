@@ -4,19 +4,16 @@ import { createServer, type Server } from 'node:net';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { readFdLinks, readStat } from '../../../../../agent/platform/linux/proc/proc';
-import type { NodeProcess } from '../../../../../agent/platform/linux/process-table';
-import type { ProcessFd } from '../../../../../agent/platform/native/channel';
-import { UserFiles } from '../../../../../agent/platform/native/user-files';
-import {
-  findListeners,
-  findPrivateListeners,
-} from '../../../../../agent/migration/preflight/private-listeners';
+import { readFdLinks, readStat } from '../../agent/platform/linux/proc/proc';
+import type { NodeProcess } from '../../agent/platform/linux/process-table';
+import type { ProcessFd } from '../../agent/platform/native/channel';
+import { UserFiles } from '../../agent/platform/native/user-files';
+import { findListeners, findPrivateListeners } from '../../agent/migration/preflight/private-listeners';
 
 const directory = mkdtempSync(join(tmpdir(), 'own-sockets-'));
 const path = join(directory, 's');
 const root = { outerPid: process.pid, stat: readStat(process.pid) } as NodeProcess;
-const files = new UserFiles(join(__dirname, '../../../../../native/build'));
+const files = new UserFiles(join(__dirname, '../../native/build'));
 let server: Server;
 
 beforeAll(() => new Promise<void>((resolve) => (server = createServer().listen(path, resolve))));

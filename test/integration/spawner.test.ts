@@ -4,10 +4,10 @@ import { once } from 'node:events';
 import fs, { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { startByFork, type StartProgram } from '../../../../../agent/platform/linux/child-process';
-import { Spawner } from '../../../../../agent/platform/native/spawner';
+import { startByFork, type StartProgram } from '../../agent/platform/linux/child-process';
+import { Spawner } from '../../agent/platform/native/spawner';
 
-const spawner = new Spawner(join(__dirname, '../../../../../native/build'));
+const spawner = new Spawner(join(__dirname, '../../native/build'));
 afterAll(() => spawner.close());
 
 const SPAWN_METHODS: readonly (readonly [string, StartProgram])[] = [
@@ -92,7 +92,7 @@ test.each([
 );
 
 test('times out a start that hangs, and uses a new krg-spawn for the next program', async () => {
-  const timedSpawner = new Spawner(join(__dirname, '../../../../../native/build'), 300);
+  const timedSpawner = new Spawner(join(__dirname, '../../native/build'), 300);
   const { stdout } = await timedSpawner.start('sh', ['-c', 'echo $PPID'], { streams: ['stdout'] });
   const spawnerPid = Number(await text(stdout));
   process.kill(spawnerPid, 'SIGSTOP'); // like an exec from an unresponsive disk

@@ -14,18 +14,14 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { UserFiles } from '../../../../../agent/platform/native/user-files';
-import {
-  compareFiles,
-  identifyFiles,
-  type FileLookup,
-} from '../../../../../agent/migration/preflight/file-identity';
-import type { FileUser } from '../../../../../agent/platform/linux/proc/credentials';
-import type { FileIdentity__Output } from '../../../../../proto';
-import type { Refusal } from '../../../../../proto/errors';
-import { listTreeFiles, type FileUse } from '../../../../../agent/migration/preflight/tree-files';
-import type { ProcFd, ProcMap } from '../../../../../agent/platform/linux/proc/proc';
-import { refusalLike } from '../../../../helpers/refusal-matchers';
+import { UserFiles } from '../../agent/platform/native/user-files';
+import { compareFiles, identifyFiles, type FileLookup } from '../../agent/migration/preflight/file-identity';
+import type { FileUser } from '../../agent/platform/linux/proc/credentials';
+import type { FileIdentity__Output } from '../../proto';
+import type { Refusal } from '../../proto/errors';
+import { listTreeFiles, type FileUse } from '../../agent/migration/preflight/tree-files';
+import type { ProcFd, ProcMap } from '../../agent/platform/linux/proc/proc';
+import { refusalLike } from '../helpers/refusal-matchers';
 
 let tempDir: string;
 let sourceRoot: string;
@@ -40,7 +36,7 @@ beforeEach(() => {
 
 afterEach(() => rmSync(tempDir, { recursive: true }));
 
-const files = new UserFiles(join(__dirname, '../../../../../native/build'));
+const files = new UserFiles(join(__dirname, '../../native/build'));
 afterAll(() => files.close());
 
 // Identifies the file on the source and compares the file on the target.

@@ -5,9 +5,9 @@ import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { connect, createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { scratchDirectory } from '../../../../helpers/scratch';
+import { scratchDirectory } from '../helpers/scratch';
 
-const PROGRAM = join(__dirname, '../../../../../dist/agent/cluster/netboot/file-server-main.js');
+const PROGRAM = join(__dirname, '../../dist/agent/cluster/netboot/file-server-main.js');
 const directory = scratchDirectory();
 let server: ChildProcess;
 let port: number;

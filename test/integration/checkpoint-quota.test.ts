@@ -3,9 +3,9 @@
 import { mkdirSync, mkdtempSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { MANIFEST_FORMAT } from '../../../../../agent/checkpoint/store';
-import { JobStore, type JobRecord } from '../../../../../agent/checkpoint/jobs/job-store';
-import { ensureQuota } from '../../../../../agent/checkpoint/jobs/quota';
+import { MANIFEST_FORMAT } from '../../agent/checkpoint/store';
+import { JobStore, type JobRecord } from '../../agent/checkpoint/jobs/job-store';
+import { ensureQuota } from '../../agent/checkpoint/jobs/quota';
 
 const USER = 51_000;
 const CHECKPOINT_BYTES = 1 << 17;

@@ -1,9 +1,9 @@
 // Tests how a command-line tool, running as a real process, reacts when the reader of its standard output
 // closes the pipe.
 import { join } from 'node:path';
-import { TestProcess } from '../../../helpers/running';
+import { TestProcess } from '../helpers/running';
 
-const DIST_DIR = join(__dirname, '../../../../dist');
+const DIST_DIR = join(__dirname, '../../dist');
 
 test('lets a command roll back its work when stdout is closed', async () => {
   const script = `const { interruptible } = require('${DIST_DIR}/lab/interruption');

@@ -14,7 +14,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { copyImages } from '../../../../agent/checkpoint/restart-images';
+import { copyImages } from '../../agent/checkpoint/restart-images';
 import {
   listAllCheckpoints,
   bytesOnDisk,
@@ -29,9 +29,9 @@ import {
   removeUnfinished,
   type Manifest,
   type CheckpointPaths,
-} from '../../../../agent/checkpoint/store';
-import { bootTimeMs } from '../../../../agent/platform/linux/proc/clocks';
-import { refusalLike } from '../../../helpers/refusal-matchers';
+} from '../../agent/checkpoint/store';
+import { bootTimeMs } from '../../agent/platform/linux/proc/clocks';
+import { refusalLike } from '../helpers/refusal-matchers';
 
 let tempDir: string;
 beforeEach(() => (tempDir = mkdtempSync(join(tmpdir(), 'krg-checkpoints-'))));

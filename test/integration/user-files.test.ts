@@ -15,10 +15,10 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { UserFiles } from '../../../../../agent/platform/native/user-files';
+import { UserFiles } from '../../agent/platform/native/user-files';
 
 const OTHER_USER = { uid: 4711, gid: 4711, groups: [4712] };
-const files = new UserFiles(join(__dirname, '../../../../../native/build'));
+const files = new UserFiles(join(__dirname, '../../native/build'));
 let directory: string;
 
 beforeEach(() => {

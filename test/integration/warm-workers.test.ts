@@ -2,9 +2,9 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { readStat } from '../../../../../agent/platform/linux/proc/proc';
+import { readStat } from '../../agent/platform/linux/proc/proc';
 
-const LD_PRELOAD = join(__dirname, '../../../../../native/build/krg-skip.so');
+const LD_PRELOAD = join(__dirname, '../../native/build/krg-skip.so');
 
 test('does not stop a process again that has received SIGCONT in the meantime', async () => {
   // A blocked SIGCONT stays pending, just like a SIGCONT for a process that CRIU traces.
