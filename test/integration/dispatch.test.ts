@@ -10,6 +10,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
 import { DialingHelpers } from '../../agent/cluster/rpc/data-route';
 import type { Peers } from '../../agent/cluster/rpc/peers';
+import { probe } from '../../agent/cluster/rpc/probe';
+import { isPortTaken } from '../../agent/platform/linux/listening-port';
 import { Dispatcher } from '../../agent/platform/native/dispatcher';
 import { FRAME } from '../../agent/platform/native/frames';
 import { dialEndpoint, NATIVE_DIRECTORY, preambleFor, unusedPort } from '../helpers/cluster-port';
@@ -193,10 +195,14 @@ test.each([
 
 test('keeps the port and the data connections while no agent runs, and for the next agent', async () => {
   const inode = listenerInode();
+  expect(await isPortTaken('127.0.0.1', port)).toBe(true);
   dispatcher.close();
   await waitForProcesses(0, (pids) => pids.length === 0);
   expect(await exchange(CLIENT_HELLO)).toBe('ECONNRESET');
   await reachEndpoint();
+  // `krgadm doctor` and `krgadm init` see a stopped agent, and a port that the next agent can use.
+  expect(await probe('127.0.0.1', port)).toEqual({ failure: 'refused' });
+  expect(await isPortTaken('127.0.0.1', port)).toBe(false);
   dispatcher = await startDispatcher();
   await reachAgent();
   await reachEndpoint();

@@ -142,6 +142,9 @@ async function readPort(role: PortFacts['role'], address: string, port: number):
   const subject = socket?.getPeerX509Certificate()?.subject ?? '';
   socket?.destroy();
   if (memberOf(commonNameIn(subject)) !== undefined) return { role, port, listener: 'krg' };
+  const program = findListeningProgram(port);
+  // Users cannot see root's programs, so they recognize a krg-dispatch without an agent by its refusal.
+  if (failure === 'refused' && program === undefined) return { role, port, listener: 'none' };
   const isInconclusive = failure === 'timeout' || failure === 'silent';
-  return { role, port, listener: isInconclusive ? 'unknown' : 'other', program: findListeningProgram(port) };
+  return { role, port, listener: isInconclusive ? 'unknown' : 'other', program };
 }

@@ -45,9 +45,11 @@ export function probe(
       stalledAt = 'silent';
       timer.refresh();
     });
-    socket.on('error', (error: NodeJS.ErrnoException) =>
-      fail(classifyConnectionError(error.code ?? error.message)),
-    );
+    socket.on('error', ({ code, message, syscall }: NodeJS.ErrnoException) => {
+      // While no agent runs, krg-dispatch keeps the port, and refuses the handshake with a TCP reset.
+      const isReset = code === 'ECONNRESET' && syscall !== undefined;
+      fail(isReset ? 'refused' : classifyConnectionError(code ?? message));
+    });
     socket.once('secureConnect', () => {
       clearTimeout(timer);
       resolve({ socket });
