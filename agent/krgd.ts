@@ -6,7 +6,9 @@
 // JavaScript programs that migrate by serializing their own state.
 import { existsSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
-import { parseArgs } from 'node:util';
+import { parseArguments, type CommandOutput } from '../cli/in-agent/command-line';
+import { krgdCommand } from '../cli/in-agent/krgd-command';
+import { agentVersion } from './platform/daemon/version';
 import { startRootAgent } from './root-agent';
 import { LiveConfig } from './platform/config/live-config';
 import { systemPaths, rootlessPaths } from './cluster/membership/node-files';
@@ -23,11 +25,8 @@ const EXIT_REMOVED = 3;
  * Starts the agent, which then runs until a signal stops it. Exits with status 1 if the agent cannot start, 2
  * if the configuration is invalid, and 3 if the node is removed from the cluster.
  */
-async function main(): Promise<void> {
+async function main(values: { readonly config?: string; readonly user?: boolean }): Promise<void> {
   const manager = new SystemdNotify(NATIVE_DIRECTORY, takeServiceEnvironment(process.env, process.pid));
-  const { values } = parseArgs({
-    options: { config: { type: 'string' }, user: { type: 'boolean', default: false } },
-  });
   const file = values.config ?? (values.user ? rootlessPaths(process.env) : systemPaths).config;
   if (values.user && !existsSync(file))
     return fail(
@@ -80,7 +79,19 @@ function fail(message: string, code: number): never {
   process.exit(code);
 }
 
-/** Runs the agent. If the agent cannot start, prints the error to stderr and exits. */
+const OUTPUT: CommandOutput = {
+  print: (text) => void process.stdout.write(text),
+  printError: (message) => void process.stderr.write(`krgd: ${message}\n`),
+  columns: undefined,
+  standalone: () => ({ version: agentVersion() }),
+};
+
+/** Parses the command line and runs the agent. If the agent cannot start, prints the error and exits. */
 export function start(): void {
-  main().catch((error: unknown) => fail(error instanceof Error ? error.message : String(error), 1));
+  const command = krgdCommand(OUTPUT);
+  process.exitCode = parseArguments(command, process.argv.slice(2), OUTPUT);
+  if (process.exitCode !== undefined) return;
+  main(command.opts()).catch((error: unknown) =>
+    fail(error instanceof Error ? error.message : String(error), 1),
+  );
 }

@@ -14,7 +14,7 @@ import { killNode } from './node';
 import { LabRefusal, unwrap } from './refusal';
 import type * as StartModule from './start';
 import { findNode, openInit, openLab, type Lab } from './state';
-import { describeLab } from './status';
+import { describeLab, labJson } from './status';
 import { stopLab } from './stop';
 
 const DEFAULT_LAB = 'lab';
@@ -42,7 +42,9 @@ interface StartFlags extends NameOption {
 export function buildProgram(setStatus: (status: number) => void): Command {
   const program = withName(new Command('krglab'))
     .description('Run a disposable cluster of virtual nodes on one machine, and inject faults.')
-    .version(readVersion(), '--version', 'print the version and exit')
+    .version(`krglab ${readVersion()}`, '--version', 'print the version and exit')
+    .helpOption('-h, --help', 'print this help and exit')
+    .helpCommand(false)
     .showSuggestionAfterError(false);
   addLifecycle(program);
   addNodes(program, setStatus);
@@ -92,9 +94,12 @@ function addLifecycle(program: Command): void {
     .action(async (flags: StartFlags) => {
       await start(labName(program, flags), flags);
     });
-  withName(program.command('status').description('show the nodes')).action((flags: NameOption) => {
-    printLine(describeLab(open(program, flags)));
-  });
+  withName(program.command('status').description('show the nodes'))
+    .option('--json', 'print JSON')
+    .action((flags: NameOption & { json?: boolean }) => {
+      const lab = open(program, flags);
+      printLine(flags.json === true ? JSON.stringify(labJson(lab), undefined, 2) : describeLab(lab));
+    });
   withName(program.command('stop').description('stop all nodes and delete the lab')).action(
     async (flags: NameOption) => {
       await stopLab(labName(program, flags));

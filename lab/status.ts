@@ -14,6 +14,23 @@ export function describeLab(lab: Lab): string {
   return [...alignColumns(rows), ...partitions].join('\n');
 }
 
+/** Returns the output of `krglab status --json`; see docs/reference/json.md. */
+export function labJson(lab: Lab): object {
+  const nodes = lab.nodes.map((node) => {
+    const pid = runningInit(lab.name, node.name)?.pid ?? null;
+    const { name, address, cpus } = node;
+    return {
+      name,
+      address,
+      cpus,
+      pid,
+      state: pid === null ? 'down' : 'up',
+      sees: peersSeenBy(lab, node) ?? null,
+    };
+  });
+  return { nodes, partitions: readPartitions(lab.name).map(({ from, to }) => ({ from, to })) };
+}
+
 /** Returns the names of the nodes that a node's agent sees, or undefined while the agent is not ready. */
 export function peersSeenBy(lab: Lab, node: LabNode): string[] | undefined {
   const init = runningInit(lab.name, node.name);

@@ -1,5 +1,6 @@
 // Parses the command line of krgcapset, which changes a process's Kerrighed capabilities. Option values can
 // start with + or -: `-d -CAN_MIGRATE` is one option and its value.
+import type { Command } from 'commander';
 import type { SetChange, SetName } from '../../proto/capabilities';
 import { ok, refuse, type Refused, type Result } from '../../proto/errors';
 import { parsePid } from './arguments/pid-list';
@@ -10,6 +11,7 @@ export interface CapsetRequest {
   /** Whether to show the capability sets. This is the default when no change is requested. */
   readonly show: boolean;
   readonly force: boolean;
+  readonly json?: true;
   /** The target process. Undefined means the parent of krgcapset. */
   readonly pid: number | undefined;
   readonly changes: readonly SetChange[];
@@ -19,27 +21,53 @@ export interface CapsetRequest {
   readonly notices: readonly string[];
 }
 
-type Flag = 'help' | 'version' | 'show' | 'force' | 'lock' | 'unlock';
+type Flag = 'help' | 'version' | 'show' | 'force' | 'lock' | 'unlock' | 'json';
 
 interface Option {
-  readonly short: string;
+  readonly short?: string;
   readonly long: string;
   readonly meaning: { flag: Flag } | { set: SetName } | 'pid';
+  /** The text in the help. Absent for --help and --version, which every command has. */
+  readonly help?: string;
 }
+
+const setOption = (short: string, long: string, set: SetName): Option => ({
+  short,
+  long,
+  meaning: { set },
+  help: `change the ${long.replace('-', ' ')} capabilities`,
+});
 
 const OPTIONS: readonly Option[] = [
   { short: 'h', long: 'help', meaning: { flag: 'help' } },
   { short: 'v', long: 'version', meaning: { flag: 'version' } },
-  { short: 's', long: 'show', meaning: { flag: 'show' } },
-  { short: 'f', long: 'force', meaning: { flag: 'force' } },
-  { short: 'l', long: 'lock', meaning: { flag: 'lock' } },
-  { short: 'u', long: 'unlock', meaning: { flag: 'unlock' } },
-  { short: 'k', long: 'pid', meaning: 'pid' },
-  { short: 'p', long: 'permitted', meaning: { set: 'permitted' } },
-  { short: 'e', long: 'effective', meaning: { set: 'effective' } },
-  { short: 'i', long: 'inheritable-permitted', meaning: { set: 'inheritablePermitted' } },
-  { short: 'd', long: 'inheritable-effective', meaning: { set: 'inheritableEffective' } },
+  { short: 'k', long: 'pid', meaning: 'pid', help: 'act on this process (default: the parent of krgcapset)' },
+  { short: 's', long: 'show', meaning: { flag: 'show' }, help: 'show the capabilities (default)' },
+  { long: 'json', meaning: { flag: 'json' }, help: 'show the capabilities as JSON' },
+  { short: 'l', long: 'lock', meaning: { flag: 'lock' }, help: 'lock the process to its current node' },
+  { short: 'u', long: 'unlock', meaning: { flag: 'unlock' }, help: 'allow the process to migrate again' },
+  {
+    short: 'f',
+    long: 'force',
+    meaning: { flag: 'force' },
+    help: 'do not prompt before dropping CHANGE_KERRIGHED_CAP',
+  },
+  setOption('p', 'permitted', 'permitted'),
+  setOption('e', 'effective', 'effective'),
+  setOption('i', 'inheritable-permitted', 'inheritablePermitted'),
+  setOption('d', 'inheritable-effective', 'inheritableEffective'),
 ];
+
+/** Adds krgcapset's options to `command`, for the help and shell completion. */
+export function addCapsetOptions(command: Command): Command {
+  for (const option of OPTIONS) {
+    const value = option.meaning === 'pid' ? ' <pid>' : ' <capabilities>';
+    const short = option.short === undefined ? '' : `-${option.short}, `;
+    if (option.help !== undefined)
+      command.option(`${short}--${option.long}${takesValue(option) ? value : ''}`, option.help);
+  }
+  return command;
+}
 
 interface ParsedOption {
   readonly option: Option;
@@ -123,12 +151,14 @@ function interpret(parsed: readonly ParsedOption[]): Result<CapsetRequest> {
   if (has('lock') && has('unlock')) return refuse('exclusive-options', { options: '--lock and --unlock' });
   const lock = has('lock') || has('unlock') ? has('lock') : undefined;
   const changing = changes.length > 0 || lock !== undefined;
-  if (has('show') && changing) return refuse('show-with-changes');
+  if (changing && flags.some((flag) => flag === 'show' || flag === 'json'))
+    return refuse('show-with-changes');
   return ok({
     help: has('help'),
     version: has('version'),
     show: !changing,
     force: has('force'),
+    ...(has('json') && { json: true }),
     pid: pid.value,
     changes,
     lock,
@@ -143,6 +173,6 @@ function readPid(parsed: readonly ParsedOption[]): Result<number | undefined> {
 }
 
 function noticesOf(flags: readonly Flag[]): readonly string[] {
-  const repeated = new Set(flags.filter((flag, index) => flags.indexOf(flag) !== index));
+  const repeated = new Set(flags.filter((flag, index) => flag !== 'json' && flags.indexOf(flag) !== index));
   return [...repeated].map((flag) => `-${flag[0]} (or --${flag}) were specified twice`);
 }

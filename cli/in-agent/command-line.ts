@@ -1,15 +1,29 @@
 // Sets up the commander library for krg's commands, so that a usage error produces a one-line message and
 // exit status 2 instead of a stack trace.
 import { Command, CommanderError } from 'commander';
-import type { Terminal } from './command';
+import { fullName, namesOf, optionsOf } from '../format/completion-script';
+import type { StandaloneFeatures, Terminal } from './command';
 
-/** Creates a commander command that prints through `terminal` and never calls `process.exit`. */
-export function newCommand(name: string, description: string, terminal: Terminal): Command {
+/** The part of a `Terminal` that prints the help, the version and usage errors. */
+export interface CommandOutput extends Pick<Terminal, 'print' | 'printError' | 'columns'> {
+  standalone(): Pick<StandaloneFeatures, 'version'>;
+}
+
+/**
+ * Creates a commander command that prints through `terminal` and never calls `process.exit`. `versionFlags`
+ * adds the short option that a command inherits from its model, such as `-V, --version` from kill(1).
+ */
+export function newCommand(
+  name: string,
+  description: string,
+  terminal: CommandOutput,
+  versionFlags = '--version',
+): Command {
   return new Command(name)
     .description(description)
-    .option('--version', 'print the version and exit')
+    .option(versionFlags, 'print the version and exit')
     .on('option:version', () => {
-      terminal.print(`${terminal.standalone().version}\n`);
+      terminal.print(`${name} ${terminal.standalone().version}\n`);
       throw new CommanderError(0, 'commander.version', '');
     })
     .helpOption('-h, --help', 'print this help and exit')
@@ -29,7 +43,7 @@ let last: Command | undefined;
 
 /**
  * Returns the command most recently passed to `parseArguments`. The shell completion generator
- * (cli/standalone/krgadm/completion.ts) uses this function to discover a command's options.
+ * (cli/standalone/command-definitions.ts) uses this function to discover a command's options.
  */
 export function lastCommand(): Command | undefined {
   return last;
@@ -48,11 +62,6 @@ export function defaultSubcommandOf(command: Command): Command | undefined {
   return command.commands.find((subcommand) => defaultSubcommands.has(subcommand));
 }
 
-/** Returns the words that select `command`, such as `krgadm nodes status`. */
-export function fullName(command: Command): string {
-  return command.parent === null ? command.name() : `${fullName(command.parent)} ${command.name()}`;
-}
-
 /**
  * Parses the arguments into `command`.
  *
@@ -62,7 +71,7 @@ export function fullName(command: Command): string {
 export function parseArguments(
   command: Command,
   argv: readonly string[],
-  terminal: Terminal,
+  terminal: CommandOutput,
 ): number | undefined {
   last = command;
   const { selected, args } = selectSubcommand(command, argv);
@@ -76,6 +85,29 @@ export function parseArguments(
     terminal.printError(`${describeError(error, selected, args)}; see ${fullName(selected)} --help`);
     return 2;
   }
+}
+
+/**
+ * Prints the help or the version, if `argv` requests one. This function serves the commands that have their
+ * own parser, because commander cannot express their syntax, such as `krgkill -9`. Options after `--`, and
+ * options of a command to run, are not requests.
+ *
+ * @returns undefined if the tool should continue, and otherwise the exit status 0
+ */
+export function answerHelp(
+  command: Command,
+  argv: readonly string[],
+  terminal: CommandOutput,
+): number | undefined {
+  const flags = optionsOf(command)
+    .filter(({ long }) => long === '--help' || long === '--version')
+    .flatMap(namesOf);
+  const runsCommand = command.registeredArguments.some((argument) => argument.name() === 'command');
+  const commandIndex = runsCommand ? firstOperandIndex(command, argv) : -1;
+  const request = argv.find((arg, index) => flags.includes(arg) || arg === '--' || index === commandIndex);
+  return request !== undefined && flags.includes(request)
+    ? parseArguments(command, [request], terminal)
+    : undefined;
 }
 
 // Finds the innermost subcommand that `argv` selects, and the arguments that remain for that subcommand. As

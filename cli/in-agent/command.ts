@@ -1,6 +1,6 @@
 // The environment in which a krg command runs. The same command code runs either in its own process
 // (cli/standalone/tool.ts) or inside the agent on a user's behalf (agent/api/services/command-server.ts).
-import { exitCodeOf, formatRefusal, type Refusal, type Result } from '../../proto/errors';
+import { exitCodeOf, formatRefusal, type Refusal, type RefusalCode, type Result } from '../../proto/errors';
 import { printable } from '../format/printable';
 import type { LocalAgent } from './agent-client';
 
@@ -57,13 +57,47 @@ export class NeedsStandaloneProcess extends Error {}
  */
 export type Tool = (argv: readonly string[], terminal: Terminal) => Promise<number>;
 
+/** The refusals of a command line with an unknown, missing or contradictory option or argument. */
+const USAGE_ERRORS: ReadonlySet<string | undefined> = new Set<RefusalCode>([
+  'ambiguous-option',
+  'approval-code-required',
+  'checkpoint-pid-missing',
+  'checkpoint-version-unexpected',
+  'exclusive-options',
+  'forget-needs-node',
+  'invalid-resource-source',
+  'missing-command-argument',
+  'missing-match-criteria',
+  'missing-node-argument',
+  'option-needs-value',
+  'option-takes-no-value',
+  'restart-argument-missing',
+  'task-file-missing',
+  'unrecognized-option',
+  'unsupported-classic-option',
+  'unsupported-mosrun-feature',
+  'upgrade-needs-command',
+  'wake-needs-node',
+]);
+
+/** Returns whether the refusal is about the syntax of the command line, whatever the state of the cluster. */
+export function isUsageError({ code }: Refusal): boolean {
+  return USAGE_ERRORS.has(code);
+}
+
 /**
  * Prints a refusal (an expected failure) to stderr and returns the matching exit status: 2 for invalid input,
- * otherwise 1.
+ * otherwise 1. A usage error also points to the help.
  */
 export function reportRefusal(refusal: Refusal, terminal: Terminal): number {
-  terminal.printError(formatRefusal(refusal));
+  const pointer = isUsageError(refusal) && !refusal.message.includes('--help') ? ' See --help.' : '';
+  terminal.printError(formatRefusal({ ...refusal, message: refusal.message + pointer }));
   return exitCodeOf(refusal);
+}
+
+/** The parsed options of a command whose only option is `--json`. */
+export interface JsonOption {
+  readonly json?: boolean;
 }
 
 /**

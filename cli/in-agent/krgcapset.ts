@@ -1,9 +1,11 @@
 // krgcapset: shows and changes the Kerrighed capabilities (such as CAN_MIGRATE) of a process, including the
 // capabilities that its future children inherit. The options, output and prompts follow Kerrighed's tool.
+import type { Command } from 'commander';
 import { printable } from '../format/printable';
 import {
   applyChanges,
   hasCapability,
+  namesIn,
   SUPPORTED,
   type CapabilitySets,
   type SetChange,
@@ -11,10 +13,11 @@ import {
 } from '../../proto/capabilities';
 import { formatNames, formatShow } from '../../proto/capability-show';
 import { ok, refuse, type Result } from '../../proto/errors';
-import { parseCapsetArguments, type CapsetRequest } from './capset-arguments';
+import { addCapsetOptions, parseCapsetArguments, type CapsetRequest } from './capset-arguments';
 import { checkNames, ineffectiveWarnings, unknownNameText } from './capset-names';
 import type { LocalAgent } from './agent-client';
-import { reportRefusal, type Terminal } from './command';
+import { printJson, reportRefusal, type Terminal } from './command';
+import { newCommand, parseArguments } from './command-line';
 
 /** Reads the user's answer to a prompt. Resolves to undefined if no user is available to answer. */
 export type Prompt = () => Promise<string | undefined>;
@@ -38,25 +41,29 @@ export async function krgcapset(
   const parsed = parseCapsetArguments(argv);
   if (!parsed.ok) return reportRefusal(parsed.error, terminal);
   const request = parsed.value;
-  if (request.version) {
-    terminal.print(`krgcapset ${terminal.standalone().version}\n`);
-    return 0;
-  }
-  if (request.help) {
-    terminal.print(usage());
-    return 0;
-  }
+  if (request.version || request.help)
+    return (
+      parseArguments(krgcapsetCommand(terminal), [request.version ? '--version' : '--help'], terminal) ?? 0
+    );
   for (const notice of request.notices) terminal.warn(`Notice: ${notice}\n`);
   const pid = request.pid ?? terminal.parentPid;
   return terminal.withAgent((agent) =>
-    request.show ? show(agent, pid, terminal) : change(agent, pid, request, terminal, prompt),
+    request.show
+      ? show(agent, pid, request.json === true, terminal)
+      : change(agent, pid, request, terminal, prompt),
   );
 }
 
-async function show(agent: LocalAgent, pid: number, terminal: Terminal): Promise<number> {
+async function show(agent: LocalAgent, pid: number, isJson: boolean, terminal: Terminal): Promise<number> {
   const sets = await readSets(agent, pid);
   if (!sets.ok) return reportRefusal(sets.error, terminal);
-  terminal.print(formatShow(sets.value));
+  const setNames = Object.keys(WIRE_NAMES) as SetName[];
+  if (isJson)
+    printJson(
+      { pid, ...Object.fromEntries(setNames.map((name) => [name, namesIn(sets.value[name])])) },
+      terminal,
+    );
+  else terminal.print(formatShow(sets.value));
   return 0;
 }
 
@@ -139,28 +146,19 @@ function mayChange(sets: CapabilitySets): boolean {
   );
 }
 
-function usage(): string {
-  return `Usage: krgcapset [-h|--help] [-v|--version]
-  or:  krgcapset [-k|--pid <pid>] [-s|--show]
-  or:  krgcapset [-k|--pid <pid>] {-l|--lock | -u|--unlock}
-  or:  krgcapset [-f|--force] [-k|--pid <pid>] {SET {[+|-]CAPABILITY LIST | OCTAL VALUE}...}
-  -h, --help                   display this help and exit
-  -v, --version                display version informations and exit
-  -k, --pid <pid>              act on the process having pid <pid>
-                               (default: the parent of krgcapset)
-  -s, --show                   show the capabilities of the process (default)
-  -l, --lock                   lock the process to its current node
-  -u, --unlock                 allow the process to migrate again
-  -f, --force                  do not prompt before dropping CHANGE_KERRIGHED_CAP
-
-Change capabilities of the calling (or designated) process.
-
- SET is one of:
-  -e, --effective              set up effective capabilities
-  -p, --permitted              set up permitted capabilities
-  -d, --inheritable-effective  set up inheritable effective capabilities
-  -i, --inheritable-permitted  set up inheritable permitted capabilities
-
-CAPABILITY LIST is a comma-separated list of capabilities amongst:
-${formatNames(SUPPORTED)}`;
+function krgcapsetCommand(terminal: Terminal): Command {
+  const usage = [
+    '[-h|--help] [-v|--version]',
+    '[-k PID] [-s] [--json]',
+    '[-k PID] {-l | -u}',
+    '[-k PID] [-f] {{-e | -p | -d | -i} CAPABILITIES}...',
+  ];
+  return addCapsetOptions(
+    newCommand('krgcapset', 'Show or change the capabilities of a process.', terminal, '-v, --version'),
+  )
+    .usage(usage.join('\n   or: krgcapset '))
+    .addHelpText(
+      'after',
+      `\nCAPABILITIES is an octal mask, or a comma-separated list of these names. A leading\n+ adds the names, and a leading - removes them.\n${formatNames(SUPPORTED).trimEnd()}`,
+    );
 }

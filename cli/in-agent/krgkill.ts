@@ -4,20 +4,17 @@ import { refuse, ok, type Result } from '../../proto/errors';
 import { requestControl, succeeded, describeFailure } from './process-control';
 import type { ControlTarget } from '../../proto';
 import { parsePid } from './arguments/pid-list';
-import { listSignals, parseSignal, formatSignalTable, translateSignal } from './arguments/signal-names';
-import { reportRefusal, type Terminal } from './command';
-
-const USAGE = `Usage: krgkill [-s SIGNAL | -SIGNAL] PID|-PGID...
-  or:  krgkill -l [SIGNAL]...
-  or:  krgkill -L
-  -s, --signal SIGNAL  the signal to send, by name or number (default: TERM)
-  -l, --list           print the names of signals, or translate names and numbers
-  -L, --table          print names with their numbers
-  -h, --help           print this help and exit
-  -V, --version        print the version and exit
-PID is a cluster-wide PID, or the alias of a process that started before krg.
--PGID selects a process group, and 0 the process group of krgkill.
-`;
+import {
+  listSignals,
+  standardSignals,
+  parseSignal,
+  formatSignalTable,
+  parseSignalOrStatus,
+  signalName,
+  translateSignal,
+} from './arguments/signal-names';
+import { printJson, reportRefusal, type Terminal } from './command';
+import { answerHelp, newCommand } from './command-line';
 
 interface Request {
   readonly signal: number;
@@ -29,9 +26,23 @@ interface Request {
  * arguments.
  */
 export async function krgkill(argv: readonly string[], terminal: Terminal): Promise<number> {
-  const text = informationalOutput(argv, terminal);
-  if (text !== undefined)
-    return text.ok ? printText(terminal, text.value) : reportRefusal(text.error, terminal);
+  const command = newCommand('krgkill', 'Signal processes on any node.', terminal, '-V, --version')
+    .usage('[-s SIGNAL | -SIGNAL] PID|-PGID...\n   or: krgkill {-l [SIGNAL]... | -L} [--json]')
+    .argument(
+      '[pid...]',
+      'a cluster-wide PID, or the alias of a process that started before krg; -PGID selects a process group, and 0 the group of krgkill',
+    )
+    .option('-s, --signal <signal>', 'the signal to send, by name or number (default: TERM)')
+    .option('-l, --list', 'print the names of signals, or translate names and numbers')
+    .option('-L, --table', 'print names with their numbers')
+    .option('--json', 'with -l or -L: print JSON');
+  const done = answerHelp(command, argv, terminal);
+  if (done !== undefined) return done;
+  const [first = '', ...rest] = argv.filter((arg) => arg !== '--json');
+  if (/^(-L|--table|-l|--list|(-l|--list)=.*)$/.test(first)) {
+    const names = first.includes('=') ? [first.slice(first.indexOf('=') + 1), ...rest] : rest;
+    return printSignals(/^(-L|--table)$/.test(first) ? undefined : names, argv.includes('--json'), terminal);
+  }
   const request = parseKill(argv);
   if (!request.ok) return reportRefusal(request.error, terminal);
   const targets = targetsOf(request.value.targets);
@@ -40,33 +51,24 @@ export async function krgkill(argv: readonly string[], terminal: Terminal): Prom
     : reportRefusal(targets.error, terminal);
 }
 
-function printText(terminal: Terminal, text: string): number {
-  terminal.print(text);
-  return 0;
-}
-
-// Returns the output of the options that send no signal (help, version, signal lists), or undefined if the
-// command line requests a signal.
-function informationalOutput(
-  [first = '-h', ...rest]: readonly string[],
-  terminal: Terminal,
-): Result<string> | undefined {
-  if (/^(-h|--help)$/.test(first)) return ok(USAGE);
-  if (/^(-V|--version)$/.test(first)) return ok(`krgkill ${terminal.standalone().version}\n`);
-  if (/^(-L|--table)$/.test(first)) return ok(formatSignalTable());
-  if (!/^(-l|--list)(=|$)/.test(first)) return undefined;
-  const args = first.includes('=') ? [first.slice(first.indexOf('=') + 1), ...rest] : rest;
-  return args.length === 0 ? ok(listSignals()) : translateAll(args);
-}
-
-function translateAll(args: readonly string[]): Result<string> {
-  let text = '';
-  for (const arg of args) {
-    const translated = translateSignal(arg);
-    if (!translated.ok) return translated;
-    text += `${translated.value}\n`;
+// Prints the translation of each of `names`, or all signals if there are none. Undefined selects the table.
+function printSignals(names: readonly string[] | undefined, isJson: boolean, terminal: Terminal): number {
+  const numbers: number[] = [];
+  let translations = '';
+  for (const name of names ?? []) {
+    const [number, translation] = [parseSignalOrStatus(name), translateSignal(name)];
+    if (!number.ok) return reportRefusal(number.error, terminal);
+    numbers.push(number.value);
+    if (translation.ok) translations += `${translation.value}\n`;
   }
-  return ok(text);
+  const listed = numbers.length > 0 ? numbers : standardSignals();
+  if (isJson)
+    printJson(
+      listed.map((number) => ({ number, name: signalName(number) })),
+      terminal,
+    );
+  else terminal.print(names === undefined ? formatSignalTable() : translations || listSignals());
+  return 0;
 }
 
 /**
@@ -80,8 +82,10 @@ export function parseKill(argv: readonly string[]): Result<Request> {
       ? refuse('option-needs-value', { option: first, example: `${first} TERM` })
       : withSignal(rest[0] ?? '', rest.slice(1));
   if (first.startsWith('--signal=')) return withSignal(first.slice('--signal='.length), rest);
-  if (first.startsWith('-s')) return withSignal(first.slice(2), rest);
   if (first === '--') return withSignal('TERM', rest);
+  if (first.startsWith('--')) return refuse('unrecognized-option', { option: first, command: 'krgkill' });
+  // A whole signal name wins over -s with an attached value: -stop is STOP, and -sterm is TERM.
+  if (first.startsWith('-s') && !parseSignal(first.slice(1)).ok) return withSignal(first.slice(2), rest);
   return first.startsWith('-') ? withSignal(first.slice(1), rest) : withSignal('TERM', argv);
 }
 

@@ -1,4 +1,5 @@
 // krgps: lists the processes of the whole cluster, in the style of ps(1).
+import type { Command } from 'commander';
 import type {
   ListRequest,
   Process__Output as Process,
@@ -18,27 +19,30 @@ import { parsePidList } from './arguments/pid-list';
 import { selectPids, fillColumns } from './ps-output';
 import { createNameResolver, type NameResolver } from '../format/name-resolver';
 import { PROCESS_COLUMNS, type ProcessColumn } from '../format/process-columns';
+import { processJson } from '../format/process-json';
 import { layoutTable } from '../format/table';
-import { reportRefusal, type Terminal } from './command';
+import { printJson, reportRefusal, type Terminal } from './command';
 
 /**
  * `KRGPS_OPTION` matches the options that krgps implements. `PS_OPTION` matches additional options that krgps
  * passes to the real ps.
  */
 const KRGPS_OPTION =
-  /^(-[op].*|--(format|pid|sort)(=.*)?|--no-headers|-w|--wide|-e|-A|--every|-h|--help|--version)$/;
+  /^(-[op].*|--(format|pid|sort)(=.*)?|--no-headers|-w|--wide|-e|-A|--every|-h|--help|--version|--json)$/;
 const PS_OPTION = /^(-[aCdfFGgHjNsTtUux].*|--(user|User|group|Group|ppid|quick-pid|tty|sid|deselect)(=.*)?)$/;
 
 interface Options {
   readonly format: readonly string[];
   readonly pid: readonly string[];
   readonly headers: boolean;
+  readonly json?: boolean;
   readonly sort?: string;
   readonly wide?: boolean;
 }
 
 interface ListOptions {
   readonly columns: readonly ProcessColumn[];
+  readonly json: boolean;
   readonly sort: readonly SortKey[];
   readonly pids: readonly number[];
   readonly headers: boolean;
@@ -58,15 +62,7 @@ interface Listing {
  * respond, and 2 for invalid arguments.
  */
 export async function krgps(argv: readonly string[], terminal: Terminal): Promise<number> {
-  const command = newCommand('krgps', 'List the processes of the whole cluster.', terminal)
-    .option('-o, --format <list>', 'columns to show, such as pid,node,args or pid=ID,node=', collect, [])
-    .option('-p, --pid <list>', 'only these PIDs', collect, [])
-    .option('--no-headers', 'do not print the header line')
-    .option('--sort <keys>', 'columns to sort by, - for largest first, such as node,-time')
-    .option('-w, --wide', 'do not truncate lines to the terminal width')
-    .option('-e, --every', 'all processes (the default; accepted for compatibility with ps)')
-    .option('-A', 'same as -e')
-    .addHelpText('after', `\nColumns: ${PROCESS_COLUMNS.map((column) => column.key).join(', ')}`);
+  const command = krgpsCommand('krgps', terminal);
   const { krgpsArgs, psArgs } = splitArguments(argv);
   const done = parseArguments(command, krgpsArgs, terminal);
   if (done !== undefined) return done;
@@ -76,6 +72,23 @@ export async function krgps(argv: readonly string[], terminal: Terminal): Promis
   return listing.ok
     ? show(listing.value, listOptions.value, terminal)
     : reportRefusal(listing.error, terminal);
+}
+
+/** Declares the options of krgps. `name` is krgps or mps. */
+export function krgpsCommand(name: string, terminal: Terminal): Command {
+  return newCommand(name, 'List the processes of the whole cluster.', terminal)
+    .option('-o, --format <columns>', 'columns to show, such as pid,node,args or pid=ID,node=', collect, [])
+    .option('-p, --pid <pids>', 'only these PIDs', collect, [])
+    .option('--no-headers', 'do not print the header line')
+    .option('--sort <columns>', 'columns to sort by, - for largest first, such as node,-time')
+    .option('-w, --wide', 'do not truncate lines to the terminal width')
+    .option('--json', 'print JSON, with the values of all columns unless -o selects some')
+    .option('-e, --every', 'all processes (the default; accepted for compatibility with ps)')
+    .option('-A', 'same as -e')
+    .addHelpText(
+      'after',
+      `\nOther options, such as -ef and aux, are those of ps(1).\n\nColumns: ${PROCESS_COLUMNS.map((column) => column.key).join(', ')}`,
+    );
 }
 
 // Separates krgps's own options from options for the real ps. A command line with ps options reaches this
@@ -104,7 +117,8 @@ function parseListOptions(options: Options, psSelectors: readonly string[]): Res
   const pids = options.pid.length > 0 ? parsePidList(options.pid) : ok([]);
   if (!pids.ok) return pids;
   return ok({
-    columns: columns.value,
+    columns: options.json === true && options.format.length === 0 ? PROCESS_COLUMNS : columns.value,
+    json: options.json === true,
     sort: sort.value,
     pids: pids.value,
     headers: options.headers,
@@ -172,7 +186,12 @@ function show(listing: Listing, listOptions: ListOptions, terminal: Terminal): n
     headers: listOptions.headers,
     ...(terminal.columns === undefined || listOptions.wide ? {} : { maxWidth: terminal.columns }),
   });
-  if (lines.length > 0) terminal.print(`${lines.join('\n')}\n`);
+  if (listOptions.json)
+    printJson(
+      processes.map((process) => processJson(process, names, listOptions.columns)),
+      terminal,
+    );
+  else if (lines.length > 0) terminal.print(`${lines.join('\n')}\n`);
   for (const name of listing.unreachable)
     terminal.printError(`node ${name} did not answer; its processes are not listed`);
   return listOptions.pids.length > 0 && processes.length === 0 ? 1 : 0;

@@ -1,21 +1,12 @@
 // krgrenice: changes the nice value of processes anywhere in the cluster, with the options and messages of
 // renice(1).
 import type { ControlTarget } from '../../proto';
-import { ok, refuse, type Result } from '../../proto/errors';
+import { ok, refusal, refuse, type Result } from '../../proto/errors';
 import { requestControl, succeeded, describeFailure } from './process-control';
 import { parsePid } from './arguments/pid-list';
 import { reportRefusal, type StandaloneFeatures, type Terminal } from './command';
+import { answerHelp, newCommand } from './command-line';
 
-const USAGE = `Usage: krgrenice [-n] PRIORITY [-p] PID...
-  or:  krgrenice [-n] PRIORITY -g PGID...
-  or:  krgrenice [-n] PRIORITY -u USER...
-  -n, --priority PRIORITY  the new priority, -20 (highest) to 19 (lowest)
-  -p, --pid                interpret arguments as cluster-wide PIDs (default)
-  -g, --pgrp               interpret arguments as process group IDs
-  -u, --user               interpret arguments as user names or UIDs
-  -h, --help               print this help and exit
-  -V, --version            print the version and exit
-`;
 const KINDS: ReadonlyMap<string, 'process' | 'group' | 'user'> = new Map([
   ['-p', 'process'],
   ['--pid', 'process'],
@@ -40,11 +31,23 @@ interface Request {
  * arguments.
  */
 export async function krgrenice(argv: readonly string[], terminal: Terminal): Promise<number> {
-  const [first = ''] = argv;
-  if (argv.length === 0 || first === '-h' || first === '--help' || first === '-V' || first === '--version') {
-    terminal.print(/^(-V|--version)$/.test(first) ? `krgrenice ${terminal.standalone().version}\n` : USAGE);
-    return 0;
-  }
+  const command = newCommand(
+    'krgrenice',
+    'Change the nice value of processes on any node.',
+    terminal,
+    '-V, --version',
+  )
+    .usage('[-n] PRIORITY {[-p] PID... | -g PGID... | -u USER...}')
+    .option('-n, --priority <priority>', 'the new priority, -20 (highest) to 19 (lowest)')
+    .option('-p, --pid <pid>', 'this and the following arguments are cluster-wide PIDs (default)')
+    .option('-g, --pgrp <pgid>', 'this and the following arguments are process group IDs')
+    .option('-u, --user <user>', 'this and the following arguments are user names or UIDs');
+  const done = answerHelp(command, argv, terminal);
+  if (done !== undefined) return done;
+  if (argv.length === 0) return reportRefusal(refusal('missing-process-argument'), terminal);
+  const unknown = argv.find((arg) => /^-\D/.test(arg) && !KINDS.has(arg) && !/^(-n|--priority)/.test(arg));
+  if (unknown !== undefined)
+    return reportRefusal(refusal('unrecognized-option', { option: unknown, command: 'krgrenice' }), terminal);
   const request = parseRenice(argv, (list) => terminal.standalone().parseUsers(list));
   return request.ok ? change(request.value, terminal) : reportRefusal(request.error, terminal);
 }

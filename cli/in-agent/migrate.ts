@@ -1,12 +1,13 @@
 // migrate: migrates a process tree and waits until the tree runs on the target node. Like the openMosix and
 // Kerrighed commands, migrate prints nothing on success.
+import type { MigrateReply__Output as MigrateReply } from '../../proto';
 import { parseRequestedMode } from '../../proto/migration-mode';
 import { newCommand, parseArguments } from './command-line';
 import { parsePid } from './arguments/pid-list';
-import { createNameResolver } from '../format/name-resolver';
+import { createNameResolver, type NameResolver } from '../format/name-resolver';
 import { printable } from '../format/printable';
 import { stepTable } from '../format/step-table';
-import { reportRefusal, type Terminal } from './command';
+import { printJson, reportRefusal, type Terminal } from './command';
 
 /**
  * Migrates a process and its descendants. Returns exit status 0 once the process runs on the target, 1 if the
@@ -20,9 +21,10 @@ export async function migrate(argv: readonly string[], terminal: Terminal): Prom
   )
     .argument('<pid>', 'the process; its descendants migrate with it')
     .argument('<target>', 'a node ID or name, "home", or "balance" for the node the scheduler would choose')
-    .option('--mode <mode>', 'memory transfer mode: auto (default), copy, postcopy or precopy')
+    .option('--mode <auto|copy|postcopy|precopy>', 'memory transfer mode (default: auto)')
     .option('-v, --verbose', 'print the new node, the downtime and the total time')
-    .option('--trace', 'show the duration and node of each migration step');
+    .option('--trace', 'show the duration and node of each migration step')
+    .option('--json', 'print the result and the steps as JSON');
   const done = parseArguments(command, argv, terminal);
   if (done !== undefined) return done;
   const [pidText = '', target = ''] = command.args;
@@ -41,7 +43,22 @@ export async function migrate(argv: readonly string[], terminal: Terminal): Prom
 interface MigrateOptions {
   readonly verbose?: boolean;
   readonly trace?: boolean;
+  readonly json?: boolean;
   readonly mode?: string;
+}
+
+function migrationJson(pid: number, reply: MigrateReply, names: NameResolver): object {
+  const { node, downtimeMs, totalMs, mode, modeReason, steps } = reply;
+  return {
+    pid,
+    node,
+    nodeName: names.nodeName(node),
+    downtimeMs,
+    totalMs,
+    mode: mode || null,
+    modeReason: modeReason || null,
+    steps,
+  };
 }
 
 async function requestMigration(
@@ -61,9 +78,13 @@ async function requestMigration(
     });
     if (!reply.ok) return reportRefusal(reply.error, terminal);
     if (reply.value.note !== '') terminal.printError(`${pid} migrated; ${reply.value.note}`);
-    if (options.verbose !== true && options.trace !== true) return 0;
+    if (![options.verbose, options.trace, options.json].includes(true)) return 0;
     const nodes = await agent.nodes();
     const names = createNameResolver(nodes.ok ? nodes.value.nodes : [], terminal.readUsers);
+    if (options.json === true) {
+      printJson(migrationJson(pid, reply.value, names), terminal);
+      return 0;
+    }
     const { downtimeMs, totalMs, steps, mode: used, modeReason } = reply.value;
     if (options.trace === true)
       terminal.print(

@@ -1,6 +1,6 @@
 // Runs a command in its own Node.js process. The launcher krg-command (native/command) executes this script
-// when the agent does not run the command for the user. The first argument is the name of the command, and
-// the command's own arguments follow.
+// when the agent does not run the command for the user, and the other C commands do so for --help, --version
+// and --json. The first argument is the name of the command, and the command's own arguments follow.
 import type { Tool } from '../in-agent/command';
 import { run } from './tool';
 
@@ -9,8 +9,12 @@ const FILES: Readonly<Record<string, string>> = {
   krgadm: './krgadm/krgadm',
   krgcapset: '../in-agent/krgcapset',
   krgkill: '../in-agent/krgkill',
+  krgpgrep: './processes/proc-view-commands',
   krgps: '../in-agent/krgps',
+  krgpstree: './processes/proc-view-commands',
   krgrenice: '../in-agent/krgrenice',
+  krgrun: './task/krgrun-command',
+  krgtop: './processes/proc-view-commands',
   krgwait: '../in-agent/krgwait',
   migrate: '../in-agent/migrate',
 };

@@ -4,6 +4,7 @@
 // terminal.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import type { Terminal } from '../in-agent/command';
 
 /** Quotes any string as a single shell word. */
 export function quote(arg: string): string {
@@ -26,7 +27,7 @@ export function execCommand(args: readonly string[]): string {
   return `exec ${args.map(quote).join(' ')}`;
 }
 
-/** Returns shell code that prints a text and succeeds. */
-export function printfCommand(text: string): string {
-  return `printf %s ${quote(text)}`;
+/** Returns a terminal for ordinary output, which wraps each text in shell code that prints the text. */
+export function quoting(terminal: Terminal): Terminal {
+  return { ...terminal, print: (text) => terminal.print(`printf %s ${quote(text)}\n`) };
 }

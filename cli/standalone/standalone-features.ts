@@ -1,6 +1,6 @@
 // Implements the features that a command can use only in its own process, not inside the agent: reading
 // stdin, signaling the command's process group, and running programs such as ps. See cli/in-agent/command.ts.
-import { spawnSync } from 'node:child_process';
+import { spawnSync, type SpawnSyncReturns } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -48,14 +48,21 @@ function readLine(): Promise<string | undefined> {
   }).finally(() => lines.close());
 }
 
-// krg-proc-view executes the real ps with a /proc that shows the whole cluster.
-function runPs(options: readonly string[]): Result<string[]> {
-  const done = spawnSync(LAUNCHER, options, {
-    argv0: 'krgps',
+/** Runs the real ps or pgrep with a /proc that shows the whole cluster, and collects the output. */
+export function runInProcView(
+  name: 'krgps' | 'krgpgrep',
+  options: readonly string[],
+): SpawnSyncReturns<string> {
+  return spawnSync(LAUNCHER, options, {
+    argv0: name,
     encoding: 'utf8',
     timeout: PS_TIMEOUT_MS,
     maxBuffer: MAX_OUTPUT_BYTES,
   });
+}
+
+function runPs(options: readonly string[]): Result<string[]> {
+  const done = runInProcView('krgps', options);
   const firstLine = done.stderr?.split('\n')[0] ?? '';
   if (done.error !== undefined) return refuse('ps-failed', { error: done.error.message });
   // ps exits with status 1 and no message when no process matches, which is not an error.

@@ -5,6 +5,7 @@
  * signals and exit status. No intermediate parent process remains. See docs/design/remote-exec.md.
  */
 #include "krgrun/krgrun.h"
+#include "lib/agent-command.h"
 #include "lib/clock.h"
 #include "lib/errors.h"
 #include "lib/exec-command.h"
@@ -22,12 +23,13 @@
 
 /* A generous limit: a process as small as krgrun migrates in a fraction of a second. */
 enum { MIGRATION_TIMEOUT_MS = 120000 };
+
 /*
- * The usage omits the internal option --distant FILE, with which krg-exec-watch redirects a newly executed
+ * cli/standalone/task/krgrun-command.ts describes the options for --help and shell completion. The
+ * description omits the internal option --distant FILE, with which krg-exec-watch redirects a newly executed
  * program to krgrun. With that option, the program starts locally if anything goes wrong.
  */
-static const char USAGE[] =
-    "krgrun [--node NODE | --best | --home] [--files home|node] [--network home|node] [--allow NODES] [--deny NODES] [--lock] [--survive [--output=held]] [--io-uring | --no-io-uring] [--ipc] [--] CMD ARGS...";
+#define die_of_usage(format, ...) die(EXIT_USAGE, format "; see krgrun --help", ##__VA_ARGS__)
 
 enum { MAX_NODES_BYTES = 1024 };
 
@@ -54,23 +56,23 @@ struct options {
 
 static void set_placement(struct options *options, const char *placement) {
     if (strcmp(options->placement, "auto") != 0 && strcmp(options->placement, placement) != 0)
-        die(EXIT_USAGE, "--%s and --%s are mutually exclusive: choose one placement", options->placement,
-            placement);
+        die_of_usage("--%s and --%s are mutually exclusive: choose one placement", options->placement,
+                     placement);
     options->placement = placement;
 }
 
 /* Returns the option's value, after checking that the value fits in a single token of the request line. */
 static const char *parse_nodes_argument(char **next, const char *expected) {
     if (next[1] == NULL || next[1][0] == '\0' || next[1][strcspn(next[1], " \t\r\n=")] != '\0')
-        die(EXIT_USAGE, "%s requires %s", *next, expected);
-    if (strlen(next[1]) > MAX_NODES_BYTES) die(EXIT_USAGE, "%s: the value is too long", *next);
+        die_of_usage("%s requires %s", *next, expected);
+    if (strlen(next[1]) > MAX_NODES_BYTES) die_of_usage("%s: the value is too long", *next);
     return next[1];
 }
 
 static const char *parse_home_or_node(char **next) {
     if (next[1] == NULL || (strcmp(next[1], "home") != 0 && strcmp(next[1], "node") != 0))
-        die(EXIT_USAGE, "%s requires home or node, to select whose %s the command uses", *next,
-            *next + strlen("--"));
+        die_of_usage("%s requires home or node, to select whose %s the command uses", *next,
+                     *next + strlen("--"));
     return next[1];
 }
 
@@ -133,14 +135,15 @@ static void parse_options(char **argv, struct options *options) {
             next++;
             break;
         }
+        if (strcmp(*next, "-h") == 0 || strcmp(*next, "--help") == 0 || strcmp(*next, "--version") == 0)
+            exec_standalone("krgrun", (char *[]){*next, NULL});
         int consumed = parse_option(next, options);
-        if (consumed == 0)
-            die(EXIT_USAGE,
-                "unknown option %s: expected --node NODE, --best, --home, --files home|node, --network home|node, --allow NODES, --deny NODES, --lock, --survive, --output=held, --io-uring, --no-io-uring or --ipc",
-                *next);
+        if (consumed == 0 && (strncmp(*next, "--checkpoint-", 13) == 0 || strcmp(*next, "--restart") == 0))
+            die_of_usage("%s requires --task", *next);
+        if (consumed == 0) die_of_usage("unknown option %s", *next);
         next += consumed;
     }
-    if (*next == NULL) die(EXIT_USAGE, "missing command; usage: %s", USAGE);
+    if (*next == NULL) die_of_usage("missing command");
     options->command = next;
 }
 
@@ -149,10 +152,10 @@ static void check_files_and_network(struct options *options) {
     if (options->network == NULL) options->network = options->files;
     bool node_network = strcmp(options->network, "node") == 0;
     if (node_files && !node_network)
-        die(EXIT_USAGE,
+        die_of_usage(
             "--network home requires --files home: a command that uses a node's files also uses that node's network");
     if (node_network && strcmp(options->placement, "node") != 0)
-        die(EXIT_USAGE, "--%s node requires --node NODE", node_files ? "files" : "network");
+        die_of_usage("--%s node requires --node NODE", node_files ? "files" : "network");
 }
 
 /* Where the command starts. */
@@ -268,7 +271,7 @@ int main(int argc, char **argv) {
     if (options.ipc && unshare(CLONE_NEWIPC) != 0)
         die(EXIT_REFUSED, "--ipc: cannot create an IPC namespace: %m");
     if (options.io_uring && options.no_io_uring)
-        die(EXIT_USAGE, "--io-uring and --no-io-uring are mutually exclusive");
+        die_of_usage("--io-uring and --no-io-uring are mutually exclusive");
     /*
      * Install the seccomp filter before contacting the agent, which must know that exactly this filter is
      * active.

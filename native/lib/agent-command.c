@@ -33,7 +33,7 @@ enum {
     REPLY_RUN_STANDALONE = 'x'
 };
 
-_Noreturn static void exec_standalone(const char *name, char **arguments) {
+void exec_standalone(const char *name, char **arguments) {
     size_t count = 0;
     while (arguments[count] != NULL) count++;
     char **args = calloc(count + 2, sizeof *args);

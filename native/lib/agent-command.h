@@ -9,3 +9,6 @@
  * declines, this process executes the standalone implementation (cli/standalone/main.ts) instead.
  */
 _Noreturn void run_command_in_agent(const char *name, char **arguments);
+
+/* Executes the standalone implementation (cli/standalone/main.ts) of the command `name`. */
+_Noreturn void exec_standalone(const char *name, char **arguments);

@@ -27,9 +27,13 @@ static const int SEE_LOCAL_PROC_STAT = 9; /* bit number in proto/capabilities.ts
 /* A krg command and the standard tool that the command wraps. */
 struct tool {
     const char *name, *program;
+    const char *exit_option; /* makes every version of the program print a text and exit */
 };
-static const struct tool TOOLS[] = {
-    {"krgps", "ps"}, {"krgtop", "top"}, {"krgpstree", "pstree"}, {"krgpgrep", "pgrep"}, {NULL, NULL}};
+static const struct tool TOOLS[] = {{"krgps", "ps", "--help"},
+                                    {"krgtop", "top", "-h"},
+                                    {"krgpstree", "pstree", "-V"},
+                                    {"krgpgrep", "pgrep", "-h"},
+                                    {NULL, NULL, NULL}};
 
 static const struct tool *find_tool(const char *name) {
     for (const struct tool *tool = TOOLS; tool->name != NULL; tool++)
@@ -163,18 +167,31 @@ static char **add_root_argument(char **command) {
     return extended;
 }
 
+/* Returns whether krg answers the command line instead of the wrapped tool. ps and pstree have their own -h.
+ */
+static bool has_krg_option(const struct tool *tool, char **arguments) {
+    return has_option(arguments, "--help") || has_option(arguments, "--version") ||
+           has_option(arguments, "--json") ||
+           (has_option(arguments, "-h") && strcmp(tool->program, "ps") != 0 &&
+            strcmp(tool->program, "pstree") != 0);
+}
+
 int main(int argc, char **argv) {
     if (argc < 1) die(EXIT_USAGE, "argv[0] is missing: it must be the name of a krg command");
     const struct tool *tool = find_tool(basename(argv[0]));
     program_name = tool->name;
     char **command = argv;
     command[0] = (char *)tool->program;
-    if (strcmp(tool->name, "krgps") == 0 && (uses_builtin_format(argv + 1) || uses_rootless_agent()))
+    if (strcmp(tool->name, "krgps") == 0 &&
+        (has_krg_option(tool, argv + 1) || uses_builtin_format(argv + 1) || uses_rootless_agent()))
         run_command_in_agent("krgps", argv + 1);
+    if (has_krg_option(tool, argv + 1)) exec_standalone(tool->name, argv + 1);
+    if (strcmp(tool->name, "krgtop") == 0) command = choose_top(command);
+    check_options(command, tool->exit_option);
     if (strcmp(tool->name, "krgps") == 0) run_with_snapshot(command, ps_needs(argv + 1));
     if (strcmp(tool->name, "krgpgrep") == 0) run_with_snapshot(command, pgrep_needs(argv + 1));
     if (strcmp(tool->name, "krgpstree") == 0)
         run_with_snapshot(add_root_argument(command), (struct needs){.threads = true});
     /* top needs the live view because it compares two samples, even when printing only one screen. */
-    run_with_live_view(choose_top(command));
+    run_with_live_view(command);
 }

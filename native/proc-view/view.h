@@ -34,6 +34,17 @@ void enter_live_view(int local);
  */
 void mount_cpu_directories(void);
 
+/* usage.c: recognizes options and reports usage errors. */
+
+/* Returns whether `option` is among the arguments that precede a `--`. */
+bool has_option(char **arguments, const char *option);
+
+/*
+ * Exits with a usage error if the program `command[0]` does not know one of the options in `command`.
+ * `exit_option` is an option with which the program only prints a text.
+ */
+void check_options(char **command, const char *exit_option);
+
 /*
  * needs.c: decides from a tool's arguments whether krg's built-in process listing is enough, and otherwise
  * which files the snapshot must contain.

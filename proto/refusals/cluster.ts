@@ -483,7 +483,7 @@ export const CLUSTER_REFUSALS = {
     kind: 'failed',
     message: () => 'One and only one of the options --nodes, --count, --total and --all must be used',
     summary: 'No option selects nodes.',
-    remedy: 'See `krgadm nodes --help`.',
+    remedy: 'See `krgadm nodes add --help` or `krgadm nodes del --help`.',
   },
   'invalid-node-count': {
     kind: 'failed',

@@ -30,6 +30,7 @@ const QUICK = [
   'cluster/tasks/tasks',
   'cluster/watch/watch',
   'cluster/web/krgview',
+  'integration/commands',
   'integration/homefs',
   'security/deputies',
 ].map((name) => `test/${name}.test.ts`);

@@ -76,13 +76,22 @@ export function formatSignalTable(): string {
   ).join('');
 }
 
+/** Returns the numbers of the standard (not real-time) signals. */
+export function standardSignals(): number[] {
+  return [...NAMES.keys()];
+}
+
 /**
- * Translates a signal number to a name or a name to a number, like `kill -l ARG`. A number above 128 is
- * treated as the exit status that the shell's `wait` reports for a killed process.
+ * Parses the argument of `kill -l`: a signal, or a number above 128, which is the exit status that the
+ * shell's `wait` reports for a killed process.
  */
+export function parseSignalOrStatus(arg: string): Result<number> {
+  return parseSignal(/^\d{1,3}$/.test(arg) && Number(arg) > 128 ? String(Number(arg) - 128) : arg);
+}
+
+/** Translates a signal number to a name or a name to a number, like `kill -l ARG`. */
 export function translateSignal(arg: string): Result<string> {
-  const plain = /^\d{1,3}$/.test(arg) && Number(arg) > 128 ? String(Number(arg) - 128) : arg;
-  const number = parseSignal(plain);
+  const number = parseSignalOrStatus(arg);
   if (!number.ok) return number;
-  return ok(/^\d+$/.test(plain) ? signalName(number.value) : String(number.value));
+  return ok(/^\d+$/.test(arg) ? signalName(number.value) : String(number.value));
 }

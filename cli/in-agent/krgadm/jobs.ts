@@ -2,7 +2,7 @@
 // a node failure.
 import { jobLines } from '../../format/job-table';
 import { createNameResolver } from '../../format/name-resolver';
-import { reportRefusal, type Terminal } from '../command';
+import { printJson, reportRefusal, type Terminal } from '../command';
 
 export interface JobsOptions {
   readonly json?: boolean;
@@ -15,8 +15,8 @@ export function showJobs({ json = false }: JobsOptions, terminal: Terminal): Pro
     if (!list.ok) return reportRefusal(list.error, terminal);
     const { jobs, unreachable } = list.value;
     const names = createNameResolver(nodes.ok ? nodes.value.nodes : [], terminal.readUsers);
-    const lines = json ? [JSON.stringify(jobs)] : jobLines(jobs, names, terminal.columns);
-    terminal.print(`${lines.join('\n')}\n`);
+    if (json) printJson(jobs, terminal);
+    else terminal.print(`${jobLines(jobs, names, terminal.columns).join('\n')}\n`);
     for (const name of unreachable)
       terminal.printError(`node ${name} did not answer; its jobs are not listed`);
     return 0;

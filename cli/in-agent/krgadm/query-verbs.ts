@@ -1,7 +1,7 @@
 // Defines the krgadm subcommands (verbs) that can run either inside the agent or in a standalone krgadm
 // process (cli/standalone/krgadm). Of the `nodes` actions, only `status` runs inside the agent.
 import { Option, type Command } from 'commander';
-import type { Terminal } from '../command';
+import type { JsonOption, Terminal } from '../command';
 import { asDefault, newCommand, parseArguments } from '../command-line';
 import { showConfig, type ConfigOptions } from './config';
 import { showJobs, type JobsOptions } from './jobs';
@@ -77,7 +77,7 @@ export function addNodesVerb<Options extends NodesOptions>(
   const addListVerb = (verb: string, description: string): Command =>
     addVerb(verb, description)
       .argument('[node...]', 'the same as --nodes')
-      .option('-n, --nodes <list>', 'these nodes, such as 1,3-5,node7');
+      .option('-n, --nodes <nodes>', 'these nodes, such as 1,3-5,node7');
 
   asDefault(addListVerb('status', 'list the nodes and their states'))
     .option('-l, --long', 'show load, speed, memory, migrated processes and hardware')
@@ -127,8 +127,8 @@ export function addScheduler(command: Command, terminal: Terminal, selectVerb: S
       '<mode>',
       'everything (except system services), sessions (login sessions, cron and at), opt-in (processes with CAN_MIGRATE), or default',
     )
-    .option('--user <name>', 'only processes of this user')
-    .option('--group <name>', 'only processes of members of this group');
+    .option('--user <user>', 'only processes of this user')
+    .option('--group <group>', 'only processes of members of this group');
 }
 
 /** Registers `krgadm allow` and `krgadm deny`. */
@@ -162,7 +162,8 @@ export function addDiagnostics(command: Command, terminal: Terminal, selectVerb:
     .command('why')
     .description('explain why a process runs on its current node, and what would make it migrate')
     .argument('<pid>', 'the cluster-wide PID of the process')
-    .action((pid: string) => selectVerb(() => why(pid, terminal)));
+    .option('--json', 'print JSON')
+    .action((pid: string, options: JsonOption) => selectVerb(() => why(pid, options, terminal)));
 
   command
     .command('jobs')

@@ -6,7 +6,7 @@ import { AUTOMATIC, automaticNameFor, isAutomaticName } from '../../../proto/aut
 import { parsePid } from '../arguments/pid-list';
 import { printable } from '../../format/printable';
 import { schedulerText } from '../../format/scheduler-table';
-import { reportRefusal, type Terminal } from '../command';
+import { printJson, reportRefusal, type JsonOption, type Terminal } from '../command';
 
 export interface SchedulerOptions {
   readonly node?: string;
@@ -34,12 +34,8 @@ export async function scheduler(
     agent.scheduler({ node: options.node ?? '', settings: settings.value }),
   );
   if (!reply.ok) return reportRefusal(reply.error, terminal);
-  if (verb === 'show')
-    terminal.print(
-      options.json === true
-        ? `${JSON.stringify(asJson(reply.value), undefined, 2)}\n`
-        : schedulerText(reply.value.nodes),
-    );
+  if (options.json === true) printJson(asJson(reply.value), terminal);
+  else if (verb === 'show') terminal.print(schedulerText(reply.value.nodes));
   const problem =
     verb === 'show'
       ? 'did not answer'
@@ -49,12 +45,13 @@ export async function scheduler(
 }
 
 /** Explains why the process with the PID in `text` runs on its current node, with one reason per line. */
-export async function why(text: string, terminal: Terminal): Promise<number> {
+export async function why(text: string, { json }: JsonOption, terminal: Terminal): Promise<number> {
   const pid = parsePid(text);
   if (!pid.ok) return reportRefusal(pid.error, terminal);
   const reply = await terminal.withAgent((agent) => agent.why(pid.value));
   if (!reply.ok) return reportRefusal(reply.error, terminal);
-  terminal.print(reply.value.reasons.map((message) => `${printable(message)}.\n`).join(''));
+  if (json === true) printJson({ pid: pid.value, reasons: reply.value.reasons }, terminal);
+  else terminal.print(reply.value.reasons.map((message) => `${printable(message)}.\n`).join(''));
   return 0;
 }
 
@@ -95,10 +92,15 @@ function asJson({ nodes, unreachable }: SchedulerReply): unknown {
       knobs: Object.fromEntries(
         knobs.map(({ name: knob, value, defaultValue, reason }) => [
           knob,
-          { value, default: defaultValue, reason },
+          { value: numberOrText(value), default: numberOrText(defaultValue), reason },
         ]),
       ),
     })),
     unreachable,
   };
+}
+
+// The agent sends every setting as text, such as `2000` or `on`.
+function numberOrText(text: string): number | string {
+  return text.trim() !== '' && Number.isFinite(Number(text)) ? Number(text) : text;
 }

@@ -29,7 +29,7 @@ export async function clusterStatus(
     terminal.print('status: down\n');
     return 0;
   }
-  terminal.print('status: error\n');
+  if (json !== true) terminal.print('status: error\n');
   return reportRefusal(reply.error, terminal);
 }
 

@@ -5,7 +5,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { parseClusters, SERVICE, type DiscoveredCluster } from '../../../proto/discovery';
 import { refusal, type Refusal } from '../../../proto/errors';
 import { layoutTable, type TableColumn } from '../../format/table';
-import { reportRefusal, type Terminal } from '../../in-agent/command';
+import { printJson, reportRefusal, type JsonOption, type Terminal } from '../../in-agent/command';
 
 const QUERY_COUNT = 3; // repeated in case a packet is lost
 // The last query follows the first by more than a second. An mDNS responder answers at most once per second,
@@ -18,10 +18,16 @@ const COLUMNS: readonly TableColumn[] = ['CLUSTER', 'JOIN AT', 'AUTHORITY'].map(
 }));
 
 /** Lists the clusters found. Returns exit status 0, or 1 if no cluster answered within about two seconds. */
-export async function discover(terminal: Terminal): Promise<number> {
+export async function discover({ json }: JsonOption, terminal: Terminal): Promise<number> {
   const errors = new Set<string>();
   const found = await queryClusters((error) => errors.add(error));
+  if (json === true)
+    printJson(
+      found.map(({ name, at, authority }) => ({ name, address: at, authority })),
+      terminal,
+    );
   if (found.length === 0) return reportRefusal(noClusterRefusal(errors), terminal);
+  if (json === true) return 0;
   terminal.print(
     `${layoutTable(
       COLUMNS,

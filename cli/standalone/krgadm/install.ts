@@ -30,7 +30,7 @@ export interface UninstallOptions {
 const PACKAGE = join(__dirname, '../../../..');
 /** Whether krg was installed from the Debian package, in which case apt manages the files. */
 const isAptInstall = PACKAGE === APT_PACKAGE_DIR;
-const COMPLETIONS = join(__dirname, 'completions-main.js');
+const COMPLETION_PROGRAMS = ['dist/cli/standalone/completions-main.js', 'dist/lab/completions-main.js'];
 const CRIU = '/opt/krg/criu';
 const CRIU_PARENT = '/opt/krg';
 const INTERRUPTED = 130;
@@ -174,9 +174,11 @@ function provideCriu(root: string, { criu = true, criuFrom }: InstallOptions, te
 }
 
 function readInstallInputs(): InstallInputs {
-  const completions = JSON.parse(
-    execFileSync(process.execPath, [COMPLETIONS], { encoding: 'utf8' }),
-  ) as Record<string, string>;
+  const completions = Object.fromEntries(
+    COMPLETION_PROGRAMS.map((program) =>
+      execFileSync(process.execPath, [join(PACKAGE, program)], { encoding: 'utf8' }),
+    ).flatMap((json) => Object.entries(JSON.parse(json) as Record<string, string>)),
+  );
   const agent = agentCommandLine(
     readFileSync(join(PACKAGE, 'bin/krgd'), 'utf8'),
     process.execPath,

@@ -2,7 +2,7 @@
 // without a token. Each requesting machine displays an approval code.
 import type { PendingJoin__Output, PendingJoinsReply__Output } from '../../../proto';
 import { refusal } from '../../../proto/errors';
-import { reportRefusal, type Terminal } from '../../in-agent/command';
+import { printJson, reportRefusal, type JsonOption, type Terminal } from '../../in-agent/command';
 import { formatBytes } from '../../format/printable';
 import { layoutTable, type TableColumn } from '../../format/table';
 import { formatAge, formatTimestamp, parseDuration } from '../../format/time';
@@ -45,10 +45,14 @@ export async function setJoinRequestsAllowed(isAllowed: boolean, terminal: Termi
 }
 
 /** Prints the pending join requests and the state of automatic approval. */
-export async function listJoinRequests(terminal: Terminal): Promise<number> {
+export async function listJoinRequests({ json }: JsonOption, terminal: Terminal): Promise<number> {
   const reply = await withAgent((agent) => agent.pendingJoins({}));
   if (!reply.ok) return reportRefusal(reply.error, terminal);
   const { allowed, machines, autoApprovalsLeft, untilMs, remembered } = reply.value;
+  if (json === true) {
+    printJson({ allowed, machines, autoApprovalsLeft, untilMs, remembered }, terminal);
+    return 0;
+  }
   terminal.print(`${layoutTable(COLUMNS, machines.map(rowOf)).join('\n')}\n`);
   if (!allowed) terminal.warn('Join requests are disabled. Enable them with `krgadm netboot allow`.\n');
   if (autoApprovalsLeft > 0)

@@ -1,12 +1,12 @@
 // `krgadm netboot start`, `stop` and `status`: control the service with which this node boots diskless
 // machines over the network (PXE).
 import type { NetbootReply__Output } from '../../../proto';
-import { reportRefusal, type Terminal } from '../../in-agent/command';
+import { printJson, reportRefusal, type JsonOption, type Terminal } from '../../in-agent/command';
 import { withAgent } from '../connection';
 
 export type NetbootVerb = 'status' | 'start' | 'stop';
 
-export interface NetbootOptions {
+export interface NetbootOptions extends JsonOption {
   readonly interface?: string;
   readonly dhcp?: boolean;
   readonly dhcpRange?: string;
@@ -30,7 +30,10 @@ export async function netboot(
     }),
   );
   if (!reply.ok) return reportRefusal(reply.error, terminal);
-  terminal.print(`${statusText(reply.value)}\n`);
+  const { on, interface: name, problem, version } = reply.value;
+  if (options.json === true)
+    printJson({ on, interface: name || null, problem: problem || null, version: version || null }, terminal);
+  else terminal.print(`${statusText(reply.value)}\n`);
   return 0;
 }
 

@@ -4,10 +4,10 @@ import { formatTimestamp } from '../../format/time';
 import { isRootlessAgent, withAgent } from '../connection';
 import { ok, refusal, refuse, type Result } from '../../../proto/errors';
 import { layoutTable, type TableColumn } from '../../format/table';
-import { reportRefusal, type Terminal } from '../../in-agent/command';
+import { printJson, reportRefusal, type JsonOption, type Terminal } from '../../in-agent/command';
 import { groupOf, parseUsers } from '../arguments/user-names';
 
-export interface TokenOptions {
+export interface TokenOptions extends JsonOption {
   readonly hours?: string;
   readonly once?: boolean;
   /** Create the token for this user's rootless agents, which then join the cluster of root agents. */
@@ -34,9 +34,10 @@ export async function createToken(options: TokenOptions, terminal: Terminal): Pr
     agent.createToken({ hours, once: options.once === true, untrusted, ...owner.value }),
   );
   if (!reply.ok) return reportRefusal(reply.error, terminal);
-  terminal.print(
-    `krgadm join ${isRootlessAgent() || options.user !== undefined ? '--user ' : ''}${reply.value.address} --token ${reply.value.token}\n`,
-  );
+  const { address, token } = reply.value;
+  const command = `krgadm join ${isRootlessAgent() || options.user !== undefined ? '--user ' : ''}${address} --token ${token}`;
+  if (options.json === true) printJson({ address, token, command }, terminal);
+  else terminal.print(`${command}\n`);
   return 0;
 }
 
@@ -51,7 +52,7 @@ function ownerOf(user: string | undefined): Result<{ uid: number; gid: number }>
 }
 
 /** Lists the valid tokens. If there are none, prints only the header line. */
-export async function listTokens(terminal: Terminal): Promise<number> {
+export async function listTokens({ json }: JsonOption, terminal: Terminal): Promise<number> {
   const reply = await withAgent((agent) => agent.listTokens());
   if (!reply.ok) return reportRefusal(reply.error, terminal);
   const rows = reply.value.tokens.map(({ id, expiresMs, once, useCount, uid, untrusted }) => [
@@ -60,7 +61,8 @@ export async function listTokens(terminal: Terminal): Promise<number> {
     once ? `${useCount} of 1` : String(useCount),
     uid === 0 ? (untrusted ? 'untrusted' : 'nodes') : `tasks of user ${uid}`,
   ]);
-  terminal.print(`${layoutTable(COLUMNS, rows).join('\n')}\n`);
+  if (json === true) printJson(reply.value.tokens, terminal);
+  else terminal.print(`${layoutTable(COLUMNS, rows).join('\n')}\n`);
   return 0;
 }
 

@@ -22,7 +22,7 @@ import { createToken, listTokens, revokeToken, type TokenOptions } from './token
 import { addNodesVerb, type SelectVerb } from '../../in-agent/krgadm/query-verbs';
 import { netboot, type NetbootOptions } from './netboot';
 import { wakeNodes } from './wake';
-import type { Terminal } from '../../in-agent/command';
+import type { JsonOption, Terminal } from '../../in-agent/command';
 import { asDefault } from '../../in-agent/command-line';
 
 type NodesFlags = NodesOptions & ExpelOptions & DelOptions & { readonly wait?: string };
@@ -34,11 +34,11 @@ export function addCluster(command: Command, terminal: Terminal, selectVerb: Sel
     .description('show, start, stop, reboot or upgrade the whole cluster');
   asDefault(cluster.command('status').description('show whether the cluster is up'))
     .option('--json', 'print JSON')
-    .action((options: { json?: boolean }) => selectVerb(() => clusterStatus(terminal, options)));
+    .action((options: JsonOption) => selectVerb(() => clusterStatus(terminal, options)));
   cluster
     .command('start')
     .description('enable automatic migration')
-    .option('-n, --nodes <list>', 'first wait for these nodes, such as 1,3-5')
+    .option('-n, --nodes <nodes>', 'first wait for these nodes, such as 1,3-5')
     .option('-a, --await <number>', 'first wait until this many nodes are online')
     .action((options: StartOptions) => selectVerb(() => startCluster(options, terminal)));
   cluster
@@ -66,8 +66,8 @@ export function addCluster(command: Command, terminal: Terminal, selectVerb: Sel
   cluster
     .command('upgrade')
     .description('drain and upgrade the nodes, one at a time')
-    .option('--command <command>', "command to run as root on each node, such as 'apt-get -y upgrade'")
-    .option('-n, --nodes <list>', 'only these nodes, such as 1,3-5,node7')
+    .option('--command <shell command>', "command to run as root on each node, such as 'apt-get -y upgrade'")
+    .option('-n, --nodes <nodes>', 'only these nodes, such as 1,3-5,node7')
     .option('--reboot', 'reboot every node, not only those that require it')
     .option('-f, --force', 'continue if processes would be killed')
     .option('--wait <seconds>', 'timeout for each reboot (default: 900)')
@@ -131,25 +131,27 @@ export function addMembership(command: Command, terminal: Terminal, selectVerb: 
   command
     .command('discover')
     .description('find clusters on the local network that accept new nodes')
-    .action(() => selectVerb(() => discover(terminal)));
+    .option('--json', 'print JSON')
+    .action((options: JsonOption) => selectVerb(() => discover(options, terminal)));
 
   const token = command.command('token').description('list, create or revoke join tokens, on the first node');
-  asDefault(token.command('list').description('list the valid tokens')).action(() =>
-    selectVerb(() => listTokens(terminal)),
-  );
+  asDefault(token.command('list').description('list the valid tokens'))
+    .option('--json', 'print JSON')
+    .action((options: JsonOption) => selectVerb(() => listTokens(options, terminal)));
   token
     .command('create')
     .description('create a token and print the join command')
     .option('--hours <hours>', 'lifetime of the token (default: 24)')
     .option('--once', 'admit only one machine')
     .option(
-      '--user <name>',
+      '--user <user>',
       "admit rootless agents of this user (krgd --user), which run only that user's tasks",
     )
     .option(
       '--untrusted',
       'admit untrusted nodes, such as classroom PCs, which run guests but cannot control other nodes',
     )
+    .option('--json', 'print JSON')
     .action((options: TokenOptions) => selectVerb(() => createToken(options, terminal)));
   token
     .command('revoke')
@@ -163,9 +165,9 @@ export function addNetboot(command: Command, terminal: Terminal, selectVerb: Sel
   const group = command
     .command('netboot')
     .description('manage network boot and join requests, on the first node');
-  asDefault(group.command('status').description('show whether and where the boot image is served')).action(
-    (options: NetbootOptions) => selectVerb(() => netboot('status', options, terminal)),
-  );
+  asDefault(group.command('status').description('show whether and where the boot image is served'))
+    .option('--json', 'print JSON')
+    .action((options: NetbootOptions) => selectVerb(() => netboot('status', options, terminal)));
   group
     .command('start')
     .description('serve the boot image by PXE')
@@ -198,7 +200,8 @@ function addJoinRequestVerbs(group: Command, terminal: Terminal, selectVerb: Sel
   group
     .command('list')
     .description('list the pending join requests')
-    .action(() => selectVerb(() => listJoinRequests(terminal)));
+    .option('--json', 'print JSON')
+    .action((options: JsonOption) => selectVerb(() => listJoinRequests(options, terminal)));
   addAnswer('approve', 'admit a machine')
     .argument('[code]', 'the approval code that the machine shows')
     .option('--all [count]', 'approve up to this many machines automatically')

@@ -2,6 +2,7 @@
 // speed or CPU utilization of every node as a bar chart.
 import { performance } from 'node:perf_hooks';
 import type { Command } from 'commander';
+import { nodesStatus } from '../../in-agent/krgadm/nodes';
 import { newCommand, parseArguments } from '../../in-agent/command-line';
 import { withAgent } from '../connection';
 import { renderFrame } from './frame';
@@ -15,6 +16,7 @@ import { INITIAL_VIEW, KEY_HELP, type LabelStyle, type Metric, type View } from 
 import { reportRefusal, type Terminal } from '../../in-agent/command';
 
 interface Options {
+  readonly json?: boolean;
   readonly once?: boolean;
   readonly interval: string;
   readonly load?: boolean;
@@ -49,6 +51,7 @@ export async function mosmon(argv: readonly string[], terminal: Terminal): Promi
   const done = parseArguments(command, argv, terminal);
   if (done !== undefined) return done;
   const options = command.opts<Options>();
+  if (options.json === true) return nodesStatus({ json: true }, terminal);
   const [start = '+0'] = command.args;
   if (!/^\+\d{1,9}$/.test(start)) {
     terminal.printError(`invalid first node ${JSON.stringify(start)}; use + and a node ID, such as +5`);
@@ -73,6 +76,7 @@ function describeOptions(command: Command): Command {
   return command
     .argument('[+node]', 'number of the first node to show, such as +5')
     .option('--once', 'print one frame as plain text and exit (the default if stdout is not a terminal)')
+    .option('--json', 'print the metrics of all nodes once, like krgadm nodes --json')
     .option('-i, --interval <seconds>', 'minimum time between screen updates', '1')
     .option('-l, --load', 'show load (the default)')
     .option('-L, --logarithmic', 'show load on a logarithmic axis')

@@ -1,15 +1,17 @@
 // checkpoint: saves a running process tree to disk, and lists or removes such checkpoints. The command name
 // and the output format are Kerrighed's.
 import { resolve } from 'node:path';
+import { Option } from 'commander';
 import { newCommand, parseArguments } from '../../in-agent/command-line';
 import { withAgent } from '../connection';
 import { parsePid } from '../../in-agent/arguments/pid-list';
 import { checkpointLines, checkpointText } from '../../format/checkpoint-table';
-import { reportRefusal, type Terminal } from '../../in-agent/command';
+import { printJson, reportRefusal, type Terminal } from '../../in-agent/command';
 import { ok, refusal, refuse, type Result } from '../../../proto/errors';
 
 interface CheckpointOptions {
   readonly dir?: string;
+  readonly json?: boolean;
   readonly kill?: boolean;
   readonly list?: boolean;
   readonly quiet?: boolean;
@@ -32,12 +34,15 @@ export async function checkpoint(argv: readonly string[], terminal: Terminal): P
     .option('-k, --kill', 'kill the process tree after the checkpoint')
     .option('-l, --list', 'list checkpoints')
     .option('-q, --quiet', "do not print the checkpoint's details")
-    .option('-r, --remove', "remove the process's checkpoints, or one version");
+    .option('-r, --remove', "remove the process's checkpoints, or one version")
+    .addOption(
+      new Option('--json', 'print the new checkpoint, or the list, as JSON').conflicts(['quiet', 'remove']),
+    );
   const done = parseArguments(command, argv, terminal);
   if (done !== undefined) return done;
   const options = command.opts<CheckpointOptions>();
   const directory = options.dir === undefined ? '' : resolve(options.dir);
-  if (options.list === true) return listCheckpoints(directory, terminal);
+  if (options.list === true) return listCheckpoints(directory, options.json === true, terminal);
   const [program, version] = command.args;
   if (program === undefined) return reportRefusal(refusal('checkpoint-pid-missing'), terminal);
   const pid = parsePid(program);
@@ -48,7 +53,9 @@ export async function checkpoint(argv: readonly string[], terminal: Terminal): P
   return withAgent(async (agent) => {
     const reply = await agent.checkpoint({ pid: pid.value, directory, kill: options.kill === true });
     if (!reply.ok) return reportRefusal(reply.error, terminal);
-    if (options.quiet !== true && reply.value.checkpoint !== null)
+    if (options.json === true)
+      printJson({ ...reply.value.checkpoint, downtimeMs: reply.value.downtimeMs }, terminal);
+    else if (options.quiet !== true && reply.value.checkpoint !== null)
       terminal.print(checkpointText(reply.value.checkpoint));
     if (options.quiet !== true && reply.value.noPrecopyReason !== '')
       terminal.printError(
@@ -82,12 +89,17 @@ export function parseVersion(text: string): Result<number> {
 /**
  * Prints the checkpoints under a directory on this node. An empty string means the agent's default directory.
  */
-export async function listCheckpoints(directory: string, terminal: Terminal): Promise<number> {
+export async function listCheckpoints(
+  directory: string,
+  isJson: boolean,
+  terminal: Terminal,
+): Promise<number> {
   return withAgent(async (agent) => {
     const reply = await agent.checkpoints(directory);
     if (!reply.ok) return reportRefusal(reply.error, terminal);
     const lines = checkpointLines(reply.value.checkpoints, terminal.columns);
-    terminal.print(lines.map((line) => `${line}\n`).join(''));
+    if (isJson) printJson(reply.value.checkpoints, terminal);
+    else terminal.print(lines.map((line) => `${line}\n`).join(''));
     return 0;
   });
 }

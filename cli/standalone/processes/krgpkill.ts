@@ -65,9 +65,12 @@ export async function krgpkill(argv: readonly string[], terminal: Terminal): Pro
   return withAgent((agent) => signalMatching(agent, request.value, terminal));
 }
 
-// Extracts a signal argument such as -TERM or -15, which commander would misread as a group of short options.
+// Extracts a signal argument such as -TERM, -stop or -15, which commander would misread as a group of short
+// options. Two lower-case letters remain options: -io is -i -o.
 function takeSignal(argv: readonly string[]): { signal: string | undefined; rest: readonly string[] } {
-  const at = argv.findIndex((arg) => /^-(\d+|[A-Z][A-Z0-9+-]+)$/.test(arg) && parseSignal(arg.slice(1)).ok);
+  const at = argv.findIndex(
+    (arg) => /^-(\d+|[A-Z][A-Z0-9+-]+|[A-Za-z][\w+-]{2,})$/.test(arg) && parseSignal(arg.slice(1)).ok,
+  );
   return at < 0
     ? { signal: undefined, rest: argv }
     : { signal: argv[at]?.slice(1), rest: argv.filter((_, index) => index !== at) };

@@ -2,13 +2,14 @@
 // shell code, which the wrapper script bin/restart evaluates (see shell-plan.ts). The code executes
 // krg-restart, which becomes the parent of the restored process.
 import { join, resolve } from 'node:path';
+import { Option } from 'commander';
 import type { RestartRequest } from '../../../proto';
 import { ok, refuse, type Result } from '../../../proto/errors';
 import { listCheckpoints, parseVersion } from './checkpoint';
 import { newCommand, parseArguments } from '../../in-agent/command-line';
 import { withAgent } from '../connection';
 import { parsePid } from '../../in-agent/arguments/pid-list';
-import { execCommand, printfCommand } from '../shell-plan';
+import { execCommand, quoting } from '../shell-plan';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
 
 const PROGRAM = join(__dirname, '../../../../native/build/krg-restart');
@@ -18,11 +19,7 @@ const PROGRAM = join(__dirname, '../../../../native/build/krg-restart');
  * be restarted, and 2 for invalid arguments.
  */
 export async function restart(argv: readonly string[], terminal: Terminal): Promise<number> {
-  // The wrapper script evaluates stdout, so ordinary output must be wrapped in a printf command.
-  const quotingTerminal: Terminal = {
-    ...terminal,
-    print: (text) => terminal.print(`${printfCommand(text)}\n`),
-  };
+  const quotingTerminal = quoting(terminal);
   const command = newCommand(
     'restart',
     'Restart a process tree from a checkpoint, with its original PIDs and the streams and terminal of this command.',
@@ -31,11 +28,12 @@ export async function restart(argv: readonly string[], terminal: Terminal): Prom
     .argument('[program]', 'the original PID, or the directory of the checkpoint')
     .argument('[version]', 'checkpoint version (default: the latest)')
     .option('-d, --dir <directory>', 'the directory that was given to checkpoint --dir')
-    .option('-l, --list', 'list checkpoints');
+    .option('-l, --list', 'list checkpoints')
+    .addOption(new Option('--json', 'list checkpoints as JSON').implies({ list: true }));
   const done = parseArguments(command, argv, quotingTerminal);
   if (done !== undefined) return done;
-  const { dir, list } = command.opts<{ dir?: string; list?: boolean }>();
-  if (list === true) return listCheckpoints(dir === undefined ? '' : resolve(dir), quotingTerminal);
+  const { dir, list, json = false } = command.opts<{ dir?: string; list?: boolean; json?: boolean }>();
+  if (list === true) return listCheckpoints(dir === undefined ? '' : resolve(dir), json, quotingTerminal);
   const request = requestFor(command.args, dir);
   if (!request.ok) return reportRefusal(request.error, terminal);
   return withAgent(async (agent) => {

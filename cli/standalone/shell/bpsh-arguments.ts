@@ -15,6 +15,8 @@ export function bpshArguments(argv: readonly string[]): Result<readonly string[]
       option: `-${unsupported}`,
       supported: '-a -A -p -s (-n -N -L -d are ignored)',
     });
+  if (args[0]?.startsWith('--') === true)
+    return refuse('unrecognized-option', { option: args[0], command: 'bpsh' });
   if (args[0]?.startsWith('-') === true) return refuse('no-master-node', { node: args[0] });
   const isAll = letters.some((letter) => letter === 'a' || letter === 'A');
   if (args.length < (isAll ? 1 : 2))
@@ -26,18 +28,16 @@ export function bpshArguments(argv: readonly string[]): Result<readonly string[]
   ]);
 }
 
+/** Returns BProc's word for the state of a node: `up` or `down`. */
+export function bprocStatus(state: string): string {
+  return state === 'online' || state === 'suspect' ? 'up' : 'down';
+}
+
 /** Returns the bpstat table. As in BProc, nodes with the same state share a row. */
 export function bpstatTable(nodes: readonly Pick<NodeStatus__Output, 'id' | 'state'>[]): string {
-  const stateNames: Readonly<Record<string, string>> = {
-    online: 'up',
-    suspect: 'up',
-    left: 'down',
-    dead: 'down',
-    unreachable: 'down',
-  };
   const byState = new Map<string, number[]>();
   for (const { id, state } of nodes) {
-    const stateName = stateNames[state] ?? state;
+    const stateName = bprocStatus(state);
     byState.set(stateName, [...(byState.get(stateName) ?? []), id]);
   }
   const row = (...cells: readonly string[]): string =>

@@ -20,7 +20,6 @@ export interface ResourceSources {
 }
 
 export type KrgshRequest =
-  | { readonly form: 'help' | 'version' }
   /**
    * Runs a command, or a login shell if `command` is empty, on one node. If `node` is undefined, the
    * scheduler chooses the node for a command, and a login shell stays on the caller's node. With `isRemote`,
@@ -58,8 +57,6 @@ interface ParsedOptions {
 
 /** Parses krgsh's arguments. An invalid command line yields a refusal. */
 export function parseKrgsh(argv: readonly string[], nodes: readonly AddressedNode[]): Result<KrgshRequest> {
-  if (/^(-h|--help)$/.test(argv[0] ?? '')) return ok({ form: 'help' });
-  if (argv[0] === '--version') return ok({ form: 'version' });
   const args = [...argv];
   const parsed: ParsedOptions = { isAll: false, isPrefixed: false, isSequential: false };
   const refusal = takeOptions(args, parsed, nodes);

@@ -4,27 +4,13 @@
 import { readFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
+import type { Command } from 'commander';
 import { withAgent } from '../connection';
 import { parseKrgsh, type AddressedNode, type KrgshRequest } from './krgsh-arguments';
 import { isRootlessNode } from '../../format/node-table';
-import { execCommand, krgCommand, printfCommand, quote } from '../shell-plan';
-import { reportRefusal, type Terminal } from '../../in-agent/command';
-import { toolVersion } from '../version';
-
-const USAGE = `Usage: krgsh [-n NODE] [COMMAND [ARGUMENT]...]
-  or:  krgsh NODE [COMMAND...]          like rsh and ssh
-  or:  krgsh {-a | NODES} [-p] [-s] COMMAND...
-  -n NODE        run on NODE (ID, name or address); default: krg chooses
-  -a             run on all online nodes; NODES is a list such as 1,3-5
-  -p             with several nodes: prefix each line with the node name
-  -s             with several nodes: print the output one node at a time
-  --files home   use the files of this node instead of the remote node
-  --network home with --files home: also use the network of this node
-  -h, --help     print this help and exit
-  --version      print the version and exit
-Without a command, krgsh starts a login shell whose children may migrate. Other
-options of rsh and ssh are accepted and ignored.
-`;
+import { execCommand, krgCommand, quote, quoting } from '../shell-plan';
+import { isUsageError, reportRefusal, type Terminal } from '../../in-agent/command';
+import { answerHelp, newCommand } from '../../in-agent/command-line';
 
 // Closes all descriptors above 2 and then executes the command, as ssh does at startup. Parallel job
 // launchers leak their listening sockets, and a process that holds such a socket cannot run on another node.
@@ -42,17 +28,21 @@ const PARENT = join(__dirname, '../../../../native/build/krg-parent');
  * agent.
  */
 export async function krgsh(argv: readonly string[], terminal: Terminal): Promise<number> {
+  const done = answerHelp(krgshCommand(quoting(terminal)), argv, terminal);
+  if (done !== undefined) return done;
   return withAgent(async (agent) => {
-    // --help and --version must work without an agent.
-    const needsAgent = !/^(-h|--help|--version)$/.test(argv[0] ?? '');
-    const reply = needsAgent ? await agent.nodes() : undefined;
-    if (reply !== undefined && !reply.ok) {
-      const refused = reportRefusal(reply.error, terminal);
+    const reply = await agent.nodes();
+    if (!reply.ok) {
+      const parsed = parseKrgsh(argv, []);
+      const refused = reportRefusal(
+        !parsed.ok && isUsageError(parsed.error) ? parsed.error : reply.error,
+        terminal,
+      );
       if (argv.length > 0) return refused;
       terminal.print(execCommand([loginShell(), '-l'])); // do not lock out a user whose login shell is krgsh
       return 0;
     }
-    const nodes = (reply?.value.nodes ?? []).map((node) => ({
+    const nodes = reply.value.nodes.map((node) => ({
       id: node.id,
       name: node.name,
       address: node.address.replace(/:\d+$/, ''),
@@ -61,10 +51,26 @@ export async function krgsh(argv: readonly string[], terminal: Terminal): Promis
     const request = parseKrgsh(argv, nodes);
     if (!request.ok) return reportRefusal(request.error, terminal);
     const bootId = readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
-    const localNode = reply?.value.nodes.find((node) => node.bootId === bootId);
+    const localNode = reply.value.nodes.find((node) => node.bootId === bootId);
     terminal.print(planFor(request.value, nodes, localNode?.id));
     return 0;
   });
+}
+
+function krgshCommand(terminal: Terminal): Command {
+  return newCommand('krgsh', 'Run a command or a login shell on the nodes of the cluster.', terminal)
+    .usage(
+      '[-n NODE] [COMMAND [ARGUMENT]...]\n   or: krgsh NODE [COMMAND...]          like rsh and ssh\n   or: krgsh {-a | NODES} [-p] [-s] COMMAND...',
+    )
+    .argument('[nodes]', 'a node, or a list such as 1,3-5')
+    .argument('[command...]', 'default: a login shell whose children may migrate')
+    .option('-n <node>', 'run on this node (ID, name or address); default: krg chooses')
+    .option('-a', 'run on all online nodes')
+    .option('-p', 'with several nodes: prefix each line with the node name')
+    .option('-s', 'with several nodes: print the output one node at a time')
+    .option('--files <home|node>', 'home: use the files of this node instead of the remote node')
+    .option('--network <home|node>', 'home, with --files home: also use the network of this node')
+    .addHelpText('after', '\nOther options of rsh and ssh are accepted and ignored.');
 }
 
 function planFor(
@@ -73,10 +79,6 @@ function planFor(
   localNodeId: number | undefined,
 ): string {
   switch (request.form) {
-    case 'help':
-      return printfCommand(USAGE);
-    case 'version':
-      return printfCommand(`krgsh ${toolVersion()}\n`);
     case 'many': {
       const targets =
         request.nodes === 'all' ? nodes.filter(({ runsCommands }) => runsCommands) : request.nodes;

@@ -129,9 +129,10 @@ export function runonArguments(
   [node = '', ...command]: readonly string[],
   nodes: readonly NodeWithState[],
 ): Result<readonly string[]> {
+  if (node.startsWith('-')) return unexpectedOption(node);
+  if (command.length === 0) return refuse('missing-command-argument', { usage: 'runon NODE COMMAND...' });
   const found = parseNode(node, nodes);
   if (!found.ok) return found;
-  if (command.length === 0) return refuse('missing-command-argument', { usage: 'runon NODE COMMAND...' });
   return ok(['--node', String(found.value.id), '--files', 'node', '--lock', '--', ...command]);
 }
 
@@ -139,9 +140,18 @@ export function runonArguments(
  * Translates `nomig COMMAND...` and `runhome COMMAND...` into krgrun arguments. The two commands are
  * equivalent when the program starts on its home node.
  */
-export function homeArguments(command: readonly string[]): Result<readonly string[]> {
-  if (command[0] === '-z') return unsupportedOption('-z');
+export function homeArguments(argv: readonly string[]): Result<readonly string[]> {
+  const [first = ''] = argv;
+  if (first.startsWith('-') && first !== '--') return unexpectedOption(first);
+  const command = first === '--' ? argv.slice(1) : argv;
   if (command.length === 0)
     return refuse('missing-command-argument', { usage: '{nomig | runhome} COMMAND...' });
   return ok(['--home', '--lock', '--', ...command]);
+}
+
+// Refuses an option of runon, runhome or nomig. In openMosix, these commands had only the option -z.
+function unexpectedOption(option: string): Refused {
+  return option === '-z'
+    ? unsupportedOption(option)
+    : refuse('unsupported-classic-option', { option, supported: '--help --version' });
 }

@@ -3,11 +3,11 @@
 // local proxy. The task has this process's PID, signals such as SIGINT are forwarded to the task, and this
 // process exits with the task's status.
 import { basename } from 'node:path';
-import { Option } from 'commander';
 import type { TaskChunk__Output } from '../../../proto';
 import { ok, refuse, type Result } from '../../../proto/errors';
-import { newCommand, parseArguments } from '../../in-agent/command-line';
+import { answerHelp, newCommand, parseArguments } from '../../in-agent/command-line';
 import { socketPath } from '../connection';
+import { addCheckpointOptions, addPlacementOptions, krgrunCommand } from './krgrun-command';
 import { TaskCheckpoints } from './task-checkpoints';
 import { persistCheckpoints, launchTask } from './task-client';
 import { proxyTask } from './task-proxy';
@@ -42,30 +42,10 @@ interface TaskOptions {
  */
 export async function krgrunTask(argv: readonly string[], terminal: Terminal): Promise<number> {
   const at = argv.indexOf('--task');
-  const command = newCommand(
-    'krgrun',
-    'Run a JavaScript or TypeScript task that can migrate to other nodes. See krgrun(1).',
-    terminal,
-  )
-    .usage(USAGE.slice('krgrun '.length))
-    .addOption(
-      new Option(
-        '--node <node>',
-        'start on the given node (default: the local node, unless all its CPUs are busy)',
-      ).conflicts(['best', 'home']),
-    )
-    .addOption(new Option('--best', 'start on the fastest available node').conflicts('home'))
-    .option('--home', 'start on the local node')
-    .option(
-      '--checkpoint-every <time>',
-      'checkpoint to the home node at this interval (such as 10s or 5m), to survive a remote node failure',
-    )
-    .option(
-      '--checkpoint-dir <directory>',
-      'also write checkpoints to this directory, to survive a home node failure (default interval: 10s)',
-    )
-    .option('--restart', 'resume from the checkpoint in --checkpoint-dir, if there is one');
-  const done = parseArguments(command, argv.slice(0, at), terminal);
+  const command = addCheckpointOptions(addPlacementOptions(newCommand('krgrun', '', terminal)));
+  const done =
+    answerHelp(krgrunCommand(terminal), argv.slice(0, at), terminal) ??
+    parseArguments(command, argv.slice(0, at), terminal);
   if (done !== undefined) return done;
   const options = parseTaskOptions(command.opts(), argv.slice(at + 1));
   if (!options.ok) return reportRefusal(options.error, terminal);

@@ -88,7 +88,7 @@ test.each([
     2,
     refusalText('placement-contradicts-node-sets', '--node n2', 'n2', 'denies n2'),
   ],
-  ['--allow', 2, '--allow requires a list of nodes such as n2,n3, or all'],
+  ['--allow', 2, '--allow requires a list of nodes such as n2,n3, or all; see krgrun --help'],
   ['--deny n1 krgrun --home true', 0, ''],
   [
     '--home --allow n1 krgrun --node n2 true',

@@ -176,7 +176,7 @@ test('shows and sets scheduler settings on one or all nodes, rejects bad values,
   await crashLab.waitForAgentRestart('n2', old);
   await crashLab.waitUntilSeesAllNodes('n1');
   const settings = JSON.parse(await crashLab.shell('n1').run('krgadm scheduler show --json')) as {
-    nodes: { policy: string; speed: number; knobs: Record<string, { value: string; default: string }> }[];
+    nodes: { policy: string; speed: number; knobs: Record<string, { value: unknown; default: unknown }> }[];
   };
   expect(settings.nodes.map(({ policy, speed }) => [policy, speed])).toEqual([
     ['mosix', 1],
@@ -184,7 +184,7 @@ test('shows and sets scheduler settings on one or all nodes, rejects bad values,
     ['mosix', 1],
   ]);
   expect(settings.nodes.map(({ knobs }) => knobs['migration-attempts'])).toMatchObject(
-    Array.from({ length: 3 }, () => ({ value: '2', default: '3' })),
+    Array.from({ length: 3 }, () => ({ value: 2, default: 3 })),
   );
   expect(
     await run('n1', 'krgadm scheduler set policy=default speed=default migration-attempts=default'),

@@ -31,11 +31,7 @@ test.each([
     2,
     expect.stringMatching(refusalStderr('krgrun', 'unknown-node-name', '"n7"', '1 (n1), 2 (n2)')) as string,
   ],
-  [
-    'krgrun --nosuch true',
-    2,
-    'krgrun: unknown option --nosuch: expected --node NODE, --best, --home, --files home|node, --network home|node, --allow NODES, --deny NODES, --lock, --survive, --output=held, --io-uring, --no-io-uring or --ipc\n',
-  ],
+  ['krgrun --nosuch true', 2, 'krgrun: unknown option --nosuch; see krgrun --help\n'],
   ['krgrun /nonexistent', 127, 'krgrun: /nonexistent: command not found\n'],
   ['krgrun /etc/passwd', 126, 'krgrun: /etc/passwd: Permission denied\n'],
 ])('%s exits with status %d and an error message', async (command, code, stderr) => {

@@ -30,6 +30,7 @@ test('finds the clusters that accept new machines, and joins one with the printe
       refusalStderr('krgadm', 'no-cluster-discovered', 'local network. '),
     ) as string,
   });
+  expect(await lab.exec('n3', ['krgadm', 'discover', '--json'])).toMatchObject({ code: 1, stdout: '[]\n' });
   const [first, second] = await Promise.all([initCluster('n1'), initCluster('n2')]);
   const { code, stdout } = await eventually(
     () => lab.exec('n3', ['krgadm', 'discover']),
@@ -41,6 +42,11 @@ test('finds the clusters that accept new machines, and joins one with the printe
     ['n2', second, '10.77.0.2'],
   ] as const)
     expect(stdout).toMatch(new RegExp(`^krg ${node} \\w{8} ${address}:7701 ${token.slice(-43)}$`, 'm'));
+  const found = await eventually(
+    async () => JSON.parse((await lab.exec('n3', ['krgadm', 'discover', '--json'])).stdout) as unknown[],
+    (clusters) => clusters.length === 2,
+  );
+  expect(found[0]).toMatchObject({ address: '10.77.0.1:7701', authority: first.slice(-43) });
   // Without a valid token, the cluster of n1 accepts no machines and stops announcing itself.
   await lab.output('n1', ['krgadm', 'token', 'revoke', first]);
   const lines = await waitForJoinLines();

@@ -206,18 +206,21 @@ test.each([
     'there is no node named "nowhere". Known nodes: 1 (n1), 2 (n2), 3 (n3). [unknown-node-name]',
   ],
   ['--node 999 true', 'node ID 999 is out of range. Use an ID from 1 to 255. [node-id-out-of-range]'],
-  ['--best --home true', '--best and --home are mutually exclusive: choose one placement'],
-  ['--node n2 --best true', '--node and --best are mutually exclusive: choose one placement'],
-  ['--network there true', '--network requires home or node, to select whose network the command uses'],
-  ['--network node true', '--network node requires --node NODE'],
+  ['--best --home true', '--best and --home are mutually exclusive: choose one placement; see krgrun --help'],
+  [
+    '--node n2 --best true',
+    '--node and --best are mutually exclusive: choose one placement; see krgrun --help',
+  ],
+  [
+    '--network there true',
+    '--network requires home or node, to select whose network the command uses; see krgrun --help',
+  ],
+  ['--network node true', '--network node requires --node NODE; see krgrun --help'],
   [
     '--files node --network home --node n2 true',
-    "--network home requires --files home: a command that uses a node's files also uses that node's network",
+    "--network home requires --files home: a command that uses a node's files also uses that node's network; see krgrun --help",
   ],
-  [
-    '--best',
-    'missing command; usage: krgrun [--node NODE | --best | --home] [--files home|node] [--network home|node] [--allow NODES] [--deny NODES] [--lock] [--survive [--output=held]] [--io-uring | --no-io-uring] [--ipc] [--] CMD ARGS...',
-  ],
+  ['--best', 'missing command; see krgrun --help'],
 ])('rejects krgrun %s', async (options, message) => {
   expect(await shell(`krgrun ${options}`)).toMatchObject({
     code: 2,

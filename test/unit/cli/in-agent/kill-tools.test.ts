@@ -67,6 +67,10 @@ test.each([
   [['-9', '65601', '-65602'], 9, ['65601', '-65602']],
   [['-s', 'HUP', '--', '-65602'], 1, ['-65602']],
   [['-sHUP', '7'], 1, ['7']],
+  [['-sstop', '7'], 19, ['7']],
+  [['-stop', '7'], 19, ['7']],
+  [['-segv', '7'], 11, ['7']],
+  [['-sigterm', '7'], 15, ['7']],
   [['--signal=USR1', '7'], 10, ['7']],
   [['--', '-7'], 15, ['-7']],
   [['-RTMIN+1', '7'], 35, ['7']],
@@ -145,6 +149,7 @@ test('never selects the calling process', () => {
 
 test.each([
   [['-n', '-o', 'x'], refusalStderr('krgpkill', 'exclusive-options', '--newest and --oldest')],
+  [['-stop', '('], refusalStderr('krgpkill', 'invalid-pattern', '"("')], // -stop is a signal, not -s -t -o -p
   [['('], refusalStderr('krgpkill', 'invalid-pattern', '"("')],
   [['averyveryverylongname'], refusalStderr('krgpkill', 'pattern-too-long', '"averyveryverylongname"', 15)],
   [['--older', 'x', 'y'], refusalStderr('krgpkill', 'invalid-process-age', ' x ', '--older')],

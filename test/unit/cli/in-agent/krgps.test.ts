@@ -137,5 +137,5 @@ test('prints the help and the version, and exits 0', async () => {
   const help = await runTool(krgps, ['--help']);
   expect(help.status).toBe(0);
   expect(help.out).toContain('Columns: pid, ppid, node, home, nmigs, cantmove');
-  expect((await runTool(krgps, ['--version'])).out).toMatch(/^\d+\.\d+\.\d+\n$/);
+  expect((await runTool(krgps, ['--version'])).out).toMatch(/^krgps \d+\.\d+\.\d+\n$/);
 });

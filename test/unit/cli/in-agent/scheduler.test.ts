@@ -70,7 +70,7 @@ test('shows nodes with different settings separately, and reports an unreachable
 test('prints the settings as JSON with --json', async () => {
   const { out } = await runTool(krgadm, ['scheduler', 'show', '--json']);
   expect(JSON.parse(out)).toMatchObject({
-    nodes: [{ name: 'alpha', knobs: { 'migration-attempts': { value: '3', default: '3' } } }, { speed: 2 }],
+    nodes: [{ name: 'alpha', knobs: { 'migration-attempts': { value: 3, default: 3 } } }, { speed: 2 }],
     unreachable: [],
   });
 });

@@ -40,6 +40,8 @@ beforeAll(async () => {
         ? { refusal: NO_AUTHORITY }
         : { tokens: [{ id: 'abcdefgh', expiresMs: 1_763_700_000_000, once: true, useCount: 0 }] },
     createToken: ({ hours, once }) => ({ token: `krg1.${hours}.${once}`, address: 'n1:7701' }),
+    netboot: () => ({}),
+    joinRequests: () => ({ allowed: true }),
     revokeToken: ({ id }) =>
       id === 'abcdefgh' ? {} : { refusal: { ...NO_AUTHORITY, message: `there is no token ${id}` } },
     remove: ({ node: id }) => (removed.push(id), { unreachable: ['n9'] }),
@@ -196,4 +198,20 @@ test('creates, lists and revokes tokens, and rejects invalid arguments', async (
   ]) {
     expect(await runTool(krgadm, invalidArgs)).toMatchObject({ status: 2, out: '' });
   }
+});
+
+test.each([
+  [
+    ['token'],
+    [{ id: 'abcdefgh', expiresMs: 1_763_700_000_000, once: true, useCount: 0, uid: 0, untrusted: false }],
+  ],
+  [
+    ['token', 'create'],
+    { address: 'n1:7701', token: 'krg1.24.false', command: 'krgadm join n1:7701 --token krg1.24.false' },
+  ],
+  [['netboot'], { on: false, interface: null, problem: null, version: null }],
+  [['netboot', 'list'], { allowed: true, machines: [], autoApprovalsLeft: 0, untilMs: 0, remembered: [] }],
+])('%j prints JSON with --json', async (argv, expected) => {
+  const { status, out, err } = await runTool(krgadm, [...argv, '--json']);
+  expect([status, JSON.parse(out), err]).toEqual([0, expected, '']);
 });
