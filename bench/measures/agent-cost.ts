@@ -17,7 +17,7 @@ export interface AgentCost {
 }
 
 // A shell expression for the agent's PID. No other child of the node's PID 1 has this command line.
-const AGENT_PID = '$(pgrep -P 1 -f agent/main.js)';
+const AGENT_PID = '$(pgrep -P 1 -x krgd)';
 
 // Prints five numbers for process $p: the CPU time of all threads in ns, the resident KiB, the anonymous KiB,
 // and the bytes received and sent by the node's interface.

@@ -17,7 +17,7 @@ const COLD_CACHE_NOTE = 'Each run uses a new sandbox with a cold cache.';
  * By default an unused sandbox is kept for a minute.
  */
 const DISABLE_CACHE_SCRIPT =
-  "sed -i 's/^cache_ttl_s.*/cache_ttl_s = 0/' /run/krg/krg.toml; kill -HUP $(pgrep -P 1 -f agent/main.js)";
+  "sed -i 's/^cache_ttl_s.*/cache_ttl_s = 0/' /run/krg/krg.toml; kill -HUP $(pgrep -P 1 -x krgd)";
 const NO_NETEM_REASON = 'not measured: this kernel has no netem';
 const WORK_SHARE = 0.7; // fraction of the budget for file workloads; the rest is for migrations
 

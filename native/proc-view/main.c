@@ -119,7 +119,7 @@ _Noreturn static void run_with_snapshot(char **command, struct needs needs) {
 
 /*
  * Preloads krg-steer.so (preload/steer.c), which routes the tool's kill and renice calls through the agent,
- * so that they reach processes on any node.
+ * so that they reach processes on any node. The library also fills the NODE column (preload/node-column.c).
  */
 static void preload_steering(void) {
     char script[4200], library[8400];
@@ -135,15 +135,26 @@ static void preload_steering(void) {
     setenv("LD_PRELOAD", library, 1);
 }
 
+static size_t longest_node_name(const struct view *view) {
+    size_t longest = 0;
+    for (size_t i = 0; i < view->node_count; i++)
+        if (strlen(view->nodes[i].name) > longest) longest = strlen(view->nodes[i].name);
+    return longest;
+}
+
 _Noreturn static void run_with_live_view(char **command) {
     static struct view view;
     bool local = sees_local_metrics();
     fetch_view(&view, "view kinds=");
     warn_unresponsive(&view);
+    size_t name_length = longest_node_name(&view);
     view_free(&view);
     preload_steering(); /* needs /proc/self/exe, so run before /proc is replaced */
     enter_live_view(local);
-    if (!local && strcmp(command[0], "htop") == 0) mount_cpu_directories();
+    bool is_htop = strcmp(command[0], "htop") == 0;
+    if (is_htop && !local) mount_cpu_directories();
+    if (is_htop) prepare_htop_settings();
+    else prepare_top_settings(command + 1, name_length);
     exec_or_die(command);
 }
 

@@ -5,6 +5,8 @@
 #pragma once
 
 #include <stdbool.h>
+#include <stddef.h>
+#include <stdio.h>
 
 /*
  * mounts.c: replaces /proc in a private mount namespace. The node's real /proc stays available at
@@ -75,3 +77,30 @@ struct needs pgrep_needs(char **arguments);
 
 /* Returns whether the pstree arguments name a process or user to start from. */
 bool names_process(char **arguments);
+
+/*
+ * settings.c: gives top and htop a temporary copy of the user's settings. top-settings.c and htop-settings.c
+ * add the NODE column to the copy.
+ */
+
+/*
+ * Returns the text of the first readable file among ~/`dotfile`, $XDG_CONFIG_HOME/`config_file` and
+ * `system_file`, or NULL if there is none. top and htop both search in this order.
+ */
+char *read_settings(const char *dotfile, const char *config_file, const char *system_file);
+
+/* Returns the text of a settings file, or NULL if the file cannot be read. */
+char *read_settings_file(const char *path);
+
+/*
+ * Creates the temporary settings file, which exists only in this mount namespace, and stores its path in the
+ * environment variable `variable`. Call this function after enter_live_view(). On failure, prints an error
+ * and exits.
+ */
+FILE *create_settings(const char *variable);
+
+/* Prepares the settings of top, which will run with `arguments`. `name_length` is that of the longest node
+ * name. */
+void prepare_top_settings(char **arguments, size_t name_length);
+
+void prepare_htop_settings(void);

@@ -31,12 +31,12 @@ static const struct {
 } BUILTIN_FILES[] = {
     {"stat", NODE_STAT, S_IFREG | 0444},       {"status", NODE_STATUS, S_IFREG | 0444},
     {"statm", NODE_STATM, S_IFREG | 0444},     {"comm", NODE_COMM, S_IFREG | 0444},
-    {"cmdline", NODE_CMDLINE, S_IFREG | 0444}, {"task", NODE_TASKS, S_IFDIR | 0555},
-    {"fd", NODE_DESCRIPTORS, S_IFDIR | 0500},
+    {"cmdline", NODE_CMDLINE, S_IFREG | 0444}, {"node", NODE_LOCATION, S_IFREG | 0444},
+    {"task", NODE_TASKS, S_IFDIR | 0555},      {"fd", NODE_DESCRIPTORS, S_IFDIR | 0500},
 };
 enum {
     BUILTIN_COUNT = sizeof BUILTIN_FILES / sizeof *BUILTIN_FILES,
-    THREAD_FILE_COUNT = 5,
+    THREAD_FILE_COUNT = 6,
     FILE_COUNT = PART_COUNT - PART_FILES,
     FIRST_LINK = PART_LINKS - PART_FILES
 };
@@ -202,6 +202,7 @@ int read_node(struct node node, char *buffer, size_t size, const char **text, si
     case NODE_STATM: *length = view_statm(row, buffer, size); return 0;
     case NODE_COMM: *length = view_comm(row, buffer, size); return 0;
     case NODE_CMDLINE: *length = view_cmdline(row, buffer, size); return 0;
+    case NODE_LOCATION: *length = (size_t)snprintf(buffer, size, "%s\n", row->node->name); return 0;
     case NODE_STATUS: *length = view_status(row, 0, buffer, size); return 0;
     default: return EISDIR;
     }
@@ -309,19 +310,14 @@ static bool next_descriptor(struct node directory, uint64_t *cookie, char *name,
  * is looked up.
  */
 static bool next_file(struct node directory, uint64_t *cookie, char *name, size_t size, struct node *found) {
-    static const struct {
-        const char *name;
-        unsigned kind;
-    } builtin[] = {{"stat", NODE_STAT},     {"status", NODE_STATUS},   {"statm", NODE_STATM},
-                   {"comm", NODE_COMM},     {"cmdline", NODE_CMDLINE}, {"task", NODE_TASKS},
-                   {"fd", NODE_DESCRIPTORS}};
-    uint64_t builtin_count = directory.tid == 0 ? 7 : 5,
+    uint64_t builtin_count = directory.tid == 0 ? BUILTIN_COUNT : THREAD_FILE_COUNT,
              file_count = directory.tid == 0 ? PART_COUNT - PART_FILES : 0;
     if (*cookie >= builtin_count + file_count) return false;
     uint64_t i = (*cookie)++;
-    snprintf(name, size, "%s", i < builtin_count ? builtin[i].name : view_files[i - builtin_count].name);
+    snprintf(name, size, "%s",
+             i < builtin_count ? BUILTIN_FILES[i].name : view_files[i - builtin_count].name);
     *found = directory;
-    found->kind = i < builtin_count ? builtin[i].kind : NODE_FILE + (unsigned)(i - builtin_count);
+    found->kind = i < builtin_count ? BUILTIN_FILES[i].kind : NODE_FILE + (unsigned)(i - builtin_count);
     return true;
 }
 

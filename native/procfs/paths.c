@@ -40,6 +40,7 @@ static unsigned add_path(const char *name, enum path_kind kind, const char *targ
 static void register_fixed_paths(void) {
     add_path("", PATH_DIRECTORY, NULL);
     add_path(".krg/real", PATH_DIRECTORY, NULL);
+    add_path(".krg/settings", PATH_DIRECTORY, NULL); /* mount point for proc-view/settings.c */
     for (const struct view_link *link = view_links; link->path != NULL; link++)
         add_path(link->path, PATH_LINK, link->target);
     add_path("sys/kernel/pid_max", PATH_FIXED, VIEW_PID_MAX);

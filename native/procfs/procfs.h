@@ -30,6 +30,7 @@ enum node_kind {
     NODE_STATM,
     NODE_COMM,
     NODE_CMDLINE,
+    NODE_LOCATION,   /* /proc/PID/node: the name of the machine that runs the process */
     NODE_DESCRIPTOR, /* /proc/PID/fd/N, with N in `tid` */
     NODE_FILE = 16,  /* NODE_FILE + i is view_files[i] */
 };

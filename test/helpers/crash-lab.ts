@@ -10,7 +10,7 @@ import { sharedLab } from './shared-lab';
 // krg-init restarts an agent within a second; the rest allows for a busy machine
 const RESTART_TIMEOUT_MS = 30_000;
 const CLEANUP_TIMEOUT_MS = 25_000; // krg-pages waits 10 s for an agent that died before connecting
-const FIND_AGENT = "pgrep -o -f '^[^ ]*/node .*dist/agent/main.js --config'";
+const FIND_AGENT = "pgrep -o -f '^krgd --config'";
 
 /**
  * A shell command that lists everything that must be gone once no process tree is remote: state records, CRIU

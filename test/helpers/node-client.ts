@@ -48,10 +48,6 @@ export function watchOnce(lab: Lab, node: string): Promise<ClusterChange__Output
 /** Returns the RSS of a node's agent in KiB. */
 export async function agentRssKib(lab: Lab, node: string): Promise<number> {
   return Number(
-    await lab.output(node, [
-      'bash',
-      '-c',
-      'awk "/VmRSS/{print \\$2}" /proc/$(pgrep -of "^/[^ ]*node .*dist/agent/main.js")/status',
-    ]),
+    await lab.output(node, ['bash', '-c', 'awk "/VmRSS/{print \\$2}" /proc/$(pgrep -of "^krgd ")/status']),
   );
 }

@@ -26,7 +26,7 @@ const NODES = 3;
  * processes.
  */
 const SYSTEM_PROCESS_COUNT = 2;
-const SYSTEM_PROCESS = /dist\/agent\/main[.]js --config|krg-init --mount-proc/;
+const SYSTEM_PROCESS = /krgd --config|krg-init --mount-proc/;
 const CLEANUP_TIMEOUT_MS = 10_000;
 const POLL_INTERVAL_MS = 50;
 const { krgKept: workerState } = globalThis as unknown as { readonly krgKept: WorkerState };

@@ -14,11 +14,7 @@ async function statusRowOf(node: string): Promise<string> {
 }
 
 const agentPid = async (node: string): Promise<string> =>
-  await lab.output(node, [
-    'sh',
-    '-c',
-    "ps -e -o pid=,args= | awk '$2 ~ /node$/ && / [^ ]*agent.main.js / { print $1 }'",
-  ]);
+  await lab.output(node, ['sh', '-c', 'pgrep -x krgd || true']);
 
 async function waitUntil(condition: () => Promise<boolean>): Promise<void> {
   for (let tries = 0; tries < 100; tries += 1) {

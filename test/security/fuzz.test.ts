@@ -27,8 +27,7 @@ afterAll(async () => {
   await lab.stop();
 });
 
-const agentPid = (): Promise<string> =>
-  lab.output('n1', ['pgrep', '-of', '^/[^ ]*node .*dist/agent/main.js']);
+const agentPid = (): Promise<string> => lab.output('n1', ['pgrep', '-of', '^krgd ']);
 
 async function runFuzzer(node: string, args: readonly string[]): Promise<Record<string, number>> {
   const { stdout, stderr, code } = await lab.exec(node, args, { timeoutMs: TIMEOUT_MS, cwd: '/' });

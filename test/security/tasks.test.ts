@@ -33,8 +33,7 @@ beforeAll(async () => {
 });
 afterAll(() => lab.stop());
 
-const agentPid = (): Promise<string> =>
-  lab.output('n1', ['pgrep', '-of', '^/[^ ]*node .*dist/agent/main.js']);
+const agentPid = (): Promise<string> => lab.output('n1', ['pgrep', '-of', '^krgd ']);
 
 async function launch(cases: readonly object[], shellPrefix = ''): Promise<TaskResult[]> {
   const { stdout, stderr } = await asUser(lab, 'n1', `${shellPrefix} exec node ${LAUNCH}`, {

@@ -33,7 +33,7 @@ test.each(['n1', 'n2'])(
       node,
       '(echo -1000 >/proc/self/oom_score_adj) 2>/dev/null && echo -1000 || echo 0',
     ); // A container may lack the permission to lower oom_score_adj.
-    expect(await runInNode(node, 'values $(pgrep -P 1 -f agent/main.js)')).toBe(
+    expect(await runInNode(node, 'values $(pgrep -P 1 -x krgd)')).toBe(
       `policy 2 priority 1 nice 0 oom ${adjustment}`,
     ); // policy 2 is SCHED_RR
   },

@@ -102,7 +102,7 @@ test('migrates the loops of a login session in mode "sessions" and preserves the
 }, 300_000);
 
 test('resumes balancing after an agent crashes between a reservation and the migration', async () => {
-  const before = await crashLab.shell('n1').run("pgrep -o -f '^[^ ]*/node .*dist/agent/main.js --config'");
+  const before = await crashLab.shell('n1').run("pgrep -o -f '^krgd --config'");
   crashLab.arm('n1', 'requester-reserved', 'exit');
   const pids = await startLoops(LOOPS);
   await eventually(

@@ -1,5 +1,6 @@
 // Tests krgtop, the cluster-wide top, in a real terminal (tmux): top's keys, live updates from other nodes,
-// renicing and signaling migrated processes, and the htop variant.
+// the NODE column, renicing and signaling migrated processes, and the htop variant.
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from '../../helpers/lab';
 import { eventually, migrateTo, readFileOrEmpty, scratchDirectory } from '../../helpers/migration';
@@ -47,8 +48,9 @@ test('runs htop with the processes and CPUs of the whole cluster for --htop', as
   const screen = await terminal.waitForScreen(
     (text) =>
       /F1Help/.test(text) &&
-      /^ *6\d{4} root .*\/node /m.test(text) &&
-      /^ *13\d{4} root .*\/node /m.test(text),
+      /TIME\+ +NODE +Command/.test(text) &&
+      /^ *6\d{4} root .* n1 +krgd --config/m.test(text) &&
+      /^ *13\d{4} root .* n2 +krgd --config/m.test(text),
   );
   const bars = [...screen.matchAll(/(\d+)\[[|# ]*\d+\.\d%\]/g)].map(([, number]) => Number(number));
   expect(bars.length).toBe(Number(await lab.output('n1', ['grep', '-c', '^cpu[0-9]', '/run/krg/proc/stat'])));
@@ -142,4 +144,73 @@ test('renices and signals a migrated process with htop’s F8, F7 and F9', async
   terminal.type('q');
   await terminal.waitForPrompt();
   await waitForHelperExit();
+});
+
+describe('the NODE column', () => {
+  const home = join(scratch.path, 'home');
+  const batch = (command: string): Promise<string> =>
+    lab.output('n1', ['bash', '-c', `unset XDG_CONFIG_HOME; HOME=${home} ${command}`]);
+  let pid: number;
+
+  beforeAll(async () => {
+    mkdirSync(home);
+    ({ pid } = await startMigrated());
+  });
+
+  test('fits into 80 columns without a toprc, in krgtop and mtop, and names the agents krgd', async () => {
+    for (const command of ['krgtop', 'mtop']) {
+      const output = await batch(`${command} -b -n1`);
+      expect(output).toMatch(/^ +PID USER .* %CPU +%MEM +TIME\+ NODE +COMMAND *$/m);
+      expect(output).toMatch(new RegExp(`^ *${pid} root .* n1 +sleep *$`, 'm'));
+      expect([...output.matchAll(/ (n\d) +krgd *$/gm)].map(([, node]) => node).sort()).toEqual([
+        'n1',
+        'n2',
+        'n3',
+      ]);
+    }
+    expect(await batch('krgtop -b -n1 -w 200')).toMatch(/ VIRT +RES +SHR .* NODE +COMMAND/);
+    const threads = await batch('krgtop -b -n1 -H');
+    expect(threads.match(/ n2 +krgd *$/gm)?.length).toBeGreaterThan(1);
+  });
+
+  test('follows a migration, keeps the user’s fields, and leaves the toprc unchanged', async () => {
+    const top = `env -u XDG_CONFIG_HOME HOME=${home}`;
+    await terminal.run(`${top} top -c`);
+    await terminal.waitForScreen(/^top - /);
+    terminal.type('W');
+    const toprc = join(home, '.config/procps/toprc');
+    await eventually(
+      () => Promise.resolve(readFileOrEmpty(toprc)),
+      (text) => text.includes('Fixed_widest'),
+    );
+    terminal.type('q');
+    await terminal.waitForPrompt();
+    const saved = readFileSync(toprc);
+    await terminal.run(`${top} krgtop -d 0.3 -p ${pid}`);
+    await terminal.waitForScreen(new RegExp(`NODE +COMMAND *\n *${pid} .* n1 +sleep 1000 *$`, 'm'));
+    await migrateTo(lab, pid, 'n3');
+    await terminal.waitForScreen(new RegExp(`^ *${pid} .* n3 +sleep 1000 *$`, 'm'));
+    const sent = join(scratch.path, 'saving');
+    terminal.record(sent);
+    terminal.type('W');
+    await eventually(
+      () => Promise.resolve(readFileOrEmpty(sent)),
+      (text) => text.includes('krgtop does not save settings'),
+    );
+    terminal.type('q');
+    await terminal.waitForPrompt();
+    expect(readFileSync(toprc)).toEqual(saved);
+  });
+
+  test('is added to the user’s htoprc, which stays unchanged', async () => {
+    const htoprc = join(home, '.htoprc');
+    const saved = 'config_reader_min_version=3\nfields=0 1\nscreen:Mine=PID Command\n';
+    writeFileSync(htoprc, saved);
+    await migrateTo(lab, pid, 'n2');
+    await terminal.run(`HOME=${home} krgtop --htop -p ${pid}`);
+    await terminal.waitForScreen(new RegExp(`PID.? *NODE +Command *\n *${pid} n2 +sleep 1000`));
+    terminal.type('t', 'q'); // htop saves a changed setting when it exits
+    await terminal.waitForPrompt();
+    expect(readFileSync(htoprc, 'utf8')).toBe(saved);
+  });
 });

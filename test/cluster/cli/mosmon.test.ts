@@ -9,7 +9,7 @@ import { sharedLab } from '../../helpers/shared-lab';
 const terminal = new Terminal(`krgm${process.pid}`);
 const scratch = scratchDirectory();
 const NORMAL_MODES = 'second screen 0, cursor 1, wrap 1';
-const AGENT_PATTERN = '^[^ ]*/node .*dist/agent/main.js --config';
+const AGENT_PATTERN = '^krgd --config';
 let lab: Lab;
 
 const runInNode = (...argv: readonly string[]): Promise<string> => lab.output('n1', argv);

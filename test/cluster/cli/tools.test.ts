@@ -123,7 +123,7 @@ test('reports an error when the agent dies before replying to a command', async 
   // krgwait sends its request right after connecting, so the script waits for the socket and one more second.
   const done = await shell(
     `sleep 60 & krgwait $! & waiting=$!; until ls -l /proc/$waiting/fd | grep -q socket:; do sleep 0.1; done; sleep 1
-    kill -9 $(pgrep -f '^/[^ ]*node .*dist/agent/main.js'); wait $waiting; echo $?`,
+    kill -9 $(pgrep -f '^krgd '); wait $waiting; echo $?`,
   );
   expect(done).toMatchObject({
     stdout: '1\n',

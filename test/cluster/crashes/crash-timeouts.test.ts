@@ -89,8 +89,7 @@ test('freezes a guest while its home agent is silent, even across an agent resta
   );
   const pid = await pidOf(crashLab.lab, 'sh');
   await migrateTo(crashLab.lab, pid, 'n2');
-  const agentOf = (node: string): Promise<string> =>
-    crashLab.shell(node).run("pgrep -o -f '^[^ ]*/node .*dist/agent/main.js --config'");
+  const agentOf = (node: string): Promise<string> => crashLab.shell(node).run("pgrep -o -f '^krgd --config'");
   const homeAgentPid = await agentOf('n1');
   await crashLab.shell('n1').run(`kill -STOP ${homeAgentPid}`);
   const state = (): Promise<string> =>

@@ -42,7 +42,7 @@ beforeAll(async () => {
   lab = await startLab({ nodes: 2, deadAfterS: 5 });
   await runInNode(`
     sed -i 's/^interval = "auto"/interval = "4s"/' /run/krg/krg.toml
-    kill -HUP $(pgrep -of '^[^ ]*/node .*dist/agent/main.js --config')`);
+    kill -HUP $(pgrep -of '^krgd --config')`);
 }, 60_000);
 
 afterAll(() => lab.stop());

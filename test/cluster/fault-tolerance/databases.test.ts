@@ -116,7 +116,7 @@ beforeAll(async () => {
   lab = await startLab({ nodes: 2, deadAfterS: 5 });
   await runInNode(`
     sed -i 's/^interval = "auto"/interval = "2s"/' /run/krg/krg.toml
-    kill -HUP $(pgrep -of '^[^ ]*/node .*dist/agent/main.js --config')
+    kill -HUP $(pgrep -of '^krgd --config')
     useradd -m anna; useradd -m bob; mkdir -m 777 /srv/jobs`);
   await lab.output('n1', ['tee', '/srv/jobs/rows.py'], { cwd: '/', stdin: ROWS });
   await lab.output('n1', ['tee', '/srv/jobs/counter.py'], { cwd: '/', stdin: COUNTER });

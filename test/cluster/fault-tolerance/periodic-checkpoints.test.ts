@@ -7,7 +7,7 @@ import { eventually } from '../../helpers/migration';
 import { refusalText } from '../../helpers/refusal-matchers';
 
 const previousFailpoints = process.env.KRG_FAILPOINTS;
-const FIND_AGENT = "pgrep -of '^[^ ]*/node .*dist/agent/main.js --config'";
+const FIND_AGENT = "pgrep -of '^krgd --config'";
 // `krgadm` fails while no agent is running, so this script retries until the new agent answers.
 const WAIT_FOR_AGENT = 'until krgadm jobs > /dev/null 2>&1; do sleep 0.1; done';
 let lab: Lab;

@@ -54,7 +54,7 @@ afterAll(async () => {
 // Must be repeated after each boot, because the lab resets the configuration of a node that boots.
 async function shortenCheckpointInterval(): Promise<void> {
   const set = `sed -i 's/^interval = "auto"/interval = "3s"/' /run/krg/krg.toml
-    kill -HUP $(pgrep -of '^[^ ]*/node .*dist/agent/main.js --config')`;
+    kill -HUP $(pgrep -of '^krgd --config')`;
   await lab.output('n1', ['sh', '-c', set]);
 }
 

@@ -55,7 +55,7 @@ beforeAll(async () => {
   lab = await startLab({ nodes: 1 });
   await runInNode(`
     sed -i 's/^interval = "auto"/interval = "2s"/' /run/krg/krg.toml
-    kill -HUP $(pgrep -of '^[^ ]*/node .*dist/agent/main.js --config')
+    kill -HUP $(pgrep -of '^krgd --config')
     groupadd -g ${TEAM} team; useradd -m anna; useradd -m bob; usermod -aG team anna
     mkdir -m 777 /srv/jobs`);
   for (const [user, script] of [

@@ -35,7 +35,7 @@ beforeAll(async () => {
   lab = await startLab({ nodes: 2, deadAfterS: 5 });
   await runInNode(`
     sed -i 's/^interval = "auto"/interval = "2s"/' /run/krg/krg.toml
-    kill -HUP $(pgrep -of '^[^ ]*/node .*dist/agent/main.js --config')
+    kill -HUP $(pgrep -of '^krgd --config')
     useradd -m anna; mkdir -m 777 /srv/jobs`);
 }, 60_000);
 
@@ -58,7 +58,7 @@ test.each(['n2', 'n1'])(
   'applies survive.after to a process that was started remotely and now runs on %s',
   async (node) => {
     const after = (span: string): string =>
-      `sed -i 's/^after = .*/after = "${span}"/' /run/krg/krg.toml; kill -HUP $(pgrep -of '^[^ ]*/node .*dist/agent/main.js --config')`;
+      `sed -i 's/^after = .*/after = "${span}"/' /run/krg/krg.toml; kill -HUP $(pgrep -of '^krgd --config')`;
     const pid = Number(
       await runInNode(
         "krgrun --node n2 sh -c 'echo $$; exec > /dev/null; while :; do :; done' < /dev/null > /srv/jobs/pid 2> /dev/null & until [ -s /srv/jobs/pid ]; do sleep 0.1; done; cat /srv/jobs/pid; rm /srv/jobs/pid",

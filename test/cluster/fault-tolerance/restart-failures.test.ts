@@ -5,7 +5,7 @@ import { openSync, readdirSync, readFileSync, writeFileSync, writeSync } from 'n
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/migration';
 
-const FIND_AGENT = "pgrep -of '^[^ ]*/node .*dist/agent/main.js --config'";
+const FIND_AGENT = "pgrep -of '^krgd --config'";
 const [ANNA, BOB] = [51_101, 51_102];
 let lab: Lab;
 

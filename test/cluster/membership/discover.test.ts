@@ -60,7 +60,7 @@ test('finds the clusters that accept new machines, and joins one with the printe
 test('hides a cluster once its configuration is reloaded with announce = false', async () => {
   expect(await waitForJoinLines()).toHaveLength(1);
   const reload =
-    'for p in /proc/[0-9]*; do read -r name <$p/comm; [ "$name" = node ] && kill -HUP ${p##*/}; done 2>/dev/null; true';
+    'for p in /proc/[0-9]*; do read -r name <$p/comm; [ "$name" = krgd ] && kill -HUP ${p##*/}; done 2>/dev/null; true';
   await lab.output('n2', [
     'bash',
     '-c',

@@ -54,7 +54,7 @@ async function killAgent(node: string, signal: string, predicate: (state: string
   // Stop the node's init process, or it might restart the agent before the other nodes notice.
   process.kill(init, 'SIGSTOP');
   try {
-    await lab.output(node, ['bash', '-c', `kill -${signal} $(pgrep -P 1 -f agent/main.js)`]);
+    await lab.output(node, ['bash', '-c', `kill -${signal} $(pgrep -P 1 -x krgd)`]);
     const others = NODES.filter((other) => other !== node);
     await Promise.all(others.map((other) => waitForState(other, node, predicate)));
   } finally {

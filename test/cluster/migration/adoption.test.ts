@@ -18,9 +18,7 @@ afterAll(async () => {
 });
 
 async function agentPid(node: string): Promise<string> {
-  return (
-    await lab.exec(node, ['pgrep', '-o', '-f', '^[^ ]*/node .*dist/agent/main.js --config'])
-  ).stdout.trim();
+  return (await lab.exec(node, ['pgrep', '-o', '-f', '^krgd --config'])).stdout.trim();
 }
 
 async function killAgent(node: string): Promise<void> {

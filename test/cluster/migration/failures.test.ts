@@ -67,7 +67,7 @@ test('refuses to migrate before freezing when the disk is full, and still starts
     [
       'bash',
       '-c',
-      `agent() { pgrep -of '^[^ ]*/node .*dist/agent/main.js --config'; }
+      `agent() { pgrep -of '^krgd --config'; }
 until [ -e /run/krg/reserve ]; do sleep 0.1; done
 krgrun --home sleep 1000 & pid=$!; until krgps -o pid,args | grep -q "^ *$pid *sleep"; do sleep 0.1; done
 mount -o remount,size=$(($(df -k --output=used /run | tail -n 1) + 64))k /run; head -c 1M /dev/zero > /run/full 2> /dev/null

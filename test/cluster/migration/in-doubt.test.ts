@@ -30,9 +30,7 @@ async function waitForFailpoint(node: string, name: string): Promise<void> {
 }
 
 async function agentPid(node: string): Promise<string> {
-  return (
-    await lab.exec(node, ['pgrep', '-o', '-f', '^[^ ]*/node .*dist/agent/main.js --config'])
-  ).stdout.trim();
+  return (await lab.exec(node, ['pgrep', '-o', '-f', '^krgd --config'])).stdout.trim();
 }
 
 test('refuses to start a second agent on a node', async () => {

@@ -169,9 +169,7 @@ test.each(['n2', 'n3'])(
 test('leaves the program running when the agent crashes between two rounds', async () => {
   const before = await start(32);
   crashLab.arm('n1', 'source-round', 'exit');
-  const oldAgentPid = await crashLab
-    .shell('n1')
-    .run("pgrep -o -f '^[^ ]*/node .*dist/agent/main.js --config'");
+  const oldAgentPid = await crashLab.shell('n1').run("pgrep -o -f '^krgd --config'");
   expect((await migrate('--mode', 'precopy', String(pid), 'n2')).code).toBe(1);
   crashLab.disarm('n1', 'source-round');
   await crashLab.waitForAgentRestart('n1', oldAgentPid);

@@ -50,7 +50,7 @@ async function runCleanups(): Promise<void> {
 // Restarts the agent on n2, because an agent reads the CPU features only once.
 async function restartAgent(): Promise<void> {
   const pid = async (): Promise<string> =>
-    (await lab.exec('n2', ['pgrep', '-o', '-f', '^[^ ]*/node .*dist/agent/main.js --config'])).stdout.trim();
+    (await lab.exec('n2', ['pgrep', '-o', '-f', '^krgd --config'])).stdout.trim();
   const before = await pid();
   await lab.output('n2', ['kill', '-KILL', before]);
   await eventually(pid, (now) => now !== '' && now !== before);

@@ -57,9 +57,7 @@ async function familyOnN2(work: string, after = 'wait $!; echo child $?'): Promi
 
 // Kills the agent of a node. Resolves when the new agent is running and sees all three nodes online.
 async function killAgent(node: string): Promise<void> {
-  const agent = (
-    await lab.exec(node, ['pgrep', '-o', '-f', '^[^ ]*/node .*dist/agent/main.js --config'])
-  ).stdout.trim();
+  const agent = (await lab.exec(node, ['pgrep', '-o', '-f', '^krgd --config'])).stdout.trim();
   await lab.exec(node, ['kill', '-9', agent]);
   await eventually(
     async () => (await lab.exec(node, ['krgadm', 'nodes', 'status'])).stdout,

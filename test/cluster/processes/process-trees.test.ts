@@ -186,7 +186,7 @@ test('does not stop a child again after its parent has continued it on a remote 
   await waitUntilResumedAtHome(root);
   await migrateTo(lab, root, 'n3');
   await expectKeepsRunning();
-  await lab.output('n1', ['pkill', '-KILL', '-o', '-f', '^[^ ]*/node .*dist/agent/main.js --config']);
+  await lab.output('n1', ['pkill', '-KILL', '-o', '-f', '^krgd --config']);
   await eventually(
     () => lab.exec('n1', ['krgps', '-o', 'node', '-p', String(root)]),
     ({ stdout }) => stdout.includes('n3'),

@@ -263,9 +263,7 @@ test('does not block commands for long when krg-exec-watch hangs', async () => {
 }, 150_000);
 
 test('runs all commands when the agent is killed during launches', async () => {
-  const agent = (
-    await lab.exec('n1', ['pgrep', '-o', '-f', '^[^ ]*/node .*dist/agent/main.js --config'])
-  ).stdout.trim();
+  const agent = (await lab.exec('n1', ['pgrep', '-o', '-f', '^krgd --config'])).stdout.trim();
   const running = shell(`${GRANT_CAPABILITIES}; echo started >> again; ${SIX_JOBS}`);
   await eventually(
     () => lab.exec('n1', ['cat', join(scratch.path, 'again')]),

@@ -255,7 +255,7 @@ test("serves the home node's files to root's programs, unless sandbox.allow_root
     lab.output('n1', [
       'sh',
       '-c',
-      `sed -i '${change}' /run/krg/krg.toml; kill -HUP $(pgrep -of '^[^ ]*/node .*dist/agent/main.js --config')`,
+      `sed -i '${change}' /run/krg/krg.toml; kill -HUP $(pgrep -of '^krgd --config')`,
     ]);
   await configure('s/^allow_root = true/allow_root = false/');
   const forbidden = await eventually(
@@ -365,7 +365,7 @@ test('migrates a program whose input file is now linked under another name, as w
  * program.
  */
 async function disableCache(): Promise<void> {
-  const reload = 'kill -HUP $(pgrep -P 1 -f agent/main.js)';
+  const reload = 'kill -HUP $(pgrep -P 1 -x krgd)';
   await lab.output(
     'n1',
     ['sh', '-c', `sed -i 's/^cache_ttl_s.*/cache_ttl_s = 0/' /run/krg/krg.toml; ${reload}`],

@@ -11,7 +11,7 @@ let lab: Lab;
 
 beforeAll(async () => {
   lab = await sharedLab();
-  const agent = "$(pgrep -f '^/[^ ]*node .*dist/agent/main.js')";
+  const agent = "$(pgrep -f '^krgd ')";
   const turnOn = `sed -i 's/^network = .*/network = true/' /run/krg/krg.toml && kill -HUP ${agent}`;
   for (const node of NODES) await lab.output(node, ['sh', '-c', turnOn], { cwd: '/' });
 });

@@ -73,7 +73,7 @@ test('blocks the writer and bounds buffering when the reader behind a migrated p
   const pid = await readPidFile(`${filePrefix}.pid`);
   const writer = await pidOf(lab, 'yes');
   const agents = async (): Promise<number[]> =>
-    Promise.all(['n1', 'n2'].map((node) => residentBytes(node, '[^ ]*node .*agent/main.js')));
+    Promise.all(['n1', 'n2'].map((node) => residentBytes(node, 'krgd ')));
   await migrateTo(lab, pid, 'n2');
   const before = await agents();
   expect(await settledBytes(writer)).toBeLessThan(4 * MIB);

@@ -132,7 +132,7 @@ test('delivers each byte of a shared pipe once despite migrations, a partition a
   await migrateTo(lab, pid, 'n2');
   await lab.partition('n1', 'n2');
   await lab.heal();
-  await lab.exec('n2', ['bash', '-c', "kill -9 $(pgrep -of '^[^ ]*node .*agent/main.js')"]);
+  await lab.exec('n2', ['bash', '-c', "kill -9 $(pgrep -of '^krgd ')"]);
   await eventually(
     () => lab.exec('n1', ['migrate', String(pid), 'n3']),
     (done) => done.code === 0,

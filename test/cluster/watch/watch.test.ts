@@ -138,7 +138,7 @@ test("lists a process's possible destinations with the same refusal that migrate
 test("reports another node's processes again after its agent restarts", async () => {
   startLoop();
   await waitForLoops(([item]) => (item?.demand ?? 0) > 0.5);
-  const agentPid = await lab.output('n1', ['pgrep', '-o', '-f', '^[^ ]*/node .*dist/agent/main.js --config']);
+  const agentPid = await lab.output('n1', ['pgrep', '-o', '-f', '^krgd --config']);
   await lab.output('n1', ['kill', '-KILL', agentPid]);
   startLoop();
   await waitForLoops((all) => all.length === 2);

@@ -134,7 +134,7 @@ withBrowser('krgview', () => {
   });
 
   test('shows a banner while the agent is unresponsive, and recovers after the agent restarts', async () => {
-    const agent = await lab.output('n1', ['pgrep', '-o', '-f', '^[^ ]*/node .*dist/agent/main.js --config']);
+    const agent = await lab.output('n1', ['pgrep', '-o', '-f', '^krgd --config']);
     const banner = page.getByText('The agent is not responding.');
     await lab.output('n1', ['kill', '-STOP', agent]);
     await banner.waitFor();
