@@ -68,7 +68,10 @@ export function Machines(props: MachinesProps): JSX.Element {
   return (
     <section class="cluster" aria-label="Cluster">
       <div class={`stage${snapshot === undefined ? '' : ' past'}${isStale ? ' lost' : ''}`} ref={container} />
-      <Legend nodes={cluster.ordered} hues={hues} highlighted={highlighted} onHighlight={setHighlighted} />
+      <div class="caption">
+        <Legend nodes={cluster.ordered} hues={hues} highlighted={highlighted} onHighlight={setHighlighted} />
+        {nodes.length > 1 && snapshot === undefined && !isStale && <MigrationHint />}
+      </div>
       <Empty
         connection={connection}
         agentError={cluster.agentError}
@@ -83,6 +86,20 @@ export function Machines(props: MachinesProps): JSX.Element {
       />
       {hover !== undefined && !selection.picked.has(hover.pid) && <Tip hover={hover} cluster={cluster} />}
     </section>
+  );
+}
+
+// Says how to migrate a process. A touch screen has no dragging, so the style sheet shows one of the two
+// sentences. Each brick refers to the hint as its accessible description.
+function MigrationHint(): JSX.Element {
+  return (
+    <p class="hint" id="migration-hint">
+      <span class="for-mouse">
+        Drag a process onto another node to migrate it, or select it with <kbd>Tab</kbd> and press{' '}
+        <kbd>M</kbd>.
+      </span>
+      <span class="for-touch">Tap a process to migrate it to another node.</span>
+    </p>
   );
 }
 

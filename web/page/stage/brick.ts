@@ -46,6 +46,8 @@ export class Brick {
   constructor(load: Load, isNew: boolean) {
     this.load = load;
     this.root.setAttribute('role', 'button');
+    this.root.setAttribute('aria-describedby', 'migration-hint');
+    this.root.setAttribute('aria-keyshortcuts', 'M');
     this.root.tabIndex = -1;
     if (load.process !== undefined) this.root.dataset['pid'] = String(load.process.pid);
     if (!isNew) return;
