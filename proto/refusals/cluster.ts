@@ -511,7 +511,7 @@ export const CLUSTER_REFUSALS = {
   },
   'remove-offline-node': {
     kind: 'failed',
-    message: ({ id }: { id: number }) => `Unable to suppress node ${id} (must be 'online')`,
+    message: ({ name }: { name: string }) => `Unable to suppress node ${name} (must be 'online')`,
     summary: 'The node to remove is not online, so it cannot be drained.',
     remedy: 'Add `--force` to remove the node anyway.',
   },

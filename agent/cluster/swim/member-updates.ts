@@ -71,10 +71,13 @@ export function declareOverdueDead(context: StepContext): void {
   }
 }
 
-/** Formats node IDs as `node 4`, `nodes 4 and 7` or `nodes 4, 7 and 9`. */
+/**
+ * Formats node IDs as `node 4`, `node 4 and node 7` or `node 4, node 7 and node 9`. A reason must name every
+ * node as `node ID`, because the journal replaces that phrase with the node's name.
+ */
 export function formatNodeIds(ids: readonly number[]): string {
-  if (ids.length <= 1) return `node ${ids.join('')}`;
-  return `nodes ${ids.slice(0, -1).join(', ')} and ${ids.at(-1) ?? ''}`;
+  const nodes = ids.map((id) => `node ${id}`);
+  return nodes.length <= 1 ? nodes.join('') : `${nodes.slice(0, -1).join(', ')} and ${nodes.at(-1) ?? ''}`;
 }
 
 function acceptUpdate(

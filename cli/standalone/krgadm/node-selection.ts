@@ -54,7 +54,7 @@ export function selectNodesToRemove<Node extends SelectableNode>(
     if (!named.ok) return named;
     if (named.value.some(({ id }) => id === self)) return refuse('remove-first-node');
     const offline = force ? undefined : named.value.find(({ state }) => state !== 'online');
-    return offline === undefined ? named : refuse('remove-offline-node', { id: offline.id });
+    return offline === undefined ? named : refuse('remove-offline-node', { name: offline.name });
   }
   if (peers.length === 0) return refuse('no-node-to-remove');
   if (selection.all === true) return ok(peers);

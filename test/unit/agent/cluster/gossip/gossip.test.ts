@@ -18,6 +18,7 @@ import {
 } from '../../../../../agent/cluster/gossip/swim-messages';
 import { dropFutureEpochs } from '../../../../../agent/cluster/gossip/future-epochs';
 import { LoadReportStore } from '../../../../../agent/cluster/gossip/load-reports';
+import { formatNodeIds } from '../../../../../agent/cluster/swim/member-updates';
 import { FailureDetector, describeChange } from '../../../../../agent/cluster/gossip/failure-detector';
 import type { Journal } from '../../../../../agent/platform/daemon/log';
 import type { Peers } from '../../../../../agent/cluster/rpc/peers';
@@ -291,6 +292,10 @@ describe('journal entries', () => {
 
   test.each([
     [{ ...change, status: 'dead' as const }, 'n3 is declared dead: n2 says so of n3'],
+    [
+      { ...change, status: 'dead' as const, reason: `suspected by ${formatNodeIds([4, 7, 9])}` },
+      'n3 is declared dead: suspected by n4, n7 and n9',
+    ],
     [{ ...change, status: 'alive' as const }, 'n3 is back (was suspected)'],
     [{ ...change, status: 'alive' as const, previous: 'alive' as const }, 'the agent of n3 restarted'],
     [{ ...change, status: 'alive' as const, rebooted: true }, 'n3 was rebooted'],

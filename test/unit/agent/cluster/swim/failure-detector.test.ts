@@ -48,7 +48,7 @@ describe('probing', () => {
     driver.advance(250);
     expect(driver.changes()).toMatchObject([{ nodeId: silent, status: 'suspect', previous: 'alive' }]);
     expect(driver.changes()[0]?.reason).toContain(
-      `node ${silent} did not answer a probe from node 1 or indirect probes through nodes `,
+      `node ${silent} did not answer a probe from node 1 or indirect probes through node `,
     );
     // Each nack from a helper counts as a confirmation of the suspicion.
     expect(driver.state.suspicions[0]?.suspectedBy).toEqual([1, ...helpers.map(({ to }) => to)]);

@@ -56,7 +56,7 @@ test('declares a suspect dead after the timeout, and revives it on a late refuta
   driver.advance(200);
   expect(statusOf(driver.state, 2)).toBe('dead');
   expect(driver.changes().at(-1)?.reason).toMatch(
-    /^node 2 did not refute the suspicion of nodes? [13, and]+ within 1\.\d s$/,
+    /^node 2 did not refute the suspicion of node [13]( and node [13])? within 1\.\d s$/,
   );
   driver.receive(2, rumor(anUpdate(2, { incarnation: 1 })));
   expect(driver.changes().at(-1)).toMatchObject({

@@ -81,7 +81,7 @@ test.each([
 });
 
 test.each<[object, RefusalCode, string]>([
-  [{ nodes: '4' }, 'remove-offline-node', "Unable to suppress node 4 (must be 'online')."],
+  [{ nodes: '4' }, 'remove-offline-node', "Unable to suppress node n4 (must be 'online')."],
   [{ nodes: '1-2' }, 'remove-first-node', 'Unable to suppress current node.'],
   [{ count: '3' }, 'too-few-nodes-to-remove', 'Not enough nodes to remove. Aborting.'],
   [{ total: '9' }, 'too-few-nodes-to-remove', 'Not enough nodes to remove. Aborting.'],
