@@ -75,8 +75,8 @@ export abstract class ClusterRequests {
     return { nodes: this.balancer.nodes() };
   }
 
-  localLog({ last }: LogRequest__Output): LogEntries {
-    return { entries: this.context.journal.last(last) };
+  localLog({ last, omitRoutine }: LogRequest__Output): LogEntries {
+    return { entries: this.context.journal.last(last, omitRoutine) };
   }
 
   /** The journals of all nodes that answer, merged by time. */

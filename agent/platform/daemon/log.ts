@@ -25,7 +25,11 @@ export interface LogSubject {
 // About one day of events on a busy node. The journal holds only recent events; the log on stderr is the
 // permanent record.
 const MAX_ENTRIES = 2000;
+const MAX_ROUTINE_ENTRIES = 1000; // in addition to MAX_ENTRIES
 const MAX_TEXT_LENGTH = 1000; // users control parts of the text, such as names and reasons
+
+// Routine entries record the scheduler's ordinary work. A busy node writes many of them every second.
+const isRoutine = (kind: JournalEntry['kind']): boolean => kind === 'decision' || kind === 'launch';
 
 /**
  * Creates the agent's logger. KRG_LOG sets the level, which defaults to info. Writes are synchronous, so that
@@ -68,7 +72,7 @@ export class Journal {
     });
     this.totalWritten += 1;
     this.counts.set(kind, (this.counts.get(kind) ?? 0) + 1);
-    if (this.entries.length > MAX_ENTRIES) this.evictOne();
+    this.evictExcess(isRoutine(kind));
     this.log.info(
       {
         kind,
@@ -81,10 +85,14 @@ export class Journal {
     );
   }
 
-  // Evicts the oldest entry of the most common kind. A user who causes many events of one kind, such as
-  // refused migrations, therefore cannot push the rarer kinds out of the journal.
-  private evictOne(): void {
-    const [commonestKind, count] = [...this.counts].reduce((one, other) => (other[1] > one[1] ? other : one));
+  // Routine entries and the other entries have separate limits, so neither group evicts the other. Within a
+  // full group, the oldest entry of the most common kind is evicted. A user who causes many events of one
+  // kind, such as refused migrations, therefore cannot push the rarer kinds out of the journal.
+  private evictExcess(routine: boolean): void {
+    const group = [...this.counts].filter(([kind]) => isRoutine(kind) === routine);
+    const size = group.reduce((sum, [, count]) => sum + count, 0);
+    if (size <= (routine ? MAX_ROUTINE_ENTRIES : MAX_ENTRIES)) return;
+    const [commonestKind, count] = group.reduce((one, other) => (other[1] > one[1] ? other : one));
     this.entries.splice(
       this.entries.findIndex(({ kind }) => kind === commonestKind),
       1,
@@ -92,9 +100,14 @@ export class Journal {
     this.counts.set(commonestKind, count - 1);
   }
 
-  /** Returns the newest `count` entries in chronological order. A count of 0 returns all retained entries. */
-  last(count: number): JournalEntry[] {
-    return count > 0 ? this.entries.slice(-count) : [...this.entries];
+  /**
+   * Returns the newest `count` entries in chronological order. A count of 0 returns all retained entries.
+   *
+   * @param omitRoutine whether to skip scheduler decisions and launches, which then do not count either
+   */
+  last(count: number, omitRoutine = false): JournalEntry[] {
+    const entries = omitRoutine ? this.entries.filter(({ kind }) => !isRoutine(kind)) : this.entries;
+    return entries.slice(count > 0 ? -count : 0);
   }
 }
 

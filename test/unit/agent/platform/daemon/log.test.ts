@@ -12,3 +12,14 @@ test('does not let repeated refusals evict other entries', () => {
   expect(texts[0]).toBe('n3 was removed from the cluster');
   expect(texts.slice(-2)).toEqual(['refused 4999', 'the last']);
 });
+
+test('does not let scheduler decisions and launches evict any other entry', () => {
+  const journal = new Journal(1, { info: () => undefined } as unknown as Logger);
+  for (let count = 0; count < 2000; count += 1) journal.add('migration', `migration ${count}`);
+  for (let count = 0; count < 5000; count += 1)
+    journal.add(count % 2 === 0 ? 'decision' : 'launch', `${count}`);
+  expect(journal.last(0).filter(({ kind }) => kind === 'migration')).toHaveLength(2000);
+  expect(journal.last(0)).toHaveLength(3000);
+  expect(journal.last(1).map(({ text }) => text)).toEqual(['4999']);
+  expect(journal.last(1, true).map(({ text }) => text)).toEqual(['migration 1999']);
+});
