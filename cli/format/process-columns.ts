@@ -56,6 +56,19 @@ export function stayReason({ cantmove, noAutoReason }: Pick<Process, 'cantmove' 
   return cantmove || (noAutoReason === '' ? '' : `manual only: ${noAutoReason}`);
 }
 
+/** Returns `stayReason` as one word: the refusal code if there is one, and otherwise the kind of obstacle. */
+export function shortStayReason({ cantmove, noAutoReason, state }: Process): string {
+  if (cantmove === '') return noAutoReason === '' ? '' : 'manual-only';
+  if (state.startsWith('F')) return 'node-unreachable';
+  return /\[([a-z0-9-]+)\]$/.exec(cantmove)?.[1] ?? (state.endsWith('m') ? 'post-copy' : 'not-ready');
+}
+
+/** Returns the variant of a column for a narrow table, in which a reason is one word that is never cut. */
+export function withShortReason(original: ProcessColumn): ProcessColumn {
+  if (original.key !== 'cantmove') return original;
+  return { ...original, shrinks: false, text: (process) => shortStayReason(process) || '-' };
+}
+
 export const PROCESS_COLUMNS: readonly ProcessColumn[] = [
   column('pid', 'PID', (process) => process.pid, number()),
   column('ppid', 'PPID', (process) => process.ppid, number()),

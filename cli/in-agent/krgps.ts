@@ -18,7 +18,7 @@ import { collect, newCommand, parseArguments } from './command-line';
 import { parsePidList } from './arguments/pid-list';
 import { selectPids, fillColumns } from './ps-output';
 import { createNameResolver, type NameResolver } from '../format/name-resolver';
-import { PROCESS_COLUMNS, type ProcessColumn } from '../format/process-columns';
+import { PROCESS_COLUMNS, stayReason, withShortReason, type ProcessColumn } from '../format/process-columns';
 import { processJson } from '../format/process-json';
 import { layoutTable } from '../format/table';
 import { printJson, reportRefusal, type Terminal } from './command';
@@ -28,7 +28,7 @@ import { printJson, reportRefusal, type Terminal } from './command';
  * passes to the real ps.
  */
 const KRGPS_OPTION =
-  /^(-[op].*|--(format|pid|sort)(=.*)?|--no-headers|-w|--wide|-e|-A|--every|-h|--help|--version|--json)$/;
+  /^(-[op].*|--(format|pid|sort)(=.*)?|--no-headers|--all|-w|--wide|-e|-A|--every|-h|--help|--version|--json)$/;
 const PS_OPTION = /^(-[aCdfFGgHjNsTtUux].*|--(user|User|group|Group|ppid|quick-pid|tty|sid|deselect)(=.*)?)$/;
 
 interface Options {
@@ -38,6 +38,7 @@ interface Options {
   readonly json?: boolean;
   readonly sort?: string;
   readonly wide?: boolean;
+  readonly all?: boolean;
 }
 
 interface ListOptions {
@@ -47,6 +48,10 @@ interface ListOptions {
   readonly pids: readonly number[];
   readonly headers: boolean;
   readonly wide: boolean;
+  /** Whether to omit krg's own processes, including this command. */
+  readonly hidesKrg: boolean;
+  /** Whether the CANTMOVE column, if present, shows one word instead of the whole reason. */
+  readonly hasShortReasons: boolean;
   /** Options with which the real ps selects processes. Empty means all processes. */
   readonly psSelectors: readonly string[];
 }
@@ -66,7 +71,7 @@ export async function krgps(argv: readonly string[], terminal: Terminal): Promis
   const { krgpsArgs, psArgs } = splitArguments(argv);
   const done = parseArguments(command, krgpsArgs, terminal);
   if (done !== undefined) return done;
-  const listOptions = parseListOptions(command.opts<Options>(), psArgs);
+  const listOptions = parseListOptions(command.opts<Options>(), psArgs, terminal);
   if (!listOptions.ok) return reportRefusal(listOptions.error, terminal);
   const listing = await terminal.withAgent((agent) => fetchListing(agent, listOptions.value, terminal));
   return listing.ok
@@ -81,7 +86,8 @@ export function krgpsCommand(name: string, terminal: Terminal): Command {
     .option('-p, --pid <pids>', 'only these PIDs', collect, [])
     .option('--no-headers', 'do not print the header line')
     .option('--sort <columns>', 'columns to sort by, - for largest first, such as node,-time')
-    .option('-w, --wide', 'do not truncate lines to the terminal width')
+    .option('-w, --wide', 'show whole reasons, and do not truncate lines to the terminal width')
+    .option('--all', "also list krg's own processes (implied by -o and -p)")
     .option('--json', 'print JSON, with the values of all columns unless -o selects some')
     .option('-e, --every', 'all processes (the default; accepted for compatibility with ps)')
     .option('-A', 'same as -e')
@@ -109,8 +115,13 @@ function splitArguments(argv: readonly string[]): { krgpsArgs: string[]; psArgs:
     : { krgpsArgs: [...argv], psArgs: [] };
 }
 
-function parseListOptions(options: Options, psSelectors: readonly string[]): Result<ListOptions> {
-  const columns = parseColumnList(options.format.length > 0 ? options.format : [DEFAULT_COLUMNS]);
+function parseListOptions(
+  options: Options,
+  psSelectors: readonly string[],
+  terminal: Terminal,
+): Result<ListOptions> {
+  const isDefaultFormat = options.format.length === 0;
+  const columns = parseColumnList(isDefaultFormat ? [DEFAULT_COLUMNS] : options.format);
   if (!columns.ok) return columns;
   const sort = options.sort === undefined ? ok([]) : parseSortKeys(options.sort);
   if (!sort.ok) return sort;
@@ -123,6 +134,8 @@ function parseListOptions(options: Options, psSelectors: readonly string[]): Res
     pids: pids.value,
     headers: options.headers,
     wide: options.wide === true,
+    hidesKrg: isDefaultFormat && options.all !== true && pids.value.length + psSelectors.length === 0,
+    hasShortReasons: options.wide !== true && (isDefaultFormat || terminal.columns !== undefined),
     psSelectors,
   });
 }
@@ -153,10 +166,9 @@ async function fetchListing(
   const chosen =
     listOptions.psSelectors.length === 0 ? undefined : selectPids(listOptions.psSelectors, terminal);
   if (chosen?.ok === false) return chosen;
-  const processes =
-    chosen === undefined
-      ? list.value.processes
-      : list.value.processes.filter(({ pid }) => chosen.value.includes(pid));
+  const processes = list.value.processes
+    .filter(({ pid }) => chosen?.value.includes(pid) ?? true)
+    .filter(({ pid, isKrg }) => !(listOptions.hidesKrg && (isKrg || pid === terminal.pid)));
   // If the node list is unavailable, show node IDs instead of names rather than failing the whole listing.
   const names = createNameResolver(nodes?.ok === true ? nodes.value.nodes : [], terminal.readUsers);
   return ok({ ...list.value, processes, names });
@@ -181,8 +193,11 @@ async function listWithCheckpointAges(agent: LocalAgent, request: ListRequest): 
 function show(listing: Listing, listOptions: ListOptions, terminal: Terminal): number {
   const { names } = listing;
   const processes = sortProcesses(listing.processes, listOptions.sort, names);
-  const rows = processes.map((process) => listOptions.columns.map((column) => column.text(process, names)));
-  const lines = layoutTable(listOptions.columns, rows, {
+  const columns = listOptions.hasShortReasons
+    ? listOptions.columns.map(withShortReason)
+    : listOptions.columns;
+  const rows = processes.map((process) => columns.map((column) => column.text(process, names)));
+  const lines = layoutTable(columns, rows, {
     headers: listOptions.headers,
     ...(terminal.columns === undefined || listOptions.wide ? {} : { maxWidth: terminal.columns }),
   });
@@ -192,7 +207,25 @@ function show(listing: Listing, listOptions: ListOptions, terminal: Terminal): n
       terminal,
     );
   else if (lines.length > 0) terminal.print(`${lines.join('\n')}\n`);
+  if (needsReasonHint(processes, listOptions, terminal))
+    terminal.warn('To explain a CANTMOVE code, run `krgadm why PID` or `krgps -w`.\n');
   for (const name of listing.unreachable)
     terminal.printError(`node ${name} did not answer; its processes are not listed`);
   return listOptions.pids.length > 0 && processes.length === 0 ? 1 : 0;
+}
+
+// The hint is for a reader at a terminal who sees at least one abbreviated reason.
+function needsReasonHint(
+  processes: readonly Process[],
+  listOptions: ListOptions,
+  terminal: Terminal,
+): boolean {
+  return (
+    terminal.columns !== undefined &&
+    listOptions.headers &&
+    !listOptions.json &&
+    listOptions.hasShortReasons &&
+    listOptions.columns.some(({ key }) => key === 'cantmove') &&
+    processes.some((process) => stayReason(process) !== '')
+  );
 }

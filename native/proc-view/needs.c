@@ -86,7 +86,8 @@ static bool is_one_of(const char *token, const char *const *choices) {
 }
 
 bool uses_builtin_format(char **arguments) {
-    static const char *const plain[] = {"--no-headers", "-w", "--wide", "-h", "--help", "--version", NULL};
+    static const char *const plain[] = {"--no-headers", "--all",  "-w",        "--wide",
+                                        "-h",           "--help", "--version", NULL};
     static const char *const every[] = {"-e", "-A", "--every", NULL};
     bool all_supported = true, has_columns = false, wants_all = false;
     struct option option;

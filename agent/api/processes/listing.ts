@@ -27,7 +27,7 @@ import { DescriptorIndex } from '../../migration/preflight/descriptor-index';
 
 type Dependencies = Pick<
   RootAgentContext,
-  'cgroups' | 'files' | 'guests' | 'peers' | 'remoteTrees' | 'table' | 'taskHost' | 'tasks'
+  'cgroups' | 'files' | 'guestNamespace' | 'guests' | 'peers' | 'remoteTrees' | 'table' | 'taskHost' | 'tasks'
 >;
 
 const MAX_CHILDREN = 100; // listed with `withRelatives`
@@ -208,7 +208,15 @@ export class ProcessListing {
       treeRoot: this.treeRootOf(process, guest),
       tty: terminalName(relations.ttyNr),
       cantmove: waitReason ?? postcopyStatus ?? '',
+      isKrg: this.isKrg(process),
     };
+  }
+
+  // Detects the agent, and the `unshare` process that created the guest PID namespace. krg's other helpers
+  // are never listed.
+  private isKrg({ outerPid }: NodeProcess): boolean {
+    const { guestNamespace, table } = this.agent;
+    return outerPid === process.pid || outerPid === table.byOuterPid(guestNamespace.initPid)?.parentOuterPid;
   }
 
   private migrationPermissions(

@@ -21,7 +21,7 @@ const PROCESSES = [
     comm: 'bash',
     args: ['-bash'],
     state: 'Ss',
-    cantmove: 'it is the leader of a terminal session',
+    cantmove: 'it is the leader of a terminal session [terminal-session-leader]',
     tty: 'pts/1',
   }),
   sampleProcess({
@@ -34,16 +34,18 @@ const PROCESSES = [
     rssBytes: 5 * 2 ** 20,
   }),
 ];
+const AGENT = sampleProcess({ pid: 65600, comm: 'krgd', args: ['krgd'], isKrg: true });
 
 let agent: FakeAgent;
 let requests: ListRequest__Output[] = [];
 let unreachable: string[] = [];
+let listed = PROCESSES;
 
 beforeAll(async () => {
   agent = await startFakeAgent({
     listProcesses: (request) => {
       requests.push(request);
-      const processes = PROCESSES.filter(
+      const processes = listed.filter(
         (process) => request.pids.length === 0 || request.pids.includes(process.pid),
       );
       return { processes, unreachable };
@@ -55,6 +57,7 @@ afterAll(() => agent.stop());
 beforeEach(() => {
   requests = [];
   unreachable = [];
+  listed = PROCESSES;
 });
 
 test('lists all processes of the cluster, sorted by PID', async () => {
@@ -62,26 +65,48 @@ test('lists all processes of the cluster, sorted by PID', async () => {
     status: 0,
     err: '',
     out: [
-      '   PID NODE  HOME  NMIGS CANTMOVE                               STAT       TIME COMMAND',
-      ' 65601 alpha alpha     0 it is the leader of a terminal session Ss     00:00:00 -bash',
-      ' 65602 beta  alpha     3 -                                      R      01:02:03 awk BEGIN { for (;;) i++ }',
-      '131200 beta  beta      0 -                                      S    2-07:33:20 cat',
+      '   PID NODE  HOME  NMIGS CANTMOVE                STAT       TIME COMMAND',
+      ' 65601 alpha alpha     0 terminal-session-leader Ss     00:00:00 -bash',
+      ' 65602 beta  alpha     3 -                       R      01:02:03 awk BEGIN { for (;;) i++ }',
+      '131200 beta  beta      0 -                       S    2-07:33:20 cat',
       '',
     ].join('\n'),
   });
 });
 
-test('truncates lines to the terminal width and keeps space for the command', async () => {
-  const { out } = await runTool(krgps, [], 72);
+test('truncates lines to the terminal width, but not the reason, and says how to get the details', async () => {
+  const { out, err } = await runTool(krgps, [], 80);
   expect(out.split('\n')).toEqual([
-    '   PID NODE  HOME  NMIGS CANTMOVE   STAT       TIME COMMAND',
-    ' 65601 alpha alpha     0 it is the  Ss     00:00:00 -bash',
-    ' 65602 beta  alpha     3 -          R      01:02:03 awk BEGIN { for (;;)',
-    '131200 beta  beta      0 -          S    2-07:33:20 cat',
+    '   PID NODE  HOME  NMIGS CANTMOVE                STAT       TIME COMMAND',
+    ' 65601 alpha alpha     0 terminal-session-leader Ss     00:00:00 -bash',
+    ' 65602 beta  alpha     3 -                       R      01:02:03 awk BEGIN { for',
+    '131200 beta  beta      0 -                       S    2-07:33:20 cat',
     '',
   ]);
+  expect(err).toContain('krgadm why PID');
+  const chosen = await runTool(krgps, ['-o', 'cantmove,args'], 40);
+  expect(chosen.out).toContain('terminal-session-leader -bash');
   const wide = await runTool(krgps, ['-w'], 72);
-  expect(wide.out).toContain('terminal session Ss     00:00:00 -bash');
+  expect(wide.out).toContain('terminal session [terminal-session-leader] Ss     00:00:00 -bash');
+  expect(wide.err).toBe('');
+});
+
+test.each([
+  [{ noAutoReason: 'automatic migration is off' }, 'manual-only'],
+  [{ cantmove: 'frozen until home node alpha responds', state: 'Fs' }, 'node-unreachable'],
+  [{ cantmove: '12 MiB are still on beta', state: 'Rm' }, 'post-copy'],
+  [{ cantmove: 'has not reached a checkpoint for 40 s' }, 'not-ready'],
+])('abbreviates the reason %j, which has no code, to %s', async (fields, word) => {
+  listed = [sampleProcess(fields)];
+  expect((await runTool(krgps, ['-o', 'cantmove='], 80)).out).toBe(`${word}\n`);
+});
+
+test('lists krg’s own processes only on request', async () => {
+  listed = [AGENT, ...PROCESSES];
+  for (const argv of [[], ['-w'], ['--sort', 'node']])
+    expect((await runTool(krgps, argv)).out).not.toContain('krgd');
+  for (const argv of [['--all'], ['-p', '65600'], ['-o', 'comm']])
+    expect((await runTool(krgps, argv)).out).toContain('krgd');
 });
 
 test('shows the requested columns, headers and sort order', async () => {

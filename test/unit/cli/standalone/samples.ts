@@ -11,6 +11,7 @@ export function sampleProcess(fields: Partial<Process__Output> = {}): Process__O
     home: 1,
     nmigs: 0,
     cantmove: '',
+    isKrg: false,
     noAutoReason: '',
     state: 'S',
     cpuMs: 0,
