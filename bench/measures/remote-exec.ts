@@ -77,7 +77,7 @@ async function measureRemoteExec(lab: BenchLab): Promise<ReportSection> {
   const loops = [0, 1].map(() => lab.spawn('n1', ['sh', '-c', 'while :; do :; done']));
   try {
     const countLaunches = async (): Promise<number> =>
-      Number(await lab.shell('n1', 'krgadm log | grep -c "(compute) was launched" || true'));
+      Number(await lab.shell('n1', 'krgadm log --all | grep -c "(compute) was launched" || true'));
     await pollUntil(
       async () => (
         await lab.shell('n1', `${GRANT_CAPABILITIES}; ${work}; ${work}`),
@@ -140,7 +140,9 @@ async function measureBuild(lab: BenchLab, endMs: number): Promise<ReportSection
     twoNodes.push(await build(lab, source, `krgrun ${BUILD}`));
   }
   const ratio: Spread = spreadOf(twoNodes.map((seconds, index) => seconds / (oneNode[index] ?? NaN)));
-  const launchCount = (await lab.shell('n1', 'krgadm log | grep -c "(gcc) was launched" || true')).trim();
+  const launchCount = (
+    await lab.shell('n1', 'krgadm log --all | grep -c "(gcc) was launched" || true')
+  ).trim();
   const peers: Baseline[] = [{ name: 'on one node, s', value: spreadOf(oneNode) }];
   const text = formatTable(
     [`${BUILD} of ${PACKAGE}, s`, ''],

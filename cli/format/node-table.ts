@@ -1,7 +1,6 @@
-// Formats the output of `krgadm nodes status`: Kerrighed's short `1:online` lines, and the detailed table for
-// `--long`.
+// Formats the output of `krgadm nodes status`: the default table, and the detailed table for `--long`.
 import type { NodeStatus__Output as NodeStatus } from '../../proto';
-import { layoutTable, type TableColumn } from './table';
+import { layoutTable, type TableColumn, type TableOptions } from './table';
 import { formatBytes } from './printable';
 
 const right = (header: string): TableColumn => ({ header, align: 'right' });
@@ -20,20 +19,36 @@ const COLUMNS: readonly TableColumn[] = [
   right('REMOTE'),
 ];
 
+const SHORT_COLUMNS: readonly TableColumn[] = [
+  left('NAME'),
+  left('STATE'),
+  right('ID'),
+  right('CPUS'),
+  right('LOAD'),
+  right('MEM'),
+  right('GUESTS'),
+  right('REMOTE'),
+];
+
 /**
- * Returns one `id:state` line per node, like `krgadm nodes status` of Kerrighed 3. Scripts expect only two
- * states, so every failure detector state other than online is printed as unreachable.
+ * Returns the default table of `krgadm nodes status`. As in `kubectl get nodes`, the STATE cell is the state
+ * followed by any restrictions, such as `online,draining`, so a script can test for `online`.
  */
-export function shortStatus(nodes: readonly NodeStatus[]): string[] {
-  return byId(nodes).map((node) => `${node.id}:${node.state === 'online' ? 'online' : 'unreachable'}`);
+export function shortStatus(nodes: readonly NodeStatus[], options?: TableOptions): string[] {
+  const rows = byId(nodes).map((node) => {
+    const { cpus, load, mem, guests, remote } = metricsOf(node);
+    const state = [node.state, ...restrictionsOf(node)].join(',');
+    return [node.name, state, String(node.id), cpus, load, mem, guests, remote];
+  });
+  return layoutTable(SHORT_COLUMNS, rows, options);
 }
 
 /**
  * Returns the table of `krgadm nodes status --long`. MEM is used/total. The metrics of a node that is not
  * online are shown as `-`.
  */
-export function longStatus(nodes: readonly NodeStatus[]): string[] {
-  return layoutTable(COLUMNS, byId(nodes).map(cells));
+export function longStatus(nodes: readonly NodeStatus[], options?: TableOptions): string[] {
+  return layoutTable(COLUMNS, byId(nodes).map(cells), options);
 }
 
 export function countOnline(nodes: readonly NodeStatus[]): number {
@@ -63,33 +78,35 @@ function byId(nodes: readonly NodeStatus[]): NodeStatus[] {
 }
 
 function cells(node: NodeStatus): string[] {
-  const metrics = [
-    node.load.toFixed(2),
-    String(node.cpus),
-    node.speed.toFixed(2),
-    memory(node),
-    String(node.guests),
-    String(node.remoteCount),
-  ];
-  if (hidesLoad(node))
-    metrics.splice(
-      0,
-      4,
-      '-',
-      String(node.cpus),
-      node.speed.toFixed(2),
-      `-/${formatBytes(node.memTotalBytes)}`,
-    );
-  // Hide the last known metrics of an unresponsive node, because they would be mistaken for current values.
-  const shown = node.state === 'online' ? metrics : metrics.map(() => '-');
-  return [String(node.id), node.name, node.address, stateText(node), ...shown];
+  const { load, cpus, speed, mem, guests, remote } = metricsOf(node);
+  const state = restrictionsOf(node)[0] ?? node.state;
+  return [String(node.id), node.name, node.address, state, load, cpus, speed, mem, guests, remote];
 }
 
-// Returns the STATE cell. A node that restricts new guests, for example during a drain, shows its admission
-// mode. Such a node is still online, and its processes keep running.
-function stateText({ state, admission, untrusted }: NodeStatus): string {
-  if (state !== 'online') return state;
-  return admission !== 'open' && admission !== '' ? admission : untrusted ? 'untrusted' : state;
+type Metrics = Record<'load' | 'cpus' | 'speed' | 'mem' | 'guests' | 'remote', string>;
+
+function metricsOf(node: NodeStatus): Metrics {
+  // Hide the last known metrics of an unresponsive node, because they would be mistaken for current values.
+  if (node.state !== 'online')
+    return { load: '-', cpus: '-', speed: '-', mem: '-', guests: '-', remote: '-' };
+  return {
+    load: hidesLoad(node) ? '-' : node.load.toFixed(2),
+    cpus: String(node.cpus),
+    speed: node.speed.toFixed(2),
+    mem: hidesLoad(node) ? `-/${formatBytes(node.memTotalBytes)}` : memory(node),
+    guests: String(node.guests),
+    remote: String(node.remoteCount),
+  };
+}
+
+// Returns the restrictions of an online node: its admission mode, such as `draining`, and `untrusted`. The
+// processes of such a node keep running.
+function restrictionsOf({ state, admission, untrusted }: NodeStatus): string[] {
+  if (state !== 'online') return [];
+  return [
+    ...(admission === 'open' || admission === '' ? [] : [admission]),
+    ...(untrusted ? ['untrusted'] : []),
+  ];
 }
 
 function memory(node: NodeStatus): string {

@@ -1,6 +1,7 @@
 // Tests a lab (virtual nodes on one machine, started by krglab) that runs agents: when `start` and `boot`
 // return, how agents are restarted, and which files each agent gets.
 import { startLab, type Lab } from '../helpers/lab';
+import { nodeStates } from '../helpers/node-states';
 
 let lab: Lab;
 
@@ -28,7 +29,9 @@ async function waitUntil(condition: () => Promise<boolean>): Promise<void> {
 
 test('start returns once every agent sees all other agents', async () => {
   for (const node of ['n1', 'n2', 'n3']) expect(await statusRowOf(node)).toMatch(/ up +n1 n2 n3$/);
-  expect(await lab.output('n2', ['krgadm', 'nodes', 'status'])).toBe('1:online\n2:online\n3:online');
+  expect(nodeStates(await lab.output('n2', ['krgadm', 'nodes', 'status']))).toBe(
+    '1:online\n2:online\n3:online',
+  );
 });
 
 test('gives each node a log in /run/krg, and a configuration and keys that only root can read', async () => {

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { expectAllLines } from '../helpers/task-lines';
 import { startRootlessCluster, writeReadableFile, type RootlessNode } from '../helpers/rootless-cluster';
 import { refusalStderr } from '../helpers/refusal-matchers';
+import { nodeStates } from '../helpers/node-states';
 
 const LINES = join(__dirname, '../fixtures/lines.mjs');
 const HEAVY = join(__dirname, '../fixtures/tasks/heavy.ts');
@@ -108,7 +109,7 @@ test('supports querying and configuring the scheduler', async () => {
   );
   await n2!.output('krgadm', 'scheduler', 'set', 'policy=none');
   expect(await n1!.output('krgadm', 'scheduler', 'show')).toMatch(/policy +none/);
-  expect(await n1!.output('krgadm', 'nodes')).toMatch(/^1:online\n2:online$/);
+  expect(nodeStates(await n1!.output('krgadm', 'nodes'))).toMatch(/^1:online\n2:online$/);
   writeReadableFile(cluster.directory, 'end-4', '');
   expect(await task.result()).toMatchObject({ code: 0 });
 });

@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { startLab, type Lab } from '../helpers/lab';
 import { waitForBoot, login, machineFiles } from '../helpers/machines';
 import { eventually } from '../helpers/migration';
+import { nodeStates } from '../helpers/node-states';
 
 const FIRMWARE = '/usr/share/OVMF';
 const SCRIPTS = join(__dirname, '../../scripts');
@@ -89,7 +90,7 @@ async function approveJoin(
 const awaitNodeState = (lab: Lab, id: number, state = 'online'): Promise<unknown> =>
   eventually(
     () => lab.output('n1', ['krgadm', 'nodes'], CLEAN_ENVIRONMENT),
-    (output) => output.includes(`${id}:${state}`),
+    (output) => nodeStates(output).includes(`${id}:${state}`),
     BOOT_TIMEOUT_MS,
   );
 
@@ -192,7 +193,7 @@ describeWith('the netboot image', BUILD_TOOLS, () => {
           stdout: expect.stringMatching(/^krg-990001 is back/m) as string,
         });
         expect(await krgadm('netboot', 'update')).toMatch(/^no online node needs an update/);
-        expect((await krgadm('nodes')).trim()).toBe('1:online\n2:online');
+        expect(nodeStates(await krgadm('nodes'))).toBe('1:online\n2:online');
         machine.kill();
       },
       3 * BOOT_TIMEOUT_MS,

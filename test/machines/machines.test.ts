@@ -8,6 +8,7 @@ import { eventually } from '../helpers/eventually';
 import type { Lab } from '../helpers/lab';
 import { waitForBoot, login, machineFiles, startMachines, machinesSkipReason } from '../helpers/machines';
 import type { TestProcess } from '../helpers/running';
+import { nodeStates } from '../helpers/node-states';
 
 const SUITES = ['trixie', 'bookworm'];
 const NEXT_VERSION = '9.9.9';
@@ -195,7 +196,7 @@ describeOnMachines(`two machines${skipReason === undefined ? '' : ` (krg-skip-ok
     expect(await run('n1', 'systemctl is-active krgd')).toBe('active');
     await eventually(
       () => run('n2', 'krgadm nodes; ps -e -o comm='),
-      (listing) => listing.startsWith('1:online\n2:online\n') && !listing.includes('sleep'),
+      (listing) => nodeStates(listing).startsWith('1:online\n2:online') && !listing.includes('sleep'),
     );
   });
 

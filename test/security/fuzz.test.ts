@@ -8,6 +8,7 @@ import { ATTACKER } from '../helpers/attacker';
 import { startLab, type Lab } from '../helpers/lab';
 import { eventually } from '../helpers/migration';
 import { agentRssKib, connectTo } from '../helpers/node-client';
+import { nodeStates } from '../helpers/node-states';
 
 const RPC_FUZZER = join(__dirname, '../helpers/fuzz-client.cjs');
 const FRAME_FUZZER = join(__dirname, '../fixtures/fuzz-frames.py');
@@ -81,7 +82,7 @@ test.each([
     expect(await agentPid()).toBe(pid);
     await eventually(
       () => lab.output('n1', ['krgadm', 'nodes', 'status']),
-      (output) => output === '1:online\n2:online',
+      (output) => nodeStates(output) === '1:online\n2:online',
     );
     expect(after - before).toBeLessThan(MAX_GROWTH_KIB);
     // The log must contain no stack trace of an uncaught exception.

@@ -3,6 +3,7 @@
 // files.
 import { startLab, type Lab } from '../helpers/lab';
 import { eventually } from '../helpers/migration';
+import { nodeStates } from '../helpers/node-states';
 
 /**
  * Makes a node checkpoint every 2 s and declare other nodes dead after a few seconds, and reloads the agent.
@@ -23,7 +24,7 @@ beforeAll(async () => {
   for (const node of ['n1', 'n2', 'n3']) await lab.output(node, ['sh', '-c', SHORTEN_TIMEOUTS_SCRIPT]);
   await eventually(
     () => lab.output('n1', ['krgadm', 'nodes']),
-    (output) => /3:online/.test(output),
+    (output) => /3:online/.test(nodeStates(output)),
   );
 }, 120_000);
 afterAll(() => lab.stop());

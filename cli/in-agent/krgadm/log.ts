@@ -1,5 +1,5 @@
-// `krgadm log`: prints the decisions and actions of the agents on all nodes, and optionally follows new
-// entries.
+// `krgadm log`: prints the events of all nodes, and optionally follows new entries. The scheduler's decisions
+// and launches appear only on request, because they would hide all other events on a busy node.
 import type { LogEntry__Output as LogEntry } from '../../../proto';
 import type { LocalAgent } from '../agent-client';
 import { formatEntry, isAbout, LogFollower, mergeEntries } from '../../format/log-lines';
@@ -8,10 +8,12 @@ import { reportRefusal, type Terminal } from '../command';
 
 export interface LogOptions {
   readonly lines?: string;
+  readonly all?: boolean;
   readonly follow?: boolean;
   readonly json?: boolean;
 }
 
+type LogReply = Awaited<ReturnType<LocalAgent['log']>>;
 type EntryPrinter = (entries: readonly LogEntry[]) => void;
 
 const POLL_MS = 1000;
@@ -39,14 +41,15 @@ export async function showLog(
     );
     return 2;
   }
-  if (subject !== undefined && !/^(\d+|m[0-9a-z]+)$/.test(subject)) {
+  if (!/^(\d+|m[0-9a-z]+)$/.test(subject ?? '0')) {
     terminal.printError(`${JSON.stringify(subject)} is neither a PID nor a migration ID, such as m8kq2x0c1f`);
     return 2;
   }
   const limit = options.lines === undefined || subject !== undefined ? 0 : lines;
   const fetchCount = options.follow === true && limit > 0 ? Math.max(limit, POLLED_ENTRIES) : limit;
+  const omitRoutine = options.all !== true && subject === undefined;
   return terminal.withAgent(async (agent) => {
-    const [log, nodes] = await Promise.all([agent.log({ last: fetchCount }), agent.nodes()]);
+    const [log, nodes] = await Promise.all([agent.log({ last: fetchCount, omitRoutine }), agent.nodes()]);
     if (!log.ok) return reportRefusal(log.error, terminal);
     const names = createNameResolver(nodes.ok ? nodes.value.nodes : [], terminal.readUsers);
     const show: EntryPrinter = (entries) => print(entries, options.json === true, names, terminal);
@@ -55,13 +58,14 @@ export async function showLog(
     if (options.follow !== true) return 0;
     const follower = new LogFollower();
     follower.takeNew(log.value.entries);
-    await follow(agent, follower, (entries) => show(entries.filter(matchesSubject)), terminal, polls);
+    const fetchNewest = (): Promise<LogReply> => agent.log({ last: POLLED_ENTRIES, omitRoutine });
+    await follow(fetchNewest, follower, (entries) => show(entries.filter(matchesSubject)), terminal, polls);
     return 0;
   });
 }
 
 async function follow(
-  agent: LocalAgent,
+  fetchNewest: () => Promise<LogReply>,
   follower: LogFollower,
   show: EntryPrinter,
   terminal: Terminal,
@@ -70,7 +74,7 @@ async function follow(
   let isUnreachable = false;
   for (let poll = 0; poll < polls; poll += 1) {
     await terminal.standalone().pause(POLL_MS);
-    const log = await agent.log({ last: POLLED_ENTRIES });
+    const log = await fetchNewest();
     if (log.ok) show(follower.takeNew(log.value.entries));
     // Report an outage only once and keep polling. The agent may be restarted at any time, and the new agent
     // continues the log.

@@ -10,6 +10,7 @@ import { reportRefusal, type Terminal } from '../command';
 export interface NodesOptions {
   readonly nodes?: string;
   readonly long?: boolean;
+  readonly headers?: boolean;
   readonly json?: boolean;
 }
 
@@ -31,7 +32,9 @@ async function printNodes(agent: LocalAgent, options: NodesOptions, terminal: Te
     terminal.print(`${JSON.stringify(selected.value, null, 2)}\n`);
     return 0;
   }
-  const lines = options.long === true ? longStatus(selected.value) : shortStatus(selected.value);
+  const lines = (options.long === true ? longStatus : shortStatus)(selected.value, {
+    headers: options.headers !== false,
+  });
   if (lines.length > 0) terminal.print(`${lines.join('\n')}\n`);
   if (options.long === true) await printInventories(agent, selected.value, terminal);
   return 0;

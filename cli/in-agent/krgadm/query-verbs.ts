@@ -80,7 +80,8 @@ export function addNodesVerb<Options extends NodesOptions>(
       .option('-n, --nodes <nodes>', 'these nodes, such as 1,3-5,node7');
 
   asDefault(addListVerb('status', 'list the nodes and their states'))
-    .option('-l, --long', 'show load, speed, memory, migrated processes and hardware')
+    .option('-l, --long', 'also show addresses, speeds and hardware')
+    .option('--no-headers', 'do not print the header line')
     .option('--json', 'print all details as JSON');
   addListVerb('add', 'wait until nodes are online; machines join with krgadm join')
     .option('-c, --count <number>', 'wait for this many more nodes')
@@ -173,11 +174,12 @@ export function addDiagnostics(command: Command, terminal: Terminal, selectVerb:
 
   command
     .command('log')
-    .description('show the event log of all nodes')
+    .description('show the migrations, failures and membership changes of all nodes')
+    .option('-a, --all', 'include scheduler decisions and launches')
     .option('-n, --lines <number>', 'only the newest entries')
     .option('-f, --follow', 'keep printing new entries')
     .option('--json', 'print one JSON object per line')
-    .argument('[subject]', 'only entries about this PID or migration ID')
+    .argument('[subject]', 'only entries about this PID or migration ID; implies --all')
     .action((subject: string | undefined, options: LogOptions) =>
       selectVerb(() => showLog(options, terminal, Infinity, subject)),
     );

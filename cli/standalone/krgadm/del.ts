@@ -46,12 +46,8 @@ export async function removeNodes(options: DelOptions, terminal: Terminal): Prom
         return reportRefusal(removal.error, terminal);
       }
     }
-    terminal.print(
-      `Removing nodes [${chosen.value
-        .map(({ id }) => id)
-        .sort((left, right) => left - right)
-        .join()}]... done\n`,
-    );
+    const removed = [...chosen.value].sort((left, right) => left.id - right.id);
+    terminal.print(`Removing nodes [${removed.map(({ name }) => name).join()}]... done\n`);
     return 0;
   });
 }

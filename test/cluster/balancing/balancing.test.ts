@@ -73,7 +73,7 @@ const isSpread = (nodes: readonly number[]): boolean =>
 test('spreads busy loops from one node over all nodes and logs the decisions', async () => {
   const pids = await startLoops(LOOPS);
   await eventually(() => locations(pids), isSpread, SPREAD_TIMEOUT_MS);
-  expect(await crashLab.shell('n1').run('krgadm log')).toMatch(
+  expect(await crashLab.shell('n1').run('krgadm log --all')).toMatch(
     /decision n1 has .*: migrating \d+ \(awk\), which would save/,
   );
 }, 300_000);
@@ -128,7 +128,7 @@ test('lets an idle node steal work when the busy node cannot send it', async () 
   // A node that receives a late reply to its work-stealing request does not log the request, although the
   // process still arrives. Poll until one request has been logged.
   await eventually(
-    () => crashLab.shell('n1').run('krgadm log'),
+    () => crashLab.shell('n1').run('krgadm log --all'),
     (log) => /n[23] requested work from n1 and receives \d+/.test(log),
     40_000,
   );

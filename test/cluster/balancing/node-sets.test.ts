@@ -6,6 +6,7 @@ import { connectTo } from '../../helpers/node-client';
 import { CrashLab } from '../../helpers/crash-lab';
 import { eventually, PRINT_NODE } from '../../helpers/migration';
 import { refusalLike, refusalText, refusalTranscript } from '../../helpers/refusal-matchers';
+import { nodeStates } from '../../helpers/node-states';
 
 const crashLab = new CrashLab();
 let started: number[] = [];
@@ -106,7 +107,7 @@ test('refuses to launch a program when none of its allowed nodes is up', async (
   await crashLab.lab.kill('n3');
   await eventually(
     () => crashLab.shell('n1').run('krgadm nodes'),
-    (text) => text.includes('3:unreachable'),
+    (text) => nodeStates(text).includes('3:unreachable'),
   );
   expect(await run('n1', 'krgrun --allow n3 echo began')).toMatch(
     /^krgrun: (no allowed node can accept the program now: the user allows only n3.*|.*n3.*)\n\[1\]$/,
@@ -179,7 +180,7 @@ test('evicts idle and busy processes from a newly forbidden home or remote node,
     await run('n3', `krgadm deny ${pid} none; krgadm allow ${pid} 3`);
     await waitUntilOnNode(pid, 'n3');
   }
-  expect(await crashLab.shell('n1').run('krgadm log')).toMatch(
+  expect(await crashLab.shell('n1').run('krgadm log --all')).toMatch(
     /n1 decision \d+ \(sleep\) may not run on n1 because of its node sets, so it migrates to n2/,
   );
 });

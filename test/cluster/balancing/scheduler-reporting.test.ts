@@ -5,6 +5,7 @@ import { CrashLab } from '../../helpers/crash-lab';
 import { eventually, PRINT_NODE } from '../../helpers/migration';
 import { connectTo } from '../../helpers/node-client';
 import { refusalStderr, refusalText, refusalTranscript } from '../../helpers/refusal-matchers';
+import { nodeStates } from '../../helpers/node-states';
 
 const crashLab = new CrashLab();
 let started: string[] = [];
@@ -50,7 +51,7 @@ test('shows a node as draining on other nodes until the drain ends', async () =>
   // a node may be briefly suspected of failure when the test machine is busy.
   await eventually(
     () => shell.run('krgadm nodes'),
-    (text) => text === '1:online\n2:online\n3:online',
+    (text) => nodeStates(text) === '1:online\n2:online\n3:online',
   );
   crashLab.disarm('n2', 'source-frozen');
   await eventually(

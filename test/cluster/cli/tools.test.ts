@@ -76,7 +76,7 @@ test('balances two loops automatically, leaves the locked loop in place, and log
   );
   // Poll, because the migration is logged shortly after the process resumes on n2.
   await eventually(
-    () => shell('krgadm log'),
+    () => shell('krgadm log --all'),
     ({ stdout }) => migrationLogPattern.test(stdout),
   );
   expect((await shell(`migrate ${unlocked} home`)).code).toBe(0);
@@ -96,7 +96,7 @@ test('executes simple commands inside the agent, without starting Node.js', asyn
     $krg/krgadm nodes; $krg/krgps --no-headers -o node,comm -p $!; $krg/migrate $! n2 && $krg/krgps --no-headers -o node -p $!
     $krg/krgkill $!; $krg/krgadm --help; echo $?`,
   );
-  expect(done.stdout).toBe('1:online\n2:online\nn1 sleep\nn2\n127\n');
+  expect(done.stdout).toMatch(/^NAME .*\nn1 +online .*\nn2 +online .*\nn1 sleep\nn2\n127\n$/);
   expect(done.stderr).toBe('krgadm: node: command not found\n');
 });
 

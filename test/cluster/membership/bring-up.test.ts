@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
 import { eventually, migrateTo, scratchDirectory, locateProcess } from '../../helpers/migration';
 import { refusalStderr, refusalText } from '../../helpers/refusal-matchers';
+import { nodeStates } from '../../helpers/node-states';
 
 let lab: Lab;
 let joinLine: string[];
@@ -25,8 +26,9 @@ afterAll(async () => {
   else process.env.KRG_FAILPOINTS = previousFailpoints;
 });
 
-const online = async (node: string): Promise<string> => (await lab.exec(node, ['krgadm', 'nodes'])).stdout;
-const onlineList = (...ids: number[]): string => ids.map((id) => `${id}:online\n`).join('');
+const online = async (node: string): Promise<string> =>
+  nodeStates((await lab.exec(node, ['krgadm', 'nodes'])).stdout);
+const onlineList = (...ids: number[]): string => ids.map((id) => `${id}:online`).join('\n');
 
 /**
  * Waits until each of `nodes` lists exactly the given node IDs, all online. Polls, because a node that stalls
@@ -353,7 +355,7 @@ test("drains a node before removing it and returns the node's own processes to i
       '',
       `${guestPid} (sh) migrated to n1`,
       `${localPid} (sh) migrated to n3`,
-      'Removing nodes [3]... done',
+      'Removing nodes [n3]... done',
     ].sort(),
   );
   await waitForMembers(['n1', 'n2'], 1, 2);
@@ -421,7 +423,7 @@ test('brings all programs home, reboots only the nodes, and forms the cluster ag
 test('powers off the members but not a removed machine, from which krg then uninstalls completely', async () => {
   expect(await lab.exec('n1', ['krgadm', 'nodes', 'del', '-n', '4'], { timeoutMs: 60_000 })).toMatchObject({
     code: 0,
-    stdout: 'Removing nodes [4]... done\n',
+    stdout: 'Removing nodes [n4]... done\n',
   });
   expect((await lab.exec('n2', ['krgadm', 'cluster', 'poweroff'], { timeoutMs: 60_000 })).stdout).toBe(
     'Shutting down cluster... done\n',

@@ -7,6 +7,7 @@ import { eventually } from '../../helpers/eventually';
 import type { CommandResult, TestProcess } from '../../helpers/running';
 import { refusalStderr } from '../../helpers/refusal-matchers';
 import { refusal } from '../../../proto/errors';
+import { nodeStates } from '../../helpers/node-states';
 
 const JOIN_FLOOD = join(__dirname, '../../helpers/join-flood.cjs');
 let lab: Lab;
@@ -82,7 +83,7 @@ test('gives a machine its old node ID when it returns without state and on anoth
   await lab.output('n2', ['rm', '-rf', '/var/lib/krg']);
   await eventually(
     () => lab.output('n1', ['krgadm', 'nodes']),
-    (states) => states.includes('2:unreachable'),
+    (states) => nodeStates(states).includes('2:unreachable'),
   );
   expect((await netboot('approve', '--all', '2', '--for', '10m')).stdout).toMatch(
     /^Approving up to 2 machines automatically for the next 10min\.\nWarning: any machine on this network can join/,
@@ -93,7 +94,7 @@ test('gives a machine its old node ID when it returns without state and on anoth
   });
   await eventually(
     () => lab.output('n1', ['krgadm', 'nodes']),
-    (states) => states === '1:online\n2:online',
+    (states) => nodeStates(states) === '1:online\n2:online',
   );
   expect((await netboot('list')).stderr).toMatch(/^Automatic approvals left: 1, until \d\d:\d\d:\d\d\.\n$/);
   expect(await lab.output('n1', ['krgadm', 'log'])).toMatch(/joined as untrusted node 2 /);

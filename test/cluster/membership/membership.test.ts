@@ -4,6 +4,7 @@ import { startLab, type Lab } from '../../helpers/lab';
 import { eventually } from '../../helpers/migration';
 import { connectTo } from '../../helpers/node-client';
 import type { NodeList__Output } from '../../../proto';
+import { nodeStates } from '../../helpers/node-states';
 
 const NODES = ['n1', 'n2', 'n3'];
 let lab: Lab;
@@ -123,7 +124,7 @@ test('declares a node dead after a power failure, and detects the reboot when th
   await Promise.all(['n1', 'n2'].map((node) => waitForState(node, 'n3', (state) => state === 'dead')));
   await eventually(
     () => lab.output('n1', ['krgadm', 'nodes', 'status']),
-    (output) => output === '1:online\n2:online\n3:unreachable',
+    (output) => nodeStates(output) === '1:online\n2:online\n3:unreachable',
   );
   await lab.boot('n3');
   await waitUntilAllOnline();

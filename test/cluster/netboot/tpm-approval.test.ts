@@ -4,6 +4,7 @@
 import { existsSync } from 'node:fs';
 import { eventually } from '../../helpers/eventually';
 import { startLab, type Lab } from '../../helpers/lab';
+import { nodeStates } from '../../helpers/node-states';
 
 const LIBRARIES = '/usr/lib/x86_64-linux-gnu';
 const missing = [
@@ -39,7 +40,7 @@ async function rebootDiskless(measurement: string): Promise<void> {
   await start(measurement);
   await eventually(
     () => krgadm('nodes'),
-    (states) => states.includes('2:unreachable'),
+    (states) => nodeStates(states).includes('2:unreachable'),
   );
 }
 

@@ -51,7 +51,7 @@ async function expectSameAsAtHome(script: string): Promise<ShellResult> {
 
 /** Returns the entries of n1's event log that record remote launches. */
 async function listLaunches(): Promise<string> {
-  return (await shell('krgadm log')).stdout
+  return (await shell('krgadm log --all')).stdout
     .split('\n')
     .filter((line) => / launch /.test(line))
     .join('\n');

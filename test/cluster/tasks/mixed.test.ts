@@ -10,6 +10,7 @@ import { watchOnce } from '../../helpers/node-client';
 import type { CommandResult, TestProcess } from '../../helpers/running';
 import { expectAllLines } from '../../helpers/task-lines';
 import { refusalStderr, refusalText } from '../../helpers/refusal-matchers';
+import { nodeStates } from '../../helpers/node-states';
 
 const LINES = join(__dirname, '../../fixtures/lines.mjs');
 const BUSY = join(__dirname, '../../fixtures/busy-task.mjs');
@@ -71,7 +72,7 @@ beforeAll(async () => {
     );
   await eventually(
     () => runOnLaptop('krgadm', 'nodes'),
-    ({ stdout }) => stdout === '1:online\n2:online\n3:online\n',
+    ({ stdout }) => nodeStates(stdout) === '1:online\n2:online\n3:online',
     60_000,
   );
   // Turn off balancing, so that tasks stay where the tests put them.
@@ -277,7 +278,7 @@ test('refuses to send processes to the laptop, and skips the laptop in cluster-w
     'laptop skipped: rootless agent\nStopping cluster... done\n',
   );
   expect(await lab.output('n1', ['krgadm', 'nodes', 'del', '-n', 'laptop'])).toBe(
-    'Removing nodes [3]... done',
+    'Removing nodes [n3]... done',
   );
   expect(await laptop.result()).toMatchObject({
     code: 3,

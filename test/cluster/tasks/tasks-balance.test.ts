@@ -44,7 +44,7 @@ test('spreads tasks that all start on one node', async () => {
       ),
     TIMEOUT_MS,
   ); // Only some explanations need to match, because some tasks may have returned to n1.
-  expect(await lab.output('n1', ['krgadm', 'log'])).toMatch(
+  expect(await lab.output('n1', ['krgadm', 'log', '--all'])).toMatch(
     /migrating \d+ \(busy-task\.mjs\), which would save/,
   );
   // Turn off balancing, or the tasks would return to n2 after the drain.

@@ -85,5 +85,7 @@ test('shows draining and dead nodes with -l, but only online and unreachable wit
       .slice(1, 4)
       .map((line) => line.trim().split(/\s+/)[3]),
   ).toEqual(['online', 'draining', 'dead']);
-  expect((await runTool(krgadm, ['nodes'])).out).toBe('1:online\n2:online\n3:unreachable\n');
+  expect((await runTool(krgadm, ['nodes'])).out).toMatch(
+    / online +1 .*\n.* online,draining +2 .*\n.* dead +3 /,
+  );
 });

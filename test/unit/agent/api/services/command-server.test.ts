@@ -69,7 +69,10 @@ async function runCommand(...args: readonly string[]): Promise<readonly string[]
 }
 
 test('relays the output and exit status of a command', async () => {
-  expect(await runCommand('krgadm', 'nodes')).toEqual(['o1:online\n', 's0']);
+  expect(await runCommand('krgadm', 'nodes')).toEqual([
+    expect.stringMatching(/^oNAME .*\n\S+ +online +1 .*\n$/),
+    's0',
+  ]);
   expect(await runCommand('krgkill', 'abc')).toEqual([
     expect.stringMatching(refusalStderr('ekrgkill', 'invalid-pid', '"abc"')) as string,
     's2',
@@ -127,5 +130,8 @@ test('temporarily falls back for all commands of a user who keeps requesting lis
   expect(outputs.at(-1)).toBe('x');
   expect(await runCommand('krgadm', 'nodes')).toEqual(['x']);
   uid = 1000;
-  expect(await runCommand('krgadm', 'nodes')).toEqual(['o1:online\n', 's0']);
+  expect(await runCommand('krgadm', 'nodes')).toEqual([
+    expect.stringMatching(/^oNAME .*\n\S+ +online +1 .*\n$/),
+    's0',
+  ]);
 });

@@ -126,7 +126,7 @@ test('can wait for nodes that are not members yet, and rejects invalid node list
 test('nodes del drains and removes a node, and prints Kerrighed-compatible output', async () => {
   expect(await runTool(krgadm, ['nodes', 'del', '-n', '3'])).toEqual({
     status: 0,
-    out: '7 (vi) migrated to n1\nRemoving nodes [3]... done\n',
+    out: '7 (vi) migrated to n1\nRemoving nodes [n3]... done\n',
     err: 'krgadm: node n9 did not answer; it will learn of the removal when it reconnects\n',
   });
   expect([drainRequests, removed]).toEqual([[{ node: 'n3', leave: true }], [3]]);

@@ -53,11 +53,13 @@ beforeAll(async () => {
       balanceRequests.push(on);
       return { unreachable };
     },
-    log: ({ last }) => ({
+    log: ({ last, omitRoutine }) => ({
       entries: [
         sampleEntry({ node: 2, timeMs: 3000, kind: 'migration', text: '65601 (awk)\x1b[2J came from alpha' }),
         ...(last === 1 ? [] : [sampleEntry({ node: 1, timeMs: 1000, kind: 'node', text: 'beta is online' })]),
-        sampleEntry({ node: 1, timeMs: 2000, kind: 'decision', text: '65601 (awk) goes to beta' }),
+        ...(omitRoutine
+          ? []
+          : [sampleEntry({ node: 1, timeMs: 2000, kind: 'decision', text: '65601 (awk) goes to beta' })]),
       ],
     }),
   });
@@ -72,14 +74,24 @@ beforeEach(() => {
 test.each([[['nodes', 'status']], [['nodes']]])('%j prints one line for each node', async (argv) => {
   expect(await runTool(krgadm, argv)).toEqual({
     status: 0,
-    out: '1:online\n2:online\n10:unreachable\n',
+    out: [
+      'NAME  STATE       ID CPUS LOAD        MEM GUESTS REMOTE',
+      'alpha online       1    4 2.50  2.0G/8.0G      1      3',
+      'beta  online       2    1 0.00 1023M/1.0G      0      0',
+      'gamma unreachable 10    -    -          -      -      -',
+      '',
+    ].join('\n'),
     err: '',
   });
 });
 
 test('prints only the nodes selected by ID, range or name', async () => {
-  expect((await runTool(krgadm, ['nodes', 'status', '-n', '1-2'])).out).toBe('1:online\n2:online\n');
-  expect((await runTool(krgadm, ['nodes', '--nodes', 'gamma'])).out).toBe('10:unreachable\n');
+  expect((await runTool(krgadm, ['nodes', 'status', '-n', '1-2'])).out).toMatch(
+    /^NAME .*\nalpha .*\nbeta .*\n$/,
+  );
+  expect((await runTool(krgadm, ['nodes', '--nodes', 'gamma', '--no-headers'])).out).toBe(
+    'gamma unreachable 10 - - - - -\n',
+  );
 });
 
 test('rejects unknown nodes and malformed node lists', async () => {
@@ -167,12 +179,17 @@ test('reports the unreachable nodes and exits 1', async () => {
 });
 
 test('prints the logs of all nodes in time order, with control characters replaced', async () => {
-  const { status, out } = await runTool(krgadm, ['log']);
+  const { status, out } = await runTool(krgadm, ['log', '--all']);
   expect(status).toBe(0);
   expect(out.replace(/^\S+ \S+ /gm, '')).toBe(
     'alpha node beta is online\nalpha decision 65601 (awk) goes to beta\nbeta migration 65601 (awk)?[2J came from alpha\n',
   );
   expect(out).toMatch(/^\d{4}-\d\d-\d\d \d\d:\d\d:01\.000 alpha/);
+});
+
+test('omits scheduler decisions from the log, unless the log is about one process', async () => {
+  expect((await runTool(krgadm, ['log'])).out).toMatch(/^.* alpha node .*\n.* beta migration .*\n$/);
+  expect((await runTool(krgadm, ['log', '65601'])).out).toContain('alpha decision 65601');
 });
 
 test('prints only the newest log entries with -n', async () => {
