@@ -106,6 +106,7 @@ import { ClusterWatch } from './api/watch/cluster-watch';
 import { RootAgentProcessSource } from './api/watch/process-source';
 import { NodeWatch } from './api/watch/node-watch';
 import { RootWorkload } from './scheduling/balancing/workload';
+import { ProgressRequests } from './api/processes/progress-requests';
 
 const RESERVE_INTERVAL_MS = 10_000;
 const READY_INTERVAL_MS = 100; // how often the file `ready` is updated while some node is not online
@@ -314,6 +315,7 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
     listing,
     execPlacement,
     requests,
+    coordinator,
     migrations,
     preExecMigrations,
     restarts,
@@ -417,6 +419,7 @@ async function serve(
     waits: new ProcessWaits(agent),
     power: new PowerControl(agent, drainService, () => jobs.checkpointAll()),
     inventory: new Inventory(agent.peers, (id) => gossip.failureDetector.isReachable(id)),
+    progress: new ProgressRequests(agent, { ...components, checkpoints }),
     checkpoints,
     jobs,
     netboot,

@@ -152,6 +152,8 @@ export type * from './generated/krg/Location';
 export type * from './generated/krg/LogEntries';
 export type * from './generated/krg/LogEntry';
 export type * from './generated/krg/LogRequest';
+export type * from './generated/krg/ProgressReply';
+export type * from './generated/krg/ProgressRequest';
 export type * from './generated/krg/LoggedMigration';
 export type * from './generated/krg/ProcessDescription';
 export type * from './generated/krg/MemberRumor';

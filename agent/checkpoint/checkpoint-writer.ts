@@ -6,6 +6,7 @@ import {
   ok,
   type CheckpointReply,
   type CheckpointRequest__Output,
+  type ProgressReply,
   type Refusal,
   type Result,
 } from '../../proto';
@@ -113,6 +114,11 @@ export interface CheckpointWriterDeps {
 
 export class CheckpointWriter {
   private readonly warmWorkers: WarmWorkers;
+  /** The checkpoints that are being written, by root PID. */
+  private readonly active = new Map<
+    number,
+    { readonly paths: CheckpointPaths; readonly root: NodeProcess }
+  >();
   private readonly localDisk: CheckpointDestination = {
     allowSeparateBase: true,
     linkBaseCheckpoint: async (paths) => (await linkBaseCheckpoint(paths, this.agent.peers.self.name)).round,
@@ -163,6 +169,16 @@ export class CheckpointWriter {
       checkCanFreeze(agent, frozenTrees, { pid, generation, migrationId: 0 }, root) ??
       checkCheckpointable(pid, root, facts, await treeInspector.checkLocalFiles(root, facts))
     );
+  }
+
+  /** Returns the progress of a tree's checkpoint, or undefined if this node is not writing one. */
+  async progressOf(pid: number): Promise<ProgressReply | undefined> {
+    const { paths, root } = this.active.get(pid) ?? {};
+    if (paths === undefined || root === undefined) return undefined;
+    // The directory is renamed when all images are written.
+    if ((await unsharedBytes(paths.complete)) > 0) return { phase: 'storing the images' };
+    const doneBytes = await unsharedBytes(paths.images);
+    return { phase: 'writing memory', doneBytes, totalBytes: this.anonymousBytesOf(root) };
   }
 
   /** Returns the total anonymous memory of the tree's processes, in bytes. */
@@ -238,6 +254,7 @@ export class CheckpointWriter {
     const { pid, generation, kill } = request;
     let tree: FrozenTree | undefined;
     let memory: PrecopyHelper | undefined;
+    this.active.set(pid, { paths, root });
     try {
       tree = beginFreezing(
         agent,
@@ -290,6 +307,7 @@ export class CheckpointWriter {
         noPrecopyReason,
       });
     } finally {
+      this.active.delete(pid);
       if (tree !== undefined) sourceOutcome.rollBack(tree);
       this.warmWorkers.drop(pid);
       if (memory !== undefined) memory.stop();

@@ -11,6 +11,7 @@ import {
   type CheckpointReply,
   type CheckpointReply__Output,
   type CheckpointRequest__Output,
+  type ProgressReply,
   type Result,
 } from '../../proto';
 import type { AgentContext } from '../context';
@@ -75,6 +76,11 @@ export class Checkpoints {
   ) {
     this.writer = new CheckpointWriter(agent, parts);
     this.sentCheckpoints = new SentCheckpoints(agent);
+  }
+
+  /** Returns the progress of a tree's checkpoint, or undefined if this node is not writing one. */
+  progressOf(pid: number): Promise<ProgressReply | undefined> {
+    return this.writer.progressOf(pid);
   }
 
   /**

@@ -33,6 +33,7 @@ import type {
   HistoryReply__Output,
   HistoryRequest,
   ProcessList__Output,
+  ProgressReply__Output,
   Refusal__Output,
   RestartReply__Output,
   RestartRequest,
@@ -119,6 +120,8 @@ export interface LocalAgent {
   watch(onEvent: ChangeHandler, stop: AbortSignal): Promise<Result<undefined>>;
   /** Lists the nodes to which a process could migrate. */
   destinations(pid: number): Promise<Result<DestinationsReply__Output>>;
+  /** Returns the progress of the migration or checkpoint of a process. */
+  progress(pid: number): Promise<Result<ProgressReply__Output>>;
   history(request: HistoryRequest): Promise<Result<HistoryReply__Output>>;
   close(): void;
 }
@@ -241,6 +244,7 @@ export function createAgentClient(
     watch: (onEvent, stop) => watch(client, { endpoint, idleTimeoutMs: otherMs }, onEvent, stop),
     destinations: (pid) =>
       call(controlMs, (options, callback) => client.destinations({ pid }, options, callback)),
+    progress: (pid) => call(otherMs, (options, callback) => client.progress({ pid }, options, callback)),
     history: (request) => call(otherMs, (options, callback) => client.history(request, options, callback)),
     close: () => client.close(),
   };

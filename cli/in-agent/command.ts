@@ -15,6 +15,11 @@ export interface Terminal {
   printError(message: string): void;
   /** Writes text to stderr unchanged. */
   warn(text: string): void;
+  /**
+   * Replaces the text of the status line on stderr, which other output erases. An empty text erases the line.
+   * Undefined if the command must not show progress. Commands use `withProgress` (progress.ts).
+   */
+  readonly showStatus?: ((text: string) => void) | undefined;
   readonly columns: number | undefined;
   readonly rows: number | undefined;
   /** The PID of the command's process. `parentPid` is the PID of the process that started the command. */

@@ -8,6 +8,7 @@ import { createNameResolver, type NameResolver } from '../format/name-resolver';
 import { printable } from '../format/printable';
 import { stepTable } from '../format/step-table';
 import { printJson, reportRefusal, type Terminal } from './command';
+import { treeProgress, withProgress } from './progress';
 
 /**
  * Migrates a process and its descendants. Returns exit status 0 once the process runs on the target, 1 if the
@@ -68,7 +69,7 @@ async function requestMigration(
 ): Promise<number> {
   return terminal.withAgent(async (agent) => {
     const reason = `requested by ${terminal.pid} (migrate)`;
-    const reply = await agent.migrate({
+    const migration = agent.migrate({
       pid,
       target,
       reason,
@@ -76,6 +77,7 @@ async function requestMigration(
       mode,
       awaitMemory: options.trace === true,
     });
+    const reply = await withProgress(terminal, () => treeProgress(agent, pid, `migrating ${pid}`), migration);
     if (!reply.ok) return reportRefusal(reply.error, terminal);
     if (reply.value.note !== '') terminal.printError(`${pid} migrated; ${reply.value.note}`);
     if (![options.verbose, options.trace, options.json].includes(true)) return 0;

@@ -3,6 +3,8 @@
 import { formatError, type Terminal, type Tool } from '../in-agent/command';
 import { withAgent } from './connection';
 import { STANDALONE_FEATURES, readUsers } from './standalone-features';
+import { permitsStatusLine } from '../in-agent/progress';
+import { StatusLine } from './status-line';
 
 /** Runs `tool` as the main program of this process. */
 export function run(name: string, tool: Tool): void {
@@ -32,10 +34,16 @@ export function run(name: string, tool: Tool): void {
 
 function processTerminal(name: string): Terminal {
   const { stdout, stderr } = process;
+  const statusLine = permitsStatusLine(process.argv) ? StatusLine.open() : undefined;
+  const write = (stream: NodeJS.WriteStream, text: string): void => {
+    statusLine?.show('');
+    stream.write(text);
+  };
   return {
-    print: (text) => void stdout.write(text),
-    printError: (message) => void stderr.write(formatError(name, message)),
-    warn: (text) => void stderr.write(text),
+    print: (text) => write(stdout, text),
+    printError: (message) => write(stderr, formatError(name, message)),
+    warn: (text) => write(stderr, text),
+    showStatus: statusLine?.show,
     columns: stdout.isTTY ? stdout.columns : undefined,
     rows: stdout.isTTY ? stdout.rows : undefined,
     ...PROCESS_CONTEXT,

@@ -10,6 +10,7 @@
 #include "lib/errors.h"
 #include "lib/exec-command.h"
 #include "lib/frames.h"
+#include "lib/status-line.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -29,6 +30,7 @@ enum {
     REPLY_HEARTBEAT = 'a',
     REPLY_STDOUT = 'o',
     REPLY_STDERR = 'e',
+    REPLY_PROGRESS = 'p',
     REPLY_STATUS = 's',
     REPLY_RUN_STANDALONE = 'x'
 };
@@ -98,11 +100,13 @@ void run_command_in_agent(const char *name, char **arguments) {
     if (agent < 0 || receive_reply(agent, &size) == NULL) exec_standalone(name, arguments);
     if (send(agent, request, length, MSG_NOSIGNAL) != (ssize_t)length) exec_standalone(name, arguments);
     for (char *message; (message = receive_reply(agent, &size)) != NULL; free(message)) {
+        if (*message != REPLY_HEARTBEAT) show_status(*message == REPLY_PROGRESS ? message + 1 : "");
         if (*message == REPLY_STATUS) exit(atoi(message + 1));
         if (*message == REPLY_RUN_STANDALONE) exec_standalone(name, arguments);
         if (*message == REPLY_STDOUT || *message == REPLY_STDERR)
             print(*message == REPLY_STDOUT ? STDOUT_FILENO : STDERR_FILENO, message + 1, size - 1);
     }
+    show_status("");
     if (errno == EAGAIN) die(EXIT_REFUSED, "the agent on this node is not responding");
     die(EXIT_REFUSED, "lost the connection to the agent before it replied; check krgadm log for the outcome");
 }

@@ -28,7 +28,7 @@
  * the agent is presumed dead. LINGER_TIMEOUT_MS limits the wait for SHUTDOWN after the transfer has
  * completed.
  */
-static const long long STARTUP_TIMEOUT_MS = 10000, LINGER_TIMEOUT_MS = 600000, PROGRESS_INTERVAL_MS = 1000,
+static const long long STARTUP_TIMEOUT_MS = 10000, LINGER_TIMEOUT_MS = 600000, PROGRESS_INTERVAL_MS = 250,
                        LIVENESS_INTERVAL_MS = 500;
 static const int POLL_ERROR_DELAY_MS = 20;
 /* Matches the amount of data that `krg-pages serve` keeps in flight. */
@@ -282,8 +282,9 @@ static void handle_expect(struct fetch *fetch, const struct frame *frame) {
 }
 
 void fetch_report_progress(struct fetch *fetch) {
-    unsigned char payload[16];
-    write_u64(write_u64(payload, spaces_missing_bytes(&fetch->spaces)), fetch->spaces.faults);
+    unsigned char payload[24];
+    unsigned char *next = write_u64(payload, spaces_missing_bytes(&fetch->spaces));
+    write_u64(write_u64(next, fetch->spaces.faults), fetch->spaces.filled_bytes);
     agent_queue(&fetch->agent, FRAME_PROGRESS, payload, sizeof payload);
 }
 

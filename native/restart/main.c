@@ -16,12 +16,14 @@
  * The images directory is a copy made for this restart, and is removed afterwards.
  */
 #include "lib/cgroup-files.h"
+#include "lib/clock.h"
 #include "lib/criu-worker.h"
 #include "lib/errors.h"
 #include "lib/linux-calls.h"
 #include "lib/pairs.h"
 #include "lib/reset-socket.h"
 #include "lib/root-opened-file.h"
+#include "lib/status-line.h"
 #include "lib/text-files.h"
 #include "lib/user-credentials.h"
 #include "restart/restart.h"
@@ -350,13 +352,28 @@ static void roll_back_files(const struct plan *plan) {
     if (status != 0) warn("the file rollback did not finish: the program's files may be corrupt");
 }
 
+/*
+ * Waits for CRIU's next message, and shows the progress meanwhile unless `start_ms` is 0. The line is erased
+ * on return. Returns the result of poll(2).
+ */
+static int await_criu(int socket, const struct plan *plan, long long start_ms) {
+    static const int START_DELAY_MS = 1000, REFRESH_INTERVAL_MS = 500; /* as in cli/in-agent/progress.ts */
+    struct pollfd poll_entry = {.fd = socket, .events = POLLIN};
+    int ready;
+    while ((ready = poll(&poll_entry, 1, start_ms == 0 ? -1 : REFRESH_INTERVAL_MS)) == 0)
+        if (now_ms() - start_ms >= START_DELAY_MS) show_restore_progress(plan->pid, now_ms() - start_ms);
+    show_status("");
+    return ready;
+}
+
 /* Answers CRIU's notifications until the restore ends. Returns true if CRIU reports success. */
 static bool drive_criu(int socket, const struct plan *plan) {
     static unsigned char message[CRIU_MAX_BYTES];
-    struct pollfd poll_entry = {.fd = socket, .events = POLLIN};
     struct criu_response response;
+    long long start_ms = plan->report == 0 ? now_ms() : 0; /* a job's automatic restart has no reader */
     for (;;) {
-        long size = poll(&poll_entry, 1, -1) < 0 ? -1 : swrk_receive(socket, message, sizeof message);
+        long size =
+            await_criu(socket, plan, start_ms) < 0 ? -1 : swrk_receive(socket, message, sizeof message);
         if (size < 0 && (errno == EINTR || errno == EAGAIN)) continue;
         if (size <= 0) return false;
         if (!parse_criu_response(message, (size_t)size, &response)) continue;
@@ -368,6 +385,7 @@ static bool drive_criu(int socket, const struct plan *plan) {
          * discarded data again.
          */
         if (strcmp(response.stage, "post-restore") == 0) {
+            start_ms = 0; /* the terminal is about to become the program's */
             roll_back_files(plan);
             for (int i = 0; i < plan->sched_attribute_count; i++)
                 apply_sched_attributes(plan->sched_attributes[i]);

@@ -53,3 +53,7 @@ bool adopt_caller_streams(int caller);
  * client.
  */
 _Noreturn void proxy_for_caller(pid_t pid, int caller);
+
+/* progress.c: draws the status line (lib/status-line.h) for the process tree `pid`, which CRIU is restoring.
+ */
+void show_restore_progress(long pid, long long elapsed_ms);

@@ -15,6 +15,10 @@ fail() { printf '%s\n' "$1" >&2; exit 1; }
 begin() { printf '%-10s %s ... ' "$1" "$2"; }
 finish() { printf '%s\n' "$1"; }
 
+# writing PATH [BYTES]: announces that the current step is writing the file or directory PATH, up to about
+# BYTES. `krgadm image` then shows the size of PATH on its progress line (cli/standalone/krgadm/run-script.ts).
+writing() { [ -z "${KRG_PROGRESS_FD-}" ] || printf '%s %s\n' "${2:-0}" "$1" >&"$KRG_PROGRESS_FD"; }
+
 # quietly MESSAGE COMMAND...: runs COMMAND with its output hidden. If COMMAND fails, prints the first and last
 # 20 lines of the output, and exits with MESSAGE.
 quietly() {

@@ -495,6 +495,6 @@ function fakeProcess(
       allow: [],
       deny: [],
     },
-    ...{ progress: 0, noAutoReason: '' },
+    ...{ progress: 0, noAutoReason: '', isKrg: false },
   };
 }

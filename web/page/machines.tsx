@@ -70,7 +70,7 @@ export function Machines(props: MachinesProps): JSX.Element {
       <div class={`stage${snapshot === undefined ? '' : ' past'}${isStale ? ' lost' : ''}`} ref={container} />
       <div class="caption">
         <Legend nodes={cluster.ordered} hues={hues} highlighted={highlighted} onHighlight={setHighlighted} />
-        {nodes.length > 1 && snapshot === undefined && !isStale && <MigrationHint />}
+        <MigrationHint nodeCount={nodes.length} isLive={snapshot === undefined} />
       </div>
       <Empty
         connection={connection}
@@ -91,9 +91,11 @@ export function Machines(props: MachinesProps): JSX.Element {
 
 // Says how to migrate a process. A touch screen has no dragging, so the style sheet shows one of the two
 // sentences. Each brick refers to the hint as its accessible description.
-function MigrationHint(): JSX.Element {
+function MigrationHint({ nodeCount, isLive }: { nodeCount: number; isLive: boolean }): JSX.Element | null {
+  if (nodeCount < 2) return null;
+  // During a replay, the hint is invisible but keeps its space, so that the nodes do not change size.
   return (
-    <p class="hint" id="migration-hint">
+    <p class="hint" id="migration-hint" style={{ visibility: isLive ? 'visible' : 'hidden' }}>
       <span class="for-mouse">
         Drag a process onto another node to migrate it, or select it with <kbd>Tab</kbd> and press{' '}
         <kbd>M</kbd>.

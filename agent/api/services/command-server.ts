@@ -10,9 +10,17 @@ import { userNames } from '../../platform/linux/user-names';
 import { createInProcessClient } from './in-process-client';
 import { limitExpensiveCalls } from './expensive-calls';
 import { actorOf, type ServiceFactory } from './local-service';
+import { permitsStatusLine } from '../../../cli/in-agent/progress';
 
 /** The type byte that precedes the text of each message to the client. */
-const MESSAGE_TYPE = { alive: 'a', out: 'o', error: 'e', status: 's', useOwnProcess: 'x' } as const;
+const MESSAGE_TYPE = {
+  alive: 'a',
+  out: 'o',
+  error: 'e',
+  progress: 'p',
+  status: 's',
+  useOwnProcess: 'x',
+} as const;
 const HEARTBEAT_INTERVAL_MS = 1000; // krg-command gives up after 5 s of silence
 // These limits bound the time that a command takes from the agent. A command that exceeds a limit is told to
 // run in its own Node.js process instead.
@@ -104,6 +112,10 @@ export class CommandServer {
       print: (text) => emit(MESSAGE_TYPE.out, text),
       printError: (reason) => emit(MESSAGE_TYPE.error, formatError(name, reason)),
       warn: (text) => emit(MESSAGE_TYPE.error, text),
+      // Sent immediately, unlike other output. The client draws the line if its stderr is a terminal.
+      showStatus: permitsStatusLine(argv)
+        ? (text) => void (socket.writable && socket.write(encodeMessage(MESSAGE_TYPE.progress, text)))
+        : undefined,
       columns: request.columns,
       rows: request.rows,
       pid: actorOf(caller).pid,

@@ -6,7 +6,15 @@ import { status, type MethodDefinition, type UntypedHandleCall } from '@grpc/grp
 import type { ServiceBinding } from '../../cluster/rpc/handlers';
 import { enqueueFairly } from '../../cluster/rpc/fair-queue';
 
-const EXPENSIVE_METHODS = ['ListProcesses', 'History', 'Log', 'Inventories', 'Why', 'Destinations'];
+const EXPENSIVE_METHODS = [
+  'ListProcesses',
+  'History',
+  'Log',
+  'Inventories',
+  'Why',
+  'Destinations',
+  'Progress',
+];
 const MAX_CONCURRENT_PER_USER = 8; // more than one, because calls may wait for a dead node
 
 interface Call {

@@ -30,6 +30,7 @@ const ROOT_ONLY: { readonly [Name in keyof LocalMethods]: RootOnlyRule<LocalMeth
   Why: undefined,
   Watch: undefined,
   Destinations: undefined,
+  Progress: undefined,
   History: undefined,
   Config: undefined,
   Migrate: undefined,

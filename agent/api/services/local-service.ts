@@ -35,6 +35,7 @@ import { limitOpenCalls } from '../../cluster/rpc/open-calls';
 import type { ClusterWatch } from '../watch/cluster-watch';
 import { limitExpensiveCalls } from './expensive-calls';
 import { addServices, refuseService, unary, type ServiceBinding } from '../../cluster/rpc/handlers';
+import type { ProgressRequests } from '../processes/progress-requests';
 
 const SERVER_OPTIONS = {
   interceptors: [guardMessages('Local'), guardMessages('Tasks')],
@@ -50,6 +51,7 @@ const REFUSED_CONNECTION_TIMEOUT_MS = 2_000;
 export interface LocalServiceDeps {
   readonly requests: ProcessRequests;
   readonly migrations: MigrationRequests;
+  readonly progress: ProgressRequests;
   readonly liveConfig: LiveConfig;
   readonly inventory: Inventory;
   readonly scheduler: SchedulerRequests;
@@ -70,6 +72,7 @@ function handlers(
   {
     requests,
     migrations,
+    progress,
     liveConfig,
     inventory,
     scheduler,
@@ -116,6 +119,7 @@ function handlers(
     Jobs: unary(() => jobs.listCluster()),
     Netboot: unary((request) => netboot.handleRequest(request)),
     Watch: (stream) => clusterWatch.serve(stream, viewerOf(actor)),
+    Progress: unary(({ pid }) => progress.query({ pid, localOnly: false })),
     Destinations: unary(({ pid }) => migrations.destinations({ pid, actor })),
     History: unary((request) => requests.clusterHistory(request)),
   };

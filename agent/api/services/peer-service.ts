@@ -52,6 +52,7 @@ import { unary, unaryFrom } from '../../cluster/rpc/handlers';
 import { diagnoseHandler } from '../doctor/diagnose-service';
 import type { NodeWatch } from '../watch/node-watch';
 import type { ViewSource } from '../procfs/node-view';
+import type { ProgressRequests } from '../processes/progress-requests';
 
 type Dependencies = Pick<
   RootAgentContext,
@@ -74,6 +75,7 @@ export interface PeerServiceDeps {
   readonly agent: Dependencies;
   readonly requests: ProcessRequests;
   readonly migrations: MigrationRequests;
+  readonly progress: ProgressRequests;
   readonly inventory: Inventory;
   readonly scheduler: SchedulerRequests;
   readonly treeInspector: TreeInspector;
@@ -157,6 +159,7 @@ function createPeerHandlers({
   postcopyClient,
   postcopyServer,
   drainService,
+  progress,
   viewSource,
   signals,
   waits,
@@ -196,6 +199,7 @@ function createPeerHandlers({
       return {};
     }),
     Migrate: unary((request) => migrations.migrate(request)),
+    Progress: unary((request) => progress.query(request)),
     Destinations: unary((request) => migrations.destinations(request)),
     Drain: (stream) => drainService.serve(stream),
     Power: unary((request) => power.shutDownLocal(request)),

@@ -40,6 +40,7 @@ export const ALLOWED_CALLERS: Readonly<Record<Method, CallerRole>> = {
   ExportFiles: 'any', // only for a node to which the caller could also migrate the program
   Migrate: 'any',
   Destinations: 'any',
+  Progress: 'any',
   Checkpoint: 'any',
   Jobs: 'any',
   Capabilities: 'any',

@@ -10,6 +10,7 @@ import {
   type DataEndpoint,
   type Result,
   type PrepareReply,
+  type ProgressReply,
   type PrepareRequest__Output,
   type Refusal,
   type Step,
@@ -53,6 +54,7 @@ import {
 import { waitForImages, listenForData } from './receive-images';
 import { restorePaused, startShimEarly, checkStillPaused } from './restore';
 import { rollBackArrival } from './roll-back-arrival';
+import { arrivalProgress } from './arrival-progress';
 
 type Dependencies = Pick<
   AgentContext,
@@ -270,6 +272,12 @@ export class IncomingMigrations {
   private find(ref: TreeRef__Output): IncomingTree | undefined {
     const tree = this.trees.get(ref.pid);
     return tree !== undefined && matchesPending(toPendingRef(tree), ref) ? tree : undefined;
+  }
+
+  /** Returns the progress of a tree's migration to this node, or undefined if the tree is not incoming. */
+  progressOf(pid: number): ProgressReply | undefined {
+    const tree = this.trees.get(pid);
+    return tree && arrivalProgress(tree);
   }
 
   /** Returns the image directory for a tree's pre-copy rounds, or a refusal if the tree is not expected. */

@@ -46,6 +46,8 @@ export class PagesLink extends EventEmitter<PagesEvents> {
   isOpened = false;
   completion: Completion | undefined;
   missingBytes: number | undefined;
+  /** The memory that has been installed in the restored processes. Undefined until that transfer starts. */
+  installedBytes: number | undefined;
   /** Why the transfer cannot continue: krg-pages reported a fatal error, or the link was ended or closed. */
   failure: string | undefined;
 
@@ -94,10 +96,16 @@ export class PagesLink extends EventEmitter<PagesEvents> {
     else if (type === FRAME.disconnected) this.isConnected = false;
     else if (type === FRAME.imagesReceived) this.hasReceivedImages = true;
     else if (type === FRAME.opened) this.isOpened = true;
-    else if (type === FRAME.progress) this.missingBytes = Number(payload.readBigUInt64LE(0));
+    else if (type === FRAME.progress) this.readProgress(payload);
     else if (type === FRAME.complete) this.completion = readCompletion(payload);
     else if (type === FRAME.fatal) this.failure ??= payload.toString('utf8').replace(/\0.*$/s, '');
     this.emit('changed');
+  }
+
+  private readProgress(payload: Buffer): void {
+    this.missingBytes = Number(payload.readBigUInt64LE(0));
+    // A krg-pages that was started before an upgrade of krg may send a shorter frame.
+    if (payload.length >= 24) this.installedBytes = Number(payload.readBigUInt64LE(16));
   }
 
   /** Sends a frame whose payload is a list of NUL-terminated strings. */

@@ -89,11 +89,11 @@ export class DrainService {
     agent.journal.add('note', `${name} is draining and does not accept processes`);
     try {
       stream.write({ nodeName: name });
-      const report = (event: DrainEvent): void => void stream.write(event);
-      if (allGoHome) await gatherHome(this.deps, report, abortSignal);
+      const nextStep = stepReporters(stream);
+      if (allGoHome) await gatherHome(this.deps, nextStep(), abortSignal);
       if (leavingCluster)
-        await bringHome(this.deps, 'its home node is leaving the cluster', report, abortSignal);
-      if (!allGoHome) await new Drain(this.deps, drainScopeOf(request), report, abortSignal).run();
+        await bringHome(this.deps, 'its home node is leaving the cluster', nextStep(), abortSignal);
+      if (!allGoHome) await new Drain(this.deps, drainScopeOf(request), nextStep(), abortSignal).run();
       if ((leavingCluster || allGoHome || cordon) && !abortSignal.aborted) {
         stream.write({ done: true });
         await new Promise((resolve) => abortSignal.addEventListener('abort', resolve, { once: true }));
@@ -163,6 +163,19 @@ export class DrainService {
     });
     upstream.write({ ...request, node: '' });
   }
+}
+
+// Returns a function that creates the event callback for the next step of a drain. Each step counts its trees
+// from zero, but the caller receives the sum over all steps.
+function stepReporters(stream: DrainStream): () => (event: DrainEvent) => void {
+  let total = 0;
+  return () => {
+    const earlierCount = total;
+    return (event) => {
+      if (event.treeCount !== undefined) total = earlierCount + event.treeCount;
+      stream.write(event.treeCount === undefined ? event : { ...event, treeCount: total });
+    };
+  };
 }
 
 function drainScopeOf({

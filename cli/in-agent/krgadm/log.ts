@@ -35,13 +35,13 @@ export async function showLog(
   subject?: string,
 ): Promise<number> {
   const lines = options.lines === undefined ? MAX_LINES : Number(options.lines);
-  if (!(Number.isInteger(lines) && lines >= 1 && lines <= MAX_LINES)) {
+  if (!isValidLineCount(lines)) {
     terminal.printError(
       `invalid line count ${JSON.stringify(options.lines)}; use a number from 1 to ${MAX_LINES}`,
     );
     return 2;
   }
-  if (!/^(\d+|m[0-9a-z]+)$/.test(subject ?? '0')) {
+  if (subject !== undefined && !/^(\d+|m[0-9a-z]+)$/.test(subject)) {
     terminal.printError(`${JSON.stringify(subject)} is neither a PID nor a migration ID, such as m8kq2x0c1f`);
     return 2;
   }
@@ -62,6 +62,10 @@ export async function showLog(
     await follow(fetchNewest, follower, (entries) => show(entries.filter(matchesSubject)), terminal, polls);
     return 0;
   });
+}
+
+function isValidLineCount(lines: number): boolean {
+  return Number.isInteger(lines) && lines >= 1 && lines <= MAX_LINES;
 }
 
 async function follow(

@@ -11,6 +11,8 @@ import {
   type NodeSelection,
 } from './node-selection';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
+import { withProgress } from '../../in-agent/progress';
+import type { NodeStatus__Output as NodeStatus } from '../../../proto';
 
 const POLL_INTERVAL_MS = 1000; // the same interval as in Kerrighed
 
@@ -28,9 +30,11 @@ export async function addNodes(options: NodeSelection, terminal: Terminal): Prom
       return 0;
     }
     const onlineBefore = new Set(reply.value.nodes.filter(isOnline).map(({ id }) => id));
-    const onlineIds = await awaitNodes(agent, awaited.value, terminal);
-    const added =
-      'ids' in awaited.value ? awaited.value.ids : onlineIds.filter((id) => !onlineBefore.has(id));
+    const { value } = awaited;
+    const added = (await awaitNodes(agent, value, terminal))
+      .filter(({ id }) => ('ids' in value ? value.ids.includes(id) : !onlineBefore.has(id)))
+      .sort((left, right) => left.id - right.id)
+      .map(({ name }) => name);
     terminal.print(
       added.length === 0 ? 'No present node to add.\n' : `Adding nodes [${added.join()}]... done\n`,
     );
@@ -40,36 +44,61 @@ export async function addNodes(options: NodeSelection, terminal: Terminal): Prom
 
 /** Waits until the local agent responds. */
 export async function waitStart(terminal: Terminal): Promise<number> {
-  terminal.print('Waiting for cluster to start... ');
-  while (!(await withAgent((agent) => agent.nodes())).ok) await pause(POLL_INTERVAL_MS);
-  terminal.print('done\n');
+  const poll = async (): Promise<void> => {
+    while (!(await withAgent((agent) => agent.nodes())).ok) await pause(POLL_INTERVAL_MS);
+  };
+  await withProgress(terminal, () => ({ text: 'waiting for the local agent' }), poll());
+  terminal.print('Waiting for cluster to start... done\n');
   return 0;
 }
 
 /**
- * Waits, without a timeout, until the awaited nodes are online. On a terminal, the progress display is
- * updated in place once per second.
+ * Waits, without a timeout, until the awaited nodes are online.
  *
- * @returns the IDs of all online nodes
+ * @returns all online nodes
  */
 export async function awaitNodes(
   agent: LocalAgent,
   awaited: NonNullable<AwaitedNodes>,
   terminal: Terminal,
-): Promise<number[]> {
-  terminal.print(`Waiting for ${'ids' in awaited ? '' : `${awaited.online} `}nodes to join...`);
-  for (let written = 0; ; await pause(POLL_INTERVAL_MS)) {
-    const nodes = await agent.nodes(); // Errors are ignored, so the wait continues across an agent restart.
-    const online = nodes.ok ? nodes.value.nodes.filter(isOnline).map(({ id }) => id) : [];
-    const isDone =
-      'ids' in awaited ? awaited.ids.every((id) => online.includes(id)) : online.length >= awaited.online;
-    const progress = `    ${'ids' in awaited ? awaited.ids.map((id) => `${id}:${online.includes(id) ? 1 : 0}`).join('   ') : `${online.length}/${awaited.online}`}`;
-    if (terminal.columns !== undefined || isDone) terminal.print(`${'\b'.repeat(written)}${progress}`);
-    written = terminal.columns === undefined ? 0 : progress.length;
-    if (!isDone) continue;
-    terminal.print('    done\n');
-    return online;
-  }
+): Promise<readonly NodeStatus[]> {
+  let nodes: readonly NodeStatus[] = [];
+  const poll = async (): Promise<void> => {
+    for (; ; await pause(POLL_INTERVAL_MS)) {
+      const reply = await agent.nodes(); // Errors are ignored, so the wait continues across an agent restart.
+      nodes = reply.ok ? reply.value.nodes : [];
+      if (stateOfWait(awaited, nodes).isDone) return;
+    }
+  };
+  await withProgress(
+    terminal,
+    () => ({ text: `waiting for nodes: ${stateOfWait(awaited, nodes).text}` }),
+    poll(),
+  );
+  terminal.print(`Waiting for nodes to join... done, ${stateOfWait(awaited, nodes).text}\n`);
+  return nodes.filter(isOnline);
+}
+
+// Counts the awaited nodes that are online, and names the missing ones. A node that has not joined yet has
+// only an ID.
+function stateOfWait(
+  awaited: NonNullable<AwaitedNodes>,
+  nodes: readonly NodeStatus[],
+): { isDone: boolean; text: string } {
+  const online = nodes.filter(isOnline).map(({ id }) => id);
+  if (!('ids' in awaited))
+    return {
+      isDone: online.length >= awaited.online,
+      text: `${online.length} online, ${awaited.online} required`,
+    };
+  const missing = awaited.ids
+    .filter((id) => !online.includes(id))
+    .map((id) => nodes.find((node) => node.id === id)?.name ?? `node ${id}`);
+  const count = `${awaited.ids.length - missing.length} of ${awaited.ids.length} online`;
+  return {
+    isDone: missing.length === 0,
+    text: missing.length === 0 ? count : `${count}, missing ${missing.join(', ')}`,
+  };
 }
 
 function isOnline({ state }: Pick<SelectableNode, 'state'>): boolean {

@@ -5,6 +5,8 @@ import type { DrainEvent__Output as ExpelEvent, DrainRequest } from '../../../pr
 import { refusal, type Refusal } from '../../../proto/errors';
 import type { LocalAgent } from '../../in-agent/agent-client';
 import type { Terminal } from '../../in-agent/command';
+import { withProgress } from '../../in-agent/progress';
+import { DrainProgress } from './drain-progress';
 
 /**
  * A drain request for one named node. The flags select the kind of drain, for example for a node that leaves
@@ -51,9 +53,16 @@ export async function whileDrained<T>(
   };
   process.on('SIGINT', interrupt);
   try {
-    const outcomes = await Promise.all(
-      requests.map((request) => drainNode(agent, request, terminal, release.signal, migrated)),
+    const progress = new DrainProgress(
+      `draining ${requests.length === 1 ? requests[0]?.node : `${requests.length} nodes`}`,
     );
+    const drains = requests.map((request) =>
+      drainNode(agent, request, terminal, release.signal, (event) => {
+        progress.record(request.node, event);
+        if (event.target !== '') migrated.push(event);
+      }),
+    );
+    const outcomes = await withProgress(terminal, progress.measure, Promise.all(drains));
     isDrained = true;
     return await action({
       obstacle: summarizeObstacles(outcomes),
@@ -90,13 +99,13 @@ function drainNode(
   request: NodeDrainRequest,
   terminal: Terminal,
   release: AbortSignal,
-  migrated: ExpelEvent[],
+  observe: (event: ExpelEvent) => void,
 ): Promise<number | Refusal> {
   let stuck = 0;
   return new Promise((resolve) => {
     const onEvent = (event: ExpelEvent): void => {
       if (event.pid !== 0 && event.target === '') stuck += 1;
-      if (event.target !== '') migrated.push(event);
+      observe(event);
       if (event.pid !== 0)
         terminal.print(
           `${event.pid} (${event.comm}) ${event.target === '' ? `not migrated: ${event.reason}` : `migrated to ${event.target}`}\n`,

@@ -3,6 +3,8 @@
 import type { DrainEvent__Output as ExpelEvent, DrainRequest } from '../../../proto';
 import { withAgent } from '../connection';
 import { reportRefusal, type Terminal } from '../../in-agent/command';
+import { withProgress } from '../../in-agent/progress';
+import { DrainProgress } from './drain-progress';
 
 export interface ExpelOptions {
   readonly all?: boolean;
@@ -12,6 +14,8 @@ export interface ExpelOptions {
 
 /** The phrases of the summary line, which follow the node's name. */
 interface OutcomeLabels {
+  /** The start of the progress line. */
+  readonly action: string;
   readonly migratedVerb: string;
   readonly done: string;
   readonly notDone: string;
@@ -20,18 +24,21 @@ interface OutcomeLabels {
 }
 
 const DRAINED: OutcomeLabels = {
+  action: 'draining',
   migratedVerb: 'migrated',
   done: 'drained',
   notDone: 'not drained',
   staying: 'remaining',
 };
 const WITHOUT_GUESTS: OutcomeLabels = {
+  action: 'expelling guests',
   migratedVerb: 'migrated',
   done: 'has no guests',
   notDone: 'still has guests',
   staying: 'remaining',
 };
 const AT_HOME: OutcomeLabels = {
+  action: 'bringing processes home',
   migratedVerb: 'returned',
   done: 'has no remote processes',
   notDone: 'still has remote processes',
@@ -84,6 +91,11 @@ async function runDrain(
   terminal: Terminal,
 ): Promise<number> {
   const progress: Progress = { node: request.node, treeCount: 0, migratedCount: 0, migratable: 0, pinned: 0 };
+  const drainProgress = new DrainProgress(labels.action);
+  const onEvent = (event: ExpelEvent): void => {
+    drainProgress.record(request.node, event);
+    printEvent(event, progress, terminal);
+  };
   const stop = new AbortController();
   const interrupt = (): void => {
     stop.abort();
@@ -93,7 +105,7 @@ async function runDrain(
   process.once('SIGINT', interrupt);
   try {
     const done = await withAgent((agent) =>
-      agent.drain(request, (event) => printEvent(event, progress, terminal), stop.signal),
+      withProgress(terminal, drainProgress.measure, agent.drain(request, onEvent, stop.signal)),
     );
     return done.ok
       ? printSummary(progress, labels, stop.signal.aborted, terminal)

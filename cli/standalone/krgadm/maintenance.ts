@@ -20,6 +20,7 @@ import { withAgent } from '../connection';
 import { krgCommand } from '../shell-plan';
 import { whileDrained, type DrainResult } from './drain';
 import { withDurableTerminal, type DurableTerminal } from './durable-terminal';
+import { withProgress } from '../../in-agent/progress';
 
 const POLL_INTERVAL_MS = 500;
 const DEFAULT_WAIT_S = 900; // server firmware can take minutes to boot
@@ -405,7 +406,11 @@ async function awaitBoot(
 ): Promise<Result<MaintenanceOutcome>> {
   const sinceMs = performance.now();
   terminal.print(`${name} is rebooting\n`);
-  const nodeState = await waitUntilOnline(agent, id, 1000 * waitS, bootId);
+  const nodeState = await withProgress(
+    terminal,
+    () => ({ text: `waiting up to ${waitS} s for ${name} to boot` }),
+    waitUntilOnline(agent, id, 1000 * waitS, bootId),
+  );
   if (nodeState === 'there') {
     terminal.print(`${name} is back after ${Math.round((performance.now() - sinceMs) / 1000)} s\n`);
     return ok('done');

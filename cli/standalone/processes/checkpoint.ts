@@ -8,6 +8,7 @@ import { parsePid } from '../../in-agent/arguments/pid-list';
 import { checkpointLines, checkpointText } from '../../format/checkpoint-table';
 import { printJson, reportRefusal, type Terminal } from '../../in-agent/command';
 import { ok, refusal, refuse, type Result } from '../../../proto/errors';
+import { treeProgress, withProgress } from '../../in-agent/progress';
 
 interface CheckpointOptions {
   readonly dir?: string;
@@ -51,7 +52,11 @@ export async function checkpoint(argv: readonly string[], terminal: Terminal): P
   if (version !== undefined)
     return reportRefusal(refusal('checkpoint-version-unexpected', { text: version }), terminal);
   return withAgent(async (agent) => {
-    const reply = await agent.checkpoint({ pid: pid.value, directory, kill: options.kill === true });
+    const reply = await withProgress(
+      terminal,
+      () => treeProgress(agent, pid.value, `checkpointing ${pid.value}`),
+      agent.checkpoint({ pid: pid.value, directory, kill: options.kill === true }),
+    );
     if (!reply.ok) return reportRefusal(reply.error, terminal);
     if (options.json === true)
       printJson({ ...reply.value.checkpoint, downtimeMs: reply.value.downtimeMs }, terminal);

@@ -396,7 +396,7 @@ test('lets the removed machine rejoin under a new ID, and updates a node that wa
   await waitForMembers(NODES, 1, 2, 4);
   expect(await lab.exec('n1', ['krgadm', 'nodes', 'add', '-n', '1,4'])).toMatchObject({
     code: 0,
-    stdout: 'Waiting for nodes to join...    1:1   4:1    done\nAdding nodes [1,4]... done\n',
+    stdout: 'Waiting for nodes to join... done, 2 of 2 online\nAdding nodes [n1,n4]... done\n',
   });
 }, 120_000);
 

@@ -113,6 +113,8 @@ withBrowser('krgview', () => {
   });
 
   test('migrates a program from the keyboard and has no serious accessibility violations', async () => {
+    const hint = page.locator(`#${await brick().getAttribute('aria-describedby')}`);
+    expect(await hint.innerText()).toMatch(/^Drag a process onto another node .* press M\.$/);
     await brick().focus();
     await page.keyboard.press('Enter');
     await page.getByRole('heading', { name: 'Standard output' }).waitFor();

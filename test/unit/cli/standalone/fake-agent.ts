@@ -134,6 +134,7 @@ export async function startFakeAgent(stubs: AgentStubs): Promise<FakeAgent> {
     Control: unaryHandler(stubs.act),
     AwaitExit: unaryHandler(stubs.awaitEnd),
     Destinations: unaryHandler(stubs.destinations),
+    Progress: unaryHandler(undefined),
     History: unaryHandler(stubs.history),
     Watch: (stream) => stubs.watch?.(stream),
     Drain: (stream) =>

@@ -160,11 +160,11 @@ test('nodes del drains nothing when the certificate authority is on another node
 test('nodes add and cluster wait_start report what they waited for', async () => {
   expect(await runTool(krgadm, ['nodes', 'add', '-n', '1-2'])).toMatchObject({
     status: 0,
-    out: 'Waiting for nodes to join...    1:1   2:1    done\nAdding nodes [1,2]... done\n',
+    out: 'Waiting for nodes to join... done, 2 of 2 online\nAdding nodes [n1,n2]... done\n',
   });
   expect(await runTool(krgadm, ['nodes', 'add', '-t', '2'])).toMatchObject({
     status: 0,
-    out: 'Waiting for 2 nodes to join...    3/2    done\nNo present node to add.\n',
+    out: 'Waiting for nodes to join... done, 3 online, 2 required\nNo present node to add.\n',
   });
   expect(await runTool(krgadm, ['nodes', 'add', '-a'])).toMatchObject({
     status: 0,

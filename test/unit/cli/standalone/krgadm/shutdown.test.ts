@@ -110,12 +110,12 @@ test('stop sends processes home, then disables automatic migration, and reports 
 test('start waits for nodes when -n or -a is given', async () => {
   expect(await runTool(krgadm, ['cluster', 'start', '-n', '1-2'])).toEqual({
     status: 0,
-    out: 'Waiting for nodes to join...    1:1   2:1    done\nStarting cluster... done\n',
+    out: 'Waiting for nodes to join... done, 2 of 2 online\nStarting cluster... done\n',
     err: '',
   });
   expect(await runTool(krgadm, ['cluster', 'start', '-a', '2'])).toMatchObject({
     status: 0,
-    out: 'Waiting for 2 nodes to join...    2/2    done\nStarting cluster... done\n',
+    out: 'Waiting for nodes to join... done, 2 online, 2 required\nStarting cluster... done\n',
   });
   for (const invalidArgs of [
     ['-n', '1', '-a', '2'],
