@@ -11,7 +11,7 @@ import { withTun } from '../../helpers/tun';
 const NFT = '/usr/sbin/nft';
 const PRECOPY = join(__dirname, '../../../native/build/krg-precopy');
 const NODES = ['n1', 'n2', 'n3'] as const;
-const AGENT = "$(pgrep -of '^[^ ]*/node .*dist/agent/main.js --config')";
+const AGENT = "$(pgrep -of '^krgd --config')";
 
 // The rules are stateless, because the agents connect before the rules are loaded.
 const chain = (hook: string, device: string): string => `chain ${hook} {
