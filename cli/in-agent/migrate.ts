@@ -95,8 +95,12 @@ async function requestMigration(
           .join(''),
       );
     if (options.trace === true && used !== '') terminal.print(`${printable(`${used}: ${modeReason}`)}\n`);
+    const node = names.nodeName(reply.value.node);
+    // The scheduler may have migrated the process to the target before this request.
     terminal.print(
-      `${pid} runs on ${names.nodeName(reply.value.node)}, frozen for ${downtimeMs.toFixed(1)} ms of ${totalMs.toFixed(1)} ms\n`,
+      totalMs === 0
+        ? `${pid} already runs on ${node}; nothing was migrated\n`
+        : `${pid} runs on ${node}, frozen for ${downtimeMs.toFixed(1)} ms of ${totalMs.toFixed(1)} ms\n`,
     );
     return 0;
   });

@@ -72,6 +72,13 @@ test('--trace shows the duration of each step and counts overlapping time once',
   );
 });
 
+test('-v reports a process that already runs on the target, and no downtime', async () => {
+  reply = { node: 2, downtimeMs: 0, totalMs: 0 };
+  expect((await runTool(migrate, ['-v', '65601', '2'])).out).toBe(
+    '65601 already runs on beta; nothing was migrated\n',
+  );
+});
+
 test('--trace shows an empty table when no migration took place', async () => {
   reply = { node: 2, downtimeMs: 0, totalMs: 0 };
   expect((await runTool(migrate, ['--trace', '65601', '2'])).out).toContain('total   -    0.0     -\n');
