@@ -58,11 +58,9 @@ async function main(values: { readonly config?: string; readonly user?: boolean 
       fail('this node was removed from its cluster. Run `krgadm join` to rejoin.', EXIT_REMOVED),
     );
   };
-  stop = await (values.user ? startRootlessAgent : startRootAgent)(
-    liveConfig.value,
-    NATIVE_DIRECTORY,
-    stopAfterRemoval,
-  );
+  stop = await (values.user
+    ? startRootlessAgent(liveConfig.value, stopAfterRemoval)
+    : startRootAgent(liveConfig.value, NATIVE_DIRECTORY, stopAfterRemoval));
   for (const signal of ['SIGTERM', 'SIGINT'] as const) {
     process.once(signal, () => {
       manager.stopping();

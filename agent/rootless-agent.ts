@@ -1,6 +1,6 @@
 // Builds, starts and stops the rootless agent (`krgd --user`). A rootless agent runs only tasks, which are
-// JavaScript programs that migrate by serializing their state. The agent therefore needs no CRIU, cgroups or
-// namespaces.
+// JavaScript programs that migrate by serializing their state. The agent therefore needs only Node.js: no
+// CRIU, cgroups, namespaces or programs from native/.
 import { chmodSync, mkdirSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
@@ -30,7 +30,7 @@ import { RpcServer } from './cluster/rpc/rpc-server';
 import { type Gossip } from './cluster/gossip/gossip';
 import { runtimeOverrides } from './scheduling/balancing/overrides';
 import { executeMigrationDecision } from './scheduling/balancing/execute-migration';
-import { SocketListener } from './platform/native/socket-listener';
+import { listenPrivately } from './platform/native/private-socket';
 import { HomeTasks, createTasksService } from './migration/tasks/home-tasks';
 import { actorOf, LocalService, viewerOf } from './api/services/local-service';
 import { diagnoseHandler } from './api/doctor/diagnose-service';
@@ -78,7 +78,6 @@ const services = loadPackageDefinition(packageDefinition) as unknown as LocalPac
  */
 export async function startRootlessAgent(
   liveConfig: LiveConfig,
-  nativeDirectory: string,
   onRemoved: () => void,
 ): Promise<() => Promise<void>> {
   const { config } = liveConfig;
@@ -97,7 +96,6 @@ export async function startRootlessAgent(
       recordArrival: (pid, isHere) => balancer.onArrivalFinished(pid, isHere),
     },
     memory,
-    ({ directory }) => [join(nativeDirectory, 'krg-run-as'), `directory=${directory}`, '--'],
   );
   const tasks = new HomeTasks(
     { peers, localHost: taskHost },
@@ -110,7 +108,7 @@ export async function startRootlessAgent(
   const balancer: Balancer = new Balancer(
     context,
     new SchedulerSettings(config, calibrate, peers.self.owner === undefined ? {} : NO_NEGOTIATION),
-    new RootlessWorkload(peers.self.id, taskHost, tasks),
+    new RootlessWorkload(peers.self.id, taskHost, tasks, config.balance.cpus),
     (decision) =>
       executeMigrationDecision(
         { context, requests, balancer, recordDowntime: (downtimeMs) => taskHost.recordMigration(downtimeMs) },
@@ -147,14 +145,9 @@ export async function startRootlessAgent(
         caller,
       ),
     },
-    createTasksService(tasks, caller),
+    createTasksService(tasks, { ...caller, isOwner: true }),
   ]);
-  const socketListener = new SocketListener(
-    nativeDirectory,
-    [{ path: join(run, 'krgd.sock'), service: server }],
-    log,
-  );
-  await socketListener.open();
+  const socketListener = await listenPrivately(join(run, 'krgd.sock'), server, log);
   balancer.start();
   liveConfig.attach({
     journal,

@@ -22,6 +22,8 @@ export interface ToRunner {
    * appears in stack traces.
    */
   load: {
+    /** The working directory. The runner uses / if the directory is not accessible. */
+    readonly directory?: string;
     readonly code: Buffer;
     readonly hash: string;
     readonly name?: string;

@@ -17,6 +17,15 @@ import {
 
 const CHANNEL_FD = 3;
 
+// The runner changes the directory, and not the agent, because a hung file system must not block the agent.
+function enterDirectory(directory: string): void {
+  try {
+    process.chdir(directory);
+  } catch {
+    process.chdir('/'); // this node has no such directory
+  }
+}
+
 function main(): void {
   removeHugePageTunable(process.env);
   const channel = new Socket({ fd: CHANNEL_FD, readable: true, writable: true });
@@ -29,7 +38,12 @@ function main(): void {
       );
     },
   });
-  channel.on('data', (chunk) => reader.push(chunk).forEach((message) => execution.handleMessage(message)));
+  channel.on('data', (chunk) => {
+    for (const message of reader.push(chunk)) {
+      if (message.type === 'load' && message.directory !== undefined) enterDirectory(message.directory);
+      execution.handleMessage(message);
+    }
+  });
   channel.on('error', () => process.exit(1)); // the agent is gone
   channel.on('close', () => process.exit(1));
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)

@@ -1,12 +1,11 @@
 /*
- * krg-run-as: executes a command with the credentials, limits, cgroup and working directory of a user's
- * process, so that the command inherits none of the agent's privileges. The agent (krgd) uses this program to
- * start tasks.
+ * krg-run-as: executes a command with the credentials, limits and cgroup of a user's process, so that the
+ * command inherits none of the agent's privileges. The root agent (krgd) uses this program to start tasks.
  *
- *   krg-run-as [cgroup=DIR]... directory=DIR [KEY=VALUE]... -- COMMAND [ARGS...]
+ *   krg-run-as [cgroup=DIR]... [KEY=VALUE]... -- COMMAND [ARGS...]
  *
  * The first cgroup that can be joined is used. The KEY=VALUE pairs are those of a launch specification
- * (lib/launch-spec.h). They are ignored under a rootless agent, which has no other credentials to give.
+ * (lib/launch-spec.h). The command starts in /.
  */
 #include "lib/cgroup-files.h"
 #include "lib/errors.h"
@@ -38,9 +37,7 @@ int main(int argc, char **argv) {
      */
     const struct launch_spec spec = {.text = argv[1], .size = (size_t)(argv[separator_index] - argv[1])};
     enter_cgroup(&spec);
-    if (getuid() == 0 && !apply_process_state(&spec)) die(EXIT_REFUSED, "%s", failure());
-    const char *directory = next_value(&spec, "directory", NULL);
-    if ((directory == NULL || chdir(directory) != 0) && chdir("/") != 0)
-        die(EXIT_REFUSED, "cannot enter /: %m");
+    if (!apply_process_state(&spec)) die(EXIT_REFUSED, "%s", failure());
+    if (chdir("/") != 0) die(EXIT_REFUSED, "cannot enter /: %m");
     exec_or_die(argv + separator_index + 1);
 }

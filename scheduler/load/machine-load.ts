@@ -1,6 +1,6 @@
 // Estimates a machine's load for the rootless agent, using only the statistics that every system offers to
-// unprivileged users. A task is a JavaScript program that krg runs and can migrate without root. The function
-// is pure.
+// unprivileged users. A task is a JavaScript program that krg runs and can migrate without root. The
+// functions are pure.
 
 /** Measurements of a machine over one second. */
 export interface MachineSample {
@@ -11,6 +11,21 @@ export interface MachineSample {
   readonly runnableNow: number | undefined;
   /** CPU use of each of this agent's tasks, where 1 is a whole CPU. */
   readonly tasks: readonly number[];
+}
+
+/**
+ * Counts the runnable threads of a task on an agent that shares its machine. Other programs may take most of
+ * the CPU time there, so a task that used any CPU wants a whole CPU. So does a task without a measurement,
+ * whose `cpuMs` is still 0.
+ */
+export function runnableOfSharedTask({
+  cpus,
+  cpuMs,
+}: {
+  readonly cpus: number;
+  readonly cpuMs: number;
+}): number {
+  return cpus > 0 || cpuMs === 0 ? Math.max(1, cpus) : 0;
 }
 
 const SATURATION_SHARE = 0.9; // below this utilization, waiting for a CPU is ignored

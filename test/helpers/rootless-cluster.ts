@@ -4,14 +4,14 @@
 import { chmodSync, chownSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { isAbsolute, join } from 'node:path';
 import { TestProcess, type CommandResult } from './running';
 
 const BIN = join(__dirname, '../../bin');
 const NOBODY = 65534;
 const START_TIMEOUT_MS = 30_000;
 const isRoot = process.getuid?.() === 0;
-const asUser = isRoot ? { uid: NOBODY, gid: NOBODY } : {};
+const UNPRIVILEGED = isRoot ? { uid: NOBODY, gid: NOBODY } : {};
 
 /** One rootless agent and its home directory. */
 export class RootlessNode {
@@ -22,15 +22,16 @@ export class RootlessNode {
     readonly name: string,
     readonly home: string,
     private readonly bin = BIN,
+    private readonly user = UNPRIVILEGED,
   ) {}
 
-  /** Starts a krg command that talks to this node's agent. */
+  /** Starts a krg command, or a program with an absolute path, that talks to this node's agent. */
   spawn(command: string, ...args: readonly string[]): TestProcess {
-    return new TestProcess(join(this.bin, command), args, {
+    return new TestProcess(isAbsolute(command) ? command : join(this.bin, command), args, {
       cwd: this.home,
       env: { PATH: process.env.PATH, HOME: this.home },
       stdin: '',
-      ...asUser,
+      ...this.user,
     });
   }
 
@@ -73,6 +74,7 @@ export class RootlessNode {
 export async function startRootlessCluster(
   count: number,
   bin?: string,
+  user: 'unprivileged' | 'caller' = 'unprivileged',
 ): Promise<{ readonly nodes: readonly RootlessNode[]; readonly directory: string; stop(): Promise<void> }> {
   const directory = mkdtempSync(join(tmpdir(), 'krg-user-'));
   if (isRoot) chownSync(directory, NOBODY, NOBODY);
@@ -84,7 +86,12 @@ export async function startRootlessCluster(
   };
   try {
     for (let id = 1; id <= count; id += 1) {
-      const node = new RootlessNode(`n${id}`, mkdtempSync(join(directory, `n${id}-`)), bin);
+      const node = new RootlessNode(
+        `n${id}`,
+        mkdtempSync(join(directory, `n${id}-`)),
+        bin,
+        user === 'caller' ? {} : UNPRIVILEGED,
+      );
       if (isRoot) chownSync(node.home, NOBODY, NOBODY);
       nodes.push(node);
       const options = [

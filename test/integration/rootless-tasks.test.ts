@@ -114,6 +114,27 @@ test('supports querying and configuring the scheduler', async () => {
   expect(await task.result()).toMatchObject({ code: 0 });
 });
 
+test('reports why the process of a task exited before the task started', async () => {
+  const preload =
+    "if (process.argv[1].endsWith('runner-main.js')) { console.error('no runner today'); process.exit(9); }";
+  writeReadableFile(n1!.home, 'fail.cjs', preload);
+  const krgrun = join(__dirname, '../../bin/krgrun');
+  const command = [`NODE_OPTIONS=--require=${n1!.home}/fail.cjs`, krgrun, '--node', 'n2', '--task', LINES];
+  expect(await n1!.run('/usr/bin/env', ...command)).toMatchObject({
+    code: 1,
+    stderr: expect.stringMatching(
+      /n2 cannot accept the task: .*no runner today.*\[task-startup-failed\]/,
+    ) as string,
+  });
+});
+
+test("runs a task in krgrun's working directory on another node", async () => {
+  const source =
+    "import { defineTask } from 'krg/task'; export default defineTask({ init: () => ({}), run: async () => process.cwd() });";
+  writeReadableFile(n1!.home, 'cwd.mjs', source);
+  expect(await n1!.output('krgrun', '--node', 'n2', '--task', 'cwd.mjs')).toBe(n1!.home);
+});
+
 test('reports errors in one line', async () => {
   expect(await n1!.run('krgrun', '--task', 'nothing.ts')).toMatchObject({
     code: 2,

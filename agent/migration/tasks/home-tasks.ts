@@ -53,6 +53,15 @@ interface TaskEntry {
   readonly args: readonly string[];
 }
 
+/** The process that has connected to launch a task. */
+interface TaskCaller extends Caller {
+  /**
+   * True on the private socket of a rootless agent. The caller is then the agent's own user, and the agent
+   * trusts the PID in the request, because Node.js cannot query the peer of a socket.
+   */
+  readonly isOwner?: boolean;
+}
+
 /** The node chosen for a new task. */
 interface TaskPlacement {
   readonly node: ClusterNode;
@@ -73,17 +82,18 @@ export class HomeTasks {
     private readonly readCredentials: ReadCredentials,
   ) {}
 
-  /** Serves the launch stream of a `krgrun --task`. `caller` is the process that opened the connection. */
-  serve(stream: ServerDuplexStream<TaskChunk__Output, TaskChunk>, caller: Caller): void {
+  /** Serves the launch stream of a `krgrun --task`. `peer` is the process that opened the connection. */
+  serve(stream: ServerDuplexStream<TaskChunk__Output, TaskChunk>, peer: TaskCaller): void {
     const send = (message: TaskMessage): boolean =>
       sendInChunks((chunk) => !stream.writable || stream.write(chunk), message);
-    const freeBytes = (): number => this.procMemory.freeBytesFor(caller.uid);
+    const freeBytes = (): number => this.procMemory.freeBytesFor(peer.uid);
     let task: HomeTask | undefined;
     let state: Buffer | undefined;
     const chunks = new ChunkReader((message) => {
       if (message.kind === 'state') state = message.data;
       if (message.kind === 'end') task?.signal(message.signal ?? 'SIGTERM');
       if (message.kind !== 'launch' || message.start === undefined || task !== undefined) return;
+      const caller = peer.isOwner === true ? { ...peer, pid: message.start.pid } : peer;
       const start = this.buildTaskStart(message.start, caller);
       if (!start.ok)
         return void send({
@@ -107,7 +117,7 @@ export class HomeTasks {
       void this.launch(caller, task);
     }, freeBytes);
     const holder = {
-      uid: caller.uid,
+      uid: peer.uid,
       get bufferedBytes() {
         return chunks.bufferedBytes + (state?.length ?? 0) + (task?.bufferedBytes ?? 0);
       },
@@ -125,8 +135,10 @@ export class HomeTasks {
   }
 
   // Builds the launch description for other nodes. The PID, user and credentials come from the caller's
-  // verified identity, and never from the request.
-  private buildTaskStart(requested: TaskStart__Output, caller: Caller): Result<TaskStart__Output> {
+  // identity, and not from the request.
+  private buildTaskStart(requested: TaskStart__Output, caller: TaskCaller): Result<TaskStart__Output> {
+    if (caller.isOwner === true && readStatus(caller.pid) === undefined)
+      return refuse('task-caller-exited', { pid: caller.pid });
     const pid = this.clusterPid(caller.pid);
     if (this.entries.has(pid)) return refuse('task-already-running', { pid });
     const credentials = this.readCredentials(caller);
@@ -342,7 +354,7 @@ export class HomeTasks {
 type LaunchStream = ServerDuplexStream<TaskChunk__Output, TaskChunk>;
 
 /** Creates the gRPC service that `krgrun --task` calls, bound to one caller. */
-export function createTasksService(tasks: HomeTasks, caller: Caller): ServiceBinding {
+export function createTasksService(tasks: HomeTasks, caller: TaskCaller): ServiceBinding {
   const { service } = (loadPackageDefinition(packageDefinition) as unknown as TaskPackage).krg.Tasks;
   return { service, handlers: { Launch: (stream: LaunchStream) => tasks.serve(stream, caller) } };
 }

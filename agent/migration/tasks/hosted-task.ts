@@ -17,6 +17,7 @@ const GRACE_MS = 2000; // time for a signaled task to exit voluntarily
 const EMPTY = Buffer.alloc(0);
 const MAX_FIRST_MESSAGE_BYTES = 1 << 20; // the first message identifies the user whose quota applies
 const UNKNOWN_UID = -1;
+const MAX_STARTUP_ERROR_CHARS = 500;
 
 /** This node's cache of bundled task programs, by SHA-256 hash. */
 export interface BundleCache {
@@ -37,7 +38,8 @@ export interface TaskUsage {
 
 /** The services that the hosting node provides to a task. */
 export interface TaskEnvironment {
-  readonly runAsCommand: RunAsCommand;
+  /** Undefined under a rootless agent, whose tasks run with the agent's own credentials. */
+  readonly runAsCommand: RunAsCommand | undefined;
   /** Returns a refusal if this node does not accept the task. */
   checkAdmission(start: TaskStart__Output): Refusal | undefined;
   /** Called when the task has started to run. */
@@ -68,6 +70,8 @@ export class HostedTask {
   private overdueSinceMs: number | undefined;
   private runner: TaskRunner | undefined;
   private isClosed = false;
+  /** The beginning of the runner's stderr, which explains a runner that exits before the task starts. */
+  private startupError = '';
   /** Reassembles the chunked messages from a home node other than this node. */
   readonly chunks = new ChunkReader(
     (message) => this.receive(message),
@@ -147,8 +151,8 @@ export class HostedTask {
     else this.sendRefusal(refuse('task-bundle-mismatch').error);
   }
 
-  private load({ hash, args, generation, key, file }: TaskStart__Output, code: Buffer): void {
-    this.runner?.load({ code, hash, name: file, args, generation, key });
+  private load({ hash, args, generation, key, file, directory }: TaskStart__Output, code: Buffer): void {
+    this.runner?.load({ code, hash, name: file, args, generation, key, directory });
   }
 
   private markStarted(): void {
@@ -158,15 +162,16 @@ export class HostedTask {
   }
 
   private spawnRunner(start: TaskStart__Output): TaskRunner {
+    const { runAsCommand } = this.environment;
     const runner = new TaskRunner({
-      commandPrefix: this.environment.runAsCommand(start),
+      commandPrefix: runAsCommand?.(start) ?? [],
       stdio: ['ignore', 'pipe', 'pipe'],
       env: start.environment,
       detached: true, // a signal to the task's process group must not reach the agent
       freeBytes: () => this.environment.freeBytesFor(start.uid),
     });
     const { pid } = runner;
-    if (process.getuid?.() !== 0 && pid !== undefined)
+    if (runAsCommand === undefined && pid !== undefined)
       attempt(() => setPriority(pid, getPriority() + NICE_INCREMENT));
     runner.on('ready', () => this.send({ kind: 'ready' }));
     runner.on('began', () => this.markStarted());
@@ -187,18 +192,23 @@ export class HostedTask {
         this.finalMessage = signal === undefined ? { kind: 'failed' } : { kind: 'ended', signal };
       else this.send({ kind: 'refused', text: message });
     });
-    runner.on('exit', (code, signal) =>
-      this.send({
-        value: code ?? 1,
-        ...(this.finalMessage ?? {
-          kind: 'failed',
-          text: `the task's process ${signal ? `was killed by ${signal}` : 'exited unexpectedly'}`,
-        }),
-      }),
-    ); // the runner emits `exit` after all output was read
+    runner.on('exit', (code, signal) => this.reportExit(code, signal)); // the runner emits `exit` after all output was read
     runner.process.stdout?.on('data', (data: Buffer) => this.send({ kind: 'output', data }));
-    runner.process.stderr?.on('data', (data: Buffer) => this.send({ kind: 'log', data }));
+    runner.process.stderr?.on('data', (data: Buffer) => {
+      if (this.startupError.length < MAX_STARTUP_ERROR_CHARS)
+        this.startupError += data.toString('utf8', 0, MAX_STARTUP_ERROR_CHARS);
+      this.send({ kind: 'log', data });
+    });
     return runner;
+  }
+
+  // Until the task has started, the home node waits for a reply, so an exit is reported as a refusal.
+  private reportExit(code: number | null, signal: NodeJS.Signals | null): void {
+    const text = `the task's process ${signal ? `was killed by ${signal}` : 'exited unexpectedly'}`;
+    if (this.runningSinceMs !== undefined || this.finalMessage !== undefined)
+      return this.send({ value: code ?? 1, ...(this.finalMessage ?? { kind: 'failed', text }) });
+    const stderr = this.startupError.replace(/\s+/g, ' ').trim();
+    this.sendRefusal(refuse('task-startup-failed', { error: stderr === '' ? text : stderr }).error);
   }
 
   // Applies backpressure. If the task writes faster than the connection to the home node can carry, the agent

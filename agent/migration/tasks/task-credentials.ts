@@ -54,7 +54,7 @@ export function buildRunAsCommand(
   nativeDirectory: string,
   cgroups: Cgroups,
   selfId: number,
-  { pid, uid, gid, credentials, directory }: TaskStart__Output,
+  { pid, uid, gid, credentials }: TaskStart__Output,
 ): string[] {
   const isHome = homeOf(pid) === selfId;
   const credentialArgs = credentials.length > 0 ? credentials : unprivilegedCredentials(uid, gid);
@@ -62,7 +62,6 @@ export function buildRunAsCommand(
     join(nativeDirectory, 'krg-run-as'),
     ...credentialArgs.filter((arg) => isHome || !arg.startsWith('cgroup=')),
     `cgroup=${cgroups.make('tasks')}`,
-    `directory=${directory}`,
     '--',
   ];
 }

@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto';
 import { EventEmitter } from 'node:events';
 import type { ServerDuplexStream, ServerInterceptor } from '@grpc/grpc-js';
+import pidusage from 'pidusage';
 import {
   homeOf,
   type Refusal,
@@ -20,7 +21,6 @@ import {
 } from '../../../scheduler/load/migration-cost';
 import type { ProcessSample } from '../../../scheduler/load/samples';
 import { HostedTask, type BundleCache, type RunningTask } from './hosted-task';
-import { readStat, TICK_MS } from '../../platform/linux/proc/proc';
 import { guardMessages } from '../../cluster/rpc/message-validation';
 import type { Owner } from '../../cluster/rpc/member-names';
 import { taskDenialReason } from '../../cluster/rpc/peer-authorization';
@@ -32,6 +32,10 @@ import type { RunAsCommand } from './task-credentials';
 
 /** How often each home node receives the resource usage of its tasks. */
 export const USAGE_REPORT_INTERVAL_MS = 1000;
+
+// pidusage keeps a descriptor open for each process that it has measured. The descriptor of an ended task is
+// closed after this time.
+const USAGE_OPTIONS = { maxage: 5 * USAGE_REPORT_INTERVAL_MS };
 
 // Total for all bundles. A bundle is typically a few kilobytes, and an evicted bundle is simply sent again.
 const MAX_BUNDLE_CACHE_BYTES = 64 << 20;
@@ -69,10 +73,11 @@ export class TaskHost extends EventEmitter<TaskHostEvents> {
     store: (hash, code) => this.storeBundle(hash, code),
   };
 
+  /** @param runAsCommand undefined for a rootless agent, whose tasks run with the agent's credentials */
   constructor(
     private readonly admission: TaskAdmission,
     private readonly procMemory: TaskMemoryQuota,
-    private readonly runAsCommand: RunAsCommand,
+    private readonly runAsCommand?: RunAsCommand,
   ) {
     super();
   }
@@ -168,16 +173,20 @@ export class TaskHost extends EventEmitter<TaskHostEvents> {
   /**
    * Measures each task's resource usage and sends the result to the task's home node. Called periodically.
    */
-  reportUsage(): void {
+  async reportUsage(): Promise<void> {
+    await Promise.all([...this.hosted].map(([task, send]) => this.reportUsageOf(task, send)));
+  }
+
+  private async reportUsageOf(task: HostedTask, send: MessageHandler): Promise<void> {
+    if (task.processId === undefined) return;
+    const measured = await pidusage(task.processId, USAGE_OPTIONS).catch(() => undefined);
+    if (measured === undefined || !this.hosted.has(task)) return; // the task has just exited or migrated
+    const { ctime: cpuMs, memory: rssBytes } = measured;
     const nowMs = performance.now();
-    for (const [task, send] of this.hosted) {
-      const stat = task.processId === undefined ? undefined : readStat(task.processId);
-      if (stat === undefined) continue; // not started yet, or just exited
-      const cpuMs = stat.cpuTicks * TICK_MS;
-      const cpus = Math.max(0, cpuMs - task.usage.cpuMs) / Math.max(1, nowMs - task.usage.atMs);
-      task.usage = { cpuMs, rssBytes: stat.rssBytes, cpus, atMs: nowMs };
-      send({ kind: 'figures', cpuMs, rssBytes: stat.rssBytes });
-    }
+    // The percentage from pidusage is 0 for a first measurement, so a new task would look idle.
+    const cpus = Math.max(0, cpuMs - task.usage.cpuMs) / Math.max(1, nowMs - task.usage.atMs);
+    task.usage = { cpuMs, rssBytes, cpus, atMs: nowMs };
+    send({ kind: 'figures', cpuMs, rssBytes });
   }
 
   close(): void {

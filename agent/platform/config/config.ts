@@ -84,6 +84,9 @@ const configSchema = v.strictObject({
       // The relative CPU speed of this node. If absent, the speed is measured once
       // (agent/scheduling/balancing/cpu-benchmark.ts).
       speed: v.optional(speed),
+      // For a rootless agent that shares its machine with other agents: the number of CPUs that the agent
+      // offers. The agent's load then counts only its own tasks.
+      cpus: v.optional(integerBetween(1, 4096)),
       // Whether a person works at this machine. "auto" detects recent terminal input or a desktop session.
       interactive: v.optional(
         v.picklist(['auto', 'yes', 'no'], '"auto", "yes" or "no"'),

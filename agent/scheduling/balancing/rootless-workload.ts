@@ -1,8 +1,8 @@
 // The scheduler's view of the workload for a rootless agent, which runs as an ordinary user. Only tasks
 // (JavaScript programs that migrate without CRIU) are candidates. The machine's other programs contribute
-// only to the total load.
+// only to the total load, or not at all if balance.cpus is set.
 import { cpus } from 'node:os';
-import { estimateMachineRunnable } from '../../../scheduler/load/machine-load';
+import { estimateMachineRunnable, runnableOfSharedTask } from '../../../scheduler/load/machine-load';
 import { DEFAULT_BYTES_PER_S } from '../../../scheduler/load/migration-cost';
 import type { HomeTasks } from '../../migration/tasks/home-tasks';
 import type { RunningTask } from '../../migration/tasks/hosted-task';
@@ -18,35 +18,62 @@ interface CpuTimes {
   readonly totalMs: number;
 }
 
+interface NodeLoad {
+  readonly runnable: number;
+  readonly usedCpus: number;
+  readonly cpus: number;
+  readonly usageOf: (task: RunningTask) => Usage;
+}
+
 export class RootlessWorkload implements Workload {
   private last = readCpuTimes();
 
+  /** @param offeredCpus the setting balance.cpus; undefined if the agent measures the whole machine */
   constructor(
     private readonly self: number,
     private readonly taskRunner: TaskHost,
     private readonly tasks: HomeTasks,
+    private readonly offeredCpus: number | undefined,
   ) {}
 
   sample(nowMs: number): WorkloadSample {
+    const { usageOf, ...load } =
+      this.offeredCpus === undefined ? this.machineLoad() : this.ownLoad(this.offeredCpus);
+    const processes = this.taskRunner.samples(usageOf, DEFAULT_BYTES_PER_S, nowMs);
+    const guestRunnable = processes
+      .filter(({ pid }) => this.tasks.nodeOf(pid) === undefined)
+      .reduce((sum, process) => sum + (process.runnable ?? 0), 0);
+    return { load: { ...load, guestRunnable }, processes };
+  }
+
+  private machineLoad(): NodeLoad {
     const count = allowedCpus().length;
-    const running = this.taskRunner.runningTasks();
     const usedCpus = this.usedCpus(count);
     const runnable = estimateMachineRunnable({
       cpus: count,
       usedCpus,
       runnableNow: attempt(readRunnable),
-      tasks: running.map(({ usage }) => usage.cpus),
+      tasks: this.taskRunner.runningTasks().map(({ usage }) => usage.cpus),
     });
     const isSaturated = runnable > usedCpus;
     const usageOf = ({ usage }: RunningTask): Usage => ({
       cpus: usage.cpus,
       runnable: isSaturated && usage.cpus > 0 ? Math.max(1, usage.cpus) : usage.cpus,
     });
-    const processes = this.taskRunner.samples(usageOf, DEFAULT_BYTES_PER_S, nowMs);
-    const guestRunnable = processes
-      .filter(({ pid }) => this.tasks.nodeOf(pid) === undefined)
-      .reduce((sum, process) => sum + (process.runnable ?? 0), 0);
-    return { load: { runnable, guestRunnable, usedCpus, cpus: count }, processes };
+    return { runnable, usedCpus, cpus: count, usageOf };
+  }
+
+  // Agents on one machine would all measure the same machine load, and a migration between them would never
+  // change that load.
+  private ownLoad(count: number): NodeLoad {
+    const runnable = this.taskRunner
+      .runningTasks()
+      .reduce((sum, { usage }) => sum + runnableOfSharedTask(usage), 0);
+    const usageOf = ({ usage }: RunningTask): Usage => ({
+      cpus: usage.cpus,
+      runnable: runnableOfSharedTask(usage),
+    });
+    return { runnable, usedCpus: Math.min(count, runnable), cpus: count, usageOf };
   }
 
   private usedCpus(count: number): number {

@@ -62,6 +62,7 @@ export async function krgrunTask(argv: readonly string[], terminal: Terminal): P
     Object.entries(process.env).map(([name, value = '']) => [name, value]),
   );
   const start = {
+    pid: process.pid, // a root agent asks the kernel instead
     file: basename(file),
     args: [...args],
     hash: bundle.value.hash,
