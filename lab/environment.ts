@@ -17,9 +17,10 @@ export function nodeEnvironment(): NodeJS.ProcessEnv {
 }
 
 /**
- * Returns the caller's PATH with this source tree's bin/ first, so that commands such as krgps in a node are
- * the versions under test.
+ * Returns the caller's PATH with this source tree's commands first, so that commands such as krgps in a node
+ * are the versions under test. The C programs precede their launcher in bin/, so that they start without a
+ * shell, as they do in an installation.
  */
 export function nodePath(): string {
-  return [treeFile('bin'), process.env['PATH'] ?? PLAIN_PATH].join(delimiter);
+  return [treeFile('native/build/bin'), treeFile('bin'), process.env['PATH'] ?? PLAIN_PATH].join(delimiter);
 }

@@ -11,10 +11,12 @@ export function quote(arg: string): string {
   return /^[\w@%+=:,./-]+$/.test(arg) ? arg : `'${arg.replace(/'/g, `'\\''`)}'`;
 }
 
-// The directories that may hold krg's commands: bin/ in the source tree, and bin/ under the prefix of `npm
-// install -g`. npm links every command under the prefix, but omits symbolic links from the package's own
-// bin/.
-const COMMAND_FOLDERS = ['../../../bin', '../../../../../../bin'].map((folder) => join(__dirname, folder));
+// The directories that may hold krg's commands: the C programs and bin/ in the source tree, and bin/ under
+// the prefix of `npm install -g`. npm links every command under the prefix, but omits symbolic links from the
+// package itself.
+const COMMAND_FOLDERS = ['../../../native/build/bin', '../../../bin', '../../../../../../bin'].map((folder) =>
+  join(__dirname, folder),
+);
 
 /** Returns the path of another krg command in the same installation. */
 export function krgCommand(name: string): string {

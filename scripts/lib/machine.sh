@@ -1,6 +1,6 @@
 # Read-only checks of the prerequisites for migrating native processes: privileges, kernel and tools. Each
-# missing_* function prints what this machine lacks, as a phrase that fits after "Missing: ", or prints nothing.
-# The checks need only bash and coreutils, because they run before anything is installed.
+# missing_* function prints what this machine lacks, as a phrase that fits after "Missing: ", or prints
+# nothing. The checks need only bash and coreutils, because they run before anything is installed.
 
 oldest_kernel=5.15
 
@@ -27,7 +27,8 @@ uses_apt() {
   command -v apt-get >/dev/null && (. /etc/os-release 2>/dev/null && [[ " ${ID-} ${ID_LIKE-} " == *' debian '* ]])
 }
 
-# can_open DEVICE: succeeds if DEVICE can be opened. A container may have the device file and still deny access.
+# can_open DEVICE: succeeds if DEVICE can be opened. A container may have the device file and still deny
+# access.
 can_open() { [ -c "$1" ] && (: <>"$1") 2>/dev/null; }
 
 # lacking_capabilities: prints the needed capabilities that this process does not have, separated by commas.

@@ -1,6 +1,6 @@
 # Shell functions that build the generated parts of the tree: node_modules, dist/ and native/build/.
-# install_modules and the update_* functions skip a step whose output is newer than its sources, and then write
-# nothing, so any user can run a checkout that another user has built.
+# install_modules and the update_* functions skip a step whose output is newer than its sources, and then
+# write nothing, so any user can run a checkout that another user has built.
 
 typescript_sources='agent bench cli lab proto scheduler task web test/sim/engine test/sim/workloads test/view package-lock.json tsconfig.json tsconfig.build.json'
 

@@ -190,7 +190,8 @@ test('migrates a program whose PID comes from the ranges of a 127-node cluster',
 /** Creates a copy of this build with version 9.9.9 in the scratch directory, and returns its path. */
 function nextVersion(): string {
   for (const part of ['bin', 'dist']) cpSync(join(ROOT, part), join(scratch.path, part), { recursive: true });
-  for (const part of ['native', 'node_modules']) symlinkSync(join(ROOT, part), join(scratch.path, part));
+  for (const part of ['native', 'node_modules', 'scripts'])
+    symlinkSync(join(ROOT, part), join(scratch.path, part));
   writeFileSync(join(scratch.path, 'package.json'), '{ "version": "9.9.9" }');
   return scratch.path;
 }

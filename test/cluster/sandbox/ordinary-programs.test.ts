@@ -145,7 +145,7 @@ async function startProgram(
   directory: string,
 ): Promise<StartedProgram> {
   const script = 'mkdir $0; cd $0; cat >program.py; exec "$@" </dev/null';
-  const krgrun = [join(__dirname, '../../../bin/krgrun'), '--node', 'n1'];
+  const krgrun = [join(__dirname, '../../../native/build/krgrun'), '--node', 'n1'];
   const args = [...AS_ALICE, 'sh', '-c', script, directory, ...krgrun, ...command];
   const run = lab.spawn('n1', args, { cwd: '/', stdin: program });
   const { stdout } = await eventually(
@@ -180,7 +180,7 @@ fcntl.lockf(lock, fcntl.LOCK_SH, 1, 0); print('open', flush=True); sys.stdin.rea
 
 test('allows an LMDB database to be open on only one node at a time', async () => {
   const python = ['python3', '-c', LMDB_LOCKER];
-  const remoteCommand = [join(__dirname, '../../../bin/krgrun'), '--node', 'n2', ...python];
+  const remoteCommand = [join(__dirname, '../../../native/build/krgrun'), '--node', 'n2', ...python];
   const atHome = lab.spawn('n1', [...AS_ALICE, ...python], { cwd: '/' });
   await atHome.waitForOutput(/open/);
   const other = lab.spawn('n1', [...AS_ALICE, ...python], { cwd: '/' });
@@ -203,7 +203,7 @@ test("keeps the files that root opened for a user's program across migrations", 
   await runAsAlice('mkdir', directory);
   const program =
     'read line; echo $line; echo $$ >pid; while [ ! -e go ]; do sleep 0.1; done; cat; echo err >&2';
-  const krgrun = [join(__dirname, '../../../bin/krgrun'), '--node', 'n1', 'sh', '-c', program];
+  const krgrun = [join(__dirname, '../../../native/build/krgrun'), '--node', 'n1', 'sh', '-c', program];
   const inDirectory = [...AS_ALICE, 'sh', '-c', 'cd $0; exec "$@"', directory];
   const opened = 'umask 77; seq 3 >/root/in; exec "$@" </root/in >>/root/log 2<>/root/errors';
   const run = lab.spawn('n1', ['sh', '-c', opened, 'sh', ...inDirectory, ...krgrun], { cwd: '/' });
