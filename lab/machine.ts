@@ -1,9 +1,11 @@
-// Probes the machine that runs a lab of virtual nodes: root privileges, usable CPUs, the cgroup v2 mount, and
+// Probes the machine that runs a lab of virtual nodes: privileges, usable CPUs, the cgroup v2 mount, and
 // how the kernel limits PIDs.
+import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { release } from 'node:os';
 import { refusal } from '../proto/errors';
 import { pidMax } from '../proto/pid';
+import { treeFile } from './layout';
 import { LabRefusal } from './refusal';
 
 /**
@@ -12,6 +14,24 @@ import { LabRefusal } from './refusal';
  */
 export function requireRoot(): void {
   if (process.getuid?.() !== 0) throw new LabRefusal(refusal('lab-needs-root'));
+}
+
+/**
+ * Returns the first prerequisite of a lab that is missing, as a phrase from scripts/prerequisites, or
+ * undefined.
+ *
+ * @param scope `machine` checks the kernel and the privileges; `checkout` also checks CRIU and the native
+ *   build
+ */
+export function missingPrerequisite(scope: 'machine' | 'checkout'): string | undefined {
+  const { status, stdout } = spawnSync(
+    treeFile('scripts/prerequisites'),
+    scope === 'machine' ? ['--machine'] : [],
+    {
+      encoding: 'utf8',
+    },
+  );
+  return status === 1 ? stdout.trim() : undefined;
 }
 
 /** Returns the CPUs that this process may use, in ascending order. */

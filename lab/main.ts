@@ -29,7 +29,7 @@ function report(error: unknown): number {
   if (error instanceof CommanderError) return reportUsage(error);
   if (error instanceof Interrupted) return printError(error.message, error.exitStatus);
   if (error instanceof LabRefusal) return printError(formatRefusal(error.refusal), exitCodeOf(error.refusal));
-  return printError(error instanceof Error ? (error.stack ?? error.message) : String(error), 1);
+  return printError(error instanceof Error ? error.message : String(error), 1);
 }
 
 function reportUsage(error: CommanderError): number {

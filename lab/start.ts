@@ -5,8 +5,9 @@ import { resolve } from 'node:path';
 import { refusal } from '../proto/errors';
 import { CLUSTER_SIZES, MAX_NODE, type ClusterSize } from '../proto/pid';
 import { awaitAgents, requireAgent, writeAgentFiles, type AgentSettings } from './agents';
+import { cleanUpAndThrow } from './cleanup';
 import { treeFile } from './layout';
-import { cgroup2Mount, expandCpus, usableCpus } from './machine';
+import { cgroup2Mount, expandCpus, missingPrerequisite, usableCpus } from './machine';
 import { bootHub, bootNode, killNode } from './node';
 import { LabRefusal } from './refusal';
 import { claimLab, runningInit, writeLab, type Lab, type LabNode } from './state';
@@ -49,6 +50,8 @@ export interface StartOptions extends AgentSettings {
  * completely.
  */
 export async function startLab(name: string, options: StartOptions, signal: AbortSignal): Promise<Lab> {
+  const missing = missingPrerequisite('machine');
+  if (missing !== undefined) throw new LabRefusal(refusal('lab-prerequisite-missing', { missing }));
   const lab = planLab(name, options);
   requireNative();
   if (lab.agent) requireAgent();
@@ -58,8 +61,7 @@ export async function startLab(name: string, options: StartOptions, signal: Abor
     await bringUp(lab, options, signal);
     return lab;
   } catch (error) {
-    await rollBack(name);
-    throw error;
+    return cleanUpAndThrow(error, () => rollBack(name));
   }
 }
 
@@ -72,8 +74,7 @@ export async function restartNode(lab: Lab, node: LabNode, signal: AbortSignal):
     await bootNode(lab, node, signal);
     if (lab.agent) await awaitAgents(lab, signal);
   } catch (error) {
-    await killNode(lab, node);
-    throw error;
+    await cleanUpAndThrow(error, () => killNode(lab, node));
   }
 }
 

@@ -9,6 +9,7 @@ import { krgviewCommand } from '../cli/standalone/krgview-command';
 import { parseArguments } from '../cli/in-agent/command-line';
 import { reportRefusal, type Terminal } from '../cli/in-agent/command';
 import { Interrupted, interruptible } from '../lab/interruption';
+import { treeFile } from '../lab/layout';
 import { LabRefusal } from '../lab/refusal';
 import { hasDisplay, openBrowser } from './browser';
 import { withDemo } from './demo';
@@ -55,14 +56,12 @@ function viewDemo(
   terminal: Terminal,
   signal: AbortSignal,
 ): Promise<number> {
-  if (ownUid() !== 0) {
-    terminal.printError('--demo needs root privileges to start virtual nodes. Run: sudo krgview --demo');
-    return Promise.resolve(1);
-  }
   terminal.print('Starting three nodes on this machine ...\n');
-  return withDemo(signal, (socket) => {
+  const print = (line: string): void => terminal.print(`${line}\n`);
+  return withDemo(print, signal, (socket) => {
     process.env['KRG_SOCKET'] = socket; // all krg commands use the agent that this variable names
     terminal.print('Four busy programs are running on n1. Drag them to other nodes, or turn on Balancing.\n');
+    print(`To watch in a terminal: KRG_SOCKET=${socket} ${treeFile('bin/mosmon')}`);
     return view(signal);
   });
 }

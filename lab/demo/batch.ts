@@ -1,13 +1,11 @@
-// One run of the load-balancing demo's busy loops. A shell on the lab's first node starts the loops and waits
+// One run of the load-balancing demo's busy loops. A shell on the first node starts the loops and waits
 // for them, while this module polls the cluster for each loop's location.
-import { spawn, type ChildProcess } from 'node:child_process';
+import type { ChildProcess } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { refusal } from '../../proto/errors';
-import { enterArguments } from '../exec';
-import { treeFile } from '../layout';
 import { LabRefusal } from '../refusal';
-import type { Lab } from '../state';
 import type { ClusterView, ClusterPoller } from './cluster-view';
+import type { DemoCluster } from './demo-cluster';
 import { launchScript, LOOPS } from './loops';
 
 export interface LoopRecord {
@@ -31,23 +29,24 @@ export interface Batch {
 
 /** Short enough to follow a loop that migrates twice in a second. */
 const POLL_INTERVAL_MS = 250;
-/** A run times out after this multiple of the total CPU time of the loops, plus 30 s. */
-const TIMEOUT_FACTOR = 3;
+/** A run times out after this multiple of the total CPU time of the loops, plus 30 s. Rootless tasks have a
+ * low priority, so they get only a small share of a busy machine. */
+const TIMEOUT_FACTOR = 30;
 
 /**
  * Runs the loops, with `work.rounds` iterations each, in a directory that is shared with the first node.
  * Calls `show` after each poll.
  */
 export async function runBatch(
-  lab: Lab,
+  cluster: DemoCluster,
   poller: ClusterPoller,
   work: { rounds: number; folder: string; loopCpuMs: number },
   show: (batch: Batch) => void,
   signal: AbortSignal,
 ): Promise<Batch> {
   const batch: Batch = { loops: [], view: undefined, elapsedMs: 0 };
-  const shell = startShell(lab, work.rounds, work.folder);
-  const monitor = monitorShell(shell, batch);
+  const shell = cluster.startShell(launchScript(cluster.loop, work.rounds), work.folder);
+  const monitor = monitorShell(shell, batch, cluster);
   try {
     while (!monitor.ended()) {
       batch.elapsedMs = (monitor.finishedMs ?? performance.now()) - monitor.startedMs;
@@ -58,22 +57,13 @@ export async function runBatch(
       await sleep(POLL_INTERVAL_MS, undefined, { signal });
     }
   } finally {
-    shell.kill('SIGKILL'); // the shell's children are killed when the lab stops
+    shell.kill('SIGKILL'); // the shell's children are killed when the cluster stops
   }
   if (batch.loops.length < LOOPS || batch.loops.some((loop) => loop.status === undefined)) {
     throw new LabRefusal(refusal('demo-shell-failed', { stderr: monitor.stderr() }));
   }
   batch.elapsedMs = (monitor.finishedMs ?? performance.now()) - monitor.startedMs;
   return batch;
-}
-
-function startShell(lab: Lab, rounds: number, folder: string): ChildProcess {
-  const name = lab.nodes[0]?.name ?? '';
-  const args = enterArguments(lab, name, ['sh', '-c', launchScript(rounds)], folder);
-  return spawn(treeFile('native/build/krg-lab-enter'), args, {
-    stdio: ['ignore', 'pipe', 'pipe'],
-    detached: true,
-  });
 }
 
 interface ShellMonitor {
@@ -85,7 +75,7 @@ interface ShellMonitor {
 }
 
 // Parses the shell's output as it arrives, so that the start and end times are accurate.
-function monitorShell(shell: ChildProcess, batch: Batch): ShellMonitor {
+function monitorShell(shell: ChildProcess, batch: Batch, cluster: DemoCluster): ShellMonitor {
   let rest = '';
   let stderr = '';
   let ended = false;
@@ -99,7 +89,7 @@ function monitorShell(shell: ChildProcess, batch: Batch): ShellMonitor {
     const lines = (rest + text).split('\n');
     rest = lines.pop() ?? '';
     if (batch.loops.length === 0) monitor.startedMs = performance.now();
-    for (const line of lines) parseLine(batch, line);
+    for (const line of lines) parseLine(batch, line, cluster);
     if (batch.loops.length === LOOPS && batch.loops.every((loop) => loop.status !== undefined))
       monitor.finishedMs ??= performance.now();
   });
@@ -116,12 +106,12 @@ function monitorShell(shell: ChildProcess, batch: Batch): ShellMonitor {
   return monitor;
 }
 
-function parseLine(batch: Batch, line: string): void {
+function parseLine(batch: Batch, line: string, cluster: DemoCluster): void {
   const [keyword, number, value] = line.split(' ');
   if (keyword === 'pid') {
     batch.loops.push({
       number: Number(number),
-      pid: Number(value),
+      pid: cluster.clusterPid(Number(value)),
       visited: [],
       migrations: 0,
       cpuMs: 0,

@@ -1,4 +1,4 @@
-// Polls the lab cluster for the load-balancing demo: the load of each node and the location of each busy
+// Polls the cluster for the load-balancing demo: the load of each node and the location of each busy
 // loop. The poller connects directly to an agent's socket, so that polling adds almost no load to the nodes.
 import { credentials, loadPackageDefinition, type ServiceError } from '@grpc/grpc-js';
 import {
@@ -8,7 +8,6 @@ import {
   type NodeList__Output,
   type ProcessList__Output,
 } from '../../proto';
-import { socketOf, type Lab } from '../state';
 
 export interface NodeView {
   readonly name: string;
@@ -34,17 +33,32 @@ export interface ClusterPoller {
    * Polls once. Resolves to undefined if the agent did not answer in time, and the caller simply polls again.
    */
   readonly poll: (pids: readonly number[]) => Promise<ClusterView | undefined>;
+  /** Returns the number of nodes whose load the agent knows, or 0 if the agent did not answer. */
+  readonly countOnline: () => Promise<number>;
+  /** Turns on load balancing in the whole cluster. */
+  readonly enableBalancing: () => Promise<void>;
   readonly close: () => void;
 }
 
 const RPC_TIMEOUT_MS = 2000;
 
-/** Connects to the agent of the lab's first node. */
-export function openPoller(lab: Lab): ClusterPoller {
+/** Connects to the agent that listens on `socket`. */
+export function openPoller(socket: string): ClusterPoller {
   const definition = loadPackageDefinition(packageDefinition) as unknown as LocalPackage;
-  const client = new definition.krg.Local(`unix:${socketOf(lab)}`, credentials.createInsecure());
+  const client = new definition.krg.Local(`unix:${socket}`, credentials.createInsecure(), {
+    'grpc.enable_http_proxy': 0,
+  });
   return {
     poll: async (pids) => poll(client, pids),
+    countOnline: async () => {
+      const deadline = Date.now() + RPC_TIMEOUT_MS;
+      const reply = await awaitReply<NodeList__Output>((done) => client.nodes({}, { deadline }, done));
+      return reply?.nodes.filter(({ state, cpus }) => state === 'online' && cpus > 0).length ?? 0;
+    },
+    enableBalancing: () =>
+      new Promise((resolve, reject) => {
+        client.balance({ on: true }, (error) => (error === null ? resolve() : reject(error)));
+      }),
     close: () => {
       client.close();
     },

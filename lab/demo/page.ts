@@ -5,9 +5,8 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
 import { treeFile } from '../layout';
-import { socketOf, type Lab } from '../state';
 
-const START_TIMEOUT_MS = 5_000;
+const START_TIMEOUT_MS = 30_000;
 
 export interface DemoPage {
   /** The page's URL, which can be opened once, within a minute. Undefined if krgview did not start. */
@@ -16,8 +15,8 @@ export interface DemoPage {
 }
 
 /** Starts krgview as the user who runs the demo. krgview serves the page until `end` is called. */
-export async function servePage(lab: Lab): Promise<DemoPage> {
-  const env = { ...process.env, KRG_SOCKET: socketOf(lab) };
+export async function servePage(socket: string): Promise<DemoPage> {
+  const env = { ...process.env, KRG_SOCKET: socket };
   const krgview = spawn(treeFile('bin/krgview'), ['--no-browser'], {
     env,
     stdio: ['ignore', 'pipe', 'ignore'],

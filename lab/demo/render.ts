@@ -1,5 +1,5 @@
 // Formats the progress display and the final report of the load-balancing demo, which runs busy loops in a
-// lab cluster. This module does no I/O.
+// cluster. This module does no I/O.
 import type { Batch, LoopRecord } from './batch';
 import { expectedOutput, LOOPS } from './loops';
 

@@ -6,7 +6,13 @@ export const WEB_LAB_REFUSALS = {
     kind: 'not-permitted',
     message: () => 'a lab needs root privileges to create namespaces and cgroups',
     summary: 'A user other than root tried to use a lab.',
-    remedy: 'Run the command as root.',
+    remedy: 'Run the command as root, or try `npm run demo`, which works without privileges.',
+  },
+  'lab-prerequisite-missing': {
+    kind: 'not-permitted',
+    message: ({ missing }: { missing: string }) => `a lab cannot run here. Missing: ${missing}`,
+    summary: 'The machine or container lacks a privilege or kernel feature that virtual nodes need.',
+    remedy: 'Use a machine that has it, or try `npm run demo`, which works without privileges.',
   },
   'lab-invalid-name': {
     kind: 'bad-input',
@@ -177,6 +183,13 @@ export const WEB_LAB_REFUSALS = {
     message: () => 'cannot calibrate the demo: the awk loop uses no measurable CPU time',
     summary: 'The installed awk finishes the busy loop instantly.',
     remedy: 'Install another awk, such as mawk or gawk.',
+  },
+  'demo-agent-failed': {
+    kind: 'failed',
+    message: ({ node, log }: { node: string; log: string }) =>
+      `the rootless agent of ${node} did not become ready. Its log ends with:\n${log}`,
+    summary: 'An agent of the demo exited, or did not reach the other agents on loopback.',
+    remedy: 'Fix the cause in the log, then run the demo again.',
   },
   'demo-timed-out': {
     kind: 'failed',

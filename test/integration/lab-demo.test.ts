@@ -19,6 +19,7 @@ test('runs six loops to completion with correct output, with balancing off and o
   const demo = startDemo('--seconds', '0.5');
   const { code, stdout, stderr } = await demo.result(60_000);
   expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
+  expect(stdout).not.toContain('rootless');
   expect(stdout.match(/^ {2}\d{5} +n1\S*( > n\d)* +\d+ +0 +done \d+ \(correct\)$/gm)).toHaveLength(6);
   expect(stdout).toMatch(/^ {2}in a browser: http:\/\/127\.0\.0\.1:\d+\/#\S+$/m);
   expect(stdout).toMatch(
