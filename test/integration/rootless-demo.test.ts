@@ -71,6 +71,11 @@ test.each([['krgtop'], ['krgrun', 'true']])('%s names what the native build lack
   expect(stderr.split('\n')).toEqual([expect.stringContaining(MISSING), '']);
 });
 
+test.each(['krgtop', 'krgrun'])('%s --help works without the native build', async (name) => {
+  const { code, stdout } = await start(`bin/${name}`, '--help').result();
+  expect({ code, stdout }).toEqual({ code: 0, stdout: expect.stringContaining(`Usage: ${name}`) as string });
+});
+
 test('the demo balances six tasks over rootless agents, and every result is correct', async () => {
   const demo = start('node', 'dist/lab/demo/main.js', '--seconds', '1');
   const { code, stdout, stderr } = await demo.result(280_000);
