@@ -8,6 +8,7 @@ import type { Bandwidth } from './migration/trees/migration-history';
 import type { Guests } from './migration/trees/guests';
 import type { Cgroups } from './platform/linux/cgroups';
 import type { CriuFeatures } from './platform/criu/features';
+import type { CriuHealth } from './platform/criu/health';
 import type { DirtyRates, HomeCooldowns } from './migration/trees/migration-history';
 import type { GuestNamespace } from './platform/linux/guest-namespace';
 import type { RemoteTrees } from './migration/trees/remote-trees';
@@ -53,6 +54,7 @@ export interface AgentContext extends ClusterContext {
   readonly homeCooldowns: HomeCooldowns;
   readonly migrationMetrics: MigrationMetrics;
   readonly criuFeatures: CriuFeatures;
+  readonly criuHealth: CriuHealth;
   /** Directory of the built native programs. */
   readonly nativeDirectory: string;
   readonly nativeSockets: NativeSockets;

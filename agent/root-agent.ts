@@ -30,6 +30,9 @@ import type { Config } from './platform/config/config';
 import { runtimeOverrides } from './scheduling/balancing/overrides';
 import { Coordinator } from './migration/home/coordinator';
 import { CriuFeatures } from './platform/criu/features';
+import { CriuHealth } from './platform/criu/health';
+import { runSelfTest } from './platform/criu/self-test';
+import { testedCriuRange } from './platform/daemon/version';
 import { executeMigrationDecision } from './scheduling/balancing/execute-migration';
 import { OutgoingMigrations } from './migration/source/outgoing-migrations';
 import { SourceOutcome } from './migration/source/source-outcome';
@@ -215,6 +218,7 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
       join(node.nativeDirectory, 'krg-precopy'),
       'check',
     ]),
+    criuHealth: createCriuHealth(node, (problem) => balancer.setCriuProblem(problem)),
     taskHost,
     tasks: new HomeTasks(
       { peers, localHost: taskHost },
@@ -323,6 +327,22 @@ function buildComponents(node: Awaited<ReturnType<typeof openNode>>) {
     nodeWatch,
     clusterWatch: new ClusterWatch(agent, balancer, nodeWatch),
   };
+}
+
+function createCriuHealth(
+  { config, nativeDirectory, cgroups, journal }: Awaited<ReturnType<typeof openNode>>,
+  onChange: (problem: string) => void,
+): CriuHealth {
+  const directory = join(config.paths.run, 'self-test');
+  return new CriuHealth({
+    settings: config.criu,
+    range: testedCriuRange(),
+    nativeDirectory,
+    cacheFile: join(config.paths.run, 'criu-self-test'),
+    journal,
+    selfTest: () => runSelfTest({ command: config.criu.command, nativeDirectory, directory, cgroups }),
+    onChange: ({ obstacle }) => onChange(obstacle?.message ?? ''),
+  });
 }
 
 type Components = ReturnType<typeof buildComponents>;
@@ -454,6 +474,8 @@ async function serve(
   await remoteTrees.adopt(); // needs the peer listener, because some guests run on this node
   preExecMigrations.recover(); // reports the outcome to callers that were waiting for a migration
   void agent.criuFeatures.probe();
+  // The first CRIU run after a boot probes the kernel. The self-test waits, to reuse the cached results.
+  void agent.criuFeatures.probed.then(() => agent.criuHealth.check());
   netboot.resume();
   liveConfig.attach({
     journal,
@@ -580,6 +602,8 @@ function periodicWork(
       work: () => taskHost.reportUsage(),
       isActive: () => taskHost.count > 0,
     },
+    // Notices a repaired or replaced CRIU, so that the node's published state follows.
+    { intervalMs: 5000, work: async () => void (await agent.criuHealth.check()) },
     { intervalMs: 10_000, work: () => balancer.persistMacAddresses() },
     // An empty capability cgroup uses almost no resources, so the cleanup can be infrequent.
     {

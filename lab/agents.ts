@@ -1,6 +1,6 @@
 // Sets up the agents (krgd) of a lab, a cluster of virtual nodes on one machine. Writes each node's krg.toml
 // and certificates, and waits until all agents see each other.
-import { existsSync, mkdirSync } from 'node:fs';
+import { existsSync, mkdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import {
   createAuthority,
@@ -115,6 +115,8 @@ function writeNodeFiles(
   writeText(join(files, 'tls/cert.pem'), nodeCertificate.certPem);
   writeText(join(files, 'tls/key.pem'), nodeCertificate.keyPem);
   writeText(join(files, 'krg.toml'), renderConfig(configOf(lab, node, settings)));
+  // All labs use the same kernel, CRIU and build, so their agents share the result of one CRIU self-test.
+  symlinkSync(treeFile('dist/criu-self-test'), join(files, 'criu-self-test'));
 }
 
 function configOf(lab: Lab, node: LabNode, settings: AgentSettings): Config {
@@ -129,7 +131,7 @@ function configOf(lab: Lab, node: LabNode, settings: AgentSettings): Config {
     tls: { ca: `${TLS}/ca.pem`, cert: `${TLS}/cert.pem`, key: `${TLS}/key.pem` },
     peers: lab.nodes.filter((other) => other.id !== node.id).map(peerOf),
     paths: { ...defaults.paths, lib: NODE_LIB },
-    criu: { command: criuCommand() },
+    criu: { command: criuCommand(), allow_untested: process.env['KRG_CRIU_UNTESTED'] === '1' },
     join: defaults.join,
     survive: defaults.survive,
     sandbox: { ...defaults.sandbox, hidden: [...defaults.sandbox.hidden] },

@@ -123,6 +123,8 @@ const HANDLERS: {
   balance: (state, { on }) => withoutDecisions(withChanges(state, { balance: on, lastCause: undefined })),
   admission: (state, { admission }) =>
     withoutDecisions(withChanges(state, { admission, localLoad: withNextSeq(state.localLoad) })),
+  criu: (state, { hasCriu }) =>
+    withoutDecisions(withChanges(state, { hasCriu, localLoad: withNextSeq(state.localLoad) })),
   configure: (state, event) => withoutDecisions(withConfiguration(state, event)),
 };
 

@@ -27,7 +27,7 @@ import {
   type CheckpointPaths,
 } from './store';
 import { descriptorLimitReason } from '../platform/criu/kernel-settings';
-import { criuVersion, dumpUnavailableReason } from '../platform/criu/criu';
+import { ptraceRefusalReason } from '../platform/criu/kernel-settings';
 import { PrecopyHelperError, type PrecopyHelper } from '../platform/criu/precopy-helper';
 import { precopyMemory } from './precopy';
 import { setBaseRound, linkBaseCheckpoint } from './incremental';
@@ -64,6 +64,7 @@ type Dependencies = Pick<
   AgentContext,
   | 'cgroups'
   | 'config'
+  | 'criuHealth'
   | 'failpoints'
   | 'files'
   | 'guestNamespace'
@@ -151,7 +152,7 @@ export class CheckpointWriter {
       .find((treeProcess) => !hasCapability(capabilities.sets(treeProcess).permitted, 'CHECKPOINTABLE'));
     if (deniedProcess !== undefined)
       return refuse('not-checkpointable', { label, deniedPid: deniedProcess.pid }).error;
-    const criuObstacle = dumpUnavailableReason(agent.config.criu.command);
+    const criuObstacle = ptraceRefusalReason(false) ?? (await agent.criuHealth.check()).obstacle;
     if (criuObstacle !== undefined)
       return {
         ...withContext(`${agent.peers.self.name} cannot checkpoint ${label}`, criuObstacle),
@@ -401,7 +402,7 @@ export class CheckpointWriter {
 
   private buildManifest(tree: FrozenTree, root: NodeProcess, facts: TreeFacts, version: number): Manifest {
     const { processes, channels, user, terminals } = facts;
-    const { config, peers } = this.agent;
+    const { peers } = this.agent;
     const uid = readStatus(root.outerPid)?.uid ?? 0;
     return {
       format: MANIFEST_FORMAT,
@@ -418,7 +419,7 @@ export class CheckpointWriter {
       // a pty master cannot be checkpointed.
       ledTerminal: (terminals?.sessionLeaders?.length ?? 0) > 0,
       clocks: clocksOf(root.outerPid),
-      criuVersion: criuVersion(config.criu.command) ?? '',
+      criuVersion: this.agent.criuHealth.status?.version ?? '',
       members: processes.map((treeProcess) => treeProcess.pid),
       capabilities: this.deps.treeInspector.capabilityNamesFor(tree.record.pid, facts)(root),
       lost: socketsAfterRestart(facts)

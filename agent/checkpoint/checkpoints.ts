@@ -37,6 +37,7 @@ type Dependencies = Pick<
   AgentContext,
   | 'cgroups'
   | 'config'
+  | 'criuHealth'
   | 'failpoints'
   | 'fileServers'
   | 'files'

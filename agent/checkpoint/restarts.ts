@@ -44,7 +44,8 @@ import type { Caller } from '../platform/native/peer-credentials';
 import type { NodeProcess } from '../platform/linux/process-table';
 import { spawn } from '../platform/linux/child-process';
 import { defaultCheckpointDirectory } from './checkpoints';
-import { criuVersion, isOlderVersion, restoreRequest } from '../platform/criu/criu';
+import { isOlderVersion } from '../../proto/criu-versions';
+import { restoreRequest } from '../platform/criu/criu';
 import {
   prepareInheritedFiles,
   inheritFdEntries,
@@ -92,7 +93,7 @@ export class Restarts {
   constructor(
     private readonly agent: Pick<
       AgentContext,
-      'config' | 'peers' | 'cgroups' | 'failpoints' | 'files' | 'nativeDirectory'
+      'config' | 'criuHealth' | 'peers' | 'cgroups' | 'failpoints' | 'files' | 'nativeDirectory'
     >,
     private readonly processes: ClusterListing,
   ) {}
@@ -206,7 +207,7 @@ export class Restarts {
     { manifest, directory }: StoredCheckpoint,
     callerPid?: number,
   ): Promise<Result<PreparedRestart>> {
-    const obstacle = this.checkNodeCanRestart(manifest) ?? (await this.checkPidConflicts(manifest));
+    const obstacle = (await this.checkNodeCanRestart(manifest)) ?? (await this.checkPidConflicts(manifest));
     if (obstacle !== undefined) return { ok: false, error: obstacle };
     const damaged = await findDamaged(directory);
     if (damaged !== undefined)
@@ -227,19 +228,15 @@ export class Restarts {
     return ok({ images, args });
   }
 
-  private checkNodeCanRestart({
+  private async checkNodeCanRestart({
     criuVersion: checkpointVersion,
     uid,
     userName = '',
     user,
-  }: Manifest): Refusal | undefined {
-    const { config, peers } = this.agent;
-    const installedVersion = criuVersion(config.criu.command);
-    if (installedVersion === undefined)
-      return {
-        ...withContext(peers.self.name, refusal('criu-unavailable', { command: config.criu.command })),
-        kind: 'failed',
-      };
+  }: Manifest): Promise<Refusal | undefined> {
+    const { criuHealth, peers } = this.agent;
+    const { version: installedVersion, obstacle } = await criuHealth.check();
+    if (obstacle !== undefined) return { ...withContext(peers.self.name, obstacle), kind: 'failed' };
     const tracingObstacle = ptraceRefusalReason(user !== null);
     if (tracingObstacle !== undefined)
       return {

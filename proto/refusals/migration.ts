@@ -6,7 +6,22 @@ export const MIGRATION_REFUSALS = {
     kind: 'cannot-move',
     message: ({ command }: { command: string }) => `CRIU is not installed or does not run (${command})`,
     summary: 'CRIU is missing or does not start.',
-    remedy: 'Install CRIU on that node with `scripts/install-criu`.',
+    remedy: 'Reinstall the krg package on that node, or run `krgadm install` there.',
+  },
+  'criu-untested': {
+    kind: 'cannot-move',
+    message: (values: { version: string; command: string; min: string; below: string }) =>
+      `CRIU ${values.version} (${values.command}) is outside the tested range, at least ${values.min} and below ${values.below}`,
+    summary: "krg's workarounds were not tested with this CRIU version.",
+    remedy:
+      'Install a tested CRIU on that node, or set `allow_untested = true` under `[criu]` in its krg.toml.',
+  },
+  'criu-self-test-failed': {
+    kind: 'cannot-move',
+    message: ({ version, error }: { version: string; error: string }) =>
+      `CRIU ${version} failed the self-test: ${error}`,
+    summary: 'The agent could not dump and restore a test process.',
+    remedy: 'Run `krgadm doctor` on that node. The agent repeats the self-test every minute.',
   },
   'criu-dump-failed': {
     kind: 'failed',

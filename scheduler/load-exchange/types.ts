@@ -9,8 +9,9 @@ import type { Capacity } from '../load/samples';
  * - `blocked`: accepts no guests (processes that started on another node).
  * - `draining`: accepts no guests, and is migrating its processes away.
  * - `quiet`: accepts manual migrations, but hides its load and so receives no automatic migrations.
+ * - `no-criu`: has no usable CRIU, and so neither sends nor accepts migrations.
  */
-export type Admission = 'open' | 'blocked' | 'draining' | 'quiet';
+export type Admission = 'open' | 'blocked' | 'draining' | 'quiet' | 'no-criu';
 
 /** The load report that a node publishes about itself. Loads are in runnable threads. */
 export interface NodeReport extends Capacity {

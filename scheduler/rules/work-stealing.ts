@@ -1,7 +1,7 @@
 // Both sides of work stealing in the scheduler. A node with a free CPU requests work from the most loaded
 // node in its load table, and that node (the donor) sends the process that gains most. Many idle nodes can
 // thus relieve an overloaded node concurrently.
-import { withChanges, localAdmission, statusOf, type SchedulerState } from '../state/state';
+import { withChanges, advertisedAdmission, statusOf, type SchedulerState } from '../state/state';
 import { runnableAfterArrival, EPSILON } from '../policies/balance-targets';
 import { findReservation, withReservation } from '../state/reservation-ledger';
 import { hasFreeCpu } from '../policies/placement-choice';
@@ -207,7 +207,7 @@ function mayDonateWork(state: SchedulerState): boolean {
 // A node that hides its load (`krgadm node quiet`) does not request work, because the request would reveal
 // the load.
 function mayRequestWork(state: SchedulerState): boolean {
-  return mayDonateWork(state) && localAdmission(state) === 'open' && !state.switches.quiet;
+  return mayDonateWork(state) && advertisedAdmission(state) === 'open';
 }
 
 // Picks the donor: the node with the highest stretch (slowdown) among the nodes whose longest-running process

@@ -132,6 +132,12 @@ export interface BalanceEvent {
   readonly on: boolean;
 }
 
+/** This node's CRIU has become usable or unusable. */
+export interface CriuEvent {
+  readonly kind: 'criu';
+  readonly hasCriu: boolean;
+}
+
 /** This node has started or stopped draining. */
 export interface AdmissionEvent {
   readonly kind: 'admission';
@@ -220,6 +226,7 @@ export type SchedulerEvent =
   | ExitedEvent
   | BalanceEvent
   | AdmissionEvent
+  | CriuEvent
   | ReserveRequestEvent
   | ReserveReplyEvent
   | StealRequestEvent

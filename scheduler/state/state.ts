@@ -25,6 +25,8 @@ export interface SchedulerState {
   readonly balance: boolean;
   /** Whether the node is draining. `localAdmission` combines this field with `switches.block`. */
   readonly admission: Admission;
+  /** False while the node's CRIU is missing, untested or failing the self-test. */
+  readonly hasCriu: boolean;
   /** The administrator's settings, such as `block` (accept no guests) and `quiet` (hide the load). */
   readonly switches: NodeSwitches;
   /**
@@ -84,6 +86,7 @@ export function createScheduler(config: SchedulerConfig, members: Members = new 
     policyName: config.policyName,
     balance: config.balance,
     admission: 'open',
+    hasCriu: true,
     switches: config.switches ?? ALL_OFF,
     members,
     changedMembers: new Map(),
@@ -122,11 +125,16 @@ export function localAdmission({
 
 /**
  * Returns the admission state that this node publishes. With the `quiet` switch, other nodes see `quiet`
- * unless this node is draining.
+ * unless this node is draining. `no-criu` keeps schedulers from choosing this node, whereas a program that
+ * is explicitly launched here needs no CRIU and is still admitted.
  */
-export function advertisedAdmission(state: Pick<SchedulerState, 'admission' | 'switches'>): Admission {
+export function advertisedAdmission(
+  state: Pick<SchedulerState, 'admission' | 'hasCriu' | 'switches'>,
+): Admission {
   const admission = localAdmission(state);
-  return state.switches.quiet && admission !== 'draining' ? 'quiet' : admission;
+  if (admission === 'draining') return admission;
+  if (state.switches.quiet) return 'quiet';
+  return state.hasCriu ? admission : 'no-criu';
 }
 
 /** Builds this node's load report. Returns undefined before the first sample. */
@@ -205,6 +213,7 @@ function copyState(state: SchedulerState): SchedulerState {
     policyName: state.policyName,
     balance: state.balance,
     admission: state.admission,
+    hasCriu: state.hasCriu,
     switches: state.switches,
     members: state.members,
     changedMembers: state.changedMembers,

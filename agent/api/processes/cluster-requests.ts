@@ -72,7 +72,7 @@ export abstract class ClusterRequests {
   }
 
   nodes(): NodeList {
-    return { nodes: this.balancer.nodes() };
+    return { nodes: this.balancer.nodes(), criuProblem: this.balancer.criuProblem };
   }
 
   localLog({ last, omitRoutine }: LogRequest__Output): LogEntries {

@@ -16,7 +16,15 @@ import { decodeBootId } from './boot-id';
 const MIB = 1 << 20;
 // A version key combines the agent's epoch (run number) with the version of the facts within that run.
 const VERSIONS_PER_EPOCH = 1 << 10;
-const FLAG = { blocked: 1, draining: 2, balance: 4, degraded: 8, interactive: 16, quiet: 32 } as const;
+const FLAG = {
+  blocked: 1,
+  draining: 2,
+  balance: 4,
+  degraded: 8,
+  interactive: 16,
+  quiet: 32,
+  noCriu: 64,
+} as const;
 const DECISECOND_MS = 100;
 
 /** The parts of a load report that monitoring tools display. */
@@ -197,6 +205,7 @@ function flagsOf({ admission, degraded, interactive }: WireEntry, balance: boole
     quiet: admission === 'quiet',
     blocked: admission === 'blocked' || admission === 'quiet',
     draining: admission === 'draining',
+    noCriu: admission === 'no-criu',
     balance,
     degraded,
     interactive,
@@ -264,6 +273,7 @@ function toEntry(
 function admissionOf(flags: number): Admission {
   if ((flags & FLAG.draining) !== 0) return 'draining';
   if ((flags & FLAG.quiet) !== 0) return 'quiet';
+  if ((flags & FLAG.noCriu) !== 0) return 'no-criu';
   return (flags & FLAG.blocked) !== 0 ? 'blocked' : 'open';
 }
 

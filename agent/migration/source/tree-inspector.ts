@@ -23,7 +23,7 @@ import {
 import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
 import type { AutoMigrationPolicy } from '../trees/capability-store';
 import type { AgentContext } from '../../context';
-import { criuVersion, dumpUnavailableReason } from '../../platform/criu/criu';
+import { ptraceRefusalReason } from '../../platform/criu/kernel-settings';
 import {
   compareFiles,
   identifyFiles,
@@ -62,6 +62,7 @@ type Dependencies = Pick<
   AgentContext,
   | 'cgroups'
   | 'config'
+  | 'criuHealth'
   | 'fileServers'
   | 'files'
   | 'guestNamespace'
@@ -102,6 +103,8 @@ export class TreeInspector {
    * not freeze the tree.
    */
   async describe(ref: TreeRef__Output): Promise<Result<TreeDescription>> {
+    // First, because a pending self-test takes long enough for the facts about the tree to become stale.
+    const { obstacle: criuObstacle } = await this.agent.criuHealth.check();
     this.agent.table.refreshChanged();
     const root = this.agent.table.byPid(ref.pid);
     if (root === undefined)
@@ -118,7 +121,7 @@ export class TreeInspector {
       first = await this.facts(root);
     const { facts, lock: lockObstacle } = await this.factsWithLocks(root, first);
     if (facts.reason !== undefined) return refused(cannotMigrate(ref.pid, root.stat.comm, facts.reason));
-    const blocker = dumpUnavailableReason(this.agent.config.criu.command);
+    const blocker = ptraceRefusalReason(false) ?? criuObstacle;
     if (blocker !== undefined)
       return refused(withContext(`${this.agent.peers.self.name} cannot dump ${ref.pid}`, blocker));
     try {
@@ -435,7 +438,7 @@ export class TreeInspector {
         localCpuFeatures(),
       ),
       code,
-      criuVersion: criuVersion(this.agent.config.criu.command) ?? '',
+      criuVersion: this.agent.criuHealth.status?.version ?? '',
       rssBytes: facts.processes.reduce((sum, process) => sum + process.stat.rssBytes, 0),
       hugePagesBytes: facts.processes.reduce(
         (sum, process) => sum + (readStatus(process.outerPid)?.hugePagesBytes ?? 0),

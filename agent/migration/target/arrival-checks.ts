@@ -11,7 +11,8 @@ import {
 import { isGuestRangePid } from '../../../proto/pid';
 import { cannotAccept, refusal, RefusalError, refused } from '../../../proto/errors';
 import type { AgentContext } from '../../context';
-import { criuVersion, isOlderVersion } from '../../platform/criu/criu';
+import { isOlderVersion } from '../../../proto/criu-versions';
+import type { CriuHealth } from '../../platform/criu/health';
 import type { RootOpenedFile } from '../../platform/criu/image-root-opened';
 import {
   descriptorLimitReason,
@@ -30,18 +31,19 @@ const MEMORY_MARGIN = 1.1; // Allows for page tables and the shim in addition to
  * Returns why the tree cannot run on this node, or undefined if the tree can. Does not check the tree's
  * files.
  */
-export function checkArrival(
-  agent: Pick<AgentContext, 'config' | 'peers' | 'table'>,
+export async function checkArrival(
+  agent: Pick<AgentContext, 'config' | 'criuHealth' | 'peers' | 'table'>,
   tree: TreeDescription__Output,
-): Refusal | undefined {
+): Promise<Refusal | undefined> {
+  const criuObstacle = await criuMismatchReason(agent.criuHealth, tree.criuVersion);
   agent.table.refreshChanged();
   const conflicting = tree.processes.find((process) => agent.table.isGuestPidTaken(process.pid));
   if (conflicting !== undefined && isGuestRangePid(conflicting.pid, agent.peers.self.id))
     return refusal('pid-held-by-deputy', { pid: conflicting.pid });
   if (conflicting !== undefined) return refusal('pid-in-use', { pid: conflicting.pid });
   return (
-    criuMismatchReason(agent.config.criu.command, tree.criuVersion) ??
     ptraceRefusalReason(tree.criuVersion !== '' && tree.user !== null) ??
+    criuObstacle ??
     cpuMismatchReason(tree) ??
     descriptorLimitReason(tree.highestDescriptor) ??
     userMismatchRefusal(tree) ??
@@ -63,10 +65,10 @@ export async function checkLocalFiles(
   return reason === undefined ? ok(rootOpened) : refused(reason);
 }
 
-function criuMismatchReason(command: string, sourceVersion: string): Refusal | undefined {
+async function criuMismatchReason(criu: CriuHealth, sourceVersion: string): Promise<Refusal | undefined> {
   if (sourceVersion === '') return undefined; // A remote exec has no images and needs no CRIU.
-  const localVersion = criuVersion(command);
-  if (localVersion === undefined) return refusal('criu-unavailable', { command });
+  const { version: localVersion, obstacle } = await criu.check();
+  if (obstacle !== undefined) return obstacle;
   return isOlderVersion(localVersion, sourceVersion)
     ? refusal('criu-too-old', { version: localVersion, sourceVersion })
     : undefined;

@@ -16,7 +16,15 @@ import { checkArrival, checkLocalFiles } from './arrival-checks';
 
 type Dependencies = Pick<
   AgentContext,
-  'config' | 'criuFeatures' | 'files' | 'guestNamespace' | 'nativeDirectory' | 'peers' | 'sandboxes' | 'table'
+  | 'config'
+  | 'criuFeatures'
+  | 'criuHealth'
+  | 'files'
+  | 'guestNamespace'
+  | 'nativeDirectory'
+  | 'peers'
+  | 'sandboxes'
+  | 'table'
 >;
 
 export interface ArrivalFiles {
@@ -42,7 +50,7 @@ export async function resolveArrivalFiles(
   tree: TreeDescription__Output,
   offered: HomeFiles__Output | null,
 ): Promise<Result<ArrivalFiles | 'needs-home-files'>> {
-  const refusal = checkArrival(agent, tree);
+  const refusal = await checkArrival(agent, tree);
   if (refusal !== undefined) return { ok: false, error: refusal };
   const shared = offered === null ? 'everything' : await findMountsSharedWith(agent, offered);
   if (shared !== 'everything' && offered !== null)

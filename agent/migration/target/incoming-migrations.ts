@@ -61,6 +61,7 @@ type Dependencies = Pick<
   | 'cgroups'
   | 'config'
   | 'criuFeatures'
+  | 'criuHealth'
   | 'failpoints'
   | 'files'
   | 'guestNamespace'

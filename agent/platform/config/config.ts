@@ -68,7 +68,13 @@ const configSchema = v.strictObject({
     }),
     {},
   ),
-  criu: v.optional(v.strictObject({ command: v.optional(path, defaults.criu.command) }), {}),
+  criu: v.optional(
+    v.strictObject({
+      command: v.optional(path, defaults.criu.command),
+      allow_untested: v.optional(v.boolean('true or false'), defaults.criu.allow_untested),
+    }),
+    {},
+  ),
   balance: v.optional(
     v.strictObject({
       enabled: v.optional(v.boolean('true or false'), defaults.balance.enabled),

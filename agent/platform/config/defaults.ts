@@ -30,6 +30,10 @@ const DEFAULTS_TABLE = {
       '/opt/krg/criu/criu',
       'the CRIU that krgadm install provides, because most distributions ship a version that is too old',
     ),
+    allow_untested: withReason(
+      false,
+      "whether to use a CRIU outside the tested versions, with which krg's workarounds may fail silently",
+    ),
   },
   balance: {
     enabled: withReason(true, 'whether processes with the CAN_MIGRATE capability migrate automatically'),

@@ -1,12 +1,10 @@
-// Builds the RPC requests for CRIU's dump and restore of a process tree, extracts error messages from CRIU's
-// logs, and queries CRIU's version. The agent uses this module for migrations and checkpoints. See
+// Builds the RPC requests for CRIU's dump and restore of a process tree, and extracts error messages from
+// CRIU's logs. The agent uses this module for migrations and checkpoints. See
 // docs/design/criu-workarounds.md.
-import { readFileSync, statSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Refusal } from '../../../proto';
 import { refusal } from '../../../proto/errors';
-import { execFileSync } from '../linux/child-process';
-import { ptraceRefusalReason } from './kernel-settings';
 import { CGROUPS_IGNORED, CRIU_REQUEST, encodeCriuRequest, NO_DESCRIPTOR } from './rpc';
 import type { ChannelPlan } from '../native/channel';
 
@@ -193,58 +191,4 @@ export function explainFailure(
 /** Returns the arguments for `criu check` of one feature. CRIU exits with 0 if the feature is supported. */
 export function featureArguments(feature: string): string[] {
   return ['check', '--feature', feature];
-}
-
-const VERSION_TIMEOUT_MS = 3000;
-const VERSION_RETRY_MS = 60_000;
-const versions = new Map<string, { readonly version: string | undefined; readonly atMs: number }>();
-
-/**
- * Returns the version of the given CRIU executable, such as "4.2.1", or undefined if CRIU does not run. The
- * version is cached until the executable changes. A failure is cached for only a minute, because a busy
- * machine can cause a timeout.
- */
-export function criuVersion(command: string, nowMs = performance.now()): string | undefined {
-  const stats = statSync(command, { throwIfNoEntry: false });
-  if (stats === undefined) return undefined;
-  const key = `${stats.dev}:${stats.ino}:${stats.mtimeMs}`;
-  const cached = versions.get(key);
-  if (cached !== undefined && (cached.version !== undefined || nowMs - cached.atMs < VERSION_RETRY_MS))
-    return cached.version;
-  const version = queryVersion(command);
-  versions.set(key, { version, atMs: nowMs });
-  return version;
-}
-
-/** Returns a refusal if CRIU is missing or ptrace is disabled on this node, or undefined if CRIU can dump. */
-export function dumpUnavailableReason(command: string): Refusal | undefined {
-  return criuVersion(command) === undefined
-    ? refusal('criu-unavailable', { command })
-    : ptraceRefusalReason(false);
-}
-
-function queryVersion(command: string): string | undefined {
-  try {
-    return /^Version: (\S+)/m.exec(
-      execFileSync(command, ['--version'], {
-        encoding: 'latin1',
-        timeout: VERSION_TIMEOUT_MS,
-        stdio: ['ignore', 'pipe', 'ignore'],
-      }),
-    )?.[1];
-  } catch {
-    return undefined; // the cause does not matter to the callers
-  }
-}
-
-/**
- * Whether CRIU `version` is older than `reference`. An older CRIU may be unable to read the images of a newer
- * CRIU, because CRIU guarantees only backward compatibility.
- */
-export function isOlderVersion(version: string, reference: string): boolean {
-  const numbers = (version: string): number[] =>
-    version.split('.').map((part) => Number.parseInt(part, 10) || 0);
-  const [versionParts, referenceParts] = [numbers(version), numbers(reference)];
-  const at = [0, 1, 2].find((index) => (versionParts[index] ?? 0) !== (referenceParts[index] ?? 0));
-  return at !== undefined && (versionParts[at] ?? 0) < (referenceParts[at] ?? 0);
 }

@@ -43,6 +43,8 @@ export class Balancer {
   /** The reservation and work-stealing RPCs between this scheduler and its peers. */
   readonly reservations: ReservationRpc;
   readonly history = new LoadHistory();
+  /** Why this node cannot use CRIU, for display. Empty if no problem is known. */
+  criuProblem = '';
   private stopSampling: () => void = () => undefined;
   /**
    * True if the node has so many processes that a sample exceeds the CPU budget. Sampling then slows to once
@@ -322,6 +324,13 @@ export class Balancer {
   /** Sets whether this node accepts processes. Peers learn of the change through the next gossip exchange. */
   setAdmission(admission: Admission): void {
     this.step({ kind: 'admission', admission });
+  }
+
+  /** Publishes whether this node can use CRIU, so that other schedulers avoid a node that cannot. */
+  setCriuProblem(problem: string): void {
+    const hasCriu = problem === '';
+    this.criuProblem = problem;
+    if (hasCriu !== this.state.hasCriu) this.step({ kind: 'criu', hasCriu });
   }
 
   /** Returns whether a node accepts processes, according to its latest load report. */

@@ -28,6 +28,9 @@ async function printNodes(agent: LocalAgent, options: NodesOptions, terminal: Te
   const all = reply.value.nodes;
   const selected = options.nodes === undefined ? ok(all) : parseNodeList(options.nodes, all);
   if (!selected.ok) return reportRefusal(selected.error, terminal);
+  const { criuProblem } = reply.value;
+  if (criuProblem !== '')
+    terminal.printError(`this node neither sends nor accepts migrations: ${criuProblem}`);
   if (options.json === true) {
     terminal.print(`${JSON.stringify(selected.value, null, 2)}\n`);
     return 0;

@@ -3,6 +3,7 @@
 // the setup in which krg compares files between nodes. The tests make a file differ by mounting over it on
 // one node.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { basename, dirname } from 'node:path';
 import { readBuildId } from '../../../agent/migration/preflight/elf';
 import { startLab, type Lab } from '../../helpers/lab';
 import { waitForFileLine, eventually, migrateTo, scratchDirectory } from '../../helpers/migration';
@@ -74,6 +75,16 @@ function directory(name: string): string {
   const path = `${scratch.path}/${name}`;
   mkdirSync(path);
   return path;
+}
+
+// Replaces a node's CRIU with a script that runs `prologue` and then the real CRIU.
+async function wrapCriu(node: string, prologue: string): Promise<void> {
+  const command = /command = "(.*)"/.exec(await lab.output(node, ['cat', '/run/krg/krg.toml']))?.[1] ?? '';
+  const [real, wrapper] = [directory(`real-criu-${node}`), `${scratch.path}/wrapper-${node}`];
+  // Private, or the mount of the wrapper would propagate into this copy of the directory.
+  await mount(node, 'node', '--make-private', '--bind', dirname(command), real);
+  writeFileSync(wrapper, `#!/bin/sh\n${prologue}\nexec ${real}/${basename(command)} "$@"\n`, { mode: 0o755 });
+  await mount(node, 'node', '--bind', wrapper, command);
 }
 
 const SLEEP_SCRIPT = 'echo ready $$; exec sleep 600';
@@ -194,7 +205,7 @@ test('refuses when the target has too little memory', async () => {
   ).toMatch(refusalText('target-out-of-memory', / \d{2} MiB/, '1 MiB'));
 });
 
-test("refuses when the target's CRIU does not start or is too old", async () => {
+test("refuses when the target's CRIU does not start, is untested, or is older than the source's", async () => {
   const command = /command = "(.*)"/.exec(await lab.output('n2', ['cat', '/run/krg/krg.toml']))?.[1] ?? '';
   await mount('n2', 'node', '--bind', '/bin/false', command);
   expect(await expectRefusalUntilFixed(['bash', '-c', SLEEP_SCRIPT])).toMatch(
@@ -204,8 +215,33 @@ test("refuses when the target's CRIU does not start or is too old", async () => 
   writeFileSync(`${scratch.path}/criu`, '#!/bin/sh\necho Version: 3.17.1\n', { mode: 0o755 });
   await mount('n2', 'node', '--bind', `${scratch.path}/criu`, command);
   expect(await expectRefusalUntilFixed(['bash', '-c', SLEEP_SCRIPT])).toMatch(
-    refusalText('criu-too-old', '3.17.1', /\d[\d.]+/),
+    refusalText('criu-untested', '3.17.1', command),
   );
+  await killFixture(lab, fixture as Fixture);
+  await wrapCriu('n1', '[ "$1" != --version ] || exec echo Version: 4.2.99');
+  expect(await expectRefusalUntilFixed(['bash', '-c', SLEEP_SCRIPT])).toMatch(
+    refusalText('criu-too-old', /\d[\d.]+/, '4.2.99'),
+  );
+});
+
+test('a node whose CRIU fails the self-test says why, and neither accepts nor sends migrations', async () => {
+  const reason = /failed the self-test: krg-skip.so does not intercept/;
+  const admissionOfN2 = async (): Promise<string | undefined> =>
+    (JSON.parse(await lab.output('n1', ['krgadm', 'nodes', '--json'])) as { admission: string }[])[1]
+      ?.admission;
+  await wrapCriu('n2', 'unset LD_PRELOAD'); // behaves like a statically linked CRIU
+  fixture = await startFixture(lab, ['bash', '-c', SLEEP_SCRIPT]);
+  expect(await targetRefusalOf(lab, fixture.pid)).toMatch(
+    refusalText('criu-self-test-failed', 'krg-skip.so'),
+  );
+  const sent = await lab.exec('n2', ['sh', '-c', 'sleep 600 & migrate $! n1; kill $!']);
+  expect(sent.stderr).toMatch(refusalText('criu-self-test-failed', 'n2 cannot dump'));
+  expect((await lab.exec('n2', ['krgadm', 'nodes'])).stderr).toMatch(reason);
+  expect(await lab.output('n1', ['krgadm', 'log'])).toMatch(reason);
+  await eventually(admissionOfN2, (admission) => admission === 'no-criu');
+  await runCleanups();
+  await migrateTo(lab, fixture.pid, 'n2');
+  await eventually(admissionOfN2, (admission) => admission === 'open');
 });
 
 test("refuses when the source's CRIU does not start", async () => {

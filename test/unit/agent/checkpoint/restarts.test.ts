@@ -27,8 +27,6 @@ afterEach(() => rmSync(tempDir, { recursive: true, force: true }));
 
 test("removes the copy of the images if no cgroup can be created below the user's cgroup", async () => {
   const directory = join(tempDir, 'v1');
-  const command = join(tempDir, 'criu');
-  writeFileSync(command, '#!/bin/sh\necho Version: 4.2\n', { mode: 0o755 });
   mkdirSync(directory);
   writeFileSync(join(directory, 'inventory.img'), 'what CRIU says of it');
   await writeChecksums(directory);
@@ -36,7 +34,8 @@ test("removes the copy of the images if no cgroup can be created below the user'
     throw new Error('EAGAIN');
   });
   const agent = {
-    config: { criu: { command }, node: { id: 1 } },
+    config: { node: { id: 1 } },
+    criuHealth: { check: () => Promise.resolve({ version: '4.2' }) },
     peers: { self: { id: 1, name: 'n1' } },
     files: { findForRoot: () => Promise.resolve([]) },
     cgroups: { createRecordCgroup },
@@ -45,5 +44,5 @@ test("removes the copy of the images if no cgroup can be created below the user'
   const restarts = new Restarts(agent as never, processes);
   await expect(restarts.prepare({ manifest, directory }, 1)).rejects.toThrow('EAGAIN');
   expect(createRecordCgroup).toHaveBeenCalled();
-  expect(readdirSync(tempDir).sort()).toEqual(['criu', 'v1']);
+  expect(readdirSync(tempDir).sort()).toEqual(['v1']);
 });

@@ -26,7 +26,7 @@ test('uses defaults for omitted keys', () => {
     tls: { ca: '/tls/ca.pem', cert: '/tls/cert.pem', key: '/tls/key.pem' },
     peers: [],
     paths: { run: '/run/krg', state: '/run/krg/state', lib: '/var/lib/krg' },
-    criu: { command: '/opt/krg/criu/criu' },
+    criu: { command: '/opt/krg/criu/criu', allow_untested: false },
     balance: {
       enabled: true,
       interval_ms: 250,

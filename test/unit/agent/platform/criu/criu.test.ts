@@ -1,18 +1,14 @@
 // Tests the dump and restore requests sent to CRIU, the decoding of CRIU's responses, and the extraction of
 // errors from CRIU's log.
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import {
-  criuVersion,
   deletedFileReason,
   dumpRequest,
   firstError,
-  isOlderVersion,
   restoreRequest,
 } from '../../../../../agent/platform/criu/criu';
 import { decodeCriuResponse } from '../../../../../agent/platform/criu/rpc';
 import { bytesIn, fieldsOf, numberIn } from '../../../../../agent/platform/criu/image-format';
+import { isOlderVersion } from '../../../../../proto/criu-versions';
 import { refusalLike } from '../../../../helpers/refusal-matchers';
 
 test('extracts the first relevant error line, without the timestamp and source position', () => {
@@ -29,17 +25,6 @@ test('extracts the first relevant error line, without the timestamp and source p
   ).toBe('the real one');
   expect(firstError('(00.001)  65602: Error (criu/x.c:1): oops')).toBe('oops');
   expect(firstError('(00.000001) all is well')).toBeUndefined();
-});
-
-test('retries a failed CRIU version query only after a minute', () => {
-  const directory = mkdtempSync(join(tmpdir(), 'krg-test-'));
-  const [program, response] = [join(directory, 'criu'), join(directory, 'answer')];
-  writeFileSync(program, `#!/bin/sh\ncat ${response}\n`, { mode: 0o755 });
-  expect(criuVersion(program, 0)).toBeUndefined();
-  writeFileSync(response, 'Version: 4.2.1\n');
-  expect(criuVersion(program, 59_000)).toBeUndefined();
-  expect(criuVersion(program, 60_000)).toBe('4.2.1');
-  rmSync(directory, { recursive: true });
 });
 
 // Field numbers of criu_opts in CRIU's images/rpc.proto.

@@ -1,0 +1,39 @@
+// Tests that the libraries that krg preloads into CRIU also intercept a CRIU built with _FORTIFY_SOURCE, as
+// Ubuntu's compiler builds programs by default.
+import { execFileSync, spawnSync } from 'node:child_process';
+import { join } from 'node:path';
+import { scratchDirectory } from '../helpers/scratch';
+
+const scratch = scratchDirectory();
+afterAll(() => scratch.remove());
+
+function exportedSymbols(library: string): string[] {
+  const listing = execFileSync('nm', ['-D', '--defined-only', '--format=posix', library], {
+    encoding: 'utf8',
+  });
+  return listing.split('\n').map((line) => line.replace(/[@ ].*/, ''));
+}
+
+describe.each(['krg-skip.so', 'krg-ctty.so'])('%s', (name) => {
+  const library = join(__dirname, '../../native/build', name);
+
+  test("defines the C library's checking variant of each function that it wraps", () => {
+    const libc = execFileSync('gcc', ['-print-file-name=libc.so.6'], { encoding: 'utf8' }).trim();
+    const wrapped = exportedSymbols(library);
+    const variants = exportedSymbols(libc).filter((symbol) =>
+      wrapped.includes(/^__(\w+)_(chk|2)$/.exec(symbol)?.[1] ?? 'none'),
+    );
+    expect(variants).toContain('__recv_chk');
+    expect(wrapped).toEqual(expect.arrayContaining(variants));
+  });
+
+  test('enters the sandbox in a fortified call of recv', () => {
+    const program = join(scratch.path, 'receive');
+    execFileSync('gcc', ['-O2', '-U_FORTIFY_SOURCE', '-D_FORTIFY_SOURCE=2', '-xc', '-o', program, '-'], {
+      input: '#include <sys/socket.h>\nint main(int n) { char bytes[8]; return recv(0, bytes, n, 0); }',
+    });
+    expect(execFileSync('nm', ['-D', program], { encoding: 'utf8' })).toContain('__recv_chk');
+    const env = { LD_PRELOAD: library, KRG_SANDBOX: '0,0,0,0' };
+    expect(spawnSync(program, { env, encoding: 'utf8' }).stderr).toContain('cannot enter the sandbox');
+  });
+});
