@@ -340,7 +340,8 @@ function createCriuHealth(
     nativeDirectory,
     cacheFile: join(config.paths.run, 'criu-self-test'),
     journal,
-    selfTest: () => runSelfTest({ command: config.criu.command, nativeDirectory, directory, cgroups }),
+    selfTest: () =>
+      runSelfTest({ command: config.criu.command, nativeDirectory, directory, cgroups, cgroup: 'self-test' }),
     onChange: ({ obstacle }) => onChange(obstacle?.message ?? ''),
   });
 }

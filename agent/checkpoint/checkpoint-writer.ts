@@ -26,8 +26,7 @@ import {
   type Manifest,
   type CheckpointPaths,
 } from './store';
-import { descriptorLimitReason } from '../platform/criu/kernel-settings';
-import { ptraceRefusalReason } from '../platform/criu/kernel-settings';
+import { descriptorLimitReason, ptraceRefusalReason } from '../platform/criu/kernel-settings';
 import { PrecopyHelperError, type PrecopyHelper } from '../platform/criu/precopy-helper';
 import { precopyMemory } from './precopy';
 import { setBaseRound, linkBaseCheckpoint } from './incremental';

@@ -21,7 +21,8 @@ export const MIGRATION_REFUSALS = {
     message: ({ version, error }: { version: string; error: string }) =>
       `CRIU ${version} failed the self-test: ${error}`,
     summary: 'The agent could not dump and restore a test process.',
-    remedy: 'Run `krgadm doctor` on that node. The agent repeats the self-test every minute.',
+    remedy:
+      "Use the CRIU from krg's package and a distribution kernel on that node. The agent repeats the test every minute.",
   },
   'criu-dump-failed': {
     kind: 'failed',

@@ -1,5 +1,6 @@
 // The facts that `krgadm doctor` gathers (gather-machine.ts, gather-peers.ts) and that the checks turn into
 // findings (machine-checks.ts, peer-checks.ts). Checks are pure functions of these facts.
+import type { CriuRange } from '../../../proto/criu-versions';
 import type { ConnectionFailure } from '../../../proto/connection-failure';
 import type { DoctorRequest, Finding } from '../../../proto/doctor-report';
 import type { Refusal } from '../../../proto/errors';
@@ -58,6 +59,10 @@ export interface MachineFacts extends DoctorRequest {
     readonly command: string;
     readonly problem: Refusal | undefined;
     readonly version: string;
+    /** The versions that krg was tested with. */
+    readonly range: CriuRange;
+    /** False if the agent has recorded no self-test, and the caller cannot run one. */
+    readonly isSelfTested: boolean;
   };
   /** Undefined if cgroup v2 is not mounted. */
   readonly cgroups: { readonly mount: string; readonly isWritable: boolean } | undefined;

@@ -13,12 +13,12 @@ import { commonNameIn, isTrustedKind, memberOf } from '../../cluster/rpc/member-
 import { isCertificateOf, probe } from '../../cluster/rpc/probe';
 import { parseConfig, withUserPaths, type Config } from '../../platform/config/config';
 import { defaults } from '../../platform/config/defaults';
-import { criuVersion, dumpUnavailableReason } from '../../platform/criu/criu';
 import { agentVersion } from '../../platform/daemon/version';
 import { findListeningProgram, isPortTaken } from '../../platform/linux/listening-port';
 import { findCgroup2Mount } from '../../platform/linux/proc/proc';
 import { readAccounts } from './accounts';
 import type { ConfigFacts, DiskFacts, MachineFacts, PortFacts, Validity } from './facts';
+import { gatherCriu } from './gather-criu';
 
 const REQUIRED_DEVICES = ['/dev/fuse', '/dev/net/tun']; // for homefs and the network proxy
 
@@ -79,7 +79,7 @@ export async function gatherMachine(
       canCheckpoint: existsSync('/proc/sys/kernel/ns_last_pid'), // needs CONFIG_CHECKPOINT_RESTORE
       missingDevices: REQUIRED_DEVICES.filter((device) => !existsSync(device)),
     },
-    criu: readCriu(criu.command),
+    criu: await gatherCriu({ criu, paths }, !request.isRootless && process.geteuid?.() === 0),
     cgroups: readCgroups(),
     config,
     certificates:
@@ -90,14 +90,6 @@ export async function gatherMachine(
     accounts: readAccounts(),
     ports: await readPorts(config),
   };
-}
-
-function readCriu(command: string): MachineFacts['criu'] {
-  try {
-    return { command, problem: dumpUnavailableReason(command), version: criuVersion(command) ?? '' };
-  } catch {
-    return { command, problem: refusal('criu-unavailable', { command }), version: '' }; // inaccessible path
-  }
 }
 
 function readCgroups(): MachineFacts['cgroups'] {

@@ -57,10 +57,17 @@ export const checkKernel: Check = ({ kernel: { release, canCheckpoint, missingDe
   return problems.length > 0 ? problems : [passed(`Linux ${release}${note}`)];
 };
 
-/** Checks that CRIU runs and may trace processes. */
-export const checkCriu: Check = ({ criu: { command, problem, version }, isRootless, config }) => {
+/** Checks that CRIU runs, has a tested version, may trace processes and passes the self-test. */
+export const checkCriu: Check = ({ criu, isRootless, config }) => {
+  const { command, problem, version, range, isSelfTested } = criu;
   if (isRootless) return [NOT_FOR_ROOTLESS];
-  if (problem === undefined) return [passed(`CRIU ${version} at ${command}`)];
+  const selfTest = isSelfTested
+    ? 'self-test passed'
+    : 'self-test not run, because it needs root and cgroup v2';
+  if (problem === undefined)
+    return [
+      passed(`CRIU ${version} at ${command} (tested: ${range.min} to below ${range.below}); ${selfTest}`),
+    ];
   return [config.state === 'denied' ? skipped('only root can see which CRIU is used') : failedWith(problem)];
 };
 

@@ -31,6 +31,8 @@ export interface CriuHealthContext {
   readonly nativeDirectory: string;
   /** The file that records the last passed self-test, so that a restarted agent does not repeat the test. */
   readonly cacheFile: string;
+  /** True for `krgadm doctor`, which changes nothing. */
+  readonly isCacheReadOnly?: boolean;
   readonly journal: Pick<Journal, 'add'>;
   /** Runs the self-test, and resolves with the failure or with undefined. */
   readonly selfTest: () => Promise<string | undefined>;
@@ -94,7 +96,8 @@ export class CriuHealth {
       return { version, obstacle: refusal('criu-self-test-failed', { version, error }) };
     // Writes in place, because the nodes of a lab share the file through a symbolic link. A reader treats an
     // incomplete file as a cache miss.
-    attempt(() => writeFileSync(cacheFile, `${version}\n${key}\n`));
+    if (this.context.isCacheReadOnly !== true)
+      attempt(() => writeFileSync(cacheFile, `${version}\n${key}\n`));
     return { version, obstacle: undefined };
   }
 

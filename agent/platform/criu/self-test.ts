@@ -12,7 +12,6 @@ import { clearLazyFlags } from './image-pagemaps';
 import { renderSkipFile, type Range } from './lazy-pages';
 import { CriuWorker } from './worker';
 
-const CGROUP = 'self-test';
 const STEP_TIMEOUT_MS = 60_000; // a step normally takes milliseconds, but emulated machines are far slower
 // The probe and its restored copy each get a PID namespace, so that both can have the same PID. A namespace's
 // processes also die with its first process.
@@ -33,16 +32,18 @@ export interface SelfTestContext {
   /** A directory that only root can write. The test creates and removes the directory. */
   readonly directory: string;
   readonly cgroups: Pick<Cgroups, 'make' | 'killAndRemove'>;
+  /** The name of the cgroup in which the probe is frozen. The test creates and removes the cgroup. */
+  readonly cgroup: string;
 }
 
 /**
- * Runs the self-test. Only one test may run at a time on a node.
+ * Runs the self-test. Concurrent tests need different directories and cgroups.
  *
  * @returns undefined if the test passes, or a description of the step that failed
  */
 export async function runSelfTest(context: SelfTestContext): Promise<string | undefined> {
   const cleanUp = async (): Promise<void> => {
-    await context.cgroups.killAndRemove(CGROUP);
+    await context.cgroups.killAndRemove(context.cgroup);
     await rm(context.directory, { recursive: true, force: true });
   };
   try {
@@ -61,7 +62,7 @@ async function dumpAndRestore(context: SelfTestContext): Promise<void> {
   const { directory, nativeDirectory, cgroups } = context;
   const [images, marker] = [join(directory, 'images'), join(directory, 'dumped')];
   await mkdir(images, { recursive: true, mode: 0o700 });
-  const freezer = cgroups.make(CGROUP);
+  const freezer = cgroups.make(context.cgroup);
   const namespace = await startProgram(
     'unshare',
     [...NEW_NAMESPACE, join(nativeDirectory, 'krg-probe'), freezer, marker],

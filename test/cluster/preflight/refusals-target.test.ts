@@ -237,11 +237,13 @@ test('a node whose CRIU fails the self-test says why, and neither accepts nor se
   const sent = await lab.exec('n2', ['sh', '-c', 'sleep 600 & migrate $! n1; kill $!']);
   expect(sent.stderr).toMatch(refusalText('criu-self-test-failed', 'n2 cannot dump'));
   expect((await lab.exec('n2', ['krgadm', 'nodes'])).stderr).toMatch(reason);
+  expect((await lab.exec('n2', ['krgadm', 'doctor'])).stdout).toMatch(/krg-skip.so does not intercept/);
   expect(await lab.output('n1', ['krgadm', 'log'])).toMatch(reason);
   await eventually(admissionOfN2, (admission) => admission === 'no-criu');
   await runCleanups();
   await migrateTo(lab, fixture.pid, 'n2');
   await eventually(admissionOfN2, (admission) => admission === 'open');
+  expect((await lab.exec('n2', ['krgadm', 'doctor'])).stdout).toMatch(/\(tested: .*\); self-test passed/);
 });
 
 test("refuses when the source's CRIU does not start", async () => {
