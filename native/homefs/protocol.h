@@ -63,6 +63,42 @@ enum { NO_TREE = 0, UNKNOWN_TREE = INT32_MAX };
 #define FUSE_HAS_RESEND_ (1ULL << 39)
 enum { NOTIFY_RESEND = 7 };
 
+/* The headers of Ubuntu 22.04 (Linux 5.15) also lack these constants. */
+#ifndef FUSE_INIT_EXT
+#define FUSE_INIT_EXT (1 << 30)
+#endif
+#ifndef FUSE_EXPIRE_ONLY
+#define FUSE_EXPIRE_ONLY (1 << 0)
+#endif
+#ifndef FUSE_HAS_EXPIRE_ONLY
+#define FUSE_HAS_EXPIRE_ONLY (1ULL << 35)
+#endif
+#if FUSE_KERNEL_MINOR_VERSION < 37
+#define FUSE_TMPFILE 51
+#endif
+
+/*
+ * The layouts of fuse_init_in, fuse_init_out and fuse_notify_inval_entry_out in newer kernels. Those headers
+ * lack the fields `flags2` and `flags`.
+ */
+struct init_request {
+    uint32_t major, minor, max_readahead, flags, flags2, unused[11];
+};
+struct init_reply {
+    uint32_t major, minor, max_readahead, flags;
+    uint16_t max_background, congestion_threshold;
+    uint32_t max_write, time_gran;
+    uint16_t max_pages, map_alignment;
+    uint32_t flags2, unused[7];
+};
+struct entry_invalidation {
+    uint64_t parent;
+    uint32_t namelen, flags;
+};
+_Static_assert(sizeof(struct init_reply) == sizeof(struct fuse_init_out), "the kernel's layout");
+_Static_assert(sizeof(struct entry_invalidation) == sizeof(struct fuse_notify_inval_entry_out),
+               "the kernel's layout");
+
 /*
  * A notification code for the remote end itself, never passed to the kernel: the home end is shutting down.
  */

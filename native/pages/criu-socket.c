@@ -31,8 +31,7 @@ bool criu_listen(struct criu_socket *criu, int directory) {
         listen(criu->listener, 2) != 0)
         return fail("cannot listen on %s: %m", SOCKET_NAME);
     /* CRIU may run as an ordinary user. Mode 0666 is safe because the directory is private. */
-    fchmodat(directory, SOCKET_NAME, 0666, 0);
-    return true;
+    return fchmodat(directory, SOCKET_NAME, 0666, 0) == 0 || fail("cannot chmod %s: %m", SOCKET_NAME);
 }
 
 void criu_watch(const struct criu_socket *criu, struct pollfd *pollfds) {

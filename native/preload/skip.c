@@ -252,8 +252,8 @@ static bool has_pending_sigcont(pid_t pid) {
         size_t same = 0;
         while (same < TITLE_BYTES && text[at + same] == TITLE[same]) same++;
         if (same < TITLE_BYTES) continue;
-        const char *last = text + at + TITLE_BYTES + DIGITS - 1;
-        return (hex_digit(last[-((SIGCONT - 1) / 4)]) >> (SIGCONT - 1) % 4 & 1) != 0;
+        size_t digit = at + TITLE_BYTES + (DIGITS - 1 - (SIGCONT - 1) / 4);
+        return (hex_digit(text[digit]) >> (SIGCONT - 1) % 4 & 1) != 0;
     }
     return false;
 }

@@ -26,6 +26,16 @@ EXPORTED int setpriority(__priority_which_t which, id_t target, int priority);
 EXPORTED int getpriority(__priority_which_t which, id_t target);
 
 static const int RESPONSE_TIMEOUT_MS = 15000; /* the helper times out after 12 s and reports the reason */
+/*
+ * Replaces atoi(). The headers of glibc 2.38 turn that call into __isoc23_strtol(), and a library built on
+ * Ubuntu 24.04 would then fail to load on older distributions.
+ */
+static int parse_decimal(const char *text) {
+    int value = 0, sign = *text == '-' ? -1 : 1;
+    for (text += sign < 0; *text >= '0' && *text <= '9'; text++) value = value * 10 + (*text - '0');
+    return sign * value;
+}
+
 /* The getpriority system call returns 20 minus the nice value, so that the result is never negative. */
 static const int NICE_OFFSET = 20;
 
@@ -109,7 +119,7 @@ static int call_helper(const char *verb, int pid, int value) {
         errno = EHOSTUNREACH;
         return -1;
     }
-    errno = atoi(response);
+    errno = parse_decimal(response);
     return errno == 0 ? 0 : -1;
 }
 
@@ -142,7 +152,7 @@ static int read_stat_nice(id_t pid) {
     const char *at = strrchr(line, ')');
     for (int field = 2; at != NULL && field < 19; field++) at = strchr(at + 1, ' ');
     errno = at == NULL ? ESRCH : 0;
-    return at == NULL ? -1 : atoi(at + 1);
+    return at == NULL ? -1 : parse_decimal(at + 1);
 }
 
 int getpriority(__priority_which_t which, id_t target) {

@@ -24,6 +24,10 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#ifndef FUSE_SUPER_MAGIC /* missing from the headers of Ubuntu 22.04 */
+#define FUSE_SUPER_MAGIC 0x65735546
+#endif
+
 const char LIVE_VIEW[] = "/run/krg/proc";
 static const char REAL_PROC[] = "/proc/.krg/real";
 static const char PROCESSORS[] = "/sys/devices/system/cpu";
@@ -70,8 +74,12 @@ static void unshare_mounts(void) {
             "only root can see the cluster's /proc on this node, because unprivileged user namespaces are disabled (check user.max_user_namespaces, kernel.unprivileged_userns_clone and AppArmor): %m");
     if (!root) request_id_mapping();
     if (root && unshare(CLONE_NEWNS) != 0) die(EXIT_REFUSED, "cannot create a mount namespace: %m");
-    if (mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0)
-        die(EXIT_REFUSED, "cannot disable mount propagation to the parent namespace: %m");
+    if (mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0) return;
+    /* Ubuntu 24.04 lets any user create the namespace, but denies all capabilities inside the namespace. */
+    if (!root && (errno == EACCES || errno == EPERM))
+        die(EXIT_REFUSED,
+            "only root can see the cluster's /proc on this node, because mounts in user namespaces are denied (check kernel.apparmor_restrict_unprivileged_userns, and \"Ubuntu\" in krg's installation guide): %m");
+    die(EXIT_REFUSED, "cannot disable mount propagation to the parent namespace: %m");
 }
 
 /*

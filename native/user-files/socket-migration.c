@@ -25,7 +25,8 @@
 #include <unistd.h>
 
 enum { HANDOVER_TIMEOUT_MS = 5000, BUFFER_BYTES = 65536, MAX_OUTSTANDING = 64 };
-enum { BUFFER_LOCKS = 72 }; /* SO_BUF_LOCK, which musl does not define */
+enum { BUFFER_LOCKS = 72 };                             /* SO_BUF_LOCK, which musl does not define */
+enum { SEND_BUFFER_LOCK = 1, RECEIVE_BUFFER_LOCK = 2 }; /* the bits of that option */
 
 static int connect_proxy(const char *address) {
     int fd = connect_to_root(address);
@@ -238,8 +239,8 @@ static void reset_buffer_sizes(int fd) {
     int locked = 0, size = BUFFER_BYTES;
     socklen_t length = sizeof locked;
     if (getsockopt(fd, SOL_SOCKET, BUFFER_LOCKS, &locked, &length) != 0) return;
-    if ((locked & SOCK_SNDBUF_LOCK) == 0) setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &size, sizeof size);
-    if ((locked & SOCK_RCVBUF_LOCK) == 0) setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &size, sizeof size);
+    if ((locked & SEND_BUFFER_LOCK) == 0) setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &size, sizeof size);
+    if ((locked & RECEIVE_BUFFER_LOCK) == 0) setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &size, sizeof size);
     setsockopt(fd, SOL_SOCKET, BUFFER_LOCKS, &locked, sizeof locked);
 }
 

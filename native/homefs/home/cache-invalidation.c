@@ -47,7 +47,7 @@ struct invalidation {
     union {
         struct fuse_notify_inval_inode_out inode;
         struct {
-            struct fuse_notify_inval_entry_out entry;
+            struct entry_invalidation entry;
             char name[NAME_MAX + 1];
         };
     };

@@ -34,22 +34,22 @@ static int do_init(struct request *request) {
         FUSE_DO_READDIRPLUS | FUSE_ASYNC_DIO | FUSE_PARALLEL_DIROPS | FUSE_HANDLE_KILLPRIV_V2 |
         FUSE_MAX_PAGES | FUSE_CACHE_SYMLINKS | FUSE_INIT_EXT | FUSE_EXPLICIT_INVAL_DATA |
         FUSE_HAS_EXPIRE_ONLY | FUSE_POSIX_ACL | FUSE_DIRECT_IO_ALLOW_MMAP_ | FUSE_HAS_RESEND_;
-    const struct fuse_init_in *in = (const void *)request->argument;
+    const struct init_request *in = (const void *)request->argument;
     bool extended = (in->flags & FUSE_INIT_EXT) != 0 && request->size >= sizeof *in;
     uint64_t offered = in->flags | (extended ? (uint64_t)in->flags2 << 32 : 0),
              agreed = offered & WANTED_FLAGS;
-    *(struct fuse_init_out *)(void *)request->reply->body =
-        (struct fuse_init_out){.major = FUSE_KERNEL_VERSION,
-                               .minor = in->minor,
-                               .max_readahead = in->max_readahead,
-                               .flags = (uint32_t)agreed,
-                               .flags2 = (uint32_t)(agreed >> 32),
-                               .max_background = 64,
-                               .congestion_threshold = 48,
-                               .max_write = MAX_DATA_BYTES,
-                               .time_gran = 1,
-                               .max_pages = MAX_DATA_BYTES / 4096};
-    return (int)sizeof(struct fuse_init_out);
+    *(struct init_reply *)(void *)request->reply->body =
+        (struct init_reply){.major = FUSE_KERNEL_VERSION,
+                            .minor = in->minor,
+                            .max_readahead = in->max_readahead,
+                            .flags = (uint32_t)agreed,
+                            .flags2 = (uint32_t)(agreed >> 32),
+                            .max_background = 64,
+                            .congestion_threshold = 48,
+                            .max_write = MAX_DATA_BYTES,
+                            .time_gran = 1,
+                            .max_pages = MAX_DATA_BYTES / 4096};
+    return (int)sizeof(struct init_reply);
 }
 
 static int do_nothing(struct request *request) {
@@ -95,7 +95,7 @@ static const struct operation OPERATIONS[] = {
     [FUSE_LISTXATTR] = {do_getxattr, sizeof(struct fuse_getxattr_in)},
     [FUSE_REMOVEXATTR] = {do_removexattr, .other_strings = 1},
     [FUSE_FLUSH] = {do_flush, sizeof(struct fuse_flush_in)},
-    [FUSE_INIT] = {do_init, offsetof(struct fuse_init_in, flags2)},
+    [FUSE_INIT] = {do_init, offsetof(struct init_request, flags2)},
     [FUSE_OPENDIR] = {do_open, sizeof(struct fuse_open_in)},
     [FUSE_READDIR] = {do_readdir, sizeof(struct fuse_read_in)},
     [FUSE_RELEASEDIR] = {do_release, sizeof(struct fuse_release_in)},
