@@ -596,9 +596,10 @@ export const CLUSTER_REFUSALS = {
   },
   'installed-by-apt': {
     kind: 'failed',
-    message: () => 'krg was installed by apt',
-    summary: '`krgadm uninstall` does not remove the Debian package.',
-    remedy: 'Run `apt remove krg`, or `apt purge krg` to delete the configuration and keys too.',
+    message: () => 'krg was installed by a package manager',
+    summary: '`krgadm uninstall` does not remove the .deb or .rpm package.',
+    remedy:
+      'Run `apt remove krg`, or `apt purge krg` to delete the configuration and keys too. With rpm, run `dnf remove krg`.',
   },
   'uninstall-processes-remain': {
     kind: 'failed',

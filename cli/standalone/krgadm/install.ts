@@ -28,7 +28,7 @@ export interface UninstallOptions {
 }
 
 const PACKAGE = join(__dirname, '../../../..');
-/** Whether krg was installed from the Debian package, in which case apt manages the files. */
+/** Whether krg was installed from the .deb or .rpm, in which case the package manager owns the files. */
 const isAptInstall = PACKAGE === APT_PACKAGE_DIR;
 const COMPLETION_PROGRAMS = ['dist/cli/standalone/completions-main.js', 'dist/lab/completions-main.js'];
 const CRIU = '/opt/krg/criu';
@@ -57,7 +57,7 @@ export async function install(options: InstallOptions, terminal: Terminal): Prom
   const root = resolve(options.root ?? '/');
   if (isAptInstall && root === '/') {
     terminal.print(
-      'krg is already installed by apt; run `krgadm init` or `krgadm join` to make this machine a node\n',
+      'krg is already installed from a package; run `krgadm init` or `krgadm join` to make this machine a node\n',
     );
     return 0;
   }
@@ -106,10 +106,9 @@ export async function uninstall(options: UninstallOptions, terminal: Terminal): 
   return 0;
 }
 
-// Stops the agent before apt removes the package. Called from scripts/debian/prerm.
+// Stops the agent before apt or rpm removes the package. Called from scripts/debian/prerm.
 async function prepareRemoval(terminal: Terminal): Promise<number> {
-  if (process.env['DPKG_MAINTSCRIPT_NAME'] !== 'prerm')
-    return reportRefusal(refusal('installed-by-apt'), terminal);
+  if (process.env['KRG_PACKAGE_REMOVAL'] !== '1') return reportRefusal(refusal('installed-by-apt'), terminal);
   const obstacle = await findUninstallObstacle('/');
   if (obstacle !== undefined) return reportRefusal(obstacle, terminal);
   // Leave the service enabled, so that reinstalling the package brings the same node back.

@@ -1,15 +1,18 @@
-// Tests that the Debian package alone turns a machine into a node. The virtual nodes cannot reach a
+// Tests that the .deb or the .rpm alone turns a machine into a node. The virtual nodes cannot reach a
 // package archive and have no other part of krg installed.
 import { execFileSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { startLab, type Lab } from '../../helpers/lab';
 import { migrateTo, pidOf, scratchDirectory, locateProcess } from '../../helpers/migration';
+import { refusalText } from '../../helpers/refusal-matchers';
 
 const ROOT = join(__dirname, '../../..');
+const STOP_AGENT = "kill $(pgrep -f '/bin/[k]rgd$'); while pgrep -f '/bin/[k]rgd$'; do sleep 0.1; done";
 const scratch = scratchDirectory();
 let lab: Lab;
 let file: string;
+let rpmFile: string;
 
 // Wraps a shell command so that it runs in a minimal environment, whose PATH does not include this source
 // tree.
@@ -26,14 +29,22 @@ const run = (node: string, command: string): Promise<string> =>
   lab.output(node, withCleanEnvironment(command), { cwd: '/', timeoutMs: 60_000 });
 
 beforeAll(async () => {
-  const env = { ...process.env, DPKG_DEB_COMPRESSOR_TYPE: 'none' };
+  const hasSharedNode = execFileSync('ldd', [process.execPath], { encoding: 'utf8' }).includes('libnode');
+  const env = { ...process.env, DPKG_DEB_COMPRESSOR_TYPE: 'none', KRG_NODE: hasSharedNode ? 'system' : '' };
   execFileSync(join(ROOT, 'scripts/package'), [scratch.path], { stdio: 'pipe', env });
-  file = join(scratch.path, readdirSync(scratch.path).find((name) => name.endsWith('.deb')) ?? '');
+  const built = (suffix: string): string =>
+    join(scratch.path, readdirSync(scratch.path).find((name) => name.endsWith(suffix)) ?? `no${suffix}`);
+  [file, rpmFile] = [built('.deb'), built('.rpm')];
   lab = await startLab({ nodes: 2, bare: true, scratch: 'everywhere' });
 }, 300_000);
 afterAll(async () => {
   await lab.stop();
   scratch.remove();
+});
+
+test('depends only on what Ubuntu 22.04 has', () => {
+  const depends = execFileSync('dpkg-deb', ['-f', file, 'Depends'], { encoding: 'utf8' });
+  expect(depends).toMatch(/^libc6 \(>= 2\.(\d|[12]\d|3[0-5])\b[.\d]*\), procps, util-linux/);
 });
 
 test('installs with dpkg on two machines, which form a cluster and migrate a program', async () => {
@@ -54,7 +65,7 @@ test('installs with dpkg on two machines, which form a cluster and migrate a pro
 }, 120_000);
 
 test('installs even if the service cannot start, keeps the configuration on removal, and deletes it on purge', async () => {
-  await run('n2', "kill $(pgrep -f '/bin/[k]rgd$'); while pgrep -f '/bin/[k]rgd$'; do sleep 0.1; done");
+  await run('n2', STOP_AGENT);
   // Simulate a systemd that fails to start the service, with a fake systemctl that records its calls.
   await run(
     'n2',
@@ -75,3 +86,24 @@ PATH=/tmp/systemd:$PATH; /var/lib/dpkg/info/krg.postinst configure 0.1.0 && dpkg
   await run('n2', 'dpkg -P krg');
   expect(await run('n2', listLeftovers)).toBe('');
 }, 60_000);
+
+test('the .rpm makes a node too, refuses removal while a guest runs, and keeps the configuration', async () => {
+  // rpm's database does not know the packages that dpkg installed.
+  const rpm = 'rpm --dbpath /var/lib/rpm --force-debian --nodeps';
+  await run('n2', `${rpm} -i ${rpmFile}`);
+  const line = /krgadm join \S+ --token \S+/.exec(await run('n1', 'krgadm token create'))?.[0] ?? '';
+  await run('n2', `${line} --name n3`);
+  const running = lab.spawn('n1', withCleanEnvironment('krgrun --home tail -f /dev/null'));
+  const pid = await pidOf(lab, 'tail');
+  await run('n1', `migrate ${pid} n3`);
+  expect((await lab.exec('n2', withCleanEnvironment(`${rpm} -e krg`))).stderr).toMatch(
+    refusalText('uninstall-processes-remain', pid),
+  );
+  await migrateTo(lab, pid, 'home');
+  running.kill();
+  await run('n2', STOP_AGENT);
+  await run('n2', `${rpm} -e krg`);
+  expect(
+    await run('n2', 'ls -d /usr/lib/krg /opt/krg/criu /usr/bin/krgrun /etc/krg 2>/dev/null || true'),
+  ).toBe('/etc/krg');
+}, 120_000);

@@ -1,5 +1,5 @@
-// Tests that the libraries that krg preloads into CRIU also intercept a CRIU built with _FORTIFY_SOURCE, as
-// Ubuntu's compiler builds programs by default.
+// Tests that krg's binaries suit other distributions. In particular, the libraries that krg preloads must also
+// intercept a CRIU built with _FORTIFY_SOURCE, the default of Ubuntu's compiler.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { scratchDirectory } from '../helpers/scratch';
@@ -13,6 +13,21 @@ function exportedSymbols(library: string): string[] {
   });
   return listing.split('\n').map((line) => line.replace(/[@ ].*/, ''));
 }
+
+test('a package is refused for libraries and symbols that Ubuntu 22.04 lacks', () => {
+  const library = join(scratch.path, 'new.so');
+  execFileSync('gcc', ['-shared', '-fPIC', '-xc', '-o', library, '-', '-lssl'], {
+    input: 'void __isoc23_strtol(void), SSL_new(void); void f(void) { __isoc23_strtol(); SSL_new(); }',
+  });
+  const script = '. scripts/lib/criu.sh; . scripts/lib/elf-needs.sh; unportable_needs "$@"';
+  const needsOf = (...paths: string[]): string =>
+    execFileSync('bash', ['-c', script, 'bash', ...paths], {
+      cwd: join(__dirname, '../..'),
+      encoding: 'utf8',
+    }).trim();
+  expect(needsOf(library)).toMatch(/^GLIBC_2\.38 libssl\.so\.\d+$/);
+  expect(needsOf('native/build/krg-steer.so', 'native/build/krg-pages')).toBe('');
+});
 
 describe.each(['krg-skip.so', 'krg-ctty.so'])('%s', (name) => {
   const library = join(__dirname, '../../native/build', name);
