@@ -35,7 +35,7 @@ beforeAll(async () => {
   const built = (suffix: string): string =>
     join(scratch.path, readdirSync(scratch.path).find((name) => name.endsWith(suffix)) ?? `no${suffix}`);
   [file, rpmFile] = [built('.deb'), built('.rpm')];
-  lab = await startLab({ nodes: 2, bare: true, scratch: 'everywhere' });
+  lab = await startLab({ nodes: 3, bare: true, scratch: 'everywhere' });
 }, 300_000);
 afterAll(async () => {
   await lab.stop();
@@ -90,20 +90,20 @@ PATH=/tmp/systemd:$PATH; /var/lib/dpkg/info/krg.postinst configure 0.1.0 && dpkg
 test('the .rpm makes a node too, refuses removal while a guest runs, and keeps the configuration', async () => {
   // rpm's database does not know the packages that dpkg installed.
   const rpm = 'rpm --dbpath /var/lib/rpm --force-debian --nodeps';
-  await run('n2', `${rpm} -i ${rpmFile}`);
+  await run('n3', `${rpm} -i ${rpmFile}`);
   const line = /krgadm join \S+ --token \S+/.exec(await run('n1', 'krgadm token create'))?.[0] ?? '';
-  await run('n2', `${line} --name n3`);
+  await run('n3', line);
   const running = lab.spawn('n1', withCleanEnvironment('krgrun --home tail -f /dev/null'));
   const pid = await pidOf(lab, 'tail');
-  await run('n1', `migrate ${pid} n3`);
-  expect((await lab.exec('n2', withCleanEnvironment(`${rpm} -e krg`))).stderr).toMatch(
+  await migrateTo(lab, pid, 'n3');
+  expect((await lab.exec('n3', withCleanEnvironment(`${rpm} -e krg`))).stderr).toMatch(
     refusalText('uninstall-processes-remain', pid),
   );
   await migrateTo(lab, pid, 'home');
   running.kill();
-  await run('n2', STOP_AGENT);
-  await run('n2', `${rpm} -e krg`);
+  await run('n3', STOP_AGENT);
+  await run('n3', `${rpm} -e krg`);
   expect(
-    await run('n2', 'ls -d /usr/lib/krg /opt/krg/criu /usr/bin/krgrun /etc/krg 2>/dev/null || true'),
+    await run('n3', 'ls -d /usr/lib/krg /opt/krg/criu /usr/bin/krgrun /etc/krg 2>/dev/null || true'),
   ).toBe('/etc/krg');
 }, 120_000);
