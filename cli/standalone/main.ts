@@ -4,24 +4,24 @@
 import type { Tool } from '../in-agent/command';
 import { run } from './tool';
 
-/** The module of each command. Only the requested module is loaded. */
-const FILES: Readonly<Record<string, string>> = {
-  krgadm: './krgadm/krgadm',
-  krgcapset: '../in-agent/krgcapset',
-  krgkill: '../in-agent/krgkill',
-  krgpgrep: './processes/proc-view-commands',
-  krgps: '../in-agent/krgps',
-  krgpstree: './processes/proc-view-commands',
-  krgrenice: '../in-agent/krgrenice',
-  krgrun: './task/krgrun-command',
-  krgtop: './processes/proc-view-commands',
-  krgwait: '../in-agent/krgwait',
-  migrate: '../in-agent/migrate',
+/* oxlint-disable typescript/no-require-imports */
+/** The module of each command. Only the requested module is loaded. The bundler needs literal paths. */
+const MODULES: Readonly<Record<string, () => unknown>> = {
+  krgadm: (): unknown => require('./krgadm/krgadm'),
+  krgcapset: (): unknown => require('../in-agent/krgcapset'),
+  krgkill: (): unknown => require('../in-agent/krgkill'),
+  krgpgrep: (): unknown => require('./processes/proc-view-commands'),
+  krgps: (): unknown => require('../in-agent/krgps'),
+  krgpstree: (): unknown => require('./processes/proc-view-commands'),
+  krgrenice: (): unknown => require('../in-agent/krgrenice'),
+  krgrun: (): unknown => require('./task/krgrun-command'),
+  krgtop: (): unknown => require('./processes/proc-view-commands'),
+  krgwait: (): unknown => require('../in-agent/krgwait'),
+  migrate: (): unknown => require('../in-agent/migrate'),
 };
 
 const [name = ''] = process.argv.splice(2, 1);
 run(name, (argv, terminal) => {
-  // oxlint-disable-next-line typescript/no-require-imports
-  const commands = require(FILES[name] ?? 'no such command') as Readonly<Record<string, Tool>>;
+  const commands = MODULES[name]?.() as Readonly<Record<string, Tool>>;
   return (commands[name] as Tool)(argv, terminal);
 });

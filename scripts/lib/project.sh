@@ -85,7 +85,7 @@ build_typescript() {
   touch "$work/looked"
   quietly 'The TypeScript sources do not compile: see above.' node_modules/.bin/tsc -p tsconfig.build.json
   remove_stale_output
-  quietly 'Cannot bundle dist/cli/standalone/client.js: see above.' node_modules/.bin/esbuild dist/cli/standalone/client.js --bundle --platform=node --log-level=warning --outfile=dist/cli/standalone/client-bundle.js
+  quietly 'Cannot bundle the commands: see above.' node scripts/bundle-commands.cjs
   quietly 'Cannot bundle dist/agent/krgd.js: see above.' node scripts/bundle-agent.cjs
   quietly 'Cannot bundle web/page/: see above.' build_page
   touch -r "$work/looked" dist/.stamp
