@@ -68,8 +68,8 @@ export function withAgent<T>(use: (agent: LocalAgent) => Promise<T>): Promise<T>
 
 /** Like `withAgent`, for the agent at a given socket. */
 export async function withAgentAt<T>(socket: string, use: (agent: LocalAgent) => Promise<T>): Promise<T> {
-  // Load the client lazily and as a single bundle. Resolving the roughly one hundred modules behind ./client
-  // would take a seventh of a command's run time.
+  // Load the client lazily, and from the bundle even if this command is not bundled (see bundle.ts).
+  // Resolving the roughly one hundred modules behind ./client would take a seventh of a command's run time.
   // oxlint-disable-next-line typescript/no-require-imports
   const { connect } = require('./client-bundle') as typeof import('./client');
   const agent = connect(socket, undefined, explainAbsentAgent);
