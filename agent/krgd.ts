@@ -4,11 +4,12 @@
 //
 // With --user, krgd runs as a rootless agent. A rootless agent serves one user and runs only tasks:
 // JavaScript programs that migrate by serializing their own state.
-import { existsSync, renameSync } from 'node:fs';
+import { renameSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArguments, type CommandOutput } from '../cli/in-agent/command-line';
 import { krgdCommand } from '../cli/in-agent/krgd-command';
 import { agentVersion } from './platform/daemon/version';
+import { formatRefusal, refusal } from '../proto/errors';
 import { startRootAgent } from './root-agent';
 import { LiveConfig } from './platform/config/live-config';
 import { systemPaths, rootlessPaths } from './cluster/membership/node-files';
@@ -25,18 +26,20 @@ const EXIT_REMOVED = 3;
  * Starts the agent, which then runs until a signal stops it. Exits with status 1 if the agent cannot start, 2
  * if the configuration is invalid, and 3 if the node is removed from the cluster.
  */
-async function main(values: { readonly config?: string; readonly user?: boolean }): Promise<void> {
+async function main(values: {
+  readonly config?: string;
+  readonly user?: boolean;
+  readonly check?: boolean;
+}): Promise<void> {
   const manager = new SystemdNotify(NATIVE_DIRECTORY, takeServiceEnvironment(process.env, process.pid));
   const file = values.config ?? (values.user ? rootlessPaths(process.env) : systemPaths).config;
-  if (values.user && !existsSync(file))
-    return fail(
-      `${file} does not exist. Run \`krgadm init --user\` to create a cluster, or \`krgadm join --user\` to join one.`,
-      1,
-    );
+  if (values.config === undefined && isMissing(file))
+    return fail(formatRefusal(refusal('not-in-cluster')), 1);
   const liveConfig = LiveConfig.read(file, (config) =>
     values.user ? withUserPaths(config, process.env) : config,
   );
   if (!liveConfig.ok) return fail(liveConfig.error.message, 2);
+  if (values.check) return void process.stdout.write(`${file} is valid\n`);
   const status = `${liveConfig.value.config.node.name} is ready`;
   let isServing = false;
   let hasChanged = false;
@@ -70,6 +73,15 @@ async function main(values: { readonly config?: string; readonly user?: boolean 
   isServing = true;
   if (hasChanged) liveConfig.value.reload(); // SIGHUP arrived during startup
   manager.ready(status);
+}
+
+// False for a file that exists but that this user may not see.
+function isMissing(file: string): boolean {
+  try {
+    return statSync(file, { throwIfNoEntry: false }) === undefined;
+  } catch {
+    return false;
+  }
 }
 
 function fail(message: string, code: number): never {

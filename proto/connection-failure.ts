@@ -21,7 +21,8 @@ export type ConnectionFailure = keyof typeof CONNECTION_FAILURES;
 const PATTERNS: readonly (readonly [RegExp, ConnectionFailure])[] = [
   [/ENOTFOUND|EAI_|Name resolution failed/, 'dns'],
   [/ECONNREFUSED/, 'refused'],
-  [/ETIMEDOUT/, 'timeout'],
+  // The last two mean that grpc-js was still connecting when the agent gave up or the deadline passed.
+  [/ETIMEDOUT|Channel closed before call started|Waiting for LB pick/, 'timeout'],
   [/EHOSTUNREACH|ENETUNREACH|EHOSTDOWN|EACCES|EPERM/, 'unreachable'],
   [/certificate is not yet valid|certificate has expired/, 'certificate-time'],
   [/certificate/, 'wrong-certificate'],

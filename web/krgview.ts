@@ -40,7 +40,13 @@ export async function krgview(argv: readonly string[], terminal: Terminal): Prom
     return 2;
   }
   const view = (signal: AbortSignal): Promise<number> =>
-    terminal.withAgent((agent) => serve(agent, { port: Number(port), browser }, terminal, signal));
+    terminal.withAgent(async (agent) => {
+      const nodes = await agent.nodes();
+      // A slow agent is no obstacle, because the page keeps retrying.
+      if (!nodes.ok && ['not-in-cluster', 'agent-not-running'].includes(nodes.error.code ?? ''))
+        return reportRefusal(nodes.error, terminal);
+      return serve(agent, { port: Number(port), browser }, terminal, signal);
+    });
   try {
     return await interruptible((signal) => (demo ? viewDemo(view, terminal, signal) : view(signal)));
   } catch (error) {

@@ -22,6 +22,11 @@ export function formatTimestamp(timeMs: number): string {
   return `${date} ${clock}.${pad(at.getMilliseconds(), 3)}`;
 }
 
+/** Formats a Unix time in milliseconds as `2026-11-21 09:08 UTC`. */
+export function formatUtc(timeMs: number): string {
+  return `${new Date(timeMs).toISOString().slice(0, 16).replace('T', ' ')} UTC`;
+}
+
 const UNIT_MS: Readonly<Record<string, number>> = {
   ms: 1,
   s: 1000,

@@ -10,5 +10,6 @@ export function krgdCommand(output: CommandOutput): Command {
       '--config <file>',
       'configuration file (default: /etc/krg/krg.toml; with --user, ~/.krg/krg.toml)',
     )
+    .option('--check', 'validate the configuration file and exit')
     .option('--user', 'run a rootless agent, which migrates only the tasks of this user');
 }

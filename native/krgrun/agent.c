@@ -6,6 +6,7 @@
  */
 #include "krgrun/krgrun.h"
 
+#include "lib/agent-absence.h"
 #include "lib/errors.h"
 #include "lib/pairs.h"
 
@@ -43,8 +44,7 @@ bool open_agent_client(struct agent_client *client) {
     if (client->fd < 0) return fail("cannot create a socket: %m");
     set_timeout(client, REPLY_TIMEOUT_S);
     if (connect(client->fd, (struct sockaddr *)&address, sizeof address) == 0) return true;
-    if (errno == ENOENT || errno == ECONNREFUSED)
-        return fail("krgd is not running on this node (%s)", SOCKET_PATH);
+    if (errno == ENOENT || errno == ECONNREFUSED) return fail("%s", explain_absent_agent());
     return fail("cannot connect to the agent at %s: %m", SOCKET_PATH);
 }
 

@@ -5,6 +5,7 @@
  * signals and exit status. No intermediate parent process remains. See docs/design/remote-exec.md.
  */
 #include "krgrun/krgrun.h"
+#include "lib/agent-absence.h"
 #include "lib/agent-command.h"
 #include "lib/clock.h"
 #include "lib/errors.h"
@@ -179,21 +180,34 @@ static enum launch_outcome refuse(const char *reply) {
     return LAUNCH_REFUSED;
 }
 
+/* Returns the first option that only an agent can honor, or NULL. */
+static const char *option_needing_agent(void) {
+    if (strcmp(options.placement, "node") == 0) return "--node";
+    if (strcmp(options.placement, "best") == 0) return "--best";
+    if (options.allow[0] != '\0') return "--allow";
+    if (options.deny[0] != '\0') return "--deny";
+    if (options.buffer_output) return "--output=held";
+    return options.survive ? "--survive" : NULL;
+}
+
 /*
  * Handles an agent that is not running or has died. The command starts locally right away, unless an option
- * restricts the choice of nodes.
+ * needs the agent. On a node, the next agent adopts the command, so only a terminal gets the warning: an
+ * agent restart must not change the output of scripts.
  */
 static enum launch_outcome start_without_agent(void) {
-    const char *choice = strcmp(options.placement, "node") == 0 ? "--node"
-                         : options.allow[0] != '\0'             ? "--allow"
-                         : options.deny[0] != '\0'              ? "--deny"
-                                                                : NULL;
+    const char *option = option_needing_agent();
     char reason[256];
     snprintf(reason, sizeof reason, "%s", failure());
     clear_failure();
-    if (choice != NULL) fail("%s requires the local agent: %s", choice, reason);
-    is_unregistered = choice == NULL;
-    return is_unregistered ? LAUNCH_LOCAL : LAUNCH_REFUSED;
+    if (option != NULL) {
+        fail("%s requires the local agent: %s", option, reason);
+        return LAUNCH_REFUSED;
+    }
+    if (options.file == NULL && (!is_cluster_node() || isatty(STDERR_FILENO)))
+        warn("running %s on this machine only: %s", *options.command, reason);
+    is_unregistered = true;
+    return LAUNCH_LOCAL;
 }
 
 /* Sends the line in `text` and overwrites `text` with the reply. */

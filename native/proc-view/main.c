@@ -9,6 +9,7 @@
  */
 #include "cluster-proc/agent.h"
 #include "cluster-proc/tree.h"
+#include "lib/agent-absence.h"
 #include "lib/agent-command.h"
 #include "lib/errors.h"
 #include "lib/exec-command.h"
@@ -60,7 +61,7 @@ static void fetch_view(struct view *view, const char *request) {
     size_t size;
     int agent = view_connect();
     if (agent < 0 && (errno == ENOENT || errno == ECONNREFUSED))
-        die(EXIT_REFUSED, "krgd is not running on this node");
+        die(EXIT_REFUSED, "%s", explain_absent_agent());
     if (agent < 0) die(EXIT_REFUSED, "cannot connect to the agent on this node: %m");
     char *response = view_request(agent, request, &size);
     if (response == NULL) die(EXIT_REFUSED, "the agent on this node did not respond: %m");

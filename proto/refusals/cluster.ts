@@ -1,4 +1,5 @@
 // Refusals about membership, calls between nodes and network boot. Part of the table in table.ts.
+import { firewallCommands } from '../connection-failure';
 import type { RefusalDefinitions } from './definition';
 
 export const CLUSTER_REFUSALS = {
@@ -128,8 +129,26 @@ export const CLUSTER_REFUSALS = {
   },
   'token-rejected': {
     kind: 'not-permitted',
-    message: () => 'the join token is invalid, expired, used up or revoked',
+    message: () => 'the first node does not know this join token, which is mistyped, expired or revoked',
     summary: 'The first node does not accept the join token.',
+    remedy: 'Run `krgadm token create` on the first node to get a new token.',
+  },
+  'token-expired': {
+    kind: 'not-permitted',
+    message: () => 'the join token has expired',
+    summary: 'The lifetime of the join token has ended.',
+    remedy: 'Run `krgadm token create` on the first node to get a new token.',
+  },
+  'token-revoked': {
+    kind: 'not-permitted',
+    message: () => 'the join token was revoked',
+    summary: 'An administrator revoked the join token.',
+    remedy: 'Run `krgadm token create` on the first node to get a new token.',
+  },
+  'token-used': {
+    kind: 'not-permitted',
+    message: () => 'the join token is used up',
+    summary: 'The join token has already admitted as many machines as it may.',
     remedy: 'Run `krgadm token create` on the first node to get a new token.',
   },
   'renewal-not-member': {
@@ -222,20 +241,93 @@ export const CLUSTER_REFUSALS = {
     summary: "The server's certificate authority does not match the expected fingerprint.",
     remedy: 'Check that the address and the token or fingerprint come from the same cluster.',
   },
+  'join-host-unknown': {
+    kind: 'not-found',
+    message: ({ host }: { host: string }) => `cannot resolve the host name ${host}`,
+    summary: 'The host name of the first node is unknown, or DNS does not answer.',
+    remedy: 'Check the spelling and the DNS settings, or use the IP address of the first node.',
+  },
   'join-port-unreachable': {
     kind: 'unreachable',
     message: ({ host, port, error }: { host: string; port: number; error: string }) =>
       `cannot connect to ${host}:${port}: ${error}`,
-    summary: 'The join port of the first node cannot be reached.',
+    summary: 'Nothing listens on the given address and port.',
     remedy:
-      'Check the address and the firewall. The join port is open only while a token is valid or join requests are allowed.',
+      'Compare the address and port with the output of `krgadm token create` on the first node, and run `krgadm doctor` there.',
+  },
+  'join-port-blocked': {
+    kind: 'unreachable',
+    message: ({ host, port, error }: { host: string; port: number; error: string; isUp: boolean }) =>
+      `cannot connect to ${host}:${port}: ${error}`,
+    advice: ({ port, isUp }: { port: number; isUp: boolean }) =>
+      `${isUp ? 'The node is up, so a firewall blocks the port. Open it' : 'Check that the first node is up at that address. If so, open the port'} there with one of: ${firewallCommands(
+        port,
+      )
+        .map((command) => `\`${command}\``)
+        .join(', ')}. Every node also needs port ${port - 1}.`,
+    summary: 'A firewall drops the connection, or the first node is down.',
+    remedy: 'Open TCP ports 7700 and 7701 on the first node.',
+  },
+  'join-port-closed': {
+    kind: 'unreachable',
+    message: ({ node, host, port }: { node: string; host: string; port: number }) =>
+      `${node} is running but refuses connections to its join port ${host}:${port}, which is open only on the first node, and only until all tokens have expired or been revoked`,
+    summary: 'The node belongs to the cluster but does not admit machines now.',
+    remedy:
+      'Run `krgadm token create` (or `krgadm netboot allow`) on the first node, and use the command that it prints. If this error remains, a firewall rejects the port.',
+  },
+  'join-agent-port': {
+    kind: 'bad-input',
+    message: ({ node, host, port }: { node: string; host: string; port: number }) =>
+      `${host}:${port} is the agent port of ${node}, not the join port`,
+    advice: ({ host, port }: { host: string; port: number }) => `Use ${host}:${port + 1}.`,
+    summary: '`krgadm join` was given the agent port.',
+    remedy: 'Use the next higher port, by default 7701.',
+  },
+  'join-wrong-service': {
+    kind: 'unreachable',
+    message: ({ host, port, error }: { host: string; port: number; error: string }) =>
+      `${host}:${port} does not answer as a krg join port: ${error}`,
+    summary: 'Another program listens on the given port, or the agent hangs.',
+    remedy: 'Use the address and port, by default 7701, that `krgadm token create` prints on the first node.',
+  },
+  'join-clock-skew': {
+    kind: 'failed',
+    message: ({ difference, host }: { difference: string; host: string }) =>
+      `this machine's clock is ${difference} the clock of ${host}`,
+    summary: 'The clocks of the joining machine and the first node differ by more than an hour.',
+    remedy:
+      'Compare `date -u` on both machines, run `timedatectl set-ntp true` on the one that is wrong, and join again.',
+  },
+  'join-server-expired': {
+    kind: 'failed',
+    message: ({ host, expiry, now }: { host: string; expiry: string; now: string }) =>
+      `this machine's clock reads ${now}, but the certificate of ${host} is valid only until ${expiry}`,
+    summary: "The joining machine's clock is far ahead, or the first node's certificate has expired.",
+    remedy:
+      'If this clock is ahead, run `timedatectl set-ntp true` and join again. Otherwise run `krgadm doctor` on the first node.',
+  },
+  'join-version-mismatch': {
+    kind: 'failed',
+    message: ({ ours, theirs }: { ours: string; theirs: string }) =>
+      `this machine has krg ${ours}, but the first node runs ${theirs}`,
+    summary: 'The two machines differ in the major or minor version of krg.',
+    remedy:
+      'Install the same version of krg on both machines, restart krgd on the first node, and join again.',
   },
   'join-handshake-failed': {
     kind: 'unreachable',
-    message: ({ endpoint }: { endpoint: string }) =>
-      `TLS connection to ${endpoint} failed: the cluster's authority did not issue the server's certificate, or the server went down`,
+    message: ({ endpoint, error }: { endpoint: string; error: string }) =>
+      `cannot establish a verified connection to ${endpoint}: ${error}`,
     summary: 'The verified connection to the first node failed.',
-    remedy: 'Check the address and the clock of this machine, then try again.',
+    remedy: 'Check the address, and run `krgadm doctor` on the first node.',
+  },
+  'port-in-use': {
+    kind: 'busy',
+    message: ({ port, program }: { port: number; program: string }) =>
+      `the agent cannot use port ${port}, which is taken by ${program}`,
+    summary: 'Another program listens on the port of the new agent.',
+    remedy: 'Stop that program, or choose another port with `--port`.',
   },
   'join-certificate-invalid': {
     kind: 'failed',
@@ -357,8 +449,8 @@ export const CLUSTER_REFUSALS = {
   },
   'join-request-not-sent': {
     kind: 'unreachable',
-    message: ({ host, port }: { host: string; port: number }) =>
-      `cannot send the join request to ${host}:${port}: the server is not the first node of the cluster that --authority identifies, or it went down`,
+    message: ({ host, port, error }: { host: string; port: number; error: string }) =>
+      `cannot send the join request to ${host}:${port}: ${error}`,
     summary: 'The verified connection for a join request failed.',
     remedy: 'Check the address and the fingerprint, then try again.',
   },
@@ -436,16 +528,36 @@ export const CLUSTER_REFUSALS = {
   },
   'peer-timeout': {
     kind: 'unreachable',
-    message: ({ node, seconds }: { node: string; seconds: number }) =>
-      `${node} did not answer within ${seconds} s`,
+    message: ({
+      node,
+      endpoint,
+      seconds,
+    }: {
+      node: string;
+      from: string;
+      endpoint: string;
+      seconds: number;
+    }) => `${node} (${endpoint}) did not answer within ${seconds} s`,
+    advice: ({ from }: { from: string }) => `Try again, or run \`krgadm doctor\` on ${from}.`,
     summary: 'A call to another node timed out.',
-    remedy: 'Check the node with `krgadm nodes status` and try again.',
+    remedy: 'Try again, or run `krgadm doctor`.',
   },
   'peer-unreachable': {
     kind: 'unreachable',
-    message: ({ node }: { node: string }) => `${node} cannot be reached`,
+    message: ({
+      node,
+      from,
+      endpoint,
+      cause,
+    }: {
+      node: string;
+      from: string;
+      endpoint: string;
+      cause: string;
+    }) => `${node} cannot be reached from ${from} at ${endpoint}: ${cause}`,
+    advice: ({ from }: { from: string }) => `Run \`krgadm doctor\` on ${from} to find the fix.`,
     summary: 'The connection to another node failed.',
-    remedy: 'Check the network, and that krgd is running on that node.',
+    remedy: 'Run `krgadm doctor` on the node that made the call.',
   },
   'peer-call-failed': {
     kind: 'unreachable',
@@ -584,8 +696,8 @@ export const CLUSTER_REFUSALS = {
   },
   'install-needs-root': {
     kind: 'failed',
-    message: () => 'only root can install krg',
-    summary: '`krgadm install` was run without root privileges.',
+    message: () => 'only root can install or uninstall krg',
+    summary: '`krgadm install` or `uninstall` was run without root privileges.',
     remedy: 'Run the command as root.',
   },
   'not-installed': {

@@ -345,9 +345,9 @@ export const USAGE_REFUSALS = {
     message: ({ location, key }: { location: string; key: string; suggestion: string }) =>
       `${location}: unknown key ${key}`,
     advice: ({ suggestion }: { location: string; key: string; suggestion: string }) =>
-      `Rename it to ${suggestion}.`,
-    summary: 'A key in krg.toml is not written in snake case.',
-    remedy: 'Rename the key.',
+      `Did you mean ${suggestion}?`,
+    summary: 'A key in krg.toml is misspelled or in the wrong table.',
+    remedy: 'Use the suggested key.',
   },
   'config-missing-key': {
     kind: 'bad-input',

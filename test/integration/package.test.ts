@@ -128,6 +128,9 @@ test('krgadm install is idempotent, and krgadm uninstall removes exactly the ins
   expect(unit).toContain(
     ` ${join(prefix, 'lib/node_modules/krg/dist/agent/main.js')} --config /etc/krg/krg.toml\n`,
   );
+  // The reload runs the same agent with --check, and sends the signal only if the check passes.
+  const start = /^ExecStart=(.*)$/m.exec(unit)?.[1];
+  expect(unit).toContain(`\nExecReload=${start} --check\nExecReload=/bin/kill -HUP $MAINPID\n`);
   expect(readdirSync(join(root, 'usr/local/lib/tmpfiles.d'))).toEqual(['krg.conf']);
   expect(readdirSync(join(root, 'usr/local/lib/sysctl.d'))).toEqual(['60-krg.conf']);
   writeFileSync(join(root, 'usr/local/lib/tmpfiles.d/other.conf'), '');

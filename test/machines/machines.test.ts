@@ -98,6 +98,18 @@ describeOnMachines(`two machines${skipReason === undefined ? '' : ` (krg-skip-ok
     expect(await run('n1', 'krgsh -a systemctl is-enabled krgd')).toBe('enabled\nenabled');
   });
 
+  test('fail a reload of an invalid configuration, show the reason, and keep the agent running', async () => {
+    const output = await run(
+      'n2',
+      `cp /etc/krg/krg.toml /run/good.toml; echo '[balanse]' >>/etc/krg/krg.toml
+      systemctl reload krgd 2>/dev/null || echo failed; systemctl is-active krgd; journalctl --sync
+      journalctl -o cat -u krgd | grep balanse; cp /run/good.toml /etc/krg/krg.toml; systemctl reload krgd`,
+    );
+    expect(output).toMatch(
+      /^failed\nactive\nkrgd: \S+krg.toml: line \d+: unknown key balanse\. Did you mean/,
+    );
+  });
+
   test("migrate a user's process there and back, keeping its login session and its file on the home node", async () => {
     await run('n2', 'echo of n2 >counted', 'alice');
     const counter = await count('counted');

@@ -1,6 +1,6 @@
 // The checks of `krgadm doctor` that concern this machine alone. Pure functions of the gathered facts.
 import { formatBytes } from '../../../cli/format/printable';
-import { formatAge } from '../../../cli/format/time';
+import { formatAge, formatUtc } from '../../../cli/format/time';
 import { isKernelAtLeast, KERNEL_FEATURES, MIN_KERNEL } from '../../platform/linux/kernel-features';
 import {
   failed,
@@ -26,11 +26,6 @@ const NOT_FOR_ROOTLESS = skipped('not needed by a rootless agent');
 /** The fix for every problem with a clock. */
 export const CLOCK_FIX =
   'Compare `date -u` with the real time, and synchronize the machine whose clock is wrong:\ntimedatectl set-ntp true';
-
-/** Formats a Unix time in milliseconds as `2026-11-21 09:08 UTC`. */
-export function formatUtc(timeMs: number): string {
-  return `${new Date(timeMs).toISOString().slice(0, 16).replace('T', ' ')} UTC`;
-}
 
 /** Checks the kernel's version, build options and devices, and lists the features that it lacks. */
 export const checkKernel: Check = ({ kernel: { release, canCheckpoint, missingDevices }, isRootless }) => {

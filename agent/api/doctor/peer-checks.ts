@@ -1,6 +1,6 @@
 // The checks of `krgadm doctor` that compare this machine with the other nodes. Pure functions of the
 // facts. Nodes with the same problem share one finding, so that the output stays short in a large cluster.
-import { formatAge } from '../../../cli/format/time';
+import { formatAge, formatUtc } from '../../../cli/format/time';
 import {
   CONNECTION_FAILURES,
   firewallCommands,
@@ -19,7 +19,7 @@ import {
   type PeerAnswer,
   type PeerFacts,
 } from './facts';
-import { CLOCK_FIX, formatUtc } from './machine-checks';
+import { CLOCK_FIX } from './machine-checks';
 
 // A migrated process reads the clock of the node that runs it, but its files get the home node's timestamps,
 // so a few seconds confuse make(1). TLS fails only beyond an hour.

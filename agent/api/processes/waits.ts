@@ -131,7 +131,7 @@ export function awaitOnNode(
     .client(node)
     .awaitExit({ pid, actor }, (error: ServiceError | null, reply?: AwaitExitReply__Output) => {
       if (error === null && reply !== undefined) return respond(null, { ...reply });
-      const reason = describeCallError(error, peers.name(node), 0);
+      const reason = describeCallError(error, peers.route(node), 0);
       respond(null, { refusal: toRefusalMessage(refusal('wait-connection-lost', { pid, error: reason })) });
     });
   call.on('cancelled', () => upstream.cancel());

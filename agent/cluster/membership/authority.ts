@@ -28,7 +28,7 @@ export interface AdmissionClaim extends JoinClaim {
   readonly previousId?: number;
 }
 
-/** The refusal for any invalid token. The text is deliberately the same whatever is wrong with the token. */
+/** The refusal for a caller that has not proved knowledge of a token. It does not reveal which IDs exist. */
 export const TOKEN_REFUSED: Refusal = refusal('token-rejected');
 
 // Loaded lazily, because the X.509 libraries use memory and most agents never need them.
@@ -119,7 +119,7 @@ export class Authority {
     const id = claim.previousId ?? 1 + Math.max(this.roster.lastId, this.ids.readAll()[0] ?? 1);
     if (id > maxNodes()) return refuse('node-ids-exhausted', { max: maxNodes() });
     if (!this.tokens.use(tokenId, createHash('sha256').update(request.spki).digest('hex'), now.getTime()))
-      return { ok: false, error: TOKEN_REFUSED };
+      return refuse('token-used');
     // Persist the ID before any other node learns of it.
     if (claim.previousId === undefined) this.ids.write(1, id);
     const certPem = await certifyNode(

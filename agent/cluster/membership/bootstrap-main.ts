@@ -2,13 +2,14 @@
 // first line of stdin, which keeps the token off the command line, and writes the result to stdout as JSON.
 // Exits when stdin closes.
 import { createInterface } from 'node:readline';
-import type { Result } from '../../../proto/errors';
+import { refuse, type Result } from '../../../proto/errors';
 import type { ClusterSize } from '../../../proto/pid';
 import type { Config } from '../../platform/config/config';
 import { requestJoin, setSystemTime } from './request-join';
 import { initCluster } from './init-cluster';
 import { joinCluster } from './join-cluster';
-import { systemPaths, rootlessPaths } from './node-files';
+import { findListeningProgram, isPortTaken } from '../../platform/linux/listening-port';
+import { checkCanBecomeNode, systemPaths, rootlessPaths, type NodePaths } from './node-files';
 
 interface BootstrapRequest {
   readonly name: string;
@@ -28,8 +29,16 @@ interface BootstrapRequest {
 const writeJson = (value: object): boolean => process.stdout.write(`${JSON.stringify(value)}\n`);
 
 async function bootstrap(request: BootstrapRequest): Promise<Result<Config['node']>> {
-  const { seed, token, asking, name, port, address, user, size = 63 } = request;
+  const { port, address = '0.0.0.0', user } = request;
   const paths = user === true ? rootlessPaths(process.env) : systemPaths;
+  // Checked first, because the port becomes part of the node's certificate.
+  if (checkCanBecomeNode(paths) === undefined && port < 65_535 && (await isPortTaken(address, port)))
+    return refuse('port-in-use', { port, program: findListeningProgram(port) ?? 'another program' });
+  return becomeNode(paths, request);
+}
+
+async function becomeNode(paths: NodePaths, request: BootstrapRequest): Promise<Result<Config['node']>> {
+  const { seed, token, asking, name, port, address, size = 63 } = request;
   if (seed === undefined) return initCluster(paths, { name, port, address: address ?? '', size }, new Date());
   if (asking !== undefined)
     return requestJoin(

@@ -3,15 +3,14 @@
 // authority (CA), so the client authenticates the server before sending any data.
 import { credentials, loadPackageDefinition } from '@grpc/grpc-js';
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { once } from 'node:events';
 import { join } from 'node:path';
-import { connect as connectTls, type DetailedPeerCertificate, type PeerCertificate } from 'node:tls';
+import type { DetailedPeerCertificate, PeerCertificate, TLSSocket } from 'node:tls';
 import { packageDefinition, type JoinClient, type JoinPackage, type JoinReply__Output } from '../../../proto';
-import { ok, refuse, type Result } from '../../../proto/errors';
+import { ok, refuse, refused, type Result } from '../../../proto/errors';
 import { createSigningRequest } from '../rpc/certificates';
 import type { Config } from '../../platform/config/config';
 import { validateNodeOptions, type NodeOptions } from './init-cluster';
-import { fingerprintOf, parseMemberCertificate } from '../rpc/member-certificate';
+import { fingerprintOf, parseMemberCertificate, type Member } from '../rpc/member-certificate';
 import {
   checkCanBecomeNode,
   isRootlessAuthority,
@@ -20,24 +19,22 @@ import {
   writeNode,
   writePrivateFile,
 } from './node-files';
-import { trustedNodeIdOf } from '../rpc/member-names';
+import { commonNameIn, memberOf, trustedNodeIdOf } from '../rpc/member-names';
+import { probe } from '../rpc/probe';
+import { agentVersion } from '../../platform/daemon/version';
+import { explainConnectionFailure, findClockProblem, type Seed } from './join-diagnosis';
 import { RecordStore } from '../../platform/daemon/record-store';
 import { callWithDeadline, refusalIn } from '../rpc/peer-client';
 import { deriveTokenKey, computeProof, parseToken, type Token } from './token-format';
 
 const CONNECT_TIMEOUT_MS = 5000;
 const JOIN_TIMEOUT_MS = 15_000;
-
-/** The host and join port of the cluster's first node, which runs the CA. */
-export interface Seed {
-  readonly host: string;
-  readonly port: number;
-}
+const AGENT_PORT_TIMEOUT_MS = 1500; // the probe only refines an error message
 
 /** A server whose certificate chain contains the expected CA certificate. */
 interface IdentifiedServer {
   readonly caPem: string;
-  /** The server's own certificate, which has not been verified yet. */
+  /** The server's own certificate, which the CA has issued. Its validity period has not been checked. */
   readonly certificate: X509Certificate;
   /** This machine's address on the connection to the server. */
   readonly localAddress: string;
@@ -60,6 +57,8 @@ export async function joinCluster(
   if (token === undefined) return refuse('malformed-token');
   const server = await identifyServer(seed, token.authority, 'the token');
   if (!server.ok) return server;
+  const clockProblem = findClockProblem(server.value.certificate, seed.host, Date.now());
+  if (clockProblem !== undefined) return refused(clockProblem);
   const isRootlessCluster = isRootlessAuthority(server.value.caPem);
   if (isRootlessCluster && paths.isSystemWide) return refuse('cluster-is-rootless');
   const resolved = {
@@ -74,44 +73,49 @@ export async function joinCluster(
 }
 
 /**
- * Fetches the server's certificate chain without verifying the chain, and looks for the expected CA
- * certificate.
+ * Fetches the server's certificate chain, and checks that the server is the join port of a member of the
+ * expected cluster. Sends nothing.
  *
  * @param authority the SHA-256 fingerprint of the CA certificate
  * @param authoritySource a phrase for the error message that says where the fingerprint came from
  */
 export async function identifyServer(
-  { host, port }: Seed,
+  seed: Seed,
   authority: Buffer,
   authoritySource: string,
 ): Promise<Result<IdentifiedServer>> {
-  const socket = connectTls({
-    host,
-    port,
-    rejectUnauthorized: false,
-    minVersion: 'TLSv1.3',
-    ALPNProtocols: ['h2'],
-    timeout: CONNECT_TIMEOUT_MS,
-  });
-  socket.once('timeout', () => socket.destroy(new Error('connection timed out')));
-  try {
-    await once(socket, 'secureConnect');
-    const localAddress = (socket.localAddress ?? '').replace(/^::ffff:/, '');
-    const chain = chainOf(socket.getPeerCertificate(true)).map((der) => new X509Certificate(der));
-    const [certificate] = chain;
-    const found = chain.find((candidate) => fingerprintOf(candidate).equals(authority));
-    if (certificate !== undefined && found !== undefined)
-      return ok({ caPem: found.toString(), certificate, localAddress });
-    return refuse('wrong-cluster', { host, port, source: authoritySource });
-  } catch (error) {
-    return refuse('join-port-unreachable', {
-      host,
-      port,
-      error: error instanceof Error ? error.message : String(error),
-    });
-  } finally {
-    socket.destroy();
+  const { socket, failure } = await probe(seed.host, seed.port);
+  if (socket === undefined) {
+    const node = failure === 'dns' ? undefined : await findAgentBeside(seed, authority);
+    return refused(explainConnectionFailure(seed, failure, node));
   }
+  const localAddress = (socket.localAddress ?? '').replace(/^::ffff:/, '');
+  const { certificate, ca, member } = takeChain(socket, authority);
+  if (certificate === undefined || memberOf(commonNameIn(certificate.subject)) === undefined)
+    return refuse('join-wrong-service', { ...seed, error: 'another TLS server listens there' });
+  if (ca === undefined || member === undefined)
+    return refuse('wrong-cluster', { ...seed, source: authoritySource });
+  if (member.port === seed.port) return refuse('join-agent-port', { ...seed, node: member.name });
+  return ok({ caPem: ca.toString(), certificate, localAddress });
+}
+
+// Returns the name of the member whose agent port is just below the join port, if there is one.
+async function findAgentBeside({ host, port }: Seed, authority: Buffer): Promise<string | undefined> {
+  const { socket } = await probe(host, port - 1, undefined, AGENT_PORT_TIMEOUT_MS);
+  return socket && takeChain(socket, authority).member?.name;
+}
+
+// Reads the server's certificates and closes the connection. `member` is set if the expected CA is in the
+// chain and has issued the server's certificate.
+function takeChain(
+  socket: TLSSocket,
+  authority: Buffer,
+): { certificate: X509Certificate | undefined; ca: X509Certificate | undefined; member: Member | undefined } {
+  const chain = chainOf(socket.getPeerCertificate(true)).map((der) => new X509Certificate(der));
+  socket.destroy();
+  const [certificate] = chain;
+  const ca = chain.find((candidate) => fingerprintOf(candidate).equals(authority));
+  return { certificate, ca, member: certificate && ca && parseMemberCertificate(certificate.toString(), ca) };
 }
 
 function chainOf(leaf: DetailedPeerCertificate): Buffer[] {
@@ -155,11 +159,12 @@ async function sendJoinRequest(
   claim: NodeOptions & { readonly requestPem: string; readonly tasks: boolean },
 ): Promise<Result<JoinReply__Output>> {
   let serverFingerprint: Buffer = Buffer.alloc(0);
+  let rejection: Error | undefined;
   const checkServerIdentity = (_host: string, certificate: PeerCertificate): Error | undefined => {
     serverFingerprint = fingerprintOf(new X509Certificate(certificate.raw));
-    return trustedNodeIdOf(certificate.subject.CN) === undefined
-      ? new Error('the certificate does not belong to a trusted node')
-      : undefined;
+    if (trustedNodeIdOf(certificate.subject.CN) === undefined)
+      rejection = new Error('the certificate does not belong to a trusted node');
+    return rejection;
   };
   const client = createJoinClient(seed, caPem, checkServerIdentity);
   const endpoint = `${seed.host}:${seed.port}`;
@@ -173,21 +178,22 @@ async function sendJoinRequest(
     );
     const proof = computeProof(deriveTokenKey(token.secret), serverFingerprint, claim);
     const { requestPem, name, address, port: ownPort, tasks: rootless } = claim;
+    const machine = { timeMs: Date.now(), version: agentVersion() };
     const reply = await callWithDeadline<JoinReply__Output>(
       (options, done) =>
         client.join(
-          { token: token.id, proof, csr: requestPem, name, address, port: ownPort, rootless },
+          { token: token.id, proof, csr: requestPem, name, address, port: ownPort, rootless, ...machine },
           options,
           done,
         ),
       JOIN_TIMEOUT_MS,
-      endpoint,
+      { from: name, node: 'the first node', endpoint },
     );
     if (!reply.ok) return reply;
     const refusal = refusalIn(reply.value);
     return refusal === undefined ? reply : { ok: false, error: refusal };
-  } catch {
-    return refuse('join-handshake-failed', { endpoint });
+  } catch (error) {
+    return refuse('join-handshake-failed', { endpoint, error: (rejection ?? (error as Error)).message });
   } finally {
     client.close();
   }

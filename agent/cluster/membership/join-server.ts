@@ -12,6 +12,9 @@ import {
   type JoinReply,
   type JoinRequest__Output,
 } from '../../../proto';
+import { refusal } from '../../../proto/errors';
+import { agentVersion } from '../../platform/daemon/version';
+import { findIncompatibility } from './join-diagnosis';
 import type { JoinRequests } from './join-requests';
 import type { ClusterContext } from './cluster-context';
 import { Announcement } from './mdns-announcement';
@@ -42,6 +45,7 @@ export class JoinServer {
   private server: Server | undefined;
   private listener: TlsServer | undefined;
   private lastRejectionLogMs = -Infinity;
+  private readonly version = agentVersion();
   private readonly announcement: Announcement;
   /**
    * The fingerprint of the certificate that the open listener presents. After a renewal, the value changes
@@ -147,9 +151,12 @@ export class JoinServer {
     address,
     port,
     rootless,
+    ...caller
   }: JoinRequest__Output): Promise<JoinReply> {
     const claim = { requestPem: csr, name, address, port };
-    const key = this.authority.tokens.keyOf(token, Date.now());
+    const validKey = this.authority.tokens.keyOf(token, Date.now());
+    const retired = this.authority.tokens.findRetired(token);
+    const key = validKey ?? retired?.key;
     if (
       key === undefined ||
       proof.length !== PROOF_BYTES ||
@@ -158,6 +165,15 @@ export class JoinServer {
       this.logRejectedToken(token, name);
       return { refusal: toRefusalMessage(TOKEN_REFUSED) };
     }
+    const obstacle =
+      retired === undefined
+        ? findIncompatibility(
+            caller,
+            { timeMs: Date.now(), version: this.version },
+            this.agent.peers.self.name,
+          )
+        : refusal(retired.reason);
+    if (obstacle !== undefined) return { refusal: toRefusalMessage(obstacle) };
     const admission = await this.authority.admit(token, { ...claim, isRootless: rootless }, new Date());
     if (admission.ok) this.onAdmitted();
     return admission.ok ? admission.value : { refusal: toRefusalMessage(admission.error) };

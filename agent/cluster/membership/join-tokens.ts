@@ -32,9 +32,17 @@ const MAX_TOKENS = 256; // more unexpired tokens than this serve no purpose
 const HOUR_MS = 3_600_000;
 const MAX_HOURS = 24 * 365;
 
+interface RetiredToken {
+  readonly id: string;
+  readonly key: Buffer;
+  readonly reason: 'token-expired' | 'token-revoked';
+}
+
 export class JoinTokens {
   private readonly recordStore: RecordStore<TokenRecord>;
   private tokens: TokenRecord[];
+  /** The latest expired and revoked tokens, so that their holders can be told the reason. Not stored. */
+  private retired: readonly RetiredToken[] = [];
 
   constructor(
     directory: string,
@@ -93,6 +101,11 @@ export class JoinTokens {
     return found === undefined ? undefined : Buffer.from(found.key, 'hex');
   }
 
+  /** Returns the key of a token that has recently expired or been revoked, and which of the two happened. */
+  findRetired(id: string): RetiredToken | undefined {
+    return this.retired.find((token) => token.id === id);
+  }
+
   /** Returns the kind of member that the token admits. */
   kindOf(id: string, nowMs: number): MemberKind {
     return kindOf(this.find(id, nowMs) ?? {});
@@ -126,7 +139,7 @@ export class JoinTokens {
   revoke(id: string, nowMs: number): Result<undefined> {
     const token = this.find(id, nowMs);
     if (token === undefined) return refuse('token-not-found', { id: JSON.stringify(id.slice(0, 40)) });
-    this.remove(token);
+    this.retire(token, 'token-revoked');
     return ok(undefined);
   }
 
@@ -136,7 +149,13 @@ export class JoinTokens {
   }
 
   private expire(nowMs: number): void {
-    for (const token of this.tokens) if (token.expiresMs <= nowMs) this.remove(token);
+    for (const token of this.tokens) if (token.expiresMs <= nowMs) this.retire(token, 'token-expired');
+  }
+
+  private retire(token: TokenRecord, reason: RetiredToken['reason']): void {
+    this.remove(token);
+    const entry = { id: token.id, key: Buffer.from(token.key, 'hex'), reason };
+    this.retired = [...this.retired, entry].slice(-MAX_TOKENS);
   }
 
   private store(token: TokenRecord): void {

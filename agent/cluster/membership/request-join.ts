@@ -13,14 +13,14 @@ import { callWithDeadline, refusalIn } from '../rpc/peer-client';
 import type { Config } from '../../platform/config/config';
 import { attempt } from '../../platform/linux/proc/proc';
 import { validateNodeOptions, type NodeOptions } from './init-cluster';
-import { createJoinClient, identifyServer, installJoinReply, type Seed } from './join-cluster';
+import { createJoinClient, identifyServer, installJoinReply } from './join-cluster';
+import { CERTIFICATE_BACKDATE_MS, type Seed } from './join-diagnosis';
 import { answerChallenge, sealKey } from './sealed-key';
 import { checkCanBecomeNode, readIfExists, writePrivateFile, type NodePaths } from './node-files';
 
 const DMI_DIRECTORY = '/sys/class/dmi/id';
 const MAX_CLOCK_SKEW_MS = 60_000;
 const PROVE_TIMEOUT_MS = 10_000;
-const CERTIFICATE_BACKDATE_MS = 3_600_000; // a certificate is valid from an hour before its issue
 
 /** Hooks and options for the time during which the machine waits for approval. */
 export interface JoinCallbacks {
@@ -83,20 +83,25 @@ async function awaitApproval(
   );
   const replies = client.requestApproval(request);
   let hasReplied = false;
+  let error = 'the server closed the connection';
   const joined = await new Promise<JoinReply__Output | undefined>((resolve) => {
     replies.on('data', (reply: ApprovalReply__Output) => {
       hasReplied = true;
       if (Math.abs(reply.timeMs - Date.now()) > MAX_CLOCK_SKEW_MS) setTime?.(reply.timeMs);
       if (reply.joined !== null) return resolve(reply.joined);
-      void proveTpmIdentity(client, reply, request.csr ?? '').then(() => showCode(reply.approvalCode));
+      void proveTpmIdentity(client, seed, reply, request.csr ?? '').then(() => showCode(reply.approvalCode));
     });
-    replies.on('error', () => resolve(undefined)).on('end', () => resolve(undefined));
+    replies.on('error', ({ message }) => {
+      error = /Last error: (?:Error: )?(.*?)(?:\. Resolution note|$)/.exec(message)?.[1] ?? message;
+      resolve(undefined);
+    });
+    replies.on('end', () => resolve(undefined));
   });
   client.close();
   if (joined === undefined)
     return hasReplied
       ? refuse('join-request-disconnected', { host: seed.host })
-      : refuse('join-request-not-sent', seed);
+      : refuse('join-request-not-sent', { ...seed, error });
   const refusal = refusalIn(joined);
   return refusal === undefined ? ok(joined) : { ok: false, error: refusal };
 }
@@ -105,6 +110,7 @@ async function awaitApproval(
 // approval.
 async function proveTpmIdentity(
   client: JoinClient,
+  { host, port }: Seed,
   reply: ApprovalReply__Output,
   requestPem: string,
 ): Promise<void> {
@@ -114,7 +120,7 @@ async function proveTpmIdentity(
   await callWithDeadline(
     (options, done) => client.attest({ approvalCode, signature }, options, done),
     PROVE_TIMEOUT_MS,
-    'node 1',
+    { from: 'this machine', node: 'the first node', endpoint: `${host}:${port}` },
   );
 }
 

@@ -25,6 +25,7 @@ import {
   type RefusalMessage,
   type Result,
 } from '../../../proto';
+import { classifyConnectionError, CONNECTION_FAILURES } from '../../../proto/connection-failure';
 import { decodeRefusal, refusal, refused } from '../../../proto/errors';
 import type { MethodsOf } from './handlers';
 import { memberOf } from './member-names';
@@ -35,6 +36,14 @@ export interface TlsFiles {
   readonly key: Buffer;
   /** Returns whether a node has been removed from the cluster, which overrides a valid certificate. */
   readonly isRemoved?: (nodeId: number) => boolean;
+}
+
+/** The two ends of a call, for error messages. The user who reads the message may be on a third node. */
+export interface Route {
+  readonly from: string;
+  readonly node: string;
+  /** The ADDRESS:PORT of `node`. */
+  readonly endpoint: string;
 }
 
 /** The callback of a grpc-js unary call. */
@@ -120,30 +129,32 @@ export function certificateCheck(
 export function callWithDeadline<Reply>(
   start: (options: { deadline: number }, done: UnaryCallback<Reply>) => unknown,
   timeoutMs: number,
-  nodeName: string,
+  route: Route,
 ): Promise<Result<Reply>> {
   return new Promise((resolve) => {
     start({ deadline: Date.now() + timeoutMs }, (error, reply) => {
       if (error === null && reply !== undefined) resolve(ok(reply));
-      else resolve(refused(callRefusal(error, nodeName, timeoutMs)));
+      else resolve(refused(callRefusal(error, route, timeoutMs)));
     });
   });
 }
 
-/** Formats a gRPC error as a message for the user. */
-export function describeCallError(error: ServiceError | null, nodeName: string, timeoutMs: number): string {
-  if (error?.code === status.DEADLINE_EXCEEDED)
-    return `${nodeName} did not answer within ${Math.round(timeoutMs / 100) / 10} s`;
-  if (error?.code === status.UNAVAILABLE) return `${nodeName} cannot be reached`;
-  return `the call to ${nodeName} failed: ${error?.details ?? 'no answer'}`;
+/** Returns the cause of a failed call without the advice, for use in other messages. */
+export function describeCallError(error: ServiceError | null, route: Route, timeoutMs: number): string {
+  const { message } = callRefusal(error, route, timeoutMs);
+  return message.slice(0, message.lastIndexOf('. '));
 }
 
-/** The refusal for a failed call. `describeCallError` gives the cause alone, for use in other messages. */
-export function callRefusal(error: ServiceError | null, node: string, timeoutMs: number): Refusal {
-  if (error?.code === status.DEADLINE_EXCEEDED)
-    return refusal('peer-timeout', { node, seconds: Math.round(timeoutMs / 100) / 10 });
-  if (error?.code === status.UNAVAILABLE) return refusal('peer-unreachable', { node });
-  return refusal('peer-call-failed', { node, error: error?.details ?? 'no answer' });
+/** The refusal for a failed call. The advice of each of these refusals is a single sentence. */
+export function callRefusal(error: ServiceError | null, route: Route, timeoutMs: number): Refusal {
+  const details = error?.details ?? 'no answer';
+  const failure = classifyConnectionError(details);
+  const isLate = error?.code === status.DEADLINE_EXCEEDED;
+  if (isLate && failure !== 'timeout')
+    return refusal('peer-timeout', { ...route, seconds: Math.round(timeoutMs / 100) / 10 });
+  if (isLate || error?.code === status.UNAVAILABLE)
+    return refusal('peer-unreachable', { ...route, cause: CONNECTION_FAILURES[failure] });
+  return refusal('peer-call-failed', { node: route.node, error: details });
 }
 
 type PeerMethods = MethodsOf<PeerHandlers>;

@@ -18,6 +18,7 @@ import {
   type PeerCallName,
   type PeerReply,
   type PeerRequest,
+  type Route,
   type TlsFiles,
 } from './peer-client';
 
@@ -163,8 +164,14 @@ export class Peers extends EventEmitter<PeersEvents> {
     return callWithDeadline(
       (options, done) => client[name](request, options, done),
       timeoutMs,
-      this.name(id),
+      this.route(id),
     );
+  }
+
+  /** Describes the connection to a node for error messages. Throws if the ID has never belonged to a node. */
+  route(id: number): Route {
+    const { name, address, port } = this.requireMember(id);
+    return { from: this.self.name, node: name, endpoint: `${address}:${port}` };
   }
 
   /** Returns the cached client for a node. Throws if the ID has never belonged to the cluster. */

@@ -46,7 +46,7 @@ export async function sendRound(
         if (error !== null)
           reply(
             refusal('pre-copy-failed', {
-              error: describeCallError(error, peers.name(target), TRANSFER_TIMEOUT_MS),
+              error: describeCallError(error, peers.route(target), TRANSFER_TIMEOUT_MS),
             }),
           );
         else reply(refusalIn(outcome ?? {}));

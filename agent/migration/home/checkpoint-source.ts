@@ -2,7 +2,7 @@
 // tree has failed. Runs on the tree's home node, which stores the checkpoint and sends the images in the same
 // way as a source node sends a fresh dump.
 import type { DumpReply__Output, PrepareReply__Output, TreeDescription__Output } from '../../../proto';
-import { refusal, RefusalError } from '../../../proto/errors';
+import { failure, refusal, RefusalError } from '../../../proto/errors';
 import type { MigrationPlan } from '../protocol/home-record';
 import { describeDamage, findDamaged } from '../../platform/criu/checksums';
 import { removeCopy, makeDecompressedCopy } from '../../platform/criu/compressed-memory';
@@ -82,8 +82,12 @@ export class CheckpointSource implements MigrationSource {
     const { directory } = this.checkpoint;
     try {
       return readManifest(directory).description;
-    } catch {
-      throw new RefusalError(refusal('checkpoint-missing', { path: directory }));
+    } catch (error) {
+      throw new RefusalError(
+        (error as NodeJS.ErrnoException).code === 'ENOENT'
+          ? refusal('checkpoint-missing', { path: directory })
+          : failure(`cannot read the checkpoint in ${directory}`, error),
+      );
     }
   }
 

@@ -91,7 +91,7 @@ function openRemoteLink(peers: Peers, node: number, listener: LinkListener): Tas
     handleLoss(
       describeCallError(
         'code' in error ? (error as Parameters<typeof describeCallError>[0]) : null,
-        peers.name(node),
+        peers.route(node),
         0,
       ),
     ),

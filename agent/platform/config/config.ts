@@ -8,8 +8,9 @@ import { REQUESTED_MODES } from '../../../proto/migration-mode';
 import { MAX_NODE, MIN_NODE } from '../../../proto/pid';
 import { POLICY_NAMES } from '../../../scheduler/config/config';
 import { parseDuration } from '../../../cli/format/time';
-import { defaultReason, defaults } from './defaults';
+import { defaults } from './defaults';
 import { keyLines, lineOf } from './key-lines';
+import { suggestKey } from './suggest-key';
 import { type UserEnvironment, userRunDirectory, userDirectory } from '../../../proto/user-directory';
 // smol-toml also ships a CommonJS build, but its type declarations are ESM only, so TypeScript rejects a
 // plain import.
@@ -185,8 +186,12 @@ export function parseConfig(toml: string, fileName: string): Result<Config> {
   const table = parseToml(toml, fileName);
   if (!table.ok) return table;
   const locate = (key: string): string => locationOf(fileName, toml, key);
-  const checked = v.safeParse(configSchema, table.value, { abortEarly: true });
-  if (!checked.success) return refused(describeIssue(checked.issues[0], locate));
+  const checked = v.safeParse(configSchema, table.value);
+  if (!checked.success) {
+    // A misspelled required key is also missing. The unknown key is reported, because it has a line.
+    const issue = checked.issues.find(({ expected }) => expected === 'never') ?? checked.issues[0];
+    return refused(describeIssue(issue, locate));
+  }
   const conflict = findPeerConflict(checked.output, locate);
   return conflict === undefined ? ok(checked.output) : refused(conflict);
 }
@@ -245,7 +250,7 @@ function keyOf(issue: v.BaseIssue<unknown>): string {
 // table.
 function describeTableIssue(issue: v.BaseIssue<unknown>, key: string, location: string): Refusal {
   if (issue.expected === 'never') {
-    const suggestion = suggestKey(key);
+    const suggestion = suggestKey(key, keysOf(configSchema));
     return suggestion === undefined
       ? refusal('config-unknown-key', { location, key })
       : refusal('config-misspelled-key', { location, key, suggestion });
@@ -259,11 +264,21 @@ function describeTableIssue(issue: v.BaseIssue<unknown>, key: string, location: 
   });
 }
 
-// Suggests the snake_case spelling of a known key that was written in camelCase or kebab-case. Other programs
-// use those styles, and balance.interval_ms once did too.
-function suggestKey(key: string): string | undefined {
-  const snakeCase = key.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`).replace(/-/g, '_');
-  return snakeCase === key || defaultReason(snakeCase) === undefined ? undefined : snakeCase;
+interface SchemaTree {
+  readonly type: string;
+  readonly entries?: Readonly<Record<string, SchemaTree>>;
+  readonly wrapped?: SchemaTree;
+  readonly item?: SchemaTree;
+}
+
+// Lists the dotted names of all tables and keys. The keys of [[peers]] have no index.
+function keysOf({ entries = {}, wrapped, item }: SchemaTree): string[] {
+  const inner = wrapped ?? item;
+  if (inner !== undefined) return keysOf(inner);
+  return Object.entries(entries).flatMap(([name, schema]) => [
+    name,
+    ...keysOf(schema).map((key) => `${name}.${key}`),
+  ]);
 }
 
 function formatValue(input: unknown): string {

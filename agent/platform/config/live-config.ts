@@ -2,7 +2,7 @@
 // time on SIGHUP, and reports the origin of each value for `krgadm config show`.
 import { readFileSync } from 'node:fs';
 import { ok, type ConfigReply, type ConfigValue, type Result } from '../../../proto';
-import { formatRefusal, refusal } from '../../../proto/errors';
+import { formatRefusal, refuse } from '../../../proto/errors';
 import { parseConfig, type Config } from './config';
 import { applyReloadable, changesBetween, flatten, describeChange, type ConfigChange } from './diff';
 import { keyLines } from './key-lines';
@@ -44,11 +44,15 @@ export class LiveConfig {
   /**
    * Reads and validates the file. `adapt` substitutes different defaults, such as the rootless agent's paths.
    *
-   * @returns the refusal of `parseConfig` if the file is invalid
-   * @throws if the file cannot be read
+   * @returns a refusal if the file is unreadable or invalid
    */
   static read(path: string, adapt: ConfigAdapter = (config) => config): Result<LiveConfig> {
-    const text = readFileSync(path, 'utf8');
+    let text: string;
+    try {
+      text = readFileSync(path, 'utf8');
+    } catch (error) {
+      return refuse('config-unreadable', { file: path, error: (error as Error).message });
+    }
     const config = parseConfig(text, path);
     return config.ok ? ok(new LiveConfig(path, adapt(config.value), text, adapt)) : config;
   }
@@ -65,7 +69,7 @@ export class LiveConfig {
   reload(): void {
     const { hooks } = this;
     if (hooks === undefined) return;
-    const reloaded = this.tryRead();
+    const reloaded = LiveConfig.read(this.path, this.adapt);
     if (!reloaded.ok)
       return hooks.journal.add(
         'error',
@@ -83,20 +87,6 @@ export class LiveConfig {
       'note',
       `reloaded ${this.path}${changes.length === 0 ? ': no changes' : `: ${changes.map(describeChange).join('; ')}`}`,
     );
-  }
-
-  private tryRead(): Result<LiveConfig> {
-    try {
-      return LiveConfig.read(this.path, this.adapt);
-    } catch (error) {
-      return {
-        ok: false,
-        error: refusal('config-unreadable', {
-          file: this.path,
-          error: error instanceof Error ? error.message : String(error),
-        }),
-      };
-    }
   }
 
   /** Lists every effective value with its origin, in the order of the configuration. */

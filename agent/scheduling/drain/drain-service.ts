@@ -154,7 +154,7 @@ export class DrainService {
     });
     upstream.on('error', (error: ServiceError) => {
       if (hasTimedOut) fail(refusal('drain-timeout', { node: name, minutes: timeoutMs / 60_000 }));
-      else fail(callRefusal(error, name, 0));
+      else fail(callRefusal(error, peers.route(id), 0));
     });
     upstream.on('end', () => {
       if (timer !== undefined && request.allGoHome) return fail(refusal('drain-incomplete', { node: name }));

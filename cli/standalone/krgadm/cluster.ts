@@ -27,6 +27,9 @@ export async function clusterStatus(
   }
   if (reply.error.kind === 'unreachable') {
     terminal.print('status: down\n');
+    // Scripts poll this command while an agent starts, and expect no error message then.
+    if (reply.error.code !== 'agent-not-running' || terminal.columns !== undefined)
+      reportRefusal(reply.error, terminal);
     return 0;
   }
   if (json !== true) terminal.print('status: error\n');

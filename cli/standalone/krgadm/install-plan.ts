@@ -51,11 +51,14 @@ export function planInstall({ units, manuals, completions, agent }: InstallInput
 }
 
 /**
- * Rewrites a unit's ExecStart to use the absolute paths of this machine's Node.js and krg package, because a
- * service would find neither through PATH.
+ * Makes a unit's krgd commands use the absolute paths of this machine's Node.js and krg package, because
+ * a service would find neither through PATH.
  */
 export function withExecStart(unit: string, agent: readonly string[]): string {
-  return unit.replace(/^ExecStart=\S+/m, () => `ExecStart=${agent.map(escapeSystemdArgument).join(' ')}`);
+  return unit.replace(
+    /^(Exec\w+)=\S+\/krgd\b/gm,
+    (_, key: string) => `${key}=${agent.map(escapeSystemdArgument).join(' ')}`,
+  );
 }
 
 // Escapes an argument as systemd.service(5) requires: % starts a specifier, $ starts a variable, and

@@ -92,6 +92,13 @@ async function installUnder(root: string, options: InstallOptions, terminal: Ter
 export async function uninstall(options: UninstallOptions, terminal: Terminal): Promise<number> {
   const root = resolve(options.root ?? '/');
   if (isAptInstall && root === '/') return prepareRemoval(terminal);
+  // The manifest is invisible to other users, so they would be told that krg is not installed.
+  if (root === '/' && process.geteuid?.() !== 0)
+    return reportRefusal(refusal('install-needs-root'), terminal);
+  return uninstallUnder(root, options, terminal);
+}
+
+async function uninstallUnder(root: string, options: UninstallOptions, terminal: Terminal): Promise<number> {
   const installed = readManifest(root);
   if (!installed.ok) return reportRefusal(installed.error, terminal);
   if (installed.value === undefined) return reportRefusal(refusal('not-installed', { root }), terminal);

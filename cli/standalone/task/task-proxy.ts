@@ -3,6 +3,7 @@
 import { status, type ServiceError } from '@grpc/grpc-js';
 import type { TaskChunk__Output } from '../../../proto';
 import { decodeRefusal, exitCodeOf, formatRefusal } from '../../../proto/errors';
+import { explainAbsentAgent, socketPath } from '../connection';
 import { ProgressBar } from './progress-bar';
 import type { TaskStream } from './task-client';
 import type { Terminal } from '../../in-agent/command';
@@ -73,7 +74,7 @@ function write(stream: TaskStream, bar: ProgressBar, { kind, data }: TaskChunk__
 
 function describeError({ code, details }: ServiceError): string {
   if (/No connection established|ENOENT|ECONNREFUSED/.test(details))
-    return 'no krg agent is running on this node; start a rootless agent with krgd --user';
+    return formatRefusal(explainAbsentAgent(socketPath()).error);
   if (code === status.UNIMPLEMENTED) return 'the local agent does not support tasks';
   return `lost the connection to the local agent, which terminated the task: ${details}`;
 }

@@ -97,7 +97,7 @@ test('reloads the configuration on SIGHUP, and reports errors and settings that 
   });
   await reload(
     `${text}port = 7702\n[migration]\nmode = "copy"\n[balance2]\n`,
-    /keeping the current settings: [^"]*krg.toml: line 17: unknown key balance2.*\[config-unknown-key\]/,
+    /keeping the current settings: [^"]*krg.toml: line 17: unknown key balance2. Did you mean balance\? \[config-misspelled-key\]/,
   );
   expect(await effectiveSetting('migration.mode')).toMatchObject({ value: 'auto' });
   await reload(
@@ -172,7 +172,7 @@ test("has valid systemd units that impose no restrictions on users' programs", (
   const unitCopy = join(directory, 'krgd.service');
   writeFileSync(
     unitCopy,
-    execFileSync('sed', [`s#^ExecStart=[^ ]*#ExecStart=${process.execPath}#`, UNIT], { encoding: 'utf8' }),
+    execFileSync('sed', [`s#=/usr/local/bin/krgd #=${process.execPath} #`, UNIT], { encoding: 'utf8' }),
   );
   copyFileSync(join(ROOT, 'systemd/krg.slice'), join(directory, 'krg.slice'));
   const verified = execFileSync(

@@ -104,8 +104,8 @@ test('admits only one machine with a single-use token, even after a restart', as
   const { authority } = startAuthority();
   const token = createToken(authority, true);
   expect([await admitMachine(authority, token, 0), await admitMachine(authority, token, 0)]).toEqual([2, 2]);
-  expect(await admitMachine(authority, token, 1)).toMatch(refusalText('token-rejected'));
-  expect(await admitMachine(startAuthority().authority, token, 1)).toMatch(refusalText('token-rejected'));
+  expect(await admitMachine(authority, token, 1)).toMatch(refusalText('token-used'));
+  expect(await admitMachine(startAuthority().authority, token, 1)).toMatch(refusalText('token-used'));
 });
 
 test.each([
@@ -175,7 +175,7 @@ test('admits at most four rootless agents per token, because each uses up an ID'
     expect(await join(0)).toBe(id);
     roster.remove(authority.createRemoval(id)); // removal does not free the ID
   }
-  expect(await join(0)).toMatch(refusalText('token-rejected'));
+  expect(await join(0)).toMatch(refusalText('token-used'));
   expect(await admitMachine(authority, createToken(authority), 1)).toBe(6);
 });
 

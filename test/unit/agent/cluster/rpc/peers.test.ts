@@ -27,12 +27,14 @@ test('reaches a node immediately after its reconnection backoff is reset', async
     const reply = await callWithDeadline<NodeStatus__Output>(
       (options, done) => peers.client(1).log({ last: 1 }, options, done as never),
       5000,
-      'n1',
+      peers.route(1),
     );
     return reply.ok ? 'answered' : formatRefusal(reply.error);
   };
   const files = await tlsFilesOf(1);
-  expect(await callLog()).toMatch(refusalText('peer-unreachable', 'n1'));
+  expect(await callLog()).toMatch(
+    refusalText('peer-unreachable', 'n1', 'n2', `127.0.0.1:${port}`, 'connection refused', 'krgadm doctor'),
+  );
   const server = await serveStubAgent(port, files, {}, () => undefined);
   peers.resetBackoff(1);
   const reply = await callLog();

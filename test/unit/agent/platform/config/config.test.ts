@@ -158,11 +158,36 @@ test.each<[string, RefusalCode, string]>([
     'config-invalid-value',
     'krg.toml: peers[0].port is 0, expected an integer from 1 to 65535.',
   ],
-  [`${NODE}${TLS}[balance]\nenable = true`, 'config-unknown-key', 'krg.toml: unknown key balance.enable.'],
+  [
+    `${NODE}${TLS}[balance]\nenable = true`,
+    'config-misspelled-key',
+    'krg.toml: unknown key balance.enable. Did you mean balance.enabled?',
+  ],
+  [
+    `${NODE}${TLS}[balance]\ninterval = 250`,
+    'config-misspelled-key',
+    'krg.toml: unknown key balance.interval. Did you mean balance.interval_ms?',
+  ],
+  [
+    `${NODE}${TLS}[migration]\nmdoe = "copy"`,
+    'config-misspelled-key',
+    'krg.toml: unknown key migration.mdoe. Did you mean migration.mode?',
+  ],
+  [`${NODE}${TLS}[balanse]`, 'config-misspelled-key', 'krg.toml: unknown key balanse. Did you mean balance?'],
+  [
+    `${NODE}${TLS}policy = "none"`,
+    'config-misspelled-key',
+    'krg.toml: unknown key tls.policy. Did you mean balance.policy?',
+  ],
+  [
+    `${NODE.replace('address', 'adress')}${TLS}`,
+    'config-misspelled-key',
+    'krg.toml: unknown key node.adress. Did you mean node.address?',
+  ],
   [
     `${NODE}${TLS}[balance]\nintervalMs = 250`,
     'config-misspelled-key',
-    'krg.toml: unknown key balance.intervalMs. Rename it to balance.interval_ms.',
+    'krg.toml: unknown key balance.intervalMs. Did you mean balance.interval_ms?',
   ],
   [
     `${NODE}${TLS}[balance]\nenabled = "yes"`,
