@@ -22,7 +22,7 @@ export interface ClusterPort {
 }
 
 /** Returns a TCP port on 127.0.0.1 that is currently unused. */
-export async function unusedPort(): Promise<number> {
+export async function freePort(): Promise<number> {
   const probe = createServer().listen(0, '127.0.0.1');
   await once(probe, 'listening');
   const { port } = probe.address() as AddressInfo;
@@ -31,7 +31,7 @@ export async function unusedPort(): Promise<number> {
 }
 
 async function start(): Promise<ClusterPort> {
-  const [directory, port] = [mkdtempSync(join(tmpdir(), 'krg-endpoints-')), await unusedPort()];
+  const [directory, port] = [mkdtempSync(join(tmpdir(), 'krg-endpoints-')), await freePort()];
   const command = [join(NATIVE_DIRECTORY, 'krg-dispatch'), directory, '127.0.0.1', String(port)];
   const child = spawn('sh', ['-c', RUN_AND_CLEAN_UP, ...command], {
     stdio: ['ignore', 'ignore', 'ignore', 'ipc'],

@@ -3,12 +3,13 @@
 // The client is a raw HTTP/2 client that can send any request with any certificate, like an attacker.
 import { EventEmitter } from 'node:events';
 import { connect as connectHttp, constants, type ClientHttp2Session } from 'node:http2';
-import { createServer, type AddressInfo } from 'node:net';
 import { createSecureContext, type SecureContextOptions } from 'node:tls';
 import { packageDefinition } from '../../proto';
 import { servePeers, type PeerServiceDeps } from '../../agent/api/services/peer-service';
 import { bindPort, type PeerListener } from '../../agent/cluster/rpc/peer-listener';
 import type { TlsFiles } from '../../agent/cluster/rpc/peer-client';
+
+export { freePort } from './cluster-port';
 
 /** The gRPC status code and message of a call. The status is `closed` if the stream ended without a reply. */
 export interface RpcStatus {
@@ -23,19 +24,6 @@ interface Serialized {
 /** Returns the methods of a gRPC service by name, each with its request serializer. */
 export function methodsOf(service: 'Peer' | 'Local' | 'Join'): Readonly<Record<string, Serialized>> {
   return packageDefinition[`krg.${service}`] as unknown as Readonly<Record<string, Serialized>>;
-}
-
-/** Returns a TCP port on 127.0.0.1 that is currently unused. */
-export async function freePort(): Promise<number> {
-  const probe = createServer();
-  await new Promise<void>((resolve) => {
-    probe.listen(0, '127.0.0.1', resolve);
-  });
-  const { port } = probe.address() as AddressInfo;
-  await new Promise((resolve) => {
-    probe.close(resolve);
-  });
-  return port;
 }
 
 /**

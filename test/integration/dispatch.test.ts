@@ -14,7 +14,7 @@ import { probe } from '../../agent/cluster/rpc/probe';
 import { isPortTaken } from '../../agent/platform/linux/listening-port';
 import { Dispatcher } from '../../agent/platform/native/dispatcher';
 import { FRAME } from '../../agent/platform/native/frames';
-import { dialEndpoint, NATIVE_DIRECTORY, preambleFor, unusedPort } from '../helpers/cluster-port';
+import { dialEndpoint, NATIVE_DIRECTORY, preambleFor, freePort } from '../helpers/cluster-port';
 import { eventually, scratchDirectory } from '../helpers/migration';
 import { encodeStrings, SandboxEndpoint } from '../helpers/sandbox';
 
@@ -89,7 +89,7 @@ const reachEndpoint = async (): Promise<unknown> => (await dialEndpoint(port, 'n
 
 beforeAll(async () => {
   chmodSync(scratch.path, 0o755);
-  port = await unusedPort();
+  port = await freePort();
   dispatcher = await startDispatcher();
   endpoint = await startEndpoint(token);
 });
