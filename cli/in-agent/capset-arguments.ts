@@ -61,7 +61,7 @@ const OPTIONS: readonly Option[] = [
 /** Adds krgcapset's options to `command`, for the help and shell completion. */
 export function addCapsetOptions(command: Command): Command {
   for (const option of OPTIONS) {
-    const value = option.meaning === 'pid' ? ' <pid>' : ' <capabilities>';
+    const value = option.meaning === 'pid' ? ' <pid>' : ' <caps>';
     const short = option.short === undefined ? '' : `-${option.short}, `;
     if (option.help !== undefined)
       command.option(`${short}--${option.long}${takesValue(option) ? value : ''}`, option.help);

@@ -27,7 +27,6 @@ export function newCommand(
       throw new CommanderError(0, 'commander.version', '');
     })
     .helpOption('-h, --help', 'print this help and exit')
-    .helpCommand(false)
     .showSuggestionAfterError(false)
     .exitOverride()
     .configureOutput({
@@ -54,6 +53,10 @@ const defaultSubcommands = new WeakSet<Command>();
 /** Marks `subcommand` as the one that runs when the command line names none of its parent's subcommands. */
 export function asDefault(subcommand: Command): Command {
   defaultSubcommands.add(subcommand);
+  subcommand.parent?.addHelpText('after', () => {
+    const options = subcommand.options.map(({ flags }) => `  ${flags}`).join('\n');
+    return options === '' ? '' : `\nWithout a command, these options of ${subcommand.name()} apply:\n${options}`;
+  });
   return subcommand.description(`${subcommand.description()} (default)`);
 }
 
@@ -75,6 +78,7 @@ export function parseArguments(
 ): number | undefined {
   last = command;
   const { selected, args } = selectSubcommand(command, argv);
+  selected.helpCommand(false); // commander would add a subcommand named help
   try {
     command.parse([...fullName(selected).split(' ').slice(1), ...args], { from: 'user' });
     return undefined;

@@ -151,7 +151,7 @@ function krgcapsetCommand(terminal: Terminal): Command {
     '[-h|--help] [-v|--version]',
     '[-k PID] [-s] [--json]',
     '[-k PID] {-l | -u}',
-    '[-k PID] [-f] {{-e | -p | -d | -i} CAPABILITIES}...',
+    '[-k PID] [-f] {{-e | -p | -d | -i} CAPS}...',
   ];
   return addCapsetOptions(
     newCommand('krgcapset', 'Show or change the capabilities of a process.', terminal, '-v, --version'),
@@ -159,6 +159,6 @@ function krgcapsetCommand(terminal: Terminal): Command {
     .usage(usage.join('\n   or: krgcapset '))
     .addHelpText(
       'after',
-      `\nCAPABILITIES is an octal mask, or a comma-separated list of these names. A leading\n+ adds the names, and a leading - removes them.\n${formatNames(SUPPORTED).trimEnd()}`,
+      `\nCAPS is an octal mask, or a comma-separated list of these names. A leading\n+ adds the names, and a leading - removes them.\n${formatNames(SUPPORTED).trimEnd()}`,
     );
 }

@@ -25,7 +25,7 @@ const VOCABULARY: Vocabulary = {
     command: '@command',
     signal: listSignals().trim().replaceAll('\n', ' '),
     columns: PROCESS_COLUMNS.map(({ key }) => key).join(' '),
-    capabilities: namesIn(SUPPORTED).join(' '),
+    caps: namesIn(SUPPORTED).join(' '),
     mode: [...AUTOMATIC_MODES, 'default'].join(' '),
   },
   listNodes: 'krgadm nodes --json',

@@ -42,24 +42,30 @@ static void read_first_error(char **command, char *line, int size) {
 }
 
 /*
- * The options differ between the versions of each tool, so the tool itself checks them: the tool parses its
- * options in order, and `exit_option` at the end stops the tool before it does any work.
+ * Returns whether the tool complains about an option in the first `count` words of `command`. The options
+ * differ between the versions of each tool, so the tool itself checks them. It parses its options in order,
+ * and `exit_option` at the end stops the tool before it does any work. `exit_option` is given twice, because
+ * an option that lacks its value consumes the first.
  */
-void check_options(char **command, const char *exit_option) {
+static bool has_unknown_option(char **command, size_t count, const char *exit_option) {
     static const char *const complaints[] = {"unrecognized option", "invalid option",
                                              "unknown gnu long option", "unsupported SysV option"};
-    char *probe[MAX_ARGUMENTS + 2] = {NULL}, line[200] = "";
+    char *probe[MAX_ARGUMENTS + 3] = {NULL}, line[200] = "";
+    memcpy(probe, command, count * sizeof *command);
+    probe[count] = probe[count + 1] = (char *)exit_option;
+    read_first_error(probe, line, sizeof line);
+    for (size_t i = 0; i < sizeof complaints / sizeof *complaints; i++)
+        if (strstr(line, complaints[i]) != NULL) return true;
+    return false;
+}
+
+void check_options(char **command, const char *exit_option) {
     size_t count = 0;
     bool has_options = false;
-    for (; command[count] != NULL && strcmp(command[count], "--") != 0; count++) {
-        if (count == MAX_ARGUMENTS) return;
-        probe[count] = command[count];
+    for (; command[count] != NULL && strcmp(command[count], "--") != 0 && count < MAX_ARGUMENTS; count++)
         has_options = has_options || command[count][0] == '-';
-    }
-    probe[count] = (char *)exit_option;
-    if (has_options) read_first_error(probe, line, sizeof line);
-    line[strcspn(line, "\n")] = '\0';
-    for (size_t i = 0; i < sizeof complaints / sizeof *complaints; i++)
-        if (strstr(line, complaints[i]) != NULL)
-            die(EXIT_USAGE, "%s; see %s --help", strstr(line, complaints[i]), program_name);
+    if (!has_options || !has_unknown_option(command, count, exit_option)) return;
+    /* ps does not name the option, so find the shortest command line that fails. */
+    while (count > 2 && has_unknown_option(command, count - 1, exit_option)) count--;
+    die(EXIT_USAGE, "%s has no option %s; see %s --help", command[0], command[count - 1], program_name);
 }

@@ -201,11 +201,22 @@ test.each([
   ['krgkill -9 --help', 0, /^Usage: krgkill /],
   ['krgps -ef --help', 0, /^Usage: krgps /],
   ['mosrun -h --help', 0, /^Usage: mosrun /],
-  ['krgtop -b -Z', 2, /^$/],
+  ['krgadm nodes --help', 0, /\n {2}wake [^]*options of status apply:[^]*--json\n$/],
+  ['krgadm nodes help', 2, /^$/],
   ['krgkill', 2, /^$/],
 ])('%s exits with status %d', (line, status, stdout) => {
   const [name = '', ...args] = line.split(' ');
   expect(run(name, ...args)).toMatchObject({ status, stdout: expect.stringMatching(stdout) as string });
+});
+
+test.each([
+  ['krgtop -b -Z -n1', 'top has no option -Z'],
+  ['krgps -ef --nonesuch -w', 'ps has no option --nonesuch'],
+  ['krgpstree -pY 1', 'pstree has no option -pY'],
+])('%s names the option that the wrapped tool does not know', (line, message) => {
+  const [name = '', ...args] = line.split(' ');
+  const { status, stderr } = spawnSync(join(folder, 'bin', name), args, { encoding: 'utf8' });
+  expect([status, stderr]).toEqual([2, `${name}: ${message}; see ${name} --help\n`]);
 });
 
 describe('completion', () => {
