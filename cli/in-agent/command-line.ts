@@ -55,7 +55,9 @@ export function asDefault(subcommand: Command): Command {
   defaultSubcommands.add(subcommand);
   subcommand.parent?.addHelpText('after', () => {
     const options = subcommand.options.map(({ flags }) => `  ${flags}`).join('\n');
-    return options === '' ? '' : `\nWithout a command, these options of ${subcommand.name()} apply:\n${options}`;
+    return options === ''
+      ? ''
+      : `\nWithout a command, these options of ${subcommand.name()} apply:\n${options}`;
   });
   return subcommand.description(`${subcommand.description()} (default)`);
 }

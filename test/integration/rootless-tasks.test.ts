@@ -45,6 +45,7 @@ test('migrates a task to another node and back without losing output', async () 
   const pid = task.child.pid!;
   expect(await n1!.output('migrate', String(pid), 'n2')).toBe('');
   expect(await psColumns(pid, 'node,home,nmigs,comm')).toBe('n2 n1 1 lines.mjs');
+  expect(JSON.parse(await n1!.output('krgps', '--json'))).toMatchObject([{ pid, nodeName: 'n2', nmigs: 1 }]);
   expect(await n2!.output('krgps', '-o', 'node=,home=')).toMatch(/^n2 +n1$/);
   const count = task.stdout.split('\n').length;
   await task.waitForOutput(new RegExp(`line ${count + 2}\n`));
@@ -76,6 +77,7 @@ test('ends krgrun with the signal that killed the remote task, and stops listing
   expect(await waiter.result()).toMatchObject({ code: 143, stderr: '' });
   expect(await task.result()).toMatchObject({ signal: 'SIGTERM', stderr: '' });
   expect(await n1!.output('krgps', '--no-headers')).toBe('');
+  expect(await n1!.output('krgps', '--json')).toBe('[]\n');
 });
 
 test('resumes a checkpointed task after its node dies, with no lost or repeated output', async () => {
