@@ -32,6 +32,7 @@ const QUICK = [
   'cluster/web/krgview',
   'integration/commands',
   'integration/homefs',
+  'integration/process-table',
   'security/deputies',
 ].map((name) => `test/${name}.test.ts`);
 

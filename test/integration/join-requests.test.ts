@@ -7,29 +7,29 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { PendingJoinsRequest__Output, ApprovalReply__Output, JoinClient } from '../../../../../proto';
+import type { PendingJoinsRequest__Output, ApprovalReply__Output, JoinClient } from '../../proto';
 import {
   createAuthority,
   issueNodeCertificate,
   createSigningRequest,
   type KeyedCertificate,
-} from '../../../../../agent/cluster/rpc/certificates';
-import { fingerprintOf } from '../../../../../agent/cluster/rpc/member-certificate';
-import { Roster } from '../../../../../agent/cluster/rpc/roster';
-import { requestJoin } from '../../../../../agent/cluster/membership/request-join';
-import { JoinRequests } from '../../../../../agent/cluster/membership/join-requests';
-import { Authority } from '../../../../../agent/cluster/membership/authority';
-import type { ClusterContext } from '../../../../../agent/cluster/membership/cluster-context';
-import { createJoinClient } from '../../../../../agent/cluster/membership/join-cluster';
-import { JoinServer } from '../../../../../agent/cluster/membership/join-server';
-import type { NodePaths } from '../../../../../agent/cluster/membership/node-files';
-import { signChallenge } from '../../../../../agent/cluster/membership/sealed-key';
-import { WaitingList } from '../../../../../agent/cluster/membership/waiting-list';
-import type { Config } from '../../../../../agent/platform/config/config';
-import type { Result } from '../../../../../proto/errors';
-import { freePort } from '../../../../helpers/peer-server';
-import { refusalLike, refusalText } from '../../../../helpers/refusal-matchers';
-import { formatRefusal, refusal } from '../../../../../proto/errors';
+} from '../../agent/cluster/rpc/certificates';
+import { fingerprintOf } from '../../agent/cluster/rpc/member-certificate';
+import { Roster } from '../../agent/cluster/rpc/roster';
+import { requestJoin } from '../../agent/cluster/membership/request-join';
+import { JoinRequests } from '../../agent/cluster/membership/join-requests';
+import { Authority } from '../../agent/cluster/membership/authority';
+import type { ClusterContext } from '../../agent/cluster/membership/cluster-context';
+import { createJoinClient } from '../../agent/cluster/membership/join-cluster';
+import { JoinServer } from '../../agent/cluster/membership/join-server';
+import type { NodePaths } from '../../agent/cluster/membership/node-files';
+import { signChallenge } from '../../agent/cluster/membership/sealed-key';
+import { WaitingList } from '../../agent/cluster/membership/waiting-list';
+import type { Config } from '../../agent/platform/config/config';
+import type { Result } from '../../proto/errors';
+import { freePort } from '../helpers/peer-server';
+import { refusalLike, refusalText } from '../helpers/refusal-matchers';
+import { formatRefusal, refusal } from '../../proto/errors';
 
 type JoinCall = Parameters<JoinRequests['serve']>[0];
 

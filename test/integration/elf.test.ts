@@ -1,7 +1,7 @@
 // Tests the ELF build ID parser against readelf, and with invalid input.
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { readBuildId } from '../../../../../agent/migration/preflight/elf';
+import { readBuildId } from '../../agent/migration/preflight/elf';
 
 test.each(['/bin/sh', '/bin/sleep', process.execPath])('reads the same build ID of %s as readelf', (path) => {
   const notes = execFileSync('readelf', ['-n', path], { encoding: 'utf8' });

@@ -1,7 +1,7 @@
 // Tests reading the system call in which a thread is blocked.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readThreadSyscall } from '../../../../../../agent/platform/linux/proc/threads';
+import { readThreadSyscall } from '../../agent/platform/linux/proc/threads';
 
 test('waits until a running thread has left the CPU, and then returns its system call', async () => {
   const program =

@@ -5,9 +5,9 @@ import { once } from 'node:events';
 import { copyFileSync, existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { SchedstatReader } from '../../../../../agent/platform/linux/proc/schedstat';
-import { readProcLink, readStat } from '../../../../../agent/platform/linux/proc/proc';
-import { ProcessTable, type NodeProcess } from '../../../../../agent/platform/linux/process-table';
+import { SchedstatReader } from '../../agent/platform/linux/proc/schedstat';
+import { readProcLink, readStat } from '../../agent/platform/linux/proc/proc';
+import { ProcessTable, type NodeProcess } from '../../agent/platform/linux/process-table';
 
 let children: ChildProcess[] = [];
 afterEach(() => {
@@ -122,7 +122,7 @@ test("does not classify a user's program as a krg helper, whatever its name or a
 test('classifies every krg program as a helper, except deputies and the commands that users run', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'krg-table-'));
   const table = new ProcessTable(directory, 1);
-  const names = readdirSync(join(__dirname, '../../../../../native'), { withFileTypes: true })
+  const names = readdirSync(join(__dirname, '../../native'), { withFileTypes: true })
     .filter((entry) => existsSync(join(entry.parentPath, entry.name, 'main.c')))
     .map(({ name }) => (name === 'krgrun' ? name : `krg-${name}`));
   const kinds = new Map<string, string | undefined>();
