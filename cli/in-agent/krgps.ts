@@ -115,6 +115,10 @@ function splitArguments(argv: readonly string[]): { krgpsArgs: string[]; psArgs:
     : { krgpsArgs: [...argv], psArgs: [] };
 }
 
+/** Without -o, the JSON output has all columns instead of the default ones. */
+const selectedColumns = (options: Options, parsed: ListOptions['columns']): ListOptions['columns'] =>
+  options.json === true && options.format.length === 0 ? PROCESS_COLUMNS : parsed;
+
 function parseListOptions(
   options: Options,
   psSelectors: readonly string[],
@@ -128,7 +132,7 @@ function parseListOptions(
   const pids = options.pid.length > 0 ? parsePidList(options.pid) : ok([]);
   if (!pids.ok) return pids;
   return ok({
-    columns: options.json === true && options.format.length === 0 ? PROCESS_COLUMNS : columns.value,
+    columns: selectedColumns(options, columns.value),
     json: options.json === true,
     sort: sort.value,
     pids: pids.value,

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { refusal } from '../../proto/errors';
 import { LabRefusal } from '../refusal';
 import type { ClusterView, ClusterPoller } from './cluster-view';
-import type { DemoCluster } from './demo-cluster';
+import type { DemoCluster } from './running-cluster';
 import { launchScript, LOOPS } from './loops';
 
 export interface LoopRecord {

@@ -1,7 +1,7 @@
 // The cluster behind `npm run demo` and `krgview --demo`. Where the machine allows, the cluster is a lab,
 // whose nodes migrate native processes. Everywhere else the cluster consists of rootless agents
 // (rootless-cluster.ts), which migrate JavaScript tasks.
-import { spawn, type ChildProcess } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { withCleanup } from '../cleanup';
 import { enterArguments } from '../exec';
 import { labFolder, treeFile } from '../layout';
@@ -9,24 +9,10 @@ import { missingPrerequisite } from '../machine';
 import { startLab } from '../start';
 import { socketOf } from '../state';
 import { stopLab } from '../stop';
-import { AWK_LOOP, taskLoop, type Loop } from './loops';
+import { AWK_LOOP, taskLoop } from './loops';
 import { startRootlessCluster, ROOTLESS_NODES } from './rootless-cluster';
+import type { DemoCluster } from './running-cluster';
 import { startWatchdog } from './watchdog';
-
-/** A running cluster with load balancing off. */
-export interface DemoCluster {
-  /** The path of the socket of the first node's agent. */
-  readonly socket: string;
-  /** The kind of busy loop that the cluster can migrate. */
-  readonly loop: Loop;
-  /** False if every node may use all CPUs, so that balancing cannot shorten a run. */
-  readonly hasOwnCpus: boolean;
-  /** Runs a shell script in `folder` on the first node. The script's children end when the cluster stops. */
-  readonly startShell: (script: string, folder: string) => ChildProcess;
-  /** Converts a PID that such a script reports into the PID that krg's commands show. */
-  readonly clusterPid: (pid: number) => number;
-  readonly stop: () => Promise<void>;
-}
 
 export interface DemoClusterOptions {
   /** The name of the lab. */

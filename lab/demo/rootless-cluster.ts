@@ -18,7 +18,7 @@ import { treeFile } from '../layout';
 import { usableCpus } from '../machine';
 import { LabRefusal } from '../refusal';
 import { openPoller } from './cluster-view';
-import type { DemoCluster } from './demo-cluster';
+import type { DemoCluster } from './running-cluster';
 import { LOOP_TASK } from './loops';
 import { startWatchdog } from './watchdog';
 
