@@ -182,7 +182,7 @@ async function fetchListing(
 // because the home node tracks a job's checkpoints wherever the job runs.
 async function listWithCheckpointAges(agent: LocalAgent, request: ListRequest): Promise<Result<ProcessList>> {
   const [list, jobs] = await Promise.all([agent.listProcesses(request), agent.jobs()]);
-  if (!jobs.ok && jobs.error.code === 'agent-call-unsupported') return list; // a rootless agent has no jobs
+  if (!jobs.ok && jobs.error.code === 'agent-call-denied') return list; // a rootless agent has no jobs
   if (!list.ok || !jobs.ok) return jobs.ok ? list : jobs;
   const ages = jobs.value.jobs.flatMap(({ treePids, checkpointAgeMs }) =>
     treePids.map((pid) => [pid, checkpointAgeMs] as const),

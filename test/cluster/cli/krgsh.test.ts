@@ -133,7 +133,7 @@ test.each([
     expect.stringMatching(refusalStderr('mosrun', 'unsupported-mosrun-feature', '-k', '-l', '-L')) as string,
   ],
   ['bpsh -1 true', 2, expect.stringMatching(refusalStderr('bpsh', 'no-master-node', '-1')) as string],
-  ['bpstat -l', 2, 'bpstat: -l: options are not supported; for details, run krgadm nodes status --long\n'],
+  ['bpstat -l', 2, "bpstat: unknown option '-l'; see bpstat --help\n"],
 ])('%s exits with status %d and an error message', async (command, code, stderr) => {
   expect(await shell(command)).toMatchObject({ code, stdout: '', stderr });
 });
