@@ -14,6 +14,7 @@
 #include <libintl.h>
 #include <limits.h>
 #include <link.h>
+#include <locale.h>
 #include <stdarg.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -87,6 +88,12 @@ EXPORTED char *dcgettext(const char *domain, const char *message, int category) 
         if (strcmp(message, text->from) == 0) return (char *)text->to;
     char *(*next)(const char *, const char *, int) = dlsym(RTLD_NEXT, "dcgettext");
     return next(domain, message, category);
+}
+
+/* Only an optimized build of top calls dcgettext() directly. */
+#undef gettext
+EXPORTED char *gettext(const char *message) {
+    return dcgettext(NULL, message, LC_MESSAGES);
 }
 
 /* top tries ~/.toprc first, and saves to the file that it has read. */
