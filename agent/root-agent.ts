@@ -64,6 +64,7 @@ import { serveMetrics } from './api/services/metrics-server';
 import { MigratableProcesses } from './scheduling/balancing/migratable-processes';
 import { MigrationMetrics } from './migration/trees/migration-metrics';
 import { servePeers } from './api/services/peer-service';
+import { releaseFormerMembers } from './migration/recovery/former-members';
 import { Failover } from './migration/recovery/failover';
 import { OrphanedGuests } from './migration/recovery/orphaned-guests';
 import { Spawner } from './platform/native/spawner';
@@ -397,6 +398,7 @@ async function recover({
   // After frozenTrees and postcopyServer, because this step reconnects only to the krg-pages processes that
   // the post-copy server does not own.
   await inDoubtResolver.adopt();
+  releaseFormerMembers(agent);
   return ReservedPids.start(agent); // avoids this node's PIDs that are still in use on other nodes
 }
 
@@ -513,14 +515,14 @@ async function serve(
 
 // Listens on all addresses of the machine, because the node's address can change while no agent runs.
 async function openClusterPort(
-  { config, log, nativeDirectory, peers, roster }: RootAgentContext,
+  { config, log, nativeDirectory, peers }: RootAgentContext,
   accept: (socket: Socket) => void,
 ): Promise<PeerListener> {
-  const { id, port } = peers.self;
+  const { port } = peers.self;
   const address = isIPv6(await resolveAddress(peers.self.address)) ? '::' : '0.0.0.0';
   const directory = endpointDirectory(config.paths.run);
   const dispatcher = await Dispatcher.start({ nativeDirectory, directory, address, port, log, accept });
-  return { close: () => (roster?.isRemoved(id) === true ? dispatcher.release() : dispatcher.close()) };
+  return { close: () => (peers.isSelfRemoved ? dispatcher.release() : dispatcher.close()) };
 }
 
 function reserveDirectories({ paths }: Config): string[] {

@@ -13,12 +13,14 @@ import {
 import {
   ok,
   packageDefinition,
+  type AuthorityHandover__Output,
   type LocalHandlers,
   type LocalPackage,
   type PeerHandlers,
   type PeerPackage,
   type Refusal,
   type RefusedCall,
+  type RenewRequest__Output,
   type TaskPackage,
 } from '../proto';
 import { refusal } from '../proto/errors';
@@ -38,9 +40,15 @@ import { Inventory } from './api/inventory/inventory';
 import type { LiveConfig } from './platform/config/live-config';
 import { guardMessages } from './cluster/rpc/message-validation';
 import { startMembership, createClusterContext, type Membership } from './cluster/membership/membership';
-import { memberOf, type Owner } from './cluster/rpc/member-names';
+import type { Owner } from './cluster/rpc/member-names';
 import { isOwnerOrRoot, memberKindDenialReason } from './cluster/rpc/peer-authorization';
-import { bindPort, listenForPeers, type PeerListener } from './cluster/rpc/peer-listener';
+import {
+  bindPort,
+  listenForPeers,
+  type ConnectionSource,
+  type PeerListener,
+} from './cluster/rpc/peer-listener';
+import { listenAtOwnAddress } from './cluster/rpc/rebinding-listener';
 import { every } from './platform/daemon/ticker';
 import { SchedulerSettings } from './scheduling/balancing/scheduler-settings';
 import { SettingsRequests } from './scheduling/balancing/settings-requests';
@@ -53,7 +61,7 @@ import {
 } from './migration/tasks/task-host';
 import { TaskMemoryQuota } from './migration/tasks/task-memory';
 import { TaskRequests } from './api/processes/task-requests';
-import { refuseService, unary, unaryFrom, type ServiceBinding } from './cluster/rpc/handlers';
+import { callerNodeId, refuseService, unary, unaryFrom, type ServiceBinding } from './cluster/rpc/handlers';
 import { ClusterWatch } from './api/watch/cluster-watch';
 import { NodeWatch } from './api/watch/node-watch';
 import { TaskProcessSource } from './api/watch/task-source';
@@ -202,7 +210,7 @@ function peerHandlers({
   requests,
   inventory,
   gossip,
-  membership: { exchange },
+  membership: { exchange, requests: members },
   scheduler,
   balancer,
   nodeWatch,
@@ -212,10 +220,13 @@ function peerHandlers({
     refusal: refusal('process-not-permitted', { pid }),
   });
   const handlers: Partial<PeerHandlers> = {
-    Gossip: (stream) =>
-      gossip.streams.accept(
-        stream,
-        memberOf(stream.getAuthContext().sslPeerCertificate?.subject.CN)?.id ?? 0,
+    Gossip: (stream) => gossip.streams.accept(stream, callerNodeId(stream)),
+    Renew: (call, answer) =>
+      unary(({ csr }: RenewRequest__Output) => members.renew(callerNodeId(call), csr))(call, answer),
+    TakeAuthority: (call, answer) =>
+      unary(({ backup }: AuthorityHandover__Output) => members.takeAuthority(callerNodeId(call), backup))(
+        call,
+        answer,
       ),
     Roster: unary((request) => exchange.handleRoster(request)),
     ListProcesses: unary(async (request) => ({
@@ -286,6 +297,8 @@ function localHandlers(
     ListTokens: unary(() => members.listTokens()),
     RevokeToken: unary(({ id }) => members.revokeToken(id)),
     Remove: unary(({ node }) => members.remove(node)),
+    Authority: unary((request) => members.manageAuthority(request)),
+    Address: unary((request) => members.manageAddress(request)),
   };
   return tasksOnly(service, handlers);
 }
@@ -294,13 +307,15 @@ async function serveTaskPeers(
   { identity: tls, roster, peers, log }: ClusterContext,
   offers: readonly ServiceBinding[],
 ): Promise<PeerListener> {
-  const { address, port, owner } = peers.self;
+  const { port, owner } = peers.self;
   const calls = new RpcServer(
     offers,
     [guardMessages('Peer', memberKindDenialReason), guardTaskHost(owner)],
     log,
   );
-  const listener = await listenForPeers(bindPort(address, port), tls, roster, {
+  const source: ConnectionSource = (accept) =>
+    listenAtOwnAddress({ peers, roster, log }, (address) => bindPort(address, port)(accept));
+  const listener = await listenForPeers(source, tls, roster, {
     call: (socket, isRestricted) => calls.accept(socket, isRestricted),
     relay: (socket) => socket.destroy(),
   });

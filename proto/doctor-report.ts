@@ -1,4 +1,6 @@
 // The data that `krgadm doctor` exchanges with its helper program (agent/api/doctor/doctor-main.ts).
+import type { AddressReply__Output } from './generated/krg/AddressReply';
+import type { AuthorityReply__Output } from './generated/krg/AuthorityReply';
 import type { NodeStatus__Output } from './generated/krg/NodeStatus';
 import type { Result } from './errors';
 
@@ -27,4 +29,8 @@ export interface DoctorRequest {
   readonly nodeId: number;
   /** The nodes as the running agent sees them, or the reason why the agent did not answer. */
   readonly agent: Result<readonly NodeStatus__Output[]>;
+  /** The node's current address, or undefined if the agent did not answer. */
+  readonly address?: AddressReply__Output | undefined;
+  /** The state of the certificate authority. Undefined with static membership, or without an answer. */
+  readonly authority?: AuthorityReply__Output | undefined;
 }

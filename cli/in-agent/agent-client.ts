@@ -3,6 +3,10 @@
 // message for the user.
 import { status, type CallOptions, type ServiceError } from '@grpc/grpc-js';
 import type {
+  AddressReply__Output,
+  AddressRequest,
+  AuthorityReply__Output,
+  AuthorityRequest,
   ControlReply__Output,
   ControlRequest,
   PendingJoinsReply__Output,
@@ -86,6 +90,10 @@ export interface LocalAgent {
   pendingJoins(request: PendingJoinsRequest): Promise<Result<PendingJoinsReply__Output>>;
   /** Removes a node from the cluster. The reply names the nodes that could not be notified. */
   remove(node: number): Promise<Result<BalanceReply__Output>>;
+  /** Reports on the cluster's certificate authority, or backs it up, restores it or moves it. */
+  authority(request: AuthorityRequest): Promise<Result<AuthorityReply__Output>>;
+  /** Reports or sets this node's address, or contacts a member at a new address. */
+  address(request: AddressRequest): Promise<Result<AddressReply__Output>>;
   /**
    * Powers off or reboots (`action` is `poweroff` or `reboot`) all nodes, or only `node`, which must be
    * another node. The local node acts when this connection closes. The reply names the nodes that did not
@@ -223,6 +231,12 @@ export function createAgentClient(
       ),
     remove: async (node) =>
       unwrapRefusal(await call(controlMs, (options, callback) => client.remove({ node }, options, callback))),
+    authority: async (request) =>
+      unwrapRefusal(
+        await call(netbootMs, (options, callback) => client.authority(request, options, callback)),
+      ),
+    address: async (request) =>
+      unwrapRefusal(await call(controlMs, (options, callback) => client.address(request, options, callback))),
     power: async (action, node = '', next) =>
       unwrapRefusal(
         await call(controlMs, (options, callback) =>

@@ -8,7 +8,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { MAX_NODES = 64, MAX_TEXTS = 1024 };
+/* MAX_NODES matches MAX_NODE in proto/pid.ts. MAX_TEXTS allows eight machine-wide files per node. */
+enum { MAX_NODES = 255, MAX_TEXTS = 2048 };
 
 /*
  * The text parts of a row. HEAD, MIDDLE and TAIL are the pieces of the stat line around the start time (field

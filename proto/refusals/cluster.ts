@@ -124,32 +124,32 @@ export const CLUSTER_REFUSALS = {
     message: ({ node }: { node: string }) =>
       `this command needs the cluster's certificate authority, which is on ${node}`,
     advice: ({ node }: { node: string }) => `Run the command on ${node}.`,
-    summary: 'A membership command was run on a node other than the first.',
-    remedy: 'Run the command on the first node.',
+    summary: 'A membership command was run on a node that does not run the certificate authority.',
+    remedy: 'Run the command on the node that `krgadm ca status` names.',
   },
   'token-rejected': {
     kind: 'not-permitted',
-    message: () => 'the first node does not know this join token, which is mistyped, expired or revoked',
-    summary: 'The first node does not accept the join token.',
-    remedy: 'Run `krgadm token create` on the first node to get a new token.',
+    message: () => 'the CA node does not know this join token, which is mistyped, expired or revoked',
+    summary: 'The CA node does not accept the join token.',
+    remedy: 'Run `krgadm token create` on the CA node to get a new token.',
   },
   'token-expired': {
     kind: 'not-permitted',
     message: () => 'the join token has expired',
     summary: 'The lifetime of the join token has ended.',
-    remedy: 'Run `krgadm token create` on the first node to get a new token.',
+    remedy: 'Run `krgadm token create` on the CA node to get a new token.',
   },
   'token-revoked': {
     kind: 'not-permitted',
     message: () => 'the join token was revoked',
     summary: 'An administrator revoked the join token.',
-    remedy: 'Run `krgadm token create` on the first node to get a new token.',
+    remedy: 'Run `krgadm token create` on the CA node to get a new token.',
   },
   'token-used': {
     kind: 'not-permitted',
     message: () => 'the join token is used up',
     summary: 'The join token has already admitted as many machines as it may.',
-    remedy: 'Run `krgadm token create` on the first node to get a new token.',
+    remedy: 'Run `krgadm token create` on the CA node to get a new token.',
   },
   'renewal-not-member': {
     kind: 'not-permitted',
@@ -160,15 +160,15 @@ export const CLUSTER_REFUSALS = {
   'invalid-signing-request': {
     kind: 'bad-input',
     message: () => 'invalid certificate signing request',
-    summary: 'The first node cannot parse or verify the signing request.',
+    summary: 'The CA node cannot parse or verify the signing request.',
     remedy: 'Check that both nodes run the same version of krg.',
   },
   'node-ids-exhausted': {
     kind: 'no-room',
-    message: ({ max }: { max: number }) =>
-      `all ${max} node IDs of this cluster have been assigned, and IDs are never reused`,
-    summary: 'The cluster has no unused node ID.',
-    remedy: 'Create a larger cluster with `krgadm init --max-nodes`.',
+    message: ({ max }: { max: number }) => `all ${max} node IDs of this cluster are in use`,
+    summary: 'Every node ID belongs to a member.',
+    remedy:
+      'Remove a node with `krgadm nodes del`, or create a larger cluster with `krgadm init --max-nodes`.',
   },
   'node-name-in-use': {
     kind: 'bad-input',
@@ -201,7 +201,7 @@ export const CLUSTER_REFUSALS = {
     kind: 'bad-input',
     message: () => 'this token is for root agents and cannot admit a rootless agent',
     summary: '`krgadm join --user` was given a token for root agents.',
-    remedy: 'Run `krgadm token create --user NAME` on the first node.',
+    remedy: 'Run `krgadm token create --user NAME` on the CA node.',
   },
   'token-for-rootless': {
     kind: 'bad-input',
@@ -244,8 +244,8 @@ export const CLUSTER_REFUSALS = {
   'join-host-unknown': {
     kind: 'not-found',
     message: ({ host }: { host: string }) => `cannot resolve the host name ${host}`,
-    summary: 'The host name of the first node is unknown, or DNS does not answer.',
-    remedy: 'Check the spelling and the DNS settings, or use the IP address of the first node.',
+    summary: 'The host name of the CA node is unknown, or DNS does not answer.',
+    remedy: 'Check the spelling and the DNS settings, or use the IP address of the CA node.',
   },
   'join-port-unreachable': {
     kind: 'unreachable',
@@ -253,28 +253,28 @@ export const CLUSTER_REFUSALS = {
       `cannot connect to ${host}:${port}: ${error}`,
     summary: 'Nothing listens on the given address and port.',
     remedy:
-      'Compare the address and port with the output of `krgadm token create` on the first node, and run `krgadm doctor` there.',
+      'Compare the address and port with the output of `krgadm token create` on the CA node, and run `krgadm doctor` there.',
   },
   'join-port-blocked': {
     kind: 'unreachable',
     message: ({ host, port, error }: { host: string; port: number; error: string; isUp: boolean }) =>
       `cannot connect to ${host}:${port}: ${error}`,
     advice: ({ port, isUp }: { port: number; isUp: boolean }) =>
-      `${isUp ? 'The node is up, so a firewall blocks the port. Open it' : 'Check that the first node is up at that address. If so, open the port'} there with one of: ${firewallCommands(
+      `${isUp ? 'The node is up, so a firewall blocks the port. Open it' : 'Check that the CA node is up at that address. If so, open the port'} there with one of: ${firewallCommands(
         port,
       )
         .map((command) => `\`${command}\``)
         .join(', ')}. Every node also needs port ${port - 1}.`,
-    summary: 'A firewall drops the connection, or the first node is down.',
-    remedy: 'Open TCP ports 7700 and 7701 on the first node.',
+    summary: 'A firewall drops the connection, or the CA node is down.',
+    remedy: 'Open TCP ports 7700 and 7701 on the CA node.',
   },
   'join-port-closed': {
     kind: 'unreachable',
     message: ({ node, host, port }: { node: string; host: string; port: number }) =>
-      `${node} is running but refuses connections to its join port ${host}:${port}, which is open only on the first node, and only until all tokens have expired or been revoked`,
+      `${node} is running but refuses connections to its join port ${host}:${port}, which is open only on the CA node, and only until all tokens have expired or been revoked`,
     summary: 'The node belongs to the cluster but does not admit machines now.',
     remedy:
-      'Run `krgadm token create` (or `krgadm netboot allow`) on the first node, and use the command that it prints. If this error remains, a firewall rejects the port.',
+      'Run `krgadm token create` (or `krgadm netboot allow`) on the CA node, and use the command that it prints. If this error remains, a firewall rejects the port.',
   },
   'join-agent-port': {
     kind: 'bad-input',
@@ -289,13 +289,13 @@ export const CLUSTER_REFUSALS = {
     message: ({ host, port, error }: { host: string; port: number; error: string }) =>
       `${host}:${port} does not answer as a krg join port: ${error}`,
     summary: 'Another program listens on the given port, or the agent hangs.',
-    remedy: 'Use the address and port, by default 7701, that `krgadm token create` prints on the first node.',
+    remedy: 'Use the address and port, by default 7701, that `krgadm token create` prints on the CA node.',
   },
   'join-clock-skew': {
     kind: 'failed',
     message: ({ difference, host }: { difference: string; host: string }) =>
       `this machine's clock is ${difference} the clock of ${host}`,
-    summary: 'The clocks of the joining machine and the first node differ by more than an hour.',
+    summary: 'The clocks of the joining machine and the CA node differ by more than an hour.',
     remedy:
       'Compare `date -u` on both machines, run `timedatectl set-ntp true` on the one that is wrong, and join again.',
   },
@@ -303,24 +303,23 @@ export const CLUSTER_REFUSALS = {
     kind: 'failed',
     message: ({ host, expiry, now }: { host: string; expiry: string; now: string }) =>
       `this machine's clock reads ${now}, but the certificate of ${host} is valid only until ${expiry}`,
-    summary: "The joining machine's clock is far ahead, or the first node's certificate has expired.",
+    summary: "The joining machine's clock is far ahead, or the CA node's certificate has expired.",
     remedy:
-      'If this clock is ahead, run `timedatectl set-ntp true` and join again. Otherwise run `krgadm doctor` on the first node.',
+      'If this clock is ahead, run `timedatectl set-ntp true` and join again. Otherwise run `krgadm doctor` on the CA node.',
   },
   'join-version-mismatch': {
     kind: 'failed',
     message: ({ ours, theirs }: { ours: string; theirs: string }) =>
-      `this machine has krg ${ours}, but the first node runs ${theirs}`,
+      `this machine has krg ${ours}, but the CA node runs ${theirs}`,
     summary: 'The two machines differ in the major or minor version of krg.',
-    remedy:
-      'Install the same version of krg on both machines, restart krgd on the first node, and join again.',
+    remedy: 'Install the same version of krg on both machines, restart krgd on the CA node, and join again.',
   },
   'join-handshake-failed': {
     kind: 'unreachable',
     message: ({ endpoint, error }: { endpoint: string; error: string }) =>
       `cannot establish a verified connection to ${endpoint}: ${error}`,
-    summary: 'The verified connection to the first node failed.',
-    remedy: 'Check the address, and run `krgadm doctor` on the first node.',
+    summary: 'The verified connection to the CA node failed.',
+    remedy: 'Check the address, and run `krgadm doctor` on the CA node.',
   },
   'port-in-use': {
     kind: 'busy',
@@ -331,7 +330,7 @@ export const CLUSTER_REFUSALS = {
   },
   'join-certificate-invalid': {
     kind: 'failed',
-    message: () => 'the first node returned a certificate that is not valid for this machine',
+    message: () => 'the CA node returned a certificate that is not valid for this machine',
     summary: "The issued certificate does not match the machine's key, ID or kind.",
     remedy: 'Check that both machines run the same version of krg, then try again.',
   },
@@ -369,7 +368,7 @@ export const CLUSTER_REFUSALS = {
     kind: 'not-permitted',
     message: () => 'this cluster does not accept join requests now',
     summary: 'Join requests without a token are disabled.',
-    remedy: 'Run `krgadm netboot allow` as root on the first node.',
+    remedy: 'Run `krgadm netboot allow` as root on the CA node.',
   },
   'join-queue-full': {
     kind: 'busy',
@@ -405,7 +404,7 @@ export const CLUSTER_REFUSALS = {
   'too-many-tokens': {
     kind: 'busy',
     message: ({ max }: { max: number }) => `the limit of ${max} valid tokens has been reached`,
-    summary: 'The first node holds the maximum number of join tokens.',
+    summary: 'The CA node holds the maximum number of join tokens.',
     remedy: 'Revoke unused tokens with `krgadm token revoke`.',
   },
   'token-not-found': {
@@ -429,9 +428,9 @@ export const CLUSTER_REFUSALS = {
   },
   'renewed-certificate-invalid': {
     kind: 'failed',
-    message: () => 'the first node returned a certificate that is not newer or not valid for this node',
+    message: () => 'the CA node returned a certificate that is not newer or not valid for this node',
     summary: 'The renewed certificate cannot be installed.',
-    remedy: 'Check the clock of the first node.',
+    remedy: 'Check the clock of the CA node.',
   },
   'clock-outside-certificate': {
     kind: 'failed',
@@ -443,7 +442,7 @@ export const CLUSTER_REFUSALS = {
   'join-request-disconnected': {
     kind: 'unreachable',
     message: ({ host }: { host: string }) =>
-      `the first node at ${host} disconnected before the join request was answered`,
+      `the CA node at ${host} disconnected before the join request was answered`,
     summary: 'The connection broke while the join request was pending.',
     remedy: 'Run the command again.',
   },
@@ -618,8 +617,9 @@ export const CLUSTER_REFUSALS = {
   'remove-first-node': {
     kind: 'failed',
     message: () => 'Unable to suppress current node',
-    summary: 'The selection includes the first node, which holds the certificate authority.',
-    remedy: 'The first node holds the certificate authority and cannot be removed.',
+    summary: 'The selection includes the node that runs the certificate authority.',
+    remedy:
+      'This node runs the certificate authority. Run `krgadm ca move NODE`, and remove this node from there.',
   },
   'remove-offline-node': {
     kind: 'failed',
@@ -777,7 +777,7 @@ export const CLUSTER_REFUSALS = {
     message: () => '--token is missing',
     summary: '`krgadm join` needs a token or `--request`.',
     remedy:
-      'Get a token from `krgadm token create` on the first node (`--token -` reads it from stdin), or join without one using `--request`.',
+      'Get a token from `krgadm token create` on the CA node (`--token -` reads it from stdin), or join without one using `--request`.',
   },
   'request-with-token': {
     kind: 'bad-input',
@@ -800,7 +800,7 @@ export const CLUSTER_REFUSALS = {
   'invalid-join-address': {
     kind: 'bad-input',
     message: ({ address }: { address: string }) => `invalid address ${address}, expected HOST:PORT`,
-    summary: 'The address of the first node is malformed.',
+    summary: 'The address of the CA node is malformed.',
     remedy: 'Copy the address from the output of `krgadm init` or `krgadm token create`.',
   },
   'agent-start-timeout': {
@@ -966,7 +966,7 @@ export const CLUSTER_REFUSALS = {
   'token-user-not-found': {
     kind: 'bad-input',
     message: ({ user }: { user: string }) => `there is no user ${user} on this machine`,
-    summary: 'The user for the token has no account on the first node.',
+    summary: 'The user for the token has no account on the CA node.',
     remedy: 'Check the name, or create the account on this machine.',
   },
   'wake-needs-node': {

@@ -3,6 +3,7 @@
 import { AUTHORIZATION_REFUSALS } from './authorization';
 import { CHECKPOINT_REFUSALS } from './checkpoint';
 import { CLUSTER_REFUSALS } from './cluster';
+import { MEMBERSHIP_REFUSALS } from './membership';
 import { MIGRATION_REFUSALS } from './migration';
 import { PROCESS_STATE_REFUSALS } from './process-state';
 import { REMOTE_EXEC_REFUSALS } from './remote-exec';
@@ -21,6 +22,7 @@ export const REFUSALS_BY_SUBJECT: Readonly<Record<string, RefusalDefinitions>> =
   'Checkpoints and jobs': CHECKPOINT_REFUSALS,
   Tasks: TASKS_REFUSALS,
   'Membership, cluster and network boot': CLUSTER_REFUSALS,
+  'Addresses and the certificate authority': MEMBERSHIP_REFUSALS,
   Authorization: AUTHORIZATION_REFUSALS,
   'Usage and configuration': USAGE_REFUSALS,
   'Web interface and lab': WEB_LAB_REFUSALS,
@@ -35,6 +37,7 @@ export const REFUSALS = checkAdviceKeys({
   ...CHECKPOINT_REFUSALS,
   ...TASKS_REFUSALS,
   ...CLUSTER_REFUSALS,
+  ...MEMBERSHIP_REFUSALS,
   ...AUTHORIZATION_REFUSALS,
   ...USAGE_REFUSALS,
   ...WEB_LAB_REFUSALS,

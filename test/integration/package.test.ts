@@ -203,6 +203,16 @@ test('refuses to overwrite foreign files, and to uninstall while migrated proces
   expect(listFiles(root).filter((name) => name !== 'run')).toEqual([]);
 });
 
+test('keeps only the CA key when uninstalling with --purge and without a terminal', () => {
+  expect(run(commandPath('krgadm'), 'install', '--root', root, '--no-criu').status).toBe(0);
+  const key = join(root, 'etc/krg/authority/key.pem');
+  mkdirSync(join(root, 'etc/krg/authority'), { recursive: true });
+  for (const file of [key, join(root, 'etc/krg/krg.toml')]) writeFileSync(file, '');
+  expect(run(commandPath('krgadm'), 'uninstall', '--root', root, '--purge').stdout).toContain(`rm ${key}`);
+  expect(listFiles(join(root, 'etc/krg')).sort()).toEqual(['authority', 'authority/key.pem']);
+  rmSync(join(root, 'etc'), { recursive: true });
+});
+
 test('installs working bash completion and a man page for every command', () => {
   expect(run(commandPath('krgadm'), 'install', '--root', root, '--no-criu').status).toBe(0);
   const script = join(root, 'usr/local/share/bash-completion/completions/krgadm');

@@ -3,6 +3,7 @@
 import type { Finding } from '../../../proto/doctor-report';
 import type { Check, Facts } from './facts';
 import * as machine from './machine-checks';
+import * as membership from './membership-checks';
 import * as peers from './peer-checks';
 
 /** The checks by name, in the order of the output. The names are a public interface. */
@@ -15,6 +16,9 @@ const CHECKS: Readonly<Record<string, Check>> = {
   agent: machine.checkAgent,
   ports: machine.checkPorts,
   certificates: machine.checkCertificates,
+  address: membership.checkAddress,
+  ca: membership.checkAuthority,
+  backup: membership.checkBackup,
   outbound: peers.checkOutbound,
   inbound: peers.checkInbound,
   clock: peers.checkClocks,

@@ -20,13 +20,13 @@ type Dependencies = Pick<ClusterContext, 'identity' | 'peers'>;
 export function diagnoseHandler({ identity, peers }: Dependencies): handleUnaryCall<unknown, Diagnosis> {
   const version = agentVersion();
   const pending = new Map<number, Promise<string>>();
-  const connectBack = async ({ id, address, port }: ClusterNode): Promise<string> => {
-    const { socket, failure } = await probe(address, port, clientContext(identity));
+  const connectBack = async (node: ClusterNode): Promise<string> => {
+    const { socket, failure } = await probe(node.address, node.port, clientContext(identity));
     if (socket === undefined) return failure;
     const certificate = socket.getPeerX509Certificate();
     socket.destroy();
     const authority = new X509Certificate(identity.ca);
-    return certificate && isCertificateOf(id, certificate, authority) ? '' : 'wrong-certificate';
+    return certificate && isCertificateOf(node, certificate, authority) ? '' : 'wrong-certificate';
   };
   return unaryFrom(async (caller) => {
     const receivedMs = Date.now();

@@ -27,18 +27,19 @@ export function validityOf({ validFrom, validTo }: X509Certificate): Validity {
   return { fromMs: Date.parse(validFrom), toMs: Date.parse(validTo) };
 }
 
-/** Reads the configuration that the running agent uses, or else the one that a starting agent would use. */
-export function readConfig({ isRootless, configFile }: DoctorRequest): ConfigFacts {
+/**
+ * Reads the configuration that the running agent uses, or else the one that a starting agent would use. The
+ * address that the agent has announced replaces `node.address`.
+ */
+export function readConfig({ isRootless, configFile, address }: DoctorRequest): ConfigFacts {
   const candidates = isRootless ? [`${userDirectory(process.env)}/krg.toml`] : SYSTEM_CONFIG_FILES;
   const file = configFile ?? candidates.find((path) => existsSync(path)) ?? candidates[0];
   try {
     const config = parseConfig(readFileSync(file, 'utf8'), file);
     if (!config.ok) return { file, state: 'invalid', error: config.error };
-    return {
-      file,
-      state: 'valid',
-      value: isRootless ? withUserPaths(config.value, process.env) : config.value,
-    };
+    const value = isRootless ? withUserPaths(config.value, process.env) : config.value;
+    const node = address === undefined ? value.node : { ...value.node, address: address.address };
+    return { file, state: 'valid', value: { ...value, node } };
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     if (code === 'ENOENT') return { file, state: 'missing' };
@@ -52,7 +53,11 @@ export function readIdentity(config: Config): Identity | string {
   try {
     const identity = new Identity(config);
     createSecureContext({ ca: identity.ca, cert: identity.cert, key: identity.key }); // checks the key
-    return isCertificateOf(config.node.id, identity.certificate, new X509Certificate(identity.ca))
+    return isCertificateOf(
+      { id: config.node.id, tenure: identity.tenure },
+      identity.certificate,
+      new X509Certificate(identity.ca),
+    )
       ? identity
       : `${identity.files.cert} was not issued to node ${config.node.id} by the authority in ${config.tls.ca}`;
   } catch (error) {
@@ -88,7 +93,7 @@ export async function gatherMachine(
         : identity,
     disks: readDisks([paths.run, paths.lib]),
     accounts: readAccounts(),
-    ports: await readPorts(config),
+    ports: await readPorts(config, request),
   };
 }
 
@@ -116,12 +121,12 @@ function readDisks(paths: readonly string[]): DiskFacts[] {
   return paths.map((path) => ({ path, freeBytes: freeBytesAt(path) }));
 }
 
-// Before `krgadm init`, examines the default ports. Only the node with the CA key has a join port.
-function readPorts(config: ConfigFacts): Promise<PortFacts[]> {
+// Before `krgadm init`, examines the default ports. Only the node that runs the CA has a join port.
+function readPorts(config: ConfigFacts, { authority }: DoctorRequest): Promise<PortFacts[]> {
   if (config.state === 'denied' || config.state === 'invalid') return Promise.resolve([]);
   const value = config.state === 'valid' ? config.value : undefined;
   const { address, port } = value?.node ?? { address: '0.0.0.0', port: defaults.node.port };
-  const hasJoinPort = value === undefined || value.tls.authority_key !== undefined;
+  const hasJoinPort = value === undefined || authority?.isLocal === true;
   return Promise.all([
     readPort('agent', address, port),
     ...(hasJoinPort ? [readPort('join', address, port + 1)] : []),

@@ -45,15 +45,15 @@ export function gatherPeers(nodes: readonly ClusterNode[], tls: TlsFiles): Promi
 }
 
 async function examine(
-  { id, address, port }: ClusterNode,
+  node: ClusterNode,
   credentials: { readonly context: SecureContext; readonly authority: X509Certificate },
   limit: Limiter,
 ): Promise<Pick<PeerFacts, 'failure' | 'certificate' | 'answer'>> {
-  const { socket, failure } = await probe(address, port, credentials.context);
+  const { socket, failure } = await probe(node.address, node.port, credentials.context);
   if (socket === undefined) return { failure };
   try {
     const presented = socket.getPeerX509Certificate();
-    if (presented === undefined || !isCertificateOf(id, presented, credentials.authority))
+    if (presented === undefined || !isCertificateOf(node, presented, credentials.authority))
       return { failure: 'wrong-certificate' };
     const certificate = validityOf(presented);
     const answer = await limit(() => callDiagnose(socket));

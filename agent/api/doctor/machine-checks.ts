@@ -167,8 +167,8 @@ export const checkCertificates: Check = ({ certificates, config, nowMs }) => {
   const { node, authority } = certificates;
   const problems = [
     checkValidity("this node's certificate", node, nowMs, NODE_WARNING_MS, {
-      soon: 'Make the first node reachable, so that the agent can renew the certificate. `krgadm log` shows why renewal fails.',
-      late: `If the clock is right, remove this node with \`krgadm nodes del --force\` on the first node, delete ${config.file}, and join again.`,
+      soon: 'Make the CA node reachable, so that the agent can renew the certificate. `krgadm log` shows why renewal fails.',
+      late: `If the clock is right, remove this node with \`krgadm nodes del --force\` on the CA node, delete ${config.file}, and join again.`,
     }),
     checkValidity("the cluster's CA certificate", authority, nowMs, AUTHORITY_WARNING_MS, {
       soon: 'Create a new cluster with `krgadm init` before then, and join every node to it.',

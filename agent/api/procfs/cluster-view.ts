@@ -48,7 +48,9 @@ export class ClusterView {
   constructor(
     private readonly agent: Pick<ClusterContext, 'peers'>,
     private readonly source: ViewSource,
-  ) {}
+  ) {
+    agent.peers.on('removed', ({ id }) => this.lastViews.delete(id));
+  }
 
   /**
    * Returns the encoded view of the whole cluster, read after this call began. Callers that arrive while a

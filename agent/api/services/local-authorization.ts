@@ -45,6 +45,8 @@ const ROOT_ONLY: { readonly [Name in keyof LocalMethods]: RootOnlyRule<LocalMeth
   RevokeToken: 'only root may revoke a token',
   PendingJoins: 'only root may add nodes',
   Remove: 'only root may remove a node',
+  Authority: ({ action }) => (action === '' ? undefined : 'only root may manage the certificate authority'),
+  Address: ({ action }) => (action === '' ? undefined : 'only root may change the addresses of nodes'),
   Power: 'only root may power off or reboot nodes',
   Netboot: 'only root may manage network boot',
   Checkpoint: ({ directory }) =>

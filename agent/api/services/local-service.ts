@@ -106,6 +106,8 @@ function handlers(
     RevokeToken: unary(({ id }) => membership.revokeToken(id)),
     PendingJoins: unary((request) => membership.manageJoinRequests(request)),
     Remove: unary(({ node }) => membership.remove(node)),
+    Authority: unary((request) => membership.manageAuthority(request)),
+    Address: unary((request) => membership.manageAddress(request)),
     Power: unary((request) =>
       request.node === '' ? power.shutDownCluster(request.action, disconnected) : power.shutDownNode(request),
     ),

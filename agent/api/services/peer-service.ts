@@ -1,9 +1,10 @@
 // The Peer service of a root agent, which the agents of other nodes call using gRPC over mutual TLS. This
 // module connects each call in proto/peer.proto to the component that implements the call, and opens the
 // listening port.
-import { loadPackageDefinition, type handleUnaryCall, type ServerUnaryCall } from '@grpc/grpc-js';
+import { loadPackageDefinition, type handleUnaryCall } from '@grpc/grpc-js';
 import {
   packageDefinition,
+  type AuthorityHandover__Output,
   type DumpReply,
   type Outcome,
   type PeerHandlers,
@@ -28,7 +29,6 @@ import type { LimitSync } from '../../migration/trees/limit-sync';
 import type { PrioritySync } from '../../migration/trees/priority-sync';
 import type { Inventory } from '../inventory/inventory';
 import type { Identity } from '../../cluster/rpc/identity';
-import { memberOf } from '../../cluster/rpc/member-names';
 import type { MigrationRequests } from '../processes/migration-requests';
 import type { ProcessRequests } from '../processes/process-requests';
 import type { RosterExchange } from '../../cluster/membership/roster-exchange';
@@ -48,7 +48,7 @@ import { callDenialReason } from '../../cluster/rpc/peer-authorization';
 import type { AdminRequests } from '../../cluster/membership/admin-requests';
 import { attachRelay } from '../../migration/target/relay-server';
 import { receiveRound } from '../../migration/common/round-transfer';
-import { unary, unaryFrom } from '../../cluster/rpc/handlers';
+import { callerNodeId, unary, unaryFrom } from '../../cluster/rpc/handlers';
 import { diagnoseHandler } from '../doctor/diagnose-service';
 import type { NodeWatch } from '../watch/node-watch';
 import type { ViewSource } from '../procfs/node-view';
@@ -137,11 +137,6 @@ function toDumpReply({ description, ...rest }: DumpResult): DumpReply {
   };
 }
 
-// Returns the node ID in the caller's TLS certificate, or 0 if the certificate names no member.
-function callerNodeId(call: Pick<ServerUnaryCall<unknown, unknown>, 'getAuthContext'>): number {
-  return memberOf(call.getAuthContext().sslPeerCertificate?.subject.CN)?.id ?? 0;
-}
-
 const NO_DATA_ENDPOINT = { token: '', noPostcopyReason: '' };
 const NO_TREE = { pid: 0, generation: 0, migrationId: 0 };
 
@@ -177,6 +172,11 @@ function createPeerHandlers({
     Roster: unary((request) => roster.handleRoster(request)),
     Renew: (call, answer) =>
       unary(({ csr }: RenewRequest__Output) => membership.renew(callerNodeId(call), csr))(call, answer),
+    TakeAuthority: (call, answer) =>
+      unary(({ backup }: AuthorityHandover__Output) => membership.takeAuthority(callerNodeId(call), backup))(
+        call,
+        answer,
+      ),
     ListProcesses: unary(async (request) => ({
       processes: await requests.localProcesses(request),
       unreachable: [],
@@ -300,7 +300,7 @@ export async function servePeers(
   const migrationEndpoints = {
     sourceOf: (pid: number) => deps.incomingMigrations.expected(pid)?.source,
     targetOf: (pid: number) => deps.postcopyServer.targetOf(pid),
-    remoteNodeOf: (pid: number) => agent.remoteTrees.get(pid)?.record.node ?? agent.tasks.nodeOf(pid),
+    remoteNodeOf: (pid: number) => agent.remoteTrees.liveNodeOf(pid) ?? agent.tasks.nodeOf(pid),
   };
   const guards = [
     guardMessages(

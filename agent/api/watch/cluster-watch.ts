@@ -144,7 +144,10 @@ class WatchAggregator {
   // Receives a node's updates until the stream fails. The next `poll` then subscribes again.
   private subscribeToNode(node: ClusterNode): void {
     const stream = this.agent.peers.client(node.id).watch();
+    const onRemoved = ({ id }: ClusterNode): void => void (id === node.id && cancelStream());
+    this.agent.peers.on('removed', onRemoved);
     const cancelStream = (): void => {
+      this.agent.peers.off('removed', onRemoved);
       if (this.streams.get(node.id) === cancelStream) this.streams.delete(node.id);
       stream.cancel();
     };

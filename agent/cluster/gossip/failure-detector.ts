@@ -68,6 +68,10 @@ export class FailureDetector extends EventEmitter<FailureDetectorEvents> {
    */
   start(): void {
     this.syncRoster();
+    this.peers.on('removed', ({ id }) => {
+      for (const byId of [this.statuses, this.firstConnectedMs, this.loggedAsMissing, this.loggedAtMs])
+        byId.delete(id);
+    });
     this.peers.on('changed', () => {
       for (const { id } of this.peers.otherMembers)
         if (!this.statuses.has(id)) this.startupDeadlines.set(id, performance.now() + STARTUP_GRACE_MS);

@@ -98,6 +98,10 @@ export class Gossip extends EventEmitter<GossipEvents> {
       this.maintenanceDueMs = 0;
       this.armTimer();
     });
+    // After this node's address changes, its streams are dead. Redial now, before a probe times out.
+    this.deps.peers.on('moved', ({ id }) => {
+      if (id === this.deps.peers.self.id) for (const peer of this.streams.open) this.streams.release(peer);
+    });
     this.streams.start();
     this.onTimer();
   }

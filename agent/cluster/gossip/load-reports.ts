@@ -88,6 +88,11 @@ export class LoadReportStore {
     return record === undefined || record.report.seq < 0 ? undefined : record;
   }
 
+  /** Discards the facts and the report of a node that has left the cluster. */
+  forget(id: number): void {
+    this.records.delete(id);
+  }
+
   /**
    * Stores this node's own sample. Increments the version of the facts if the CPU count, speed or total
    * memory changed.

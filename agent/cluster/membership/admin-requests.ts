@@ -1,7 +1,12 @@
-// Handles requests that change the cluster's membership: join tokens, approval of join requests, node removal
-// and certificate renewal. Only the first node, which holds the key of the cluster's certificate authority
-// (CA), executes these requests. Other nodes refuse and name the first node.
+// Handles requests that change the cluster's membership: join tokens, approval of join requests, node removal,
+// certificate renewal, `krgadm ca` and `krgadm address`. Most of these requests need the cluster's certificate
+// authority (CA). Nodes that do not run the CA refuse those requests, and name the node that does.
 import {
+  type AddressReply,
+  type AddressRequest__Output,
+  type AuthorityReply,
+  type AuthorityRequest__Output,
+  type Outcome,
   type PendingJoinsReply,
   type PendingJoinsRequest__Output,
   type BalanceReply,
@@ -11,30 +16,24 @@ import {
   type TokenRequest__Output,
 } from '../../../proto';
 import type { ClusterContext } from './cluster-context';
-import type { JoinRequests } from './join-requests';
-import type { Authority } from './authority';
+import type { AuthorityHost, AuthorityServices } from './authority-host';
+import type { OwnAddress } from './own-address';
 import type { JoinServer } from './join-server';
 import { isRootlessAuthority } from './node-files';
 import { fingerprintOf } from '../rpc/member-certificate';
 import { isValidOwner } from '../rpc/member-names';
 import { toRefusalMessage } from '../rpc/peer-client';
-import { failure, refusal } from '../../../proto/errors';
+import { failure, refusal, refuse } from '../../../proto/errors';
 import type { RosterExchange } from './roster-exchange';
 
 type Dependencies = Pick<ClusterContext, 'identity' | 'journal' | 'peers' | 'roster'>;
-
-/** The services that exist only on the node that holds the CA key. */
-export interface AuthorityServices {
-  readonly authority: Authority;
-  readonly joinRequests: JoinRequests;
-  readonly joinServer: JoinServer;
-}
 
 export class AdminRequests {
   constructor(
     private readonly agent: Dependencies,
     private readonly exchange: RosterExchange,
-    private readonly authorityServices: AuthorityServices | undefined,
+    private readonly host: AuthorityHost | undefined,
+    private readonly ownAddress: OwnAddress,
   ) {}
 
   async createToken({ hours, once, uid, gid, untrusted }: TokenRequest__Output): Promise<TokenReply> {
@@ -87,7 +86,7 @@ export class AdminRequests {
   }
 
   /**
-   * Removes a node permanently. Reachable members reject the node immediately. The other members, which the
+   * Removes a node, which frees its ID. Reachable members reject the node immediately. The other members, which the
    * reply lists, learn of the removal at their next roster exchange.
    */
   async remove(node: number): Promise<BalanceReply> {
@@ -114,24 +113,33 @@ export class AdminRequests {
 
   /** Issues a new certificate to a member, given a PEM certificate signing request. */
   async renew(node: number, requestPem: string): Promise<RenewReply> {
-    if (this.authorityServices === undefined)
-      return { refusal: toRefusalMessage(this.notAuthorityRefusal()) };
-    const renewed = await this.authorityServices.authority.renew(node, requestPem, new Date());
-    return renewed.ok ? { certificate: renewed.value } : { refusal: toRefusalMessage(renewed.error) };
+    return this.withAuthority(async ({ authority }) => {
+      const renewed = await authority.renew(node, requestPem, new Date());
+      return renewed.ok ? { certificate: renewed.value } : { refusal: toRefusalMessage(renewed.error) };
+    });
   }
 
-  private async withAuthority<Reply extends TokenReply | BalanceReply | PendingJoinsReply>(
+  /** Reports on the CA, or backs it up, restores it or moves it. */
+  async manageAuthority(request: AuthorityRequest__Output): Promise<AuthorityReply> {
+    return this.host?.handle(request) ?? { refusal: toRefusalMessage(refusal('static-membership')) };
+  }
+
+  /** Stores the CA key that the node `caller` hands over. */
+  takeAuthority(caller: number, backup: Buffer): Outcome {
+    const problem = this.host === undefined ? refusal('static-membership') : this.host.take(caller, backup);
+    return { refusal: toRefusalMessage(problem) };
+  }
+
+  /** Reports or sets this node's address, or contacts a member at a new address. */
+  manageAddress(request: AddressRequest__Output): Promise<AddressReply> {
+    return this.ownAddress.handle(request);
+  }
+
+  private async withAuthority<Reply extends TokenReply | BalanceReply | PendingJoinsReply | RenewReply>(
     action: (authorityServices: AuthorityServices) => Promise<Reply>,
   ): Promise<Reply | Pick<TokenReply, 'refusal'>> {
-    if (this.authorityServices !== undefined) return action(this.authorityServices);
-    return { refusal: toRefusalMessage(this.notAuthorityRefusal()) };
-  }
-
-  // The CA is always on node 1. Moving the CA to another node is not supported yet.
-  private notAuthorityRefusal(): Refusal {
-    const { peers, roster } = this.agent;
-    if (roster === undefined) return refusal('static-membership');
-    return refusal('not-first-node', { node: peers.name(1) });
+    const services = this.host?.services ?? refuse('static-membership');
+    return services.ok ? action(services.value) : { refusal: toRefusalMessage(services.error) };
   }
 }
 

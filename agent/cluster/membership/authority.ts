@@ -1,4 +1,4 @@
-// The cluster's certificate authority (CA), which runs in the agent of the one node that holds the CA key.
+// The cluster's certificate authority (CA), which runs in the agent of one node (authority-host.ts).
 // The CA assigns node IDs, issues and renews certificates, and signs node removals. While that node is down,
 // no node can join or be removed, but the rest of the cluster keeps working.
 import { createHash, X509Certificate } from 'node:crypto';
@@ -10,10 +10,11 @@ import { maxNodes } from '../../../proto/pid';
 import type { ClusterContext } from './cluster-context';
 import { JoinTokens } from './join-tokens';
 import { fingerprintOf, isMemberAddress, isMemberName } from '../rpc/member-certificate';
-import { kindOf, type ClusterNode, type MemberKind, type Owner } from '../rpc/member-names';
+import { kindOf, tenureOf, type ClusterNode, type MemberKind, type Owner } from '../rpc/member-names';
 import { RecordStore } from '../../platform/daemon/record-store';
-import { signRemoval, type SignedRemoval } from '../rpc/signed-removal';
+import { signRemoval, type SignedRemoval } from '../rpc/roster-entries';
 import type { Roster } from '../rpc/roster';
+import { chooseNodeId } from './node-ids';
 import type { JoinClaim } from './token-format';
 
 type Dependencies = Pick<ClusterContext, 'config' | 'gossip' | 'journal' | 'peers'>;
@@ -70,7 +71,10 @@ export class Authority {
    * statement.
    */
   createRemoval(node: number): SignedRemoval {
-    return signRemoval(node, new X509Certificate(this.certPem), readFileSync(this.keyFile, 'utf8'));
+    const tenure = tenureOf(this.roster.nodes.find(({ id }) => id === node));
+    // Later than all other removals even if the clock was set back, because the times order the vacant IDs.
+    const removedMs = Math.max(Date.now(), ...this.roster.latestRemovals.map((other) => other.removedMs + 1));
+    return signRemoval({ node, tenure, removedMs }, new X509Certificate(this.certPem), this.signer().keyPem);
   }
 
   /**
@@ -91,6 +95,7 @@ export class Authority {
         address: member.address,
         port: member.port,
         kind: kindOf(member),
+        tenure: tenureOf(member),
       },
       request.key,
       now,
@@ -116,15 +121,16 @@ export class Authority {
     const kind = this.tokens.kindOf(tokenId, now.getTime());
     const claimRefusal = checkTokenKind(claim, kind.owner) ?? this.checkClaim(claim);
     if (claimRefusal !== undefined) return claimRefusal;
-    const id = claim.previousId ?? 1 + Math.max(this.roster.lastId, this.ids.readAll()[0] ?? 1);
-    if (id > maxNodes()) return refuse('node-ids-exhausted', { max: maxNodes() });
+    const holder = this.chooseHolder(claim, now);
+    if (holder === undefined) return refuse('node-ids-exhausted', { max: maxNodes() });
+    const { id, tenure } = holder;
     if (!this.tokens.use(tokenId, createHash('sha256').update(request.spki).digest('hex'), now.getTime()))
       return refuse('token-used');
     // Persist the ID before any other node learns of it.
-    if (claim.previousId === undefined) this.ids.write(1, id);
+    if (id > this.lastId) this.ids.write(1, id);
     const certPem = await certifyNode(
       this.signer(),
-      { nodeId: id, nodeName: claim.name, address: claim.address, port: claim.port, kind },
+      { nodeId: id, nodeName: claim.name, address: claim.address, port: claim.port, kind, tenure },
       request.key,
       now,
     );
@@ -136,6 +142,18 @@ export class Authority {
     return ok(this.joinReply(id, certPem));
   }
 
+  private get lastId(): number {
+    return Math.max(this.roster.lastId, this.ids.readAll()[0] ?? 1);
+  }
+
+  private chooseHolder({ previousId }: AdmissionClaim, now: Date): ReturnType<typeof chooseNodeId> {
+    const { nodes: members, latestRemovals: removals, authority } = this.roster;
+    const previous = members.find(({ id }) => id === previousId);
+    if (previous !== undefined) return { id: previous.id, tenure: tenureOf(previous) };
+    const usage = { members, removals, lastId: this.lastId, maxId: maxNodes(), hasMoved: authority.term > 0 };
+    return chooseNodeId(usage, now.getTime());
+  }
+
   private checkClaim(claim: AdmissionClaim): Result<never> | undefined {
     const obstacle = validateClaim(claim);
     if (obstacle !== undefined) return obstacle;
@@ -143,19 +161,17 @@ export class Authority {
     const members = this.agent.peers.members.filter(({ id }) => id !== claim.previousId);
     if (members.some((node) => node.name === name)) return refuse('node-name-in-use', { name });
     const addressOwner = members.find(
-      (node) => node.address === address && node.port === port && !this.isOfflineUntrusted(node),
+      (node) => node.address === address && node.port === port && !this.isOffline(node),
     );
     return addressOwner === undefined
       ? undefined
       : refuse('node-address-in-use', { address, port, node: addressOwner.name });
   }
 
-  // An offline untrusted node does not keep its address: DHCP may have given the address to another machine.
-  // The node receives a certificate for its new address when rejoining.
-  private isOfflineUntrusted({ id, isUntrusted }: ClusterNode): boolean {
-    return (
-      isUntrusted === true && ['dead', 'left'].includes(this.agent.gossip.failureDetector.statusOf(id) ?? '')
-    );
+  // An offline node does not keep its address: DHCP may have given the address to another machine. The node
+  // announces its new address when it returns.
+  private isOffline({ id }: ClusterNode): boolean {
+    return ['dead', 'left'].includes(this.agent.gossip.failureDetector.statusOf(id) ?? '');
   }
 
   private joinReply(id: number, certificate: string): JoinReply {

@@ -3,7 +3,6 @@
 // authority (CA), so the client authenticates the server before sending any data.
 import { credentials, loadPackageDefinition } from '@grpc/grpc-js';
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { join } from 'node:path';
 import type { DetailedPeerCertificate, PeerCertificate, TLSSocket } from 'node:tls';
 import { packageDefinition, type JoinClient, type JoinPackage, type JoinReply__Output } from '../../../proto';
 import { ok, refuse, refused, type Result } from '../../../proto/errors';
@@ -23,7 +22,7 @@ import { commonNameIn, memberOf, trustedNodeIdOf } from '../rpc/member-names';
 import { probe } from '../rpc/probe';
 import { agentVersion } from '../../platform/daemon/version';
 import { explainConnectionFailure, findClockProblem, type Seed } from './join-diagnosis';
-import { RecordStore } from '../../platform/daemon/record-store';
+import { Roster } from '../rpc/roster';
 import { callWithDeadline, refusalIn } from '../rpc/peer-client';
 import { deriveTokenKey, computeProof, parseToken, type Token } from './token-format';
 
@@ -220,10 +219,6 @@ export function installJoinReply(
     return refuse('join-certificate-invalid');
   const node = { id, name: options.name, address: options.address, port: options.port };
   writeNode(paths, node, { caPem, certPem: certificate, keyPem });
-  const members = new RecordStore<{ certPem: string }>(join(paths.lib, 'members'), 'power');
-  for (const certPem of roster?.certificates ?? []) {
-    const other = parseMemberCertificate(certPem, authority);
-    if (other !== undefined) members.write(other.id, { certPem });
-  }
+  new Roster(paths.lib, caPem).merge(roster ?? {});
   return ok(node);
 }

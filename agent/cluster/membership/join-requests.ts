@@ -1,4 +1,4 @@
-// Server side of joining without a token, as netbooted machines do. Runs on the first node, which holds the
+// Server side of joining without a token, as netbooted machines do. Runs on the CA node, which holds the
 // cluster's certificate authority. A machine sends a request, displays a four-digit approval code, and waits
 // until root approves or denies that code. Approved machines join as untrusted nodes.
 //
@@ -22,6 +22,7 @@ import {
   type Result,
 } from '../../../proto';
 import { maxNodes } from '../../../proto/pid';
+import { isSameHolder, tenureOf } from '../rpc/member-names';
 import { toRefusalMessage } from '../rpc/peer-client';
 import { KeyedMutex } from '../../platform/daemon/keyed-mutex';
 import { RecordStore } from '../../platform/daemon/record-store';
@@ -65,6 +66,8 @@ interface Approval {
 interface MachineRecord {
   readonly id: number;
   readonly machine: string;
+  /** The record is void once the ID has another holder; see `NamedMember.tenure`. */
+  readonly tenure?: number;
 }
 
 /**
@@ -223,6 +226,7 @@ export class JoinRequests {
     const admission = await this.admit(machine, previousId);
     if (!admission.ok) return admission;
     const { id = 0 } = admission.value;
+    if (previousId === undefined) this.remembered.forget(id); // the key of an earlier holder of the ID
     this.recordMachine(id, identityOf(machine));
     if (remember) this.remembered.remember(id, machine.call.request);
     if (this.waiting.find(number) !== machine) return refuse('join-request-withdrawn', { name, id });
@@ -309,19 +313,18 @@ export class JoinRequests {
   }
 
   private recordMachine(id: number, machine: string | undefined): void {
-    if (
-      machine === undefined ||
-      this.machineRecords.some((record) => record.id === id && record.machine === machine)
-    )
-      return;
-    this.recordStore.write(id, { id, machine });
-    this.machineRecords = [...this.machineRecords.filter((record) => record.id !== id), { id, machine }];
+    if (machine === undefined) return;
+    const record = { id, machine, tenure: tenureOf(this.agent.peers.members.find((node) => node.id === id)) };
+    if (this.machineRecords.some((other) => isSameHolder(other, record) && other.machine === machine)) return;
+    this.recordStore.write(id, record);
+    this.machineRecords = [...this.machineRecords.filter((other) => other.id !== id), record];
   }
 
   private nodeOf(machine: Waiting): number | undefined {
     const identity = identityOf(machine);
     return this.machineRecords.find(
-      (record) => record.machine === identity && this.agent.peers.members.some(({ id }) => id === record.id),
+      (record) =>
+        record.machine === identity && this.agent.peers.members.some((node) => isSameHolder(node, record)),
     )?.id;
   }
 
@@ -336,7 +339,10 @@ export class JoinRequests {
       })),
       autoApprovalsLeft: isOpen ? this.approvalWindow.left : 0,
       untilMs: isOpen ? Math.round(Date.now() + this.approvalWindow.untilMs - performance.now()) : 0,
-      remembered: members.filter(({ id }) => this.remembered.ids.includes(id)).map(({ name }) => name),
+      remembered: members
+        .filter((node) => this.remembered.ids.includes(node.id))
+        .filter((node) => this.machineRecords.some((record) => isSameHolder(record, node)))
+        .map(({ name }) => name),
     };
   }
 }

@@ -1,4 +1,4 @@
-// The TLS server through which machines join the cluster. Runs on the first node, on the port above the
+// The TLS server through which machines join the cluster. Runs on the CA node, on the port above the
 // agent's peer port, and requires no client certificate. The port is open only while a valid token exists or
 // requests without a token are allowed. A client learns nothing about the cluster until the client proves
 // knowledge of a token or is approved.
@@ -46,7 +46,9 @@ export class JoinServer {
   private listener: TlsServer | undefined;
   private lastRejectionLogMs = -Infinity;
   private readonly version = agentVersion();
-  private readonly announcement: Announcement;
+  private announcement: Announcement;
+  /** The value of `address` for which the listener and the announcement were created. */
+  private boundAddress: string;
   /**
    * The fingerprint of the certificate that the open listener presents. After a renewal, the value changes
    * only when the port is reopened.
@@ -61,10 +63,16 @@ export class JoinServer {
     private readonly tls: TlsFiles,
     private readonly onAdmitted: () => void,
   ) {
-    this.announcement = new Announcement(
-      { address: agent.peers.self.address, joinPort: this.port, authorityPem: tls.ca.toString() },
+    this.boundAddress = this.address;
+    this.announcement = this.createAnnouncement();
+  }
+
+  private createAnnouncement(): Announcement {
+    const { peers, log } = this.agent;
+    return new Announcement(
+      { address: peers.self.address, joinPort: this.port, authorityPem: this.tls.ca.toString() },
       (error) =>
-        agent.log.warn(
+        log.warn(
           { error: String(error) },
           'mDNS announcement failed; krgadm discover will not find this cluster',
         ),
@@ -90,6 +98,11 @@ export class JoinServer {
     const shouldListen = this.joinRequests.isAllowed || this.authority.tokens.hasValidToken(Date.now());
     // After a certificate renewal, close the port, so that the port reopens with the new certificate.
     if (!this.certificateFingerprint.equals(fingerprintOf(this.tls.cert.toString()))) this.close();
+    if (this.boundAddress !== this.address) {
+      this.close();
+      this.boundAddress = this.address;
+      this.announcement = this.createAnnouncement();
+    }
     if (shouldListen && this.server === undefined) await this.open();
     else if (!shouldListen) this.close();
     this.announcement.setEnabled(shouldListen && this.agent.config.join.announce);

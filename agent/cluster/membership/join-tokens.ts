@@ -1,4 +1,4 @@
-// The store of join tokens on the first node, which holds the cluster's certificate authority. Records
+// The store of join tokens on the CA node, which holds the cluster's certificate authority. Records
 // survive a power loss, and are kept until the token expires or is revoked, even if the token is used up.
 import { kindOf, type MemberKind, type Owner } from '../rpc/member-names';
 import { RecordStore } from '../../platform/daemon/record-store';
@@ -24,7 +24,7 @@ export interface TokenRecord extends MemberKind {
 }
 
 /**
- * The maximum number of rootless agents that can join with one token. Each agent permanently consumes one of
+ * The maximum number of rootless agents that can join with one token. Each agent occupies one of
  * the cluster's few node IDs, so a user needs a new token from root for more agents.
  */
 export const MAX_AGENTS_PER_TOKEN = 4;

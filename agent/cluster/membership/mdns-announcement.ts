@@ -1,4 +1,4 @@
-// The multicast DNS responder that lets `krgadm discover` find a cluster. Runs on the first node while the
+// The multicast DNS responder that lets `krgadm discover` find a cluster. Runs on the CA node while the
 // join port is open, if `join.announce` is enabled in the configuration.
 import { X509Certificate } from 'node:crypto';
 import { createSocket, type RemoteInfo } from 'node:dgram';
@@ -24,7 +24,7 @@ export function isSmallQuery(message: Buffer): boolean {
   return COUNT_OFFSETS.reduce((sum, at) => sum + message.readUInt16BE(at), 0) <= MAX_QUERY_ENTRIES;
 }
 
-/** The details of the first node that the announcement contains. */
+/** The details of the CA node that the announcement contains. */
 export interface AnnouncedNode {
   /** The address that other nodes dial. */
   readonly address: string;
@@ -67,7 +67,7 @@ export class Announcement {
   }
 
   private open(): MulticastDNS {
-    // Loaded lazily: only the first node needs the library, and only while machines may join.
+    // Loaded lazily: only the CA node needs the library, and only while machines may join.
     // oxlint-disable-next-line typescript/no-require-imports
     const listen = require('multicast-dns') as typeof import('multicast-dns');
     const { address } = this.node;

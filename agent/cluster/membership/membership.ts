@@ -1,22 +1,20 @@
-// Wires up cluster membership when an agent starts: the roster (the signed list of members), roster exchange
-// and certificate renewal. On the first node, which holds the certificate authority (CA), this module also
-// starts the services that admit new machines.
+// Wires up cluster membership when an agent starts: the roster (the signed list of members), roster exchange,
+// this node's address, certificate renewal, and the certificate authority (CA) if this node runs it.
 import { X509Certificate } from 'node:crypto';
 import { setClusterSize } from '../../../proto/pid';
-import { JoinRequests } from './join-requests';
 import type { ClusterContext } from './cluster-context';
-import { Authority } from './authority';
+import { AuthorityHost, type AuthorityServices } from './authority-host';
 import type { Config } from '../../platform/config/config';
 import { Identity } from '../rpc/identity';
-import { clusterSizeIn } from '../rpc/member-names';
+import { clusterSizeIn, tenureOf, type NamedMember } from '../rpc/member-names';
 import { Peers } from '../rpc/peers';
 import { nextEpoch } from '../../platform/daemon/epoch';
 import { Failpoints } from '../../platform/daemon/failpoints';
 import { createLogger, Journal } from '../../platform/daemon/log';
 import { Gossip } from '../gossip/gossip';
 import { readBootId } from '../../platform/linux/proc/machine';
-import { JoinServer } from './join-server';
-import { AdminRequests, type AuthorityServices } from './admin-requests';
+import { OwnAddress } from './own-address';
+import { AdminRequests } from './admin-requests';
 import { every } from '../../platform/daemon/ticker';
 import { Roster } from '../rpc/roster';
 import { RosterExchange } from './roster-exchange';
@@ -31,9 +29,9 @@ type Dependencies = Pick<
 const EXCHANGE_INTERVAL_MS = 30_000;
 const TOKEN_INTERVAL_MS = 10_000; // Bounds how long the join port stays open after the last token expires.
 
-// Renewal is retried at this interval; the first node may be down for months.
+// Renewal is retried at this interval; the CA's node may be down for months.
 const RENEWAL_INTERVAL_MS = 600_000;
-const REMOVED_INTERVAL_MS = 1000;
+const CHECK_INTERVAL_MS = 1000; // Bounds how long a new address or this node's removal goes unnoticed.
 const SELF_REMOVED_MESSAGE =
   'this node was removed from the cluster; its agent will exit after the processes that returned home have exited';
 
@@ -42,8 +40,9 @@ export function createClusterContext(config: Config): ClusterContext {
   const log = createLogger(config.node.name);
   const journal = new Journal(config.node.id, log);
   // A removed node still accepts connections from itself, until its agent exits.
-  const isRemoved = (id: number): boolean => id !== config.node.id && roster?.isRemoved(id) === true;
-  const identity = new Identity(config, isRemoved);
+  const isRejected = (member: NamedMember): boolean =>
+    member.id === config.node.id ? tenureOf(member) !== identity.tenure : roster?.isCurrent(member) === false;
+  const identity: Identity = new Identity(config, isRejected);
   setClusterSize(clusterSizeIn(new X509Certificate(identity.ca).subject));
   const roster: Roster | undefined = openRoster(config, identity);
   const peers = new Peers(config, identity, roster);
@@ -85,20 +84,22 @@ export async function startMembership(
   onRemoved: () => void,
 ): Promise<Membership> {
   const { roster, peers, log } = agent;
+  logMemberChanges(agent);
   const exchange = new RosterExchange(agent);
-  const authorityServices = createAuthorityServices(agent, exchange);
-  await authorityServices?.joinServer
-    .syncPort()
-    .catch((error: unknown) => log.error({ error: String(error) }, 'cannot open the join port'));
-  roster?.on('removed', (node) =>
-    agent.journal.add(
-      'node',
-      node === peers.self.id
-        ? SELF_REMOVED_MESSAGE
-        : `${peers.name(node)} (node ${node}) is no longer a member of the cluster`,
-    ),
-  );
-  const renewal = new CertificateRenewal(agent, authorityServices?.authority);
+  const ownAddress = new OwnAddress(agent, exchange);
+  ownAddress.check();
+  const host = roster && new AuthorityHost(agent, roster, exchange);
+  const localServices = (): AuthorityServices | undefined => {
+    const services = host?.services;
+    return services?.ok === true ? services.value : undefined;
+  };
+  const syncJoinPort = async (): Promise<void> =>
+    localServices()
+      ?.joinServer.syncPort()
+      .catch((error: unknown) => log.error({ error: String(error) }, 'cannot open the join port'));
+  await syncJoinPort();
+  peers.on('moved', ({ id }) => id === peers.self.id && void syncJoinPort());
+  const renewal = new CertificateRenewal(agent, () => localServices()?.authority);
   // Check at startup, because the machine may have been off for months.
   renewal
     .renewIfDue(Date.now())
@@ -107,35 +108,26 @@ export async function startMembership(
   if (roster !== undefined)
     loops.push(
       every(EXCHANGE_INTERVAL_MS, log, () => exchange.syncWithRandomPeer()),
-      every(REMOVED_INTERVAL_MS, log, () => {
-        if (roster.isRemoved(peers.self.id) && isIdle()) onRemoved();
+      every(CHECK_INTERVAL_MS, log, () => exchange.repair()),
+      every(CHECK_INTERVAL_MS, log, () => {
+        ownAddress.check();
+        if (peers.isSelfRemoved && isIdle()) onRemoved();
       }),
-    );
-  if (authorityServices !== undefined)
-    loops.push(
-      every(TOKEN_INTERVAL_MS, log, () => authorityServices.joinServer.syncPort()),
-      every(TOKEN_INTERVAL_MS, log, () => authorityServices.joinRequests.approvePending()),
+      every(TOKEN_INTERVAL_MS, log, syncJoinPort),
+      every(TOKEN_INTERVAL_MS, log, () => localServices()?.joinRequests.approvePending()),
     );
   return {
     exchange,
-    requests: new AdminRequests(agent, exchange, authorityServices),
+    requests: new AdminRequests(agent, exchange, host, ownAddress),
     loops,
-    close: () => authorityServices?.joinServer.close(),
+    close: () => host?.close(),
   };
 }
 
-function createAuthorityServices(
-  agent: Dependencies,
-  exchange: RosterExchange,
-): AuthorityServices | undefined {
-  const keyFile = agent.config.tls.authority_key;
-  if (keyFile === undefined || agent.roster === undefined) return undefined;
-  const authority = new Authority(agent, agent.roster, keyFile);
-  const broadcastRoster = (): void => void exchange.syncWithAll();
-  const joinRequests = new JoinRequests(agent, authority, broadcastRoster);
-  return {
-    authority,
-    joinRequests,
-    joinServer: new JoinServer(agent, authority, joinRequests, agent.identity, broadcastRoster),
-  };
+function logMemberChanges({ roster, peers, journal }: Dependencies): void {
+  roster?.on('removed', (id) => id === peers.self.id && journal.add('node', SELF_REMOVED_MESSAGE));
+  peers.on('removed', ({ id, name }) =>
+    journal.add('node', `${name} (node ${id}) is no longer a member of the cluster`),
+  );
+  peers.on('moved', ({ name, address }) => journal.add('node', `${name} now has the address ${address}`));
 }

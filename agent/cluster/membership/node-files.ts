@@ -10,6 +10,7 @@ import type { Config } from '../../platform/config/config';
 import { replaceFile } from '../../platform/daemon/replace-file';
 import { defaults } from '../../platform/config/defaults';
 import { renderInitialConfig } from '../../platform/config/template';
+import { ROSTER_DIRECTORIES } from '../rpc/roster';
 
 /** The paths of a node's configuration, keys and persistent state. */
 export interface NodePaths {
@@ -58,7 +59,7 @@ export function isRootlessAuthority(caPem: string): boolean {
   return new X509Certificate(caPem).subject.startsWith(`CN=${ROOTLESS_AUTHORITY_PREFIX} `);
 }
 
-/** The certificates and keys of a new node. Only the first node has `authorityKeyPem`. */
+/** The certificates and keys of a new node. Only the CA node has `authorityKeyPem`. */
 export interface NodeSecrets {
   readonly caPem: string;
   readonly certPem: string;
@@ -67,13 +68,14 @@ export interface NodeSecrets {
 }
 
 /**
- * Returns a refusal if the configuration file already exists, or if a user other than root is setting up the
- * machine's root agent. Otherwise returns undefined.
+ * Returns a refusal if the configuration file already exists, if the machine still has the CA key of an
+ * earlier cluster, or if a user other than root is setting up the machine's root agent. Otherwise returns
+ * undefined.
  */
-export function checkCanBecomeNode({ config, isSystemWide }: NodePaths): Refusal | undefined {
+export function checkCanBecomeNode({ config, authorityKey, isSystemWide }: NodePaths): Refusal | undefined {
   if (isSystemWide && process.getuid?.() !== 0) return refusal('node-setup-needs-root');
-  if (!existsSync(config)) return undefined;
-  return refusal('already-a-node', { config });
+  if (existsSync(config)) return refusal('already-a-node', { config });
+  return existsSync(authorityKey) ? refusal('ca-key-kept', { file: authorityKey }) : undefined;
 }
 
 /** Writes a new node's keys and configuration, after deleting any state from a previous cluster. */
@@ -82,9 +84,8 @@ export function writeNode(
   node: Config['node'],
   { caPem, certPem, keyPem, authorityKeyPem }: NodeSecrets,
 ): void {
-  for (const stale of ['members', 'removed', 'authority', 'identity'])
+  for (const stale of [...ROSTER_DIRECTORIES, 'authority', 'identity', 'own-address'])
     rmSync(join(paths.lib, stale), { recursive: true, force: true });
-  rmSync(dirname(paths.authorityKey), { recursive: true, force: true });
   mkdirSync(paths.lib, { recursive: true, mode: 0o700 });
   writePrivateFile(paths.ca, caPem);
   writePrivateFile(paths.cert, certPem);

@@ -1,4 +1,4 @@
-// The first node's store of diskless machines that root has approved permanently (`krgadm netboot approve
+// The CA node's store of diskless machines that root has approved permanently (`krgadm netboot approve
 // --remember`). After each reboot, such a machine uses its TPM-sealed key to prove that the hardware and the
 // booted software are unchanged (see sealed-key.ts).
 import { RecordStore } from '../../platform/daemon/record-store';

@@ -1,5 +1,5 @@
-// Renews this node's certificate, with a new key, by calling the certificate authority on node 1 over the
-// ordinary peer connection. Renewal starts when a third of the lifetime remains, which tolerates a first node
+// Renews this node's certificate, with a new key, by calling the certificate authority over the
+// ordinary peer connection. Renewal starts when a third of the lifetime remains, which tolerates a CA node
 // that is down for months.
 import { refuse, type Result } from '../../../proto/errors';
 import type { ClusterContext } from './cluster-context';
@@ -20,9 +20,10 @@ export function isRenewalDue(validFromMs: number, expiresMs: number, nowMs: numb
 }
 
 export class CertificateRenewal {
+  /** @param localAuthority returns the certificate authority if this node runs it */
   constructor(
     private readonly agent: Dependencies,
-    private readonly authority: Authority | undefined,
+    private readonly localAuthority: () => Authority | undefined,
   ) {}
 
   /** Reloads the certificate from disk, and renews the certificate if renewal is due. Called periodically. */
@@ -32,7 +33,7 @@ export class CertificateRenewal {
     const { validFrom, validTo } = identity.certificate;
     if (
       roster === undefined ||
-      roster.isRemoved(peers.self.id) ||
+      peers.isSelfRemoved ||
       !isRenewalDue(Date.parse(validFrom), Date.parse(validTo), nowMs)
     )
       return;
@@ -61,10 +62,15 @@ export class CertificateRenewal {
   }
 
   private async requestRenewal(requestPem: string, nowMs: number): Promise<Result<string>> {
-    const { peers } = this.agent;
-    // The first node holds the certificate authority itself, and needs no remote call.
-    if (this.authority !== undefined) return this.authority.renew(peers.self.id, requestPem, new Date(nowMs));
-    const reply = await peers.call(1, 'Renew', { csr: requestPem }, RENEW_TIMEOUT_MS);
+    const { peers, roster } = this.agent;
+    const authority = this.localAuthority();
+    if (authority !== undefined) return authority.renew(peers.self.id, requestPem, new Date(nowMs));
+    const reply = await peers.call(
+      roster?.authority.node ?? 1,
+      'Renew',
+      { csr: requestPem },
+      RENEW_TIMEOUT_MS,
+    );
     if (!reply.ok) return reply;
     const refusal = refusalIn(reply.value);
     return refusal === undefined

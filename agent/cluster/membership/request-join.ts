@@ -1,5 +1,5 @@
 // Client side of joining without a token, as netbooted machines do. The machine sends a request to the
-// cluster's first node, displays the approval code from the reply, and waits for root on the first node to
+// cluster's first node, displays the approval code from the reply, and waits for root on the CA node to
 // approve or deny the request. join-requests.ts is the server side.
 import { spawnSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
@@ -24,7 +24,7 @@ const PROVE_TIMEOUT_MS = 10_000;
 
 /** Hooks and options for the time during which the machine waits for approval. */
 export interface JoinCallbacks {
-  /** Displays the approval code that root must enter on the first node. */
+  /** Displays the approval code that root must enter on the CA node. */
   readonly showCode: (number: string) => void;
   /** Sets the system clock if the clock is far off. Undefined leaves the clock unchanged. */
   readonly setTime: ((timeMs: number) => void) | undefined;
@@ -79,7 +79,7 @@ async function awaitApproval(
   const client = createJoinClient(seed, caPem, (_host, { subject }) =>
     trustedNodeIdOf(subject.CN) === 1
       ? undefined
-      : new Error('the certificate does not belong to the first node'),
+      : new Error('the certificate does not belong to the CA node'),
   );
   const replies = client.requestApproval(request);
   let hasReplied = false;
@@ -106,7 +106,7 @@ async function awaitApproval(
   return refusal === undefined ? ok(joined) : { ok: false, error: refusal };
 }
 
-// Answers the TPM challenge if the first node remembers this machine. A valid answer replaces root's manual
+// Answers the TPM challenge if the CA node remembers this machine. A valid answer replaces root's manual
 // approval.
 async function proveTpmIdentity(
   client: JoinClient,
@@ -125,7 +125,7 @@ async function proveTpmIdentity(
 }
 
 /**
- * Detects a wrong local clock by comparing `nowMs` with the validity period of the first node's certificate.
+ * Detects a wrong local clock by comparing `nowMs` with the validity period of the CA node's certificate.
  *
  * @returns the certificate's issue time, a lower bound for the real time, if `nowMs` is outside the period;
  *   undefined if the clock is plausible or the CA did not issue the certificate

@@ -2,7 +2,7 @@
 // the private key with its TPM, through systemd-creds. Only the same TPM can unseal the key, and only after
 // booting the same software.
 //
-// The first node, which holds the cluster's certificate authority, stores the sealed key (no secret) and the
+// The CA node, which holds the cluster's certificate authority, stores the sealed key (no secret) and the
 // public key. After a reboot, the machine receives the sealed key, unseals the key, and signs a challenge.
 import { execFile } from 'node:child_process';
 import {
@@ -23,7 +23,7 @@ export interface SealedKey {
 }
 
 /**
- * The first node's challenge to a remembered machine. The nonce is new for each request, which prevents
+ * The CA node's challenge to a remembered machine. The nonce is new for each request, which prevents
  * replay.
  */
 export interface Challenge {
@@ -90,7 +90,7 @@ function signedPayload(nonce: string, requestPem: string): Buffer {
   return Buffer.from(JSON.stringify(['krg remembered machine', nonce, requestPem]));
 }
 
-// Must be asynchronous: the first node drops a client that misses keepalive pings for a few seconds, and a
+// Must be asynchronous: the CA node drops a client that misses keepalive pings for a few seconds, and a
 // TPM can take that long.
 async function runSystemdCreds(args: readonly string[], input: string): Promise<string | undefined> {
   const running = run('systemd-creds', [...args, '--name=krg', '-', '-'], { timeout: TPM_TIMEOUT_MS });

@@ -51,7 +51,7 @@ export function deriveTokenKey(secret: Buffer): Buffer {
 
 /**
  * Computes the HMAC that proves knowledge of a token. The HMAC covers the server's certificate fingerprint
- * and the whole claim. A cluster member that impersonates the first node therefore can neither recover the
+ * and the whole claim. A cluster member that impersonates the CA node therefore can neither recover the
  * token nor reuse the proof for its own key.
  */
 export function computeProof(

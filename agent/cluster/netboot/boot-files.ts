@@ -1,4 +1,4 @@
-// Generates the TFTP directory and the dnsmasq arguments with which the first node boots PXE clients. Before
+// Generates the TFTP directory and the dnsmasq arguments with which the CA node boots PXE clients. Before
 // the kernel and initrd, a client fetches a boot loader for its firmware type and a script for that loader.
 // The loaders are Debian's builds, signed where Secure Boot requires a signature, and come from the image
 // that `krgadm image` builds.

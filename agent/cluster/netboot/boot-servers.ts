@@ -1,4 +1,4 @@
-// Supervises the two programs that serve PXE clients from the first node: the HTTP file server
+// Supervises the two programs that serve PXE clients from the CA node: the HTTP file server
 // (file-server-main.ts), and dnsmasq for DHCP and TFTP. Both programs die with the agent, even after a
 // crash. If either program exits, both are restarted.
 import { join } from 'node:path';

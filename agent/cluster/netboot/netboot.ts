@@ -1,4 +1,4 @@
-// Implements `krgadm netboot start` and `stop` on the first node. While netboot is on, PXE clients receive a
+// Implements `krgadm netboot start` and `stop` on the CA node. While netboot is on, PXE clients receive a
 // diskless system image that requests to join the cluster. The setting persists across agent restarts.
 import { chmodSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

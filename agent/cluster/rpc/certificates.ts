@@ -15,7 +15,7 @@ export interface KeyedCertificate {
   readonly keyPem: string;
 }
 
-/** The subject of a node certificate. `address` is the IP address or host name that peers dial. */
+/** The subject of a node certificate. `address` is the node's IP address or host name at the time of issue. */
 export interface NodeIdentity {
   readonly nodeId: number;
   readonly nodeName: string;
@@ -26,6 +26,8 @@ export interface NodeIdentity {
    */
   readonly port?: number;
   readonly kind?: MemberKind;
+  /** See `NamedMember.tenure`. */
+  readonly tenure?: number;
 }
 
 const DAY_MS = 86_400_000;
@@ -138,7 +140,9 @@ async function certify(
   const issuer = new x509.X509Certificate(authority.certPem);
   return x509.X509CertificateGenerator.create(
     {
-      subject: [{ CN: [commonNameOf({ id: identity.nodeId, ...identity.kind })] }],
+      subject: [
+        { CN: [commonNameOf({ id: identity.nodeId, tenure: identity.tenure ?? 0, ...identity.kind })] },
+      ],
       issuer: issuer.subjectName,
       ...validityPeriod(now, NODE_VALIDITY_DAYS),
       publicKey,

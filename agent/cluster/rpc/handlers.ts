@@ -142,3 +142,8 @@ export function refuseStream(
 export function refuseService(service: ServiceDefinition, error: CallError): UntypedServiceImplementation {
   return Object.fromEntries(Object.keys(service).map((method) => [method, refuseCall(error)]));
 }
+
+/** Returns the node ID in the caller's TLS certificate, or 0 if the certificate names no member. */
+export function callerNodeId(call: Pick<ServerUnaryCall<unknown, unknown>, 'getAuthContext'>): number {
+  return memberOf(call.getAuthContext().sslPeerCertificate?.subject.CN)?.id ?? 0;
+}

@@ -6,7 +6,7 @@ import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Config } from '../../platform/config/config';
 import { replaceFile } from '../../platform/daemon/replace-file';
-import { commonNameIn, kindOf, memberOf, type MemberKind } from './member-names';
+import { commonNameIn, kindOf, memberOf, tenureOf, type MemberKind, type NamedMember } from './member-names';
 import type { TlsFiles } from './peer-client';
 
 interface IdentityEvents {
@@ -42,12 +42,12 @@ export class Identity extends EventEmitter<IdentityEvents> implements TlsFiles {
   private pair: CertificatePair;
 
   /**
-   * @param isRemoved returns whether a node has been removed from the cluster
+   * @param isRejected see `TlsFiles.isRejected`
    * @throws if the files named in the configuration cannot be read
    */
   constructor(
     private readonly config: Pick<Config, 'node' | 'paths' | 'tls'>,
-    readonly isRemoved: (nodeId: number) => boolean = () => false,
+    readonly isRejected: (member: NamedMember) => boolean = () => false,
   ) {
     super();
     this.ca = readFileSync(config.tls.ca);
@@ -68,6 +68,10 @@ export class Identity extends EventEmitter<IdentityEvents> implements TlsFiles {
   /** The kind of member (trusted, untrusted or rootless) that this node's certificate states. */
   get kind(): MemberKind {
     return kindOf(memberOf(commonNameIn(this.certificate.subject)) ?? {});
+  }
+  /** Which holder of the node ID this node is; see `NamedMember.tenure`. */
+  get tenure(): number {
+    return tenureOf(memberOf(commonNameIn(this.certificate.subject)));
   }
   get certificate(): X509Certificate {
     return this.pair.certificate;
@@ -135,9 +139,11 @@ export class Identity extends EventEmitter<IdentityEvents> implements TlsFiles {
   }: Pick<CertificatePair, 'certificate' | 'keyPem'>): boolean {
     const authority = new X509Certificate(this.ca);
     const isIssued = certificate.checkIssued(authority) && certificate.verify(authority.publicKey);
+    const member = memberOf(commonNameIn(certificate.subject));
     return (
       isIssued &&
-      memberOf(commonNameIn(certificate.subject))?.id === this.config.node.id &&
+      member?.id === this.config.node.id &&
+      tenureOf(member) === this.tenure &&
       certificate.checkPrivateKey(createPrivateKey(keyPem))
     );
   }

@@ -1,5 +1,6 @@
 // Parses a node certificate as an entry of the roster, the cluster's list of members. The certificate states
-// the node's ID, name, address and port, under the signature of the cluster's certificate authority (CA).
+// the node's ID, name and port, under the signature of the cluster's certificate authority (CA). The address in
+// the certificate applies until the node announces another address, and plays no part in authentication.
 import { createHash, X509Certificate } from 'node:crypto';
 import { commonNameIn, memberOf } from './member-names';
 import type { ClusterNode } from './member-names';

@@ -4,6 +4,8 @@
 // - `krg-host-ID`: an untrusted node, which runs other nodes' processes but cannot control other nodes.
 // - `krg-tasks-ID-UID-GID`: a rootless agent, which runs only one user's JavaScript tasks.
 //
+// If the node ID had an earlier holder, the CN ends with `.TENURE`; see `NamedMember.tenure`.
+//
 // This module is separate from certificates.ts, so that a running agent need not load the X.509 libraries.
 import { CLUSTER_SIZES, isNodeId, type ClusterSize } from '../../../proto/pid';
 /** The user who runs a rootless agent, by UID and GID on the cluster's machines. Never root. */
@@ -26,6 +28,11 @@ export interface MemberKind {
 /** The node ID and kind that a certificate's common name states. */
 export interface NamedMember extends MemberKind {
   readonly id: number;
+  /**
+   * Distinguishes the successive holders of a reused node ID: a later holder has a higher number. Absent for
+   * the first holder, which counts as 0.
+   */
+  readonly tenure?: number;
 }
 
 type CommonName = string | string[] | undefined;
@@ -35,6 +42,7 @@ const TRUSTED_NAME_PATTERN = /^krg-node-([1-9]\d*)$/;
 // accident.
 const UNTRUSTED_NAME_PATTERN = /^krg-host-([1-9]\d*)$/;
 const ROOTLESS_NAME_PATTERN = /^krg-tasks-([1-9]\d*)-([1-9]\d*)-([1-9]\d*)$/;
+const TENURE_PATTERN = /^(.*)\.([1-9]\d{0,14})$/;
 const INVALID_UID = 2 ** 32 - 1; // (uid_t) -1, which the setuid family treats as "leave unchanged"
 
 /** Copies only the `MemberKind` fields of a member, for example to issue a new certificate. */
@@ -47,10 +55,21 @@ export function isTrustedKind({ owner, isUntrusted }: MemberKind): boolean {
   return owner === undefined && isUntrusted !== true;
 }
 
+/** Returns the tenure of a member, or 0 for the first holder of an ID and for no member. */
+export function tenureOf(member: Pick<NamedMember, 'tenure'> | undefined): number {
+  return member?.tenure ?? 0;
+}
+
+/** Returns whether two members are the same holder of the same node ID. */
+export function isSameHolder(left: NamedMember, right: NamedMember): boolean {
+  return left.id === right.id && tenureOf(left) === tenureOf(right);
+}
+
 /** Returns the common name for a member's certificate. */
-export function commonNameOf({ id, owner, isUntrusted }: NamedMember): string {
-  if (owner !== undefined) return `krg-tasks-${id}-${owner.uid}-${owner.gid}`;
-  return isUntrusted === true ? `krg-host-${id}` : `krg-node-${id}`;
+export function commonNameOf({ id, owner, isUntrusted, tenure = 0 }: NamedMember): string {
+  const suffix = tenure === 0 ? '' : `.${tenure}`;
+  if (owner !== undefined) return `krg-tasks-${id}-${owner.uid}-${owner.gid}${suffix}`;
+  return isUntrusted === true ? `krg-host-${id}${suffix}` : `krg-node-${id}${suffix}`;
 }
 
 /**
@@ -58,8 +77,8 @@ export function commonNameOf({ id, owner, isUntrusted }: NamedMember): string {
  * undefined for any other name, and for a certificate with several common names.
  */
 export function trustedNodeIdOf(commonName: CommonName): number | undefined {
-  const id = Number(typeof commonName === 'string' ? TRUSTED_NAME_PATTERN.exec(commonName)?.[1] : undefined);
-  return isNodeId(id) ? id : undefined;
+  const member = memberOf(commonName);
+  return member !== undefined && isTrustedKind(member) ? member.id : undefined;
 }
 
 /**
@@ -67,11 +86,17 @@ export function trustedNodeIdOf(commonName: CommonName): number | undefined {
  * other name.
  */
 export function memberOf(commonName: CommonName): NamedMember | undefined {
-  const trustedId = trustedNodeIdOf(commonName);
-  if (trustedId !== undefined) return { id: trustedId };
   if (typeof commonName !== 'string') return undefined;
-  const untrustedId = Number(UNTRUSTED_NAME_PATTERN.exec(commonName)?.[1]);
-  return isNodeId(untrustedId) ? { id: untrustedId, isUntrusted: true } : parseRootlessName(commonName);
+  const [, name = commonName, tenure] = TENURE_PATTERN.exec(commonName) ?? [];
+  const member = parseName(name);
+  return member === undefined || tenure === undefined ? member : { ...member, tenure: Number(tenure) };
+}
+
+function parseName(name: string): NamedMember | undefined {
+  const trustedId = Number(TRUSTED_NAME_PATTERN.exec(name)?.[1]);
+  if (isNodeId(trustedId)) return { id: trustedId };
+  const untrustedId = Number(UNTRUSTED_NAME_PATTERN.exec(name)?.[1]);
+  return isNodeId(untrustedId) ? { id: untrustedId, isUntrusted: true } : parseRootlessName(name);
 }
 
 function parseRootlessName(commonName: string): NamedMember | undefined {

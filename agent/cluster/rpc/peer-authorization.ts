@@ -49,8 +49,9 @@ export const ALLOWED_CALLERS: Readonly<Record<Method, CallerRole>> = {
   SetBalance: 'any',
   Drain: 'any',
   Power: 'any', // the calling node has already authorized the user
-  Roster: 'any', // entries are signed by the CA, so the sender is irrelevant
+  Roster: 'any', // entries are signed, so the sender is irrelevant
   Renew: 'any', // always renews the caller's own certificate
+  TakeAuthority: 'any', // the handler accepts only the node that runs the CA
   Gossip: 'any', // The hello must match the certificate (agent/cluster/gossip/streams.ts).
   Describe: 'home',
   ExpectDump: 'home',

@@ -28,14 +28,17 @@ import {
 import { classifyConnectionError, CONNECTION_FAILURES } from '../../../proto/connection-failure';
 import { decodeRefusal, refusal, refused } from '../../../proto/errors';
 import type { MethodsOf } from './handlers';
-import { memberOf } from './member-names';
+import { memberOf, type NamedMember } from './member-names';
 
 export interface TlsFiles {
   readonly ca: Buffer;
   readonly cert: Buffer;
   readonly key: Buffer;
-  /** Returns whether a node has been removed from the cluster, which overrides a valid certificate. */
-  readonly isRemoved?: (nodeId: number) => boolean;
+  /**
+   * Returns true if a valid certificate must be rejected, because its member was removed or is not the holder
+   * of the node ID that this node knows.
+   */
+  readonly isRejected?: (member: NamedMember) => boolean;
 }
 
 /** The two ends of a call, for error messages. The user who reads the message may be on a third node. */
@@ -66,6 +69,9 @@ const CLIENT_OPTIONS = {
   'grpc.max_send_message_length': 16 << 20,
 } as const;
 
+/** In place of a node ID: accepts whichever member answers at an address. */
+export const ANY_MEMBER = 0;
+
 const contexts = new WeakMap<Buffer, SecureContext>();
 let peerPackage: PeerPackage | undefined;
 
@@ -81,7 +87,7 @@ export function clientContext({ ca, cert, key }: TlsFiles): SecureContext {
 
 /**
  * Creates a client for one node's Peer service, with a dedicated connection. The server's certificate must
- * name `nodeId`.
+ * name `nodeId`, or any member if `nodeId` is `ANY_MEMBER`.
  */
 export function createPeerClient(
   address: string,
@@ -115,10 +121,12 @@ export function certificateCheck(
 ): (host: string, certificate: PeerCertificate) => Error | undefined {
   return (_host, certificate) => {
     const subject = certificate.subject.CN;
-    if (tls.isRemoved?.(nodeId) === true) return new Error(`node ${nodeId} was removed from the cluster`);
-    return memberOf(subject)?.id === nodeId
-      ? undefined
-      : new Error(`expected the certificate of node ${nodeId}, but received that of ${String(subject)}`);
+    const member = memberOf(subject);
+    if (member === undefined || (nodeId !== ANY_MEMBER && member.id !== nodeId))
+      return new Error(`expected the certificate of node ${nodeId}, but received that of ${String(subject)}`);
+    return tls.isRejected?.(member) === true
+      ? new Error(`node ${member.id} was removed from the cluster`)
+      : undefined;
   };
 }
 

@@ -58,7 +58,7 @@ export async function listenForPeers(
   const openSockets = new Set<Socket>();
   const handshakeLimiter = new HandshakeLimiter();
   const [rootlessCounter, untrustedCounter] = [new ConnectionCounter(), new ConnectionCounter()];
-  const nodeBySocket = new Map<TLSSocket, number>();
+  const nodeBySocket = new Map<TLSSocket, NamedMember>();
   /** Connections from untrusted nodes and rootless agents, which get a smaller message size limit. */
   const restrictedSockets = new WeakSet<TLSSocket>();
   const self = memberOf(commonNameIn(new X509Certificate(tls.cert).subject))?.id;
@@ -77,12 +77,16 @@ export async function listenForPeers(
     // is still valid.
     if (socket.isSessionReused()) return false;
     const certificate = socket.getPeerX509Certificate();
-    const { id: node, ...kind }: Partial<NamedMember> =
-      memberOf(socket.getPeerCertificate().subject?.CN) ?? {};
-    if (certificate === undefined || node === undefined || tls.isRemoved?.(node) === true) return false;
-    if (node !== self && !admitByKind(socket, node, kind)) return false;
+    const member = memberOf(socket.getPeerCertificate().subject?.CN);
+    if (certificate === undefined || member === undefined) return false;
+    // First, because the certificate of an ID's next holder ends the membership of the previous holder.
     roster?.addCertificate(certificate.toString());
-    nodeBySocket.set(socket, node);
+    if (tls.isRejected?.(member) === true) {
+      roster?.reportRejected(certificate.toString(), socket.remoteAddress ?? '');
+      return false;
+    }
+    if (member.id !== self && !admitByKind(socket, member.id, member)) return false;
+    nodeBySocket.set(socket, member);
     socket.once('close', () => nodeBySocket.delete(socket));
     return true;
   };
@@ -98,12 +102,12 @@ export async function listenForPeers(
   server.on('secureConnection', (socket) => {
     handshakeLimiter.remove(socket);
     if (!admitPeer(socket)) socket.destroy();
-    else if (socket.alpnProtocol === RELAY_PROTOCOL) handlers.relay(socket, nodeBySocket.get(socket) ?? 0);
+    else if (socket.alpnProtocol === RELAY_PROTOCOL)
+      handlers.relay(socket, nodeBySocket.get(socket)?.id ?? 0);
     else handlers.call(socket, restrictedSockets.has(socket));
   });
-  roster?.on('removed', (removed) => {
-    for (const [socket, node] of nodeBySocket)
-      if (node === removed && tls.isRemoved?.(node) === true) socket.destroy();
+  roster?.on('removed', () => {
+    for (const [socket, member] of nodeBySocket) if (tls.isRejected?.(member) === true) socket.destroy();
   });
   const port = await source((socket) => {
     socket.setKeepAlive(true, KEEPALIVE_IDLE_MS);

@@ -8,10 +8,11 @@ import { SMALL_CLUSTER_PEERS } from '../swim/small-cluster';
 import type { Config } from '../../platform/config/config';
 import type { JoinTarget } from '../../platform/native/frames';
 import type { Identity } from './identity';
-import { kindOf, type ClusterNode } from './member-names';
+import { isSameHolder, kindOf, type ClusterNode } from './member-names';
 import { RelaySocket } from './relay-socket';
 import type { Roster } from './roster';
 import {
+  ANY_MEMBER,
   callWithDeadline,
   createPeerClient,
   type UnaryCallback,
@@ -55,47 +56,108 @@ type UnaryCall<Name extends PeerCallName> = (
 interface PeersEvents {
   /** The roster has changed, for example because a node joined or was removed. */
   changed: [];
+  /**
+   * Another node has left the cluster. Listeners must discard everything that they keep under the node's ID,
+   * because the ID is reused. The next holder of the ID becomes a member only after this event.
+   */
+  removed: [node: ClusterNode];
+  /** The address of a member, possibly of this node, has changed. */
+  moved: [node: ClusterNode];
 }
 
 export class Peers extends EventEmitter<PeersEvents> {
-  readonly self: ClusterNode;
+  private ownNode: ClusterNode;
   private currentMembers: readonly ClusterNode[];
   private removedMembers: readonly ClusterNode[] = [];
   private readonly clients = new Map<number, PeerClient>();
   private readonly replacedClients = new Set<PeerClient>();
   private readonly connectingSinceMs = new Map<number, number>();
+  private readonly relays = new Map<RelaySocket, number>();
+  private readonly undialable = new Set<number>();
 
   constructor(
-    config: Config,
+    private readonly config: Config,
     private readonly tls: TlsFiles | Identity,
-    roster?: Roster,
+    private readonly roster?: Roster,
   ) {
     super();
+    this.setMaxListeners(0); // each remote task listens for the removal of its node
     if ('on' in tls) tls.on('changed', () => this.reconnectAll());
-    this.self = 'kind' in tls ? { ...config.node, ...tls.kind } : config.node;
-    const merge = (): readonly ClusterNode[] => {
-      if (roster?.isRemoved(config.node.id) === true) return [this.self]; // a removed node has no peers
-      return uniqueSortedById(
-        [this.self, ...config.peers, ...(roster?.nodes ?? [])],
-        (id) => roster?.isRemoved(id) !== true,
-      );
-    };
-    this.currentMembers = merge();
+    this.ownNode = 'kind' in tls ? { ...config.node, ...tls.kind } : config.node;
+    if ('kind' in tls && tls.tenure > 0) this.ownNode = { ...this.ownNode, tenure: tls.tenure };
+    this.currentMembers = this.mergeMembers();
     this.removedMembers = roster?.removedNodes ?? [];
-    roster?.on('changed', () => {
-      const before = this.currentMembers;
-      this.currentMembers = merge();
-      // Close the client of any node that was removed or has rejoined with a different address.
-      for (const { id, address, port } of before)
-        if (
-          !this.currentMembers.some(
-            (node) => node.id === id && node.address === address && node.port === port,
-          )
-        )
-          this.closeClient(id);
-      this.removedMembers = roster.removedNodes;
+    roster?.on('changed', () => this.refresh());
+  }
+
+  /** This node, with its current address. */
+  get self(): ClusterNode {
+    return this.ownNode;
+  }
+
+  /** True once this node knows that it was removed from the cluster. */
+  get isSelfRemoved(): boolean {
+    return this.roster?.isRevoked(this.self) === true;
+  }
+
+  /** Switches to another address of this machine. See agent/cluster/membership/own-address.ts. */
+  setOwnAddress(address: string): void {
+    this.ownNode = { ...this.ownNode, address };
+    // The existing connections have the previous address as their source.
+    for (const { id } of this.currentMembers) this.disconnect(id);
+    this.refresh();
+  }
+
+  /**
+   * Returns false while connections to the member's address fail. The failure detector may still consider
+   * such a member alive, because the member's own outgoing connections work.
+   */
+  isDialable(id: number): boolean {
+    return !this.undialable.has(id);
+  }
+
+  /** Records whether connections to a member's address succeed. */
+  setDialable(id: number, isDialable: boolean): void {
+    if (isDialable === this.isDialable(id)) return;
+    if (isDialable) this.undialable.delete(id);
+    else this.undialable.add(id);
+    this.emit('changed');
+  }
+
+  private mergeMembers(): readonly ClusterNode[] {
+    const { config, roster, self } = this;
+    if (this.isSelfRemoved) return [self]; // a removed node has no peers
+    return uniqueSortedById(
+      [self, ...config.peers, ...(roster?.nodes ?? [])],
+      (id) => id === self.id || roster?.isRemoved(id) !== true,
+    );
+  }
+
+  // Applies removals in a step of their own, so that listeners see an ID become vacant even if this node
+  // learns of the removal and of the next holder together.
+  private refresh(): void {
+    const [before, after] = [this.currentMembers, this.mergeMembers()];
+    const gone = before.filter((node) => !after.some((other) => isSameHolder(node, other)));
+    const moved = after.filter((node) =>
+      before.some(
+        (old) => isSameHolder(old, node) && (old.address !== node.address || old.port !== node.port),
+      ),
+    );
+    if (gone.length > 0) {
+      this.currentMembers = before.filter((node) => !gone.includes(node));
+      this.removedMembers = [...gone, ...this.removedMembers];
       this.emit('changed');
-    });
+    }
+    for (const node of gone) {
+      this.disconnect(node.id);
+      this.undialable.delete(node.id);
+      if (!this.isSelfRemoved) this.emit('removed', node);
+    }
+    this.currentMembers = after;
+    this.removedMembers = this.roster?.removedNodes ?? [];
+    for (const node of moved) this.disconnect(node.id);
+    this.emit('changed');
+    for (const node of moved) this.emit('moved', node);
   }
 
   /** The members with a root agent, which can run migrated processes. Excludes rootless agents. */
@@ -174,6 +236,30 @@ export class Peers extends EventEmitter<PeersEvents> {
     return { from: this.self.name, node: name, endpoint: `${address}:${port}` };
   }
 
+  /**
+   * Sends roster entries to whichever member answers at `endpoint` (HOST:PORT). Only the `Roster` call is
+   * safe without knowing the callee, because every entry is signed.
+   */
+  async sendRosterTo(
+    endpoint: string,
+    roster: PeerRequest<'Roster'>,
+    timeoutMs: number,
+    accepted: 'members' | 'former-members-too',
+  ): Promise<Result<PeerReply<'Roster'>>> {
+    const { ca, cert, key } = this.tls;
+    const tls = accepted === 'members' ? this.tls : { ca, cert, key };
+    const client = createPeerClient(endpoint, ANY_MEMBER, tls, ROOTLESS_CLIENT_OPTIONS);
+    try {
+      return await callWithDeadline((options, done) => client.roster(roster, options, done), timeoutMs, {
+        from: this.self.name,
+        node: endpoint,
+        endpoint,
+      });
+    } finally {
+      client.close();
+    }
+  }
+
   /** Returns the cached client for a node. Throws if the ID has never belonged to the cluster. */
   client(id: number): PeerClient {
     const cached = this.clients.get(id);
@@ -212,7 +298,10 @@ export class Peers extends EventEmitter<PeersEvents> {
    * belonged to the cluster.
    */
   relay(id: number, tree: JoinTarget): RelaySocket {
-    return RelaySocket.join(this.requireMember(id), this.tls, tree);
+    const relay = RelaySocket.join(this.requireMember(id), this.tls, tree);
+    this.relays.set(relay, id);
+    relay.once('close', () => this.relays.delete(relay));
+    return relay;
   }
 
   /**
@@ -254,6 +343,12 @@ export class Peers extends EventEmitter<PeersEvents> {
     this.replacedClients.clear();
   }
 
+  // Closing the relays makes their owners reconnect now, instead of after the relay's ping timeout.
+  private disconnect(id: number): void {
+    this.closeClient(id);
+    for (const [relay, node] of this.relays) if (node === id) relay.close();
+  }
+
   private closeClient(id: number): void {
     this.clients.get(id)?.close();
     this.clients.delete(id);
@@ -268,8 +363,9 @@ export class Peers extends EventEmitter<PeersEvents> {
 // If a node appears twice, the first entry wins.
 function uniqueSortedById(nodes: readonly ClusterNode[], isMember: (id: number) => boolean): ClusterNode[] {
   const byId = new Map<number, ClusterNode>();
-  for (const { id, name, address, port, ...kind } of nodes)
-    if (!byId.has(id) && isMember(id)) byId.set(id, { id, name, address, port, ...kindOf(kind) });
+  for (const { id, name, address, port, tenure = 0, ...kind } of nodes)
+    if (!byId.has(id) && isMember(id))
+      byId.set(id, { id, name, address, port, ...kindOf(kind), ...(tenure === 0 ? {} : { tenure }) });
   return [...byId.values()].sort((left, right) => left.id - right.id);
 }
 

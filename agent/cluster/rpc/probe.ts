@@ -3,7 +3,7 @@
 import type { X509Certificate } from 'node:crypto';
 import { connect, type SecureContext, type TLSSocket } from 'node:tls';
 import { classifyConnectionError, type ConnectionFailure } from '../../../proto/connection-failure';
-import { commonNameIn, memberOf } from './member-names';
+import { commonNameIn, isSameHolder, memberOf, type NamedMember } from './member-names';
 
 /** Long enough for two retransmissions of a lost SYN, which Linux sends after 1 s and 3 s. */
 export const PROBE_TIMEOUT_MS = 4000;
@@ -58,17 +58,19 @@ export function probe(
 }
 
 /**
- * Returns whether the CA issued the certificate to node `id`. Ignores the validity period, so that a node
+ * Returns whether the CA issued the certificate to the member. Ignores the validity period, so that a node
  * with a wrong clock can still be examined.
  */
 export function isCertificateOf(
-  id: number,
+  member: NamedMember,
   certificate: X509Certificate,
   authority: X509Certificate,
 ): boolean {
+  const subject = memberOf(commonNameIn(certificate.subject));
   return (
     certificate.checkIssued(authority) &&
     certificate.verify(authority.publicKey) &&
-    memberOf(commonNameIn(certificate.subject))?.id === id
+    subject !== undefined &&
+    isSameHolder(subject, member)
   );
 }

@@ -34,7 +34,7 @@ export class RelaySocket extends FramedSocket {
   private timer: NodeJS.Timeout | undefined;
   /**
    * True once the peer's kernel has accepted or refused the TCP connection. The machine is then up, whatever
-   * the state of its agent.
+   * the state of its agent. False again if the certificate shows that another machine has the address now.
    */
   isMachineReachable = false;
 
@@ -55,15 +55,20 @@ export class RelaySocket extends FramedSocket {
    * connection alive.
    */
   static join(peer: RelayPeer, tls: TlsFiles, tree: JoinTarget): RelaySocket {
+    const checkCertificate = certificateCheck(peer.id, tls);
     const socket = connect({
       host: peer.address,
       port: peer.port,
       secureContext: clientContext(tls),
       ALPNProtocols: [RELAY_PROTOCOL],
       servername: `krg-node-${peer.id}`,
-      checkServerIdentity: certificateCheck(peer.id, tls),
+      checkServerIdentity: (host, certificate): Error | undefined => {
+        const error = checkCertificate(host, certificate);
+        if (error !== undefined) relay.isMachineReachable = false;
+        return error;
+      },
     });
-    const relay = new RelaySocket(socket, false);
+    const relay: RelaySocket = new RelaySocket(socket, false);
     const connectTimer = setTimeout(() => relay.close(), CONNECT_TIMEOUT_MS);
     socket.once('connect', () => {
       clearTimeout(connectTimer);

@@ -1,53 +1,113 @@
-// The roster: this node's copy of the cluster's member certificates and node removals. The cluster's
-// certificate authority (CA) signs every entry, so any peer may relay entries. The entries are stored
-// durably.
+// The roster: this node's durable copy of the cluster's member certificates, node removals, announced
+// addresses, and the location of the certificate authority (CA). Every entry is signed (roster-entries.ts),
+// so any peer may relay entries. See docs/design/membership.md.
 import { createHash, X509Certificate } from 'node:crypto';
 import { EventEmitter } from 'node:events';
 import { join } from 'node:path';
 import { MAX_NODE } from '../../../proto/pid';
-import type { Roster as RosterMessage, Roster__Output } from '../../../proto';
+import type { Roster__Output } from '../../../proto';
 import { parseMemberCertificate, type Member } from './member-certificate';
+import { isTrustedKind, tenureOf, type NamedMember } from './member-names';
 import { RecordStore } from '../../platform/daemon/record-store';
-import { verifyRemoval, type SignedRemoval } from './signed-removal';
+import {
+  verifyAddress,
+  verifyAuthority,
+  verifyRemoval,
+  type SignedAddress,
+  type SignedAuthority,
+  type SignedRemoval,
+} from './roster-entries';
 
 interface RosterEvents {
   changed: [];
-  /** A signed removal of a node, possibly of this node, has been applied. */
+  /** The holder of a node ID, possibly this node, was removed or was replaced by a later holder. */
   removed: [node: number];
+  /** A former member has tried to connect from `address`. */
+  revokedPeer: [member: Member, address: string];
 }
 
-interface RemovalRecord {
-  readonly node: number;
-  readonly signature: string;
+/** Any subset of a roster's entries. */
+export type RosterEntries = Partial<Omit<Roster__Output, 'digest'>>;
+
+/** The directories below the agent's persistent state that hold the roster. */
+export const ROSTER_DIRECTORIES = ['members', 'removed', 'addresses', 'authority-node'] as const;
+
+// Until a record says otherwise, the CA runs on the node that created the cluster.
+const INITIAL_AUTHORITY = { node: 1, tenure: 0, term: 0, backedUpMs: 0 } as const;
+
+// Each announcement costs a disk write and a reconnect, so an untrusted member may not announce at will.
+const MIN_RESTRICTED_ANNOUNCEMENT_INTERVAL_MS = 2000;
+
+// A map of signed entries by node ID, written through to disk.
+class EntryTable<Entry extends { readonly node: number; readonly signature: Buffer }> {
+  private readonly entries = new Map<number, Entry>();
+  private readonly store: RecordStore<Omit<Entry, 'signature'> & { readonly signature: string }>;
+
+  // `defaults` supplies the fields that an older version did not store.
+  constructor(directory: string, isValid: (entry: Entry) => boolean, defaults: Partial<Entry> = {}) {
+    this.store = new RecordStore(directory, 'power');
+    for (const record of this.store.readAll()) {
+      const entry = { ...defaults, ...record, signature: Buffer.from(record.signature, 'base64') } as Entry;
+      if (isValid(entry)) this.entries.set(entry.node, entry);
+    }
+  }
+
+  get all(): Entry[] {
+    return [...this.entries.values()].sort((left, right) => left.node - right.node);
+  }
+
+  get(node: number): Entry | undefined {
+    return this.entries.get(node);
+  }
+
+  set(entry: Entry): void {
+    this.store.write(entry.node, { ...entry, signature: entry.signature.toString('base64') });
+    this.entries.set(entry.node, entry);
+  }
+
+  delete(node: number): void {
+    if (this.entries.delete(node)) this.store.remove(node);
+  }
 }
 
 /**
- * Keeps every removal, and the newest certificate of each node. Rosters therefore converge after merging, in
- * any order.
+ * Keeps only the newest entry of each kind per node ID. Rosters therefore converge after merging, in any
+ * order, and their size does not depend on how many machines have ever joined.
  */
 export class Roster extends EventEmitter<RosterEvents> {
   private readonly members = new Map<number, Member>();
-  private readonly removals = new Map<number, SignedRemoval>();
-  private readonly stores: {
-    readonly members: RecordStore<Pick<Member, 'certPem'>>;
-    readonly removals: RecordStore<RemovalRecord>;
-  };
-  private readonly authority: X509Certificate;
+  private readonly memberStore: RecordStore<Pick<Member, 'certPem'>>;
+  private readonly removals: EntryTable<SignedRemoval>;
+  private readonly addresses: EntryTable<SignedAddress>;
+  private readonly authorities: EntryTable<SignedAuthority>;
+  private readonly ca: X509Certificate;
+  private readonly nextAnnouncementMs = new Map<number, number>();
 
   /**
    * @param libDirectory the agent's directory for persistent state
-   * @param authorityPem the CA certificate, which verifies all entries
+   * @param authorityPem the CA certificate
    */
   constructor(libDirectory: string, authorityPem: string | Buffer) {
     super();
-    this.authority = new X509Certificate(authorityPem);
-    this.stores = {
-      members: new RecordStore(join(libDirectory, 'members'), 'power'),
-      removals: new RecordStore(join(libDirectory, 'removed'), 'power'),
-    };
-    for (const { node, signature } of this.stores.removals.readAll())
-      this.applyRemoval({ node, signature: Buffer.from(signature, 'base64') }, false);
-    for (const { certPem } of this.stores.members.readAll()) this.applyCertificate(certPem, false);
+    this.ca = new X509Certificate(authorityPem);
+    const directory = (name: (typeof ROSTER_DIRECTORIES)[number]): string => join(libDirectory, name);
+    this.memberStore = new RecordStore(directory('members'), 'power');
+    for (const { certPem } of this.memberStore.readAll()) {
+      const member = parseMemberCertificate(certPem, this.ca);
+      if (member !== undefined) this.members.set(member.id, member);
+    }
+    this.removals = new EntryTable<SignedRemoval>(
+      directory('removed'),
+      (entry) => verifyRemoval(entry, this.ca),
+      {
+        tenure: 0,
+        removedMs: 0,
+      },
+    );
+    this.addresses = new EntryTable(directory('addresses'), (entry) => this.isAnnouncedByNode(entry));
+    this.authorities = new EntryTable(directory('authority-node'), (entry) =>
+      verifyAuthority(entry, this.ca),
+    );
   }
 
   /**
@@ -58,92 +118,171 @@ export class Roster extends EventEmitter<RosterEvents> {
     return parseMemberCertificate(certPem, new X509Certificate(authorityPem)) !== undefined;
   }
 
-  /** The current members, sorted by ID. */
+  /** The current members with their current addresses, sorted by ID. */
   get nodes(): readonly Member[] {
-    return [...this.members.values()]
-      .filter(({ id }) => !this.removals.has(id))
-      .sort((left, right) => left.id - right.id);
+    return this.holders.filter((member) => !this.isRevoked(member));
   }
 
-  /** The former members that have been removed. */
+  /** The removed members whose IDs have not been reused. */
   get removedNodes(): readonly Member[] {
-    return [...this.members.values()].filter(({ id }) => this.removals.has(id));
+    return this.holders.filter((member) => this.isRevoked(member));
   }
 
-  isRemoved(node: number): boolean {
-    return this.removals.has(node);
+  /** The latest removal of each node ID that has ever been removed. The ID may have a new holder. */
+  get latestRemovals(): readonly SignedRemoval[] {
+    return this.removals.all;
   }
 
   /** The highest node ID known to have been assigned, or 0 for an empty roster. */
   get lastId(): number {
-    return Math.max(0, ...this.members.keys(), ...this.removals.keys());
+    return Math.max(0, ...this.members.keys(), ...this.removals.all.map(({ node }) => node));
+  }
+
+  /** The node that runs the CA, and the time of the CA's latest backup. */
+  get authority(): Omit<SignedAuthority, 'signature'> {
+    return this.authorityRecord ?? INITIAL_AUTHORITY;
+  }
+
+  /** Returns whether this holder of a node ID was removed, or was replaced by a later holder. */
+  isRevoked(member: NamedMember): boolean {
+    const tenure = tenureOf(member);
+    return (
+      tenure <= (this.removals.get(member.id)?.tenure ?? -1) || tenure < tenureOf(this.members.get(member.id))
+    );
+  }
+
+  /** Returns whether the node ID was removed and has no new holder. */
+  isRemoved(id: number): boolean {
+    return this.isRevoked(this.members.get(id) ?? { id });
+  }
+
+  /** Returns whether the member is the current holder of its node ID, as far as this node knows. */
+  isCurrent(member: NamedMember): boolean {
+    return !this.isRevoked(member) && tenureOf(member) === tenureOf(this.members.get(member.id) ?? member);
+  }
+
+  /** Emits `revokedPeer` if the certificate, which a client at `address` has presented, is revoked. */
+  reportRejected(certPem: string, address: string): void {
+    const member = parseMemberCertificate(certPem, this.ca);
+    if (member !== undefined && this.isRevoked(member)) this.emit('revokedPeer', member, address);
+  }
+
+  /** Returns the sequence number of the node's latest address announcement, or 0 without an announcement. */
+  addressSequenceOf(id: number): number {
+    return this.addresses.get(id)?.sequence ?? 0;
   }
 
   /** Verifies and stores a node's certificate. Returns whether the roster changed. */
   addCertificate(certPem: string): boolean {
-    const isNew = this.applyCertificate(certPem, true);
-    if (isNew) this.emit('changed');
-    return isNew;
+    return this.merge({ certificates: [certPem] });
   }
 
+  /** Verifies and stores a removal. Returns whether the roster changed. */
   remove(removal: SignedRemoval): boolean {
-    const isNew = this.applyRemoval(removal, true);
-    if (isNew) this.emitRemovals([removal.node]);
-    return isNew;
+    return this.merge({ removals: [removal] });
   }
 
-  /** Verifies and stores the entries of a peer's roster. Returns whether the roster changed. */
-  merge({ certificates, removals }: Pick<Roster__Output, 'certificates' | 'removals'>): boolean {
-    const removed = removals
-      .slice(0, MAX_NODE)
-      .filter(({ node, signature }) => this.applyRemoval({ node, signature: Buffer.from(signature) }, true));
-    const added = certificates.slice(0, MAX_NODE).filter((certPem) => this.applyCertificate(certPem, true));
-    if (removed.length > 0) this.emitRemovals(removed.map(({ node }) => node));
-    else if (added.length > 0) this.emit('changed');
-    return removed.length > 0 || added.length > 0;
+  /** Verifies and stores entries, for example those of a peer's roster. Returns whether the roster changed. */
+  merge({ certificates = [], removals = [], addresses = [], authority }: RosterEntries): boolean {
+    const before = [...this.members.values()].filter((member) => !this.isRevoked(member));
+    const isChanged = [
+      ...removals.slice(0, MAX_NODE).map((removal) => this.applyRemoval(removal)),
+      ...certificates.slice(0, MAX_NODE).map((certPem) => this.applyCertificate(certPem)),
+      // After the certificates, which verify the announcements.
+      ...addresses.slice(0, MAX_NODE).map((announcement) => this.applyAddress(announcement)),
+      authority ? this.applyAuthority(authority) : false,
+    ].includes(true);
+    if (!isChanged) return false;
+    this.emit('changed');
+    for (const member of before) if (this.isRevoked(member)) this.emit('removed', member.id);
+    return true;
   }
 
   /** Serializes the whole roster for a peer. */
-  toMessage(): RosterMessage {
-    const certificates = [...this.members.values()].map(({ certPem }) => certPem);
-    return { digest: this.digest(), certificates, removals: [...this.removals.values()] };
+  toMessage(): Roster__Output {
+    return {
+      digest: this.digest(),
+      certificates: [...this.members.values()].map(({ certPem }) => certPem),
+      removals: this.removals.all,
+      addresses: this.addresses.all,
+      authority: this.authorityRecord ?? null,
+    };
   }
 
   /** Returns a SHA-256 hash that is equal for rosters with the same entries. */
   digest(): Buffer {
-    const removed = [...this.removals.keys()].sort((left, right) => left - right).join();
-    const members = [...this.members.values()]
+    const { node, term, backedUpMs } = this.authority;
+    const entries = [
+      this.removals.all.map((removal) => [removal.node, removal.tenure]),
+      this.holders.map(({ id, certPem, address }) => [certPem.trim(), address, this.addressSequenceOf(id)]),
+      [node, term, backedUpMs],
+    ];
+    return createHash('sha256').update(JSON.stringify(entries)).digest();
+  }
+
+  private get holders(): Member[] {
+    return [...this.members.values()]
       .sort((left, right) => left.id - right.id)
-      .map(({ certPem }) => certPem.trim());
-    return createHash('sha256')
-      .update([removed, ...members].join('\n'))
-      .digest();
+      .map((member) => ({ ...member, address: this.addresses.get(member.id)?.address ?? member.address }));
   }
 
-  private emitRemovals(removedIds: readonly number[]): void {
-    this.emit('changed');
-    for (const node of removedIds) this.emit('removed', node);
+  private get authorityRecord(): SignedAuthority | undefined {
+    return this.authorities.all.sort(compareAuthorities).at(-1);
   }
 
-  private applyCertificate(certPem: string, shouldPersist: boolean): boolean {
-    const member = [...this.members.values()].some((existing) => existing.certPem === certPem)
-      ? undefined
-      : parseMemberCertificate(certPem, this.authority);
-    if (member === undefined || (this.members.get(member.id)?.validFromMs ?? -Infinity) >= member.validFromMs)
+  private applyCertificate(certPem: string): boolean {
+    if ([...this.members.values()].some((existing) => existing.certPem === certPem)) return false;
+    const member = parseMemberCertificate(certPem, this.ca);
+    if (member === undefined) return false;
+    const known = this.members.get(member.id);
+    if (known && (tenureOf(member) - tenureOf(known) || member.validFromMs - known.validFromMs) <= 0)
       return false;
-    if (shouldPersist) this.stores.members.write(member.id, { certPem });
+    this.memberStore.write(member.id, { certPem });
     this.members.set(member.id, member);
+    this.addresses.delete(member.id); // signed with the previous certificate's key
     return true;
   }
 
-  private applyRemoval(removal: SignedRemoval, shouldPersist: boolean): boolean {
-    if (this.removals.has(removal.node) || !verifyRemoval(removal, this.authority)) return false;
-    if (shouldPersist)
-      this.stores.removals.write(removal.node, {
-        node: removal.node,
-        signature: removal.signature.toString('base64'),
-      });
-    this.removals.set(removal.node, removal);
+  private applyRemoval(removal: SignedRemoval): boolean {
+    if (removal.tenure <= (this.removals.get(removal.node)?.tenure ?? -1) || !verifyRemoval(removal, this.ca))
+      return false;
+    this.removals.set(removal);
     return true;
   }
+
+  // A replayed announcement loses against the stored one. Comparing the addresses makes rosters converge even
+  // if a node signs two addresses with one sequence number.
+  private applyAddress(announcement: SignedAddress): boolean {
+    const { sequence = 0, address = '' } = this.addresses.get(announcement.node) ?? {};
+    const isNewer =
+      announcement.sequence > sequence ||
+      (announcement.sequence === sequence && announcement.address > address);
+    const isTooSoon = performance.now() < (this.nextAnnouncementMs.get(announcement.node) ?? 0);
+    if (!isNewer || isTooSoon || !this.isAnnouncedByNode(announcement)) return false;
+    if (!isTrustedKind(this.members.get(announcement.node) ?? {}))
+      this.nextAnnouncementMs.set(
+        announcement.node,
+        performance.now() + MIN_RESTRICTED_ANNOUNCEMENT_INTERVAL_MS,
+      );
+    this.addresses.set(announcement);
+    return true;
+  }
+
+  private isAnnouncedByNode(announcement: SignedAddress): boolean {
+    const member = this.members.get(announcement.node);
+    return member !== undefined && verifyAddress(announcement, member.certPem);
+  }
+
+  private applyAuthority(record: SignedAuthority): boolean {
+    const previous = this.authority;
+    if (compareAuthorities(record, previous) <= 0 || !verifyAuthority(record, this.ca)) return false;
+    this.authorities.set(record);
+    if (previous.node !== record.node) this.authorities.delete(previous.node);
+    return true;
+  }
+}
+
+// The later term wins. The node ID breaks a tie, so that all nodes agree on one CA.
+function compareAuthorities(left: Roster['authority'], right: Roster['authority']): number {
+  return left.term - right.term || left.node - right.node || left.backedUpMs - right.backedUpMs;
 }

@@ -12,6 +12,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { ok, type HomeFiles, type Result } from '../../../proto';
 import { refuse } from '../../../proto/errors';
+import { isSameHolder, tenureOf } from '../../cluster/rpc/member-names';
 import type { Peers } from '../../cluster/rpc/peers';
 import type { Config } from '../../platform/config/config';
 import { RecordStore, type HomeRecord, type FileServerSavepoint } from '../../platform/daemon/record-store';
@@ -38,6 +39,8 @@ const STARTUP_GRACE_MS = 1000; // time for a new sandbox's first process to star
 interface FileServerRecord {
   readonly number: number;
   readonly target: number;
+  /** Which holder of the ID `target` the server belongs to; see `NamedMember.tenure`. */
+  readonly tenure?: number;
   /** The server's credentials, as "uid:gid:group,group". */
   readonly user: string;
   /** Whether the server includes krg-netproxy. If not, the guests use the remote node's own network. */
@@ -60,7 +63,7 @@ interface FileServerRecord {
 }
 
 /** Guests with equal keys share a server, and therefore a sandbox. */
-type ServerKey = Pick<FileServerRecord, 'target' | 'user' | 'nodeNetwork'>;
+type ServerKey = Pick<FileServerRecord, 'target' | 'tenure' | 'user' | 'nodeNetwork'>;
 
 /** A server's record together with its runtime state. */
 export interface RunningServer extends FileServerRecord {
@@ -273,7 +276,9 @@ export class FileServers {
     return ok({ files: { ...files, token, hasNetwork }, userName });
   }
 
-  private async serverFor(serverKey: ServerKey): Promise<RunningServer> {
+  private async serverFor(request: ServerKey): Promise<RunningServer> {
+    const tenure = tenureOf(this.home.peers.nodes.find(({ id }) => id === request.target));
+    const serverKey = { ...request, tenure };
     await this.retireStale(serverKey);
     const name = formatServerKey(serverKey);
     const found = this.servers.get(name);
@@ -358,13 +363,22 @@ export class FileServers {
     return [`endpoints=${endpointDirectory(this.home.config.paths.run)}`, `token=${token}`, `user=${user}`];
   }
 
-  private async start({ target, user, nodeNetwork }: ServerKey): Promise<RunningServer> {
+  private async start({ target, tenure = 0, user, nodeNetwork }: ServerKey): Promise<RunningServer> {
     const token = randomBytes(TOKEN_BYTES).toString('hex');
     const hidden = await this.hiddenPathsFor(user);
     const isLimited = this.isUntrusted(target);
     const userHome = isLimited ? await homeDirectory(Number.parseInt(user)) : undefined;
     const record = {
-      ...{ number: ++this.lastNumber, target, user, nodeNetwork, mounts: mountTableDigest(), token, hidden },
+      ...{
+        number: ++this.lastNumber,
+        target,
+        tenure,
+        user,
+        nodeNetwork,
+        mounts: mountTableDigest(),
+        token,
+        hidden,
+      },
       ...(isLimited ? { exportedPaths: [] } : {}),
     };
     const id = sandboxIdFromToken(token);
@@ -516,9 +530,18 @@ export class FileServers {
     if (!server.isUnused) await this.checkWhetherUnused(server, idleMs);
     if (!server.isUnused) return;
     // Only a reusable server stays for `cache_ttl_s`. An outdated server could keep an unmounted disk busy.
-    if (idleMs <= 1000 * this.home.config.sandbox.cache_ttl_s && isReusable(server)) return;
+    if (
+      idleMs <= 1000 * this.home.config.sandbox.cache_ttl_s &&
+      isReusable(server) &&
+      this.isForMember(server)
+    )
+      return;
     stopEndpoint(server.link);
     if (this.servers.get(name) === starting) this.servers.delete(name);
+  }
+
+  private isForMember({ target: id, tenure = 0 }: RunningServer): boolean {
+    return this.home.peers.nodes.some((node) => isSameHolder(node, { id, tenure }));
   }
 
   private isNeeded({ borrowers, number }: RunningServer): boolean {
@@ -693,8 +716,8 @@ function serverKeyOf({ target, user, nodeNetwork }: Borrower): ServerKey {
   return { target, user: formatUserArg(user), nodeNetwork };
 }
 
-function formatServerKey({ target, user, nodeNetwork }: ServerKey): string {
-  return `${target} ${user} ${nodeNetwork === true ? 'node' : 'home'}`;
+function formatServerKey({ target, tenure = 0, user, nodeNetwork }: ServerKey): string {
+  return `${target}.${tenure} ${user} ${nodeNetwork === true ? 'node' : 'home'}`;
 }
 
 function mountTableDigest(): string {

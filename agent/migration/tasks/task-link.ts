@@ -8,6 +8,7 @@ import {
   type TaskChunk__Output,
   type TaskPackage,
 } from '../../../proto';
+import type { ClusterNode } from '../../cluster/rpc/member-names';
 import type { Peers } from '../../cluster/rpc/peers';
 import { describeCallError } from '../../cluster/rpc/peer-client';
 import type { TaskHost } from './task-host';
@@ -72,10 +73,18 @@ function openRemoteLink(peers: Peers, node: number, listener: LinkListener): Tas
   const stream = taskHostClient(peers, node).host();
   const handleLoss = (message: string): void => {
     if (!isOpen) return;
-    isOpen = false;
-    stream.cancel();
+    close();
     listener.onLost(message);
   };
+  const onRemoved = ({ id, name }: ClusterNode): void => {
+    if (id === node) handleLoss(`${name} was removed from the cluster`);
+  };
+  const close = (): void => {
+    isOpen = false;
+    peers.off('removed', onRemoved);
+    stream.cancel();
+  };
+  peers.on('removed', onRemoved);
   const chunks = new ChunkReader(
     (message) => (isOpen ? listener.receive(message) : undefined),
     listener.freeBytes,
@@ -102,10 +111,7 @@ function openRemoteLink(peers: Peers, node: number, listener: LinkListener): Tas
     get bufferedBytes() {
       return chunks.bufferedBytes;
     },
-    close: () => {
-      isOpen = false;
-      stream.cancel();
-    },
+    close,
   };
 }
 

@@ -303,6 +303,19 @@ export class Guests extends EventEmitter<GuestsEvents> {
     guest.dismissShim();
   }
 
+  /** Kills every guest of a home node, and every process that those guests left behind. */
+  async killAllOf(home: number, reason: string): Promise<void> {
+    const isOfHome = ({ record }: EnclosingGuest): boolean => record.home === home;
+    await Promise.all([
+      ...this.all()
+        .filter(isOfHome)
+        .map((guest) => this.kill(guest, reason)),
+      ...[...this.leftBehind.values()]
+        .filter(isOfHome)
+        .map(({ record }) => Cgroups.kill(this.cgroupOf(record))),
+    ]);
+  }
+
   private async destroy(record: GuestRecord): Promise<void> {
     const path = this.cgroupOf(record);
     if (this.isPopulated(record)) await Cgroups.kill(path);

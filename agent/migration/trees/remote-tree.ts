@@ -329,6 +329,11 @@ export class RemoteTree extends EventEmitter<RemoteTreeEvents> implements Remote
     this.dropRelay();
   }
 
+  /** Starts the timeout of `checkNodeFailure`, unless a lost connection has already started it. */
+  markDisconnected(): void {
+    this.disconnectedSinceMs ??= awakeMs();
+  }
+
   private dropRelay(): void {
     const relay = this.relay;
     this.relay = undefined;

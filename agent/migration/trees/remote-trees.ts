@@ -220,6 +220,26 @@ export class RemoteTrees {
     }
   }
 
+  /**
+   * Gives up the trees on a node that was removed from the cluster. Their generations are fenced, so they are
+   * never looked for on the next holder of the node's ID. A tree with a lease may still be running, and
+   * therefore restarts only after `check` finds that the lease has expired.
+   */
+  onNodeRemoved(node: number): void {
+    const trees = this.all().filter(({ record }) => record.node === node);
+    this.abandonNode(trees);
+    for (const tree of trees) {
+      tree.markDisconnected();
+      if (!tree.isLeased) this.onGuestGone(tree, 'the node was removed from the cluster');
+    }
+  }
+
+  /** Returns the node that runs a tree, or undefined if the tree is unknown or its generation is fenced. */
+  liveNodeOf(pid: number): number | undefined {
+    const record = this.trees.get(pid)?.record;
+    return record?.fencedGeneration === record?.generation ? undefined : record?.node;
+  }
+
   private track(record: HomeRecord): RemoteTree {
     const tree = new RemoteTree(record, this.sockets, this.appended, this.peers, this.limits, this.log);
     this.trees.set(record.pid, tree);

@@ -4,6 +4,7 @@
 //
 // The scheduler decides which running processes migrate, and on which node a new program starts
 // (*placement*). See docs/design/scheduler.md.
+import type { MemberStatus } from '../../cluster/swim/messages';
 import type { GossipMessage__Output, NodeStatus, Refusal, TaskStart__Output } from '../../../proto';
 import { acceptArrival } from '../../../scheduler/rules/admission';
 import type { Admission } from '../../../scheduler/load-exchange/types';
@@ -107,12 +108,16 @@ export class Balancer {
         `dropped stored scheduler settings that are no longer valid: ${droppedNames.join(', ')}`,
       );
     const { gossip, peers } = this.agent;
+    const statusOf = (id: number): MemberStatus => {
+      const status = gossip.failureDetector.statusOf(id) ?? 'alive';
+      return status === 'alive' && !peers.isDialable(id) ? 'suspect' : status;
+    };
     const syncMembers = (): void =>
       void this.step({
         kind: 'members',
         members: peers.otherNodes.map(({ id }) => ({
           nodeId: id,
-          status: gossip.failureDetector.statusOf(id) ?? 'alive',
+          status: statusOf(id),
         })),
       });
     syncMembers();

@@ -47,6 +47,10 @@ export class ClusterLoad {
       (id) => peers.members.some((node) => node.id === id),
       (id) => peers.name(id),
     );
+    peers.on('removed', ({ id }) => {
+      this.reports.forget(id);
+      this.macStore.forget(id);
+    });
   }
 
   /** Stores this node's load sample, taken at `nowMs`. */
@@ -160,12 +164,12 @@ export class ClusterLoad {
   }
 
   // The failure detector initially assumes that every node is alive, so an alive node without a load report
-  // is shown as unreachable.
+  // is shown as unreachable. So is a node whose own connections work while its address does not.
   private stateOf(id: number, hasReported: boolean): string {
     const { peers, gossip } = this.agent;
     const status = id === peers.self.id ? 'alive' : (gossip.failureDetector.statusOf(id) ?? 'alive');
     if (status !== 'alive') return status;
-    return hasReported ? 'online' : 'unreachable';
+    return hasReported && peers.isDialable(id) ? 'online' : 'unreachable';
   }
 }
 

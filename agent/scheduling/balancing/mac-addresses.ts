@@ -38,6 +38,15 @@ export class MacAddressStore {
     const changed = [...reported].filter(([node, mac]) => mac !== '' && mac !== this.get(node));
     if (changed.length === 0) return;
     for (const [node, mac] of changed) this.macByNode.set(String(node), mac);
+    this.write();
+  }
+
+  /** Discards the address of a node that has left the cluster. */
+  forget(node: number): void {
+    if (this.macByNode.delete(String(node))) this.write();
+  }
+
+  private write(): void {
     replaceFile(this.file, JSON.stringify(Object.fromEntries(this.macByNode)), { sync: true });
   }
 }

@@ -14,9 +14,6 @@ export interface DelOptions extends NodeSelection {
   readonly force?: boolean;
 }
 
-// The first node holds the certificate authority, and only that node can remove nodes.
-const AUTHORITY_NODE_ID = 1;
-
 /**
  * Removes the selected nodes. Returns exit status 0 if all were removed, or 1 if a removal failed. The failed
  * node and all later nodes then stay in the cluster.
@@ -29,7 +26,14 @@ export async function removeNodes(options: DelOptions, terminal: Terminal): Prom
     const [all, permission] = [await agent.nodes(), await agent.listTokens()];
     if (!all.ok) return reportRefusal(all.error, terminal);
     if (!permission.ok) return reportRefusal(permission.error, terminal);
-    const chosen = selectNodesToRemove(options, all.value.nodes, AUTHORITY_NODE_ID, options.force === true);
+    const authority = await agent.authority({});
+    if (!authority.ok) return reportRefusal(authority.error, terminal);
+    const chosen = selectNodesToRemove(
+      options,
+      all.value.nodes,
+      authority.value.node,
+      options.force === true,
+    );
     if (!chosen.ok) return reportRefusal(chosen.error, terminal);
     for (const { id, name, state, admission } of chosen.value) {
       const removal = await removeNode(

@@ -46,7 +46,9 @@ export async function doctor({ json, user }: DoctorOptions, terminal: Terminal):
 export async function reportProblems(user: boolean, terminal: Terminal): Promise<void> {
   const result = await examine(user);
   if (!result.ok) return void reportRefusal(result.error, terminal);
-  const problems = result.value.filter(({ fix, check }) => fix !== undefined && !(user && check === 'agent'));
+  // A new cluster cannot have a backup yet, and `krgadm init` already recommends one.
+  const expected = user ? ['backup', 'agent'] : ['backup'];
+  const problems = result.value.filter(({ fix, check }) => fix !== undefined && !expected.includes(check));
   terminal.print(`krgadm doctor: ${summarizeFindings(problems)}.\n`);
   for (const line of findingLines(problems)) terminal.warn(`${line}\n`);
 }
@@ -55,13 +57,20 @@ async function examine(user: boolean): Promise<Result<Finding[]>> {
   const request = await withAgentAt(
     user ? rootlessSocket() : socketPath(),
     async (agent): Promise<DoctorRequest> => {
-      const [nodes, config] = await Promise.all([agent.nodes(), agent.config()]);
+      const [nodes, config, address, authority] = await Promise.all([
+        agent.nodes(),
+        agent.config(),
+        agent.address({}),
+        agent.authority({}),
+      ]);
       const { file, values = [] } = config.ok ? config.value : {};
       return {
         isRootless: user || isRootlessAgent(),
         configFile: file,
         nodeId: Number(values.find(({ key }) => key === 'node.id')?.value ?? 0),
         agent: nodes.ok ? ok(nodes.value.nodes) : nodes,
+        address: address.ok ? address.value : undefined,
+        authority: authority.ok ? authority.value : undefined,
       };
     },
   );

@@ -4,6 +4,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { withAgent } from '../connection';
+import { CA_KEY, confirmKeyDeletion } from './ca-key';
 import { missingFolders, installFiles, readManifest, removeFiles } from './install-files';
 import {
   agentCommandLine,
@@ -104,13 +105,34 @@ async function uninstallUnder(root: string, options: UninstallOptions, terminal:
   if (installed.value === undefined) return reportRefusal(refusal('not-installed', { root }), terminal);
   const obstacle = await findUninstallObstacle(root);
   if (obstacle !== undefined) return reportRefusal(obstacle, terminal);
+  const keptKey = await findKeyToKeep(root, options, terminal);
   if (root === '/') stopService({ permanently: true });
   for (const path of [CRIU, RUN, ...(options.purge === true ? PRESERVED_DIRS : [])])
-    rmSync(underRoot(root, path), { recursive: true, force: true });
+    removeExcept(underRoot(root, path), keptKey);
   removeFiles(root, installed.value);
   if (root === '/' && hasSystemd()) runIgnoringErrors('systemctl', ['daemon-reload']);
-  terminal.print(uninstallSummary(root));
+  terminal.print(uninstallSummary(root, keptKey));
   return 0;
+}
+
+// Returns the path of the CA key if a purge would delete the key and the user does not confirm that.
+async function findKeyToKeep(
+  root: string,
+  { purge }: UninstallOptions,
+  terminal: Terminal,
+): Promise<string | undefined> {
+  const key = underRoot(root, `/etc/krg/${CA_KEY}`);
+  return purge === true && existsSync(key) && !(await confirmKeyDeletion(key, terminal)) ? key : undefined;
+}
+
+function removeExcept(path: string, kept: string | undefined): void {
+  if (kept?.startsWith(`${path}/`) === true)
+    for (const name of readdirSync(path)) removeExcept(join(path, name), kept);
+  else if (path !== kept) rmSync(path, { recursive: true, force: true });
+}
+
+function keptKeySummary(key: string): string {
+  return `krg uninstalled; kept ${key}, the key of the cluster's certificate authority.\nUse it on another node with \`krgadm ca restore\`, or delete it with \`rm ${key}\`.\n`;
 }
 
 // Stops the agent before apt or rpm removes the package. Called from scripts/debian/prerm.
@@ -139,7 +161,8 @@ async function findUninstallObstacle(root: string): Promise<Refusal | undefined>
   return isRunning ? refusal('uninstall-agent-running') : undefined;
 }
 
-function uninstallSummary(root: string): string {
+function uninstallSummary(root: string, keptKey: string | undefined): string {
+  if (keptKey !== undefined) return keptKeySummary(keptKey);
   const left = PRESERVED_DIRS.map((path) => underRoot(root, path)).filter((path) => existsSync(path));
   const jobs = countJobs(underRoot(root, JOBS));
   if (left.length === 0) return 'krg uninstalled; only its package remains\n';

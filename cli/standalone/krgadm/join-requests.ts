@@ -1,4 +1,4 @@
-// The `krgadm netboot` verbs with which root on the first node lists and answers requests to join the cluster
+// The `krgadm netboot` verbs with which root on the CA node lists and answers requests to join the cluster
 // without a token. Each requesting machine displays an approval code.
 import type { PendingJoin__Output, PendingJoinsReply__Output } from '../../../proto';
 import { refusal } from '../../../proto/errors';

@@ -1,5 +1,6 @@
 // `krgadm init` creates a new cluster with this machine as the first node. `krgadm join` adds this machine to
 // an existing cluster.
+import { rmSync } from 'node:fs';
 import { hostname, networkInterfaces } from 'node:os';
 import { text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -7,6 +8,8 @@ import { ok, refusal, refuse, type Result } from '../../../proto/errors';
 import { readClusterSize } from '../../../proto/pid';
 import { AUTOMATIC, isAutomaticName } from '../../../proto/automatic-modes';
 import { runBootstrap, type BootstrapOptions, type CreatedNode } from './bootstrap';
+import { userDirectory } from '../../../proto/user-directory';
+import { CA_KEY, confirmKeyDeletion } from './ca-key';
 import { withAgent } from '../connection';
 import { countOnline } from '../../format/node-table';
 import { reportProblems } from './doctor';
@@ -57,7 +60,7 @@ export async function init(options: CreateClusterOptions, terminal: Terminal): P
   if (!size.ok) return reportRefusal(size.error, terminal);
   const installStatus = await installIfNeeded(options, terminal);
   if (installStatus !== 0) return installStatus;
-  const created = await createNode({ ...options, address }, { size: size.value });
+  const created = await createNode({ ...options, address }, terminal, { size: size.value });
   if (!created.ok) return reportRefusal(created.error, terminal);
   if (options.user === true)
     return printRootlessHint(
@@ -68,7 +71,7 @@ export async function init(options: CreateClusterOptions, terminal: Terminal): P
     );
   const { name, port } = created.value;
   terminal.print(
-    `Created a new cluster: ${name} (${address}:${port}) is node 1.\n  Configuration:  /etc/krg/krg.toml\n  Authority key:  /etc/krg/authority/key.pem (keep it secret: it can add and remove nodes)\n`,
+    `Created a new cluster: ${name} (${address}:${port}) is node 1.\n  Configuration:  /etc/krg/krg.toml\n  Authority key:  /etc/krg/authority/key.pem (keep it secret: it can add and remove nodes)\n  Back it up with \`krgadm ca backup FILE\`.\n`,
   );
   if (!(await startAgent(terminal))) return 1;
   await reportProblems(false, terminal);
@@ -93,9 +96,9 @@ export async function join(seedAddress: string, options: JoinOptions, terminal: 
   if (!credentials.ok) return reportRefusal(credentials.error, terminal);
   const installStatus = await installIfNeeded(options, terminal);
   if (installStatus !== 0) return installStatus;
-  const created = await createNode(options, { seed: seed.value, ...credentials.value }, (number) =>
+  const created = await createNode(options, terminal, { seed: seed.value, ...credentials.value }, (number) =>
     terminal.print(
-      `This machine (${nameOf(options)}) is waiting for approval to join the cluster at ${seed.value.host}.\nRun this as root on the first node: krgadm netboot approve ${number}\n`,
+      `This machine (${nameOf(options)}) is waiting for approval to join the cluster at ${seed.value.host}.\nRun this as root on the CA node: krgadm netboot approve ${number}\n`,
     ),
   );
   if (!created.ok) return reportRefusal(created.error, terminal);
@@ -166,6 +169,7 @@ async function printRootlessHint(
 
 async function createNode(
   options: InitOptions,
+  terminal: Terminal,
   extraOptions: object = {},
   showApprovalCode?: (number: string) => void,
 ): ReturnType<typeof runBootstrap> {
@@ -179,6 +183,11 @@ async function createNode(
     ...(user === true ? { user } : {}),
     ...extraOptions,
   };
+  const created = await runBootstrap(request, showApprovalCode);
+  const key = `${user === true ? userDirectory(process.env) : '/etc/krg'}/${CA_KEY}`;
+  if (created.ok || created.error.code !== 'ca-key-kept' || !(await confirmKeyDeletion(key, terminal)))
+    return created;
+  rmSync(key);
   return runBootstrap(request, showApprovalCode);
 }
 

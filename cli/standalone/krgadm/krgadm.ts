@@ -11,7 +11,9 @@ import {
   runVerb,
   type SelectVerb,
 } from '../../in-agent/krgadm/query-verbs';
+import { addAddress } from './address';
 import { attach } from './attach';
+import { addCa } from './ca';
 import { doctor, type DoctorOptions } from './doctor';
 import { image, type ImageOptions } from './image';
 import { install, uninstall, type InstallOptions, type UninstallOptions } from './install';
@@ -21,6 +23,8 @@ import { addCluster, addMembership, addNetboot, addNode } from './verbs';
 export function krgadm(argv: readonly string[], terminal: Terminal): Promise<number> {
   return runVerb(argv, terminal, (command, selectVerb) => {
     addMembership(command, terminal, selectVerb);
+    addCa(command, terminal, selectVerb);
+    addAddress(command, terminal, selectVerb);
     addNetboot(command, terminal, selectVerb);
     addCluster(command, terminal, selectVerb);
     addNode(command, terminal, selectVerb);
@@ -83,6 +87,6 @@ function addInstallation(command: Command, terminal: Terminal, selectVerb: Selec
     .command('uninstall')
     .description('remove the installed files; fails while processes depend on krg on this node')
     .option('--root <directory>', 'uninstall from this directory', '/')
-    .option('--purge', 'also delete the configuration, keys and settings')
+    .option('--purge', 'also delete the configuration, keys and settings; asks before deleting a CA key')
     .action((options: UninstallOptions) => selectVerb(() => uninstall(options, terminal)));
 }

@@ -112,14 +112,14 @@ export function addMembership(command: Command, terminal: Terminal, selectVerb: 
     command
       .command('join')
       .description('join this machine to an existing cluster')
-      .argument('<host:port>', 'address of the first node, as printed by krgadm init or krgadm token create')
+      .argument('<host:port>', 'address of the CA node, as printed by krgadm init or krgadm token create')
       .option('--token <token>', 'join token; - reads it from stdin')
-      .option('--request', 'join without a token: show a code and wait for approval on the first node')
+      .option('--request', 'join without a token: show a code and wait for approval on the CA node')
       .option(
         '--authority <fingerprint>',
         "with --request: fingerprint of the cluster's authority, as printed by krgadm netboot allow",
       )
-      .option('--set-clock', 'with --request: set the clock from the first node if it is far off')
+      .option('--set-clock', 'with --request: set the clock from the CA node if it is far off')
       .option(
         '--tpm <registers>',
         'with --request: TPM PCRs, such as 4+8+9, that attest this machine for krgadm netboot approve --remember',
@@ -134,7 +134,7 @@ export function addMembership(command: Command, terminal: Terminal, selectVerb: 
     .option('--json', 'print JSON')
     .action((options: JsonOption) => selectVerb(() => discover(options, terminal)));
 
-  const token = command.command('token').description('list, create or revoke join tokens, on the first node');
+  const token = command.command('token').description('list, create or revoke join tokens, on the CA node');
   asDefault(token.command('list').description('list the valid tokens'))
     .option('--json', 'print JSON')
     .action((options: JsonOption) => selectVerb(() => listTokens(options, terminal)));
@@ -164,7 +164,7 @@ export function addMembership(command: Command, terminal: Terminal, selectVerb: 
 export function addNetboot(command: Command, terminal: Terminal, selectVerb: SelectVerb): void {
   const group = command
     .command('netboot')
-    .description('manage network boot and join requests, on the first node');
+    .description('manage network boot and join requests, on the CA node');
   asDefault(group.command('status').description('show whether and where the boot image is served'))
     .option('--json', 'print JSON')
     .action((options: NetbootOptions) => selectVerb(() => netboot('status', options, terminal)));
@@ -228,7 +228,7 @@ function addNodeOptions(command: Command): Command {
     .option('--name <name>', 'node name (default: the host name)')
     .option(
       '--address <address>',
-      "address at which other nodes reach this node (default: this machine's address; for join, the one that reaches the first node)",
+      "address at which other nodes reach this node (default: this machine's address; for join, the one that reaches the CA node)",
     )
     .option('--port <port>', 'port of the agent (default: 7700); the join port is this port plus 1')
     .option('--user', 'set up a rootless agent (krgd --user), which migrates only tasks');

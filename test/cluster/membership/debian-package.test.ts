@@ -107,3 +107,17 @@ test('the .rpm makes a node too, refuses removal while a guest runs, and keeps t
     await run('n3', 'ls -d /usr/lib/krg /opt/krg/criu /usr/bin/krgrun /etc/krg 2>/dev/null || true'),
   ).toBe('/etc/krg');
 }, 120_000);
+
+test('keeps the CA key on a purge, unless its deletion is confirmed on a terminal', async () => {
+  const key = '/etc/krg/authority/key.pem';
+  await run('n1', 'cp /var/lib/dpkg/info/krg.postrm /root/postrm');
+  expect(await run('n1', '/root/postrm purge 2>&1')).toContain(`rm ${key}`);
+  expect(await run('n1', 'find /etc/krg -type f')).toBe(key);
+  const purgeOnTerminal = (answer: string): Promise<string> =>
+    run(
+      'n1',
+      `echo ${answer} | script -qec '/root/postrm purge' /dev/null >/dev/null; find /etc/krg -type f || true`,
+    );
+  expect(await purgeOnTerminal('yes')).toBe(key);
+  expect(await purgeOnTerminal('delete')).toBe('');
+});

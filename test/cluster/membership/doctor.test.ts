@@ -107,6 +107,7 @@ test('doctor and init name the program that has taken the port', async () => {
     stdout: like(/^krgadm doctor: no problems found\.$/m),
   });
   token = / --token (\S+)$/m.exec(created.stdout)?.[1] ?? '';
+  await lab.output('n1', ['krgadm', 'ca', 'backup', '/root/ca']); // or doctor would warn from now on
 });
 
 test('join names a wrong address, a wrong port and a firewall', async () => {

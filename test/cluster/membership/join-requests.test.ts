@@ -21,7 +21,7 @@ const list = async (): Promise<readonly string[]> =>
 
 async function readApprovalCode(machine: TestProcess): Promise<string> {
   const promptPattern =
-    /This machine \(n\d\) is waiting for approval to join the cluster at 10\.77\.0\.1\.\nRun this as root on the first node: krgadm netboot approve (\d{4})\n/;
+    /This machine \(n\d\) is waiting for approval to join the cluster at 10\.77\.0\.1\.\nRun this as root on the CA node: krgadm netboot approve (\d{4})\n/;
   const screen = await eventually(
     async () => machine.stdout + machine.stderr,
     (text) => text !== '',

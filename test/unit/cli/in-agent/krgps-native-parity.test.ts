@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { PROCESS_COLUMNS } from '../../../../cli/format/process-columns';
 import { psColumn } from '../../../../cli/format/ps-columns';
 import { partNumberOf } from '../../../../agent/api/procfs/row-format';
+import { MAX_NODE } from '../../../../proto/pid';
 
 const readNativeSource = (name: string): string =>
   readFileSync(join(__dirname, '../../../../native', name), 'utf8');
@@ -39,4 +40,8 @@ test('numbers the /proc files in the same order as native/cluster-proc/rows.c', 
   expect(names.map(partNumberOf)).toEqual(names.map((_name, index) => 6 + index));
   expect(partNumberOf('kmsg')).toBeUndefined();
   expect(partNumberOf('mem')).toBeUndefined();
+});
+
+test('native/cluster-proc/rows.h has space for the largest cluster', () => {
+  expect(Number(/MAX_NODES = (\d+)/.exec(readNativeSource('cluster-proc/rows.h'))?.[1])).toBe(MAX_NODE);
 });

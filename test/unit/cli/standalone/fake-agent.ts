@@ -129,6 +129,8 @@ export async function startFakeAgent(stubs: AgentStubs): Promise<FakeAgent> {
     RevokeToken: unaryHandler(stubs.revokeToken),
     PendingJoins: unaryHandler(stubs.joinRequests),
     Remove: unaryHandler(stubs.remove),
+    Authority: unaryHandler(() => ({ node: 1, name: 'n1' })),
+    Address: unaryHandler(undefined),
     Power: unaryHandler(stubs.power),
     Netboot: unaryHandler(stubs.netboot),
     Control: unaryHandler(stubs.act),

@@ -19,7 +19,7 @@ test('caches rows only for the most recent kinds of request', async () => {
   const [self, other] = [1, 2].map((id) => ({ id, name: `n${id}` }));
   const localView = { snapshot: () => Promise.resolve({ rows: [], uptimeMs: 0, machine: new Map() }) };
   const cluster = new ClusterView(
-    { peers: { self, nodes: [self, other], call } } as never,
+    { peers: { self, nodes: [self, other], call, on: () => undefined } } as never,
     localView as never,
   );
   const requestView = (kind: string): Promise<unknown> => cluster.snapshot([kind], { uid: 1000, gid: 1000 });

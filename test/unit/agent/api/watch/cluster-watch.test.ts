@@ -51,10 +51,10 @@ function createTwoNodeCluster(): {
   startWatching: (uid: number) => FakeWatcher;
 } {
   const streams: FakeNodeStream[] = [];
-  const peers = {
+  const peers = Object.assign(new EventEmitter(), {
     ...{ self: SELF, members: [SELF, OTHER], otherMembers: [OTHER] },
     client: () => ({ watch: () => streams[streams.push(new FakeNodeStream()) - 1] }),
-  };
+  });
   const agent = {
     peers,
     log,

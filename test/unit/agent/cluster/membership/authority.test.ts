@@ -1,4 +1,4 @@
-// Tests how the cluster's certificate authority admits machines. Each node ID is issued only once, even
+// Tests how the cluster's certificate authority admits machines. No node ID ever has two holders, even
 // across restarts and data loss, and a single-use token admits only one machine.
 import { X509Certificate } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -19,6 +19,7 @@ import { formatRefusal } from '../../../../../proto/errors';
 const now = new Date();
 let directory: string, lib: string, caPem: string, requests: string[];
 let count = 0;
+const offline = new Set<number>();
 
 beforeAll(async () => {
   directory = mkdtempSync(join(tmpdir(), 'krg-authority-'));
@@ -35,6 +36,7 @@ beforeAll(async () => {
 });
 beforeEach(() => {
   count += 1;
+  offline.clear();
   lib = join(directory, String(count));
 });
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
@@ -48,7 +50,8 @@ function startAuthority(rosterDir = lib): { authority: Authority; roster: Roster
     },
   };
   const config = { tls: { ca: join(directory, 'ca.pem') }, paths: { lib } };
-  const agent = { config, peers, journal: { add: () => undefined } } as unknown as RootAgentContext;
+  const gossip = { failureDetector: { statusOf: (id: number) => (offline.has(id) ? 'dead' : 'alive') } };
+  const agent = { config, gossip, peers, journal: { add: () => undefined } } as unknown as RootAgentContext;
   return { authority: new Authority(agent, roster, join(directory, 'key.pem')), roster };
 }
 
@@ -92,7 +95,7 @@ test('does not reissue an ID whose certificate was lost', async () => {
   expect(await admitMachine(restarted, createToken(restarted), 1)).toBe(3);
 });
 
-test('retires the ID of a removed node and gives its machine a new ID', async () => {
+test('prefers an ID that was never assigned to the ID of a removed node', async () => {
   const { authority, roster } = startAuthority();
   const token = createToken(authority);
   expect(await admitMachine(authority, token, 0)).toBe(2);
@@ -173,18 +176,43 @@ test('admits at most four rootless agents per token, because each uses up an ID'
     });
   for (const id of [2, 3, 4, 5]) {
     expect(await join(0)).toBe(id);
-    roster.remove(authority.createRemoval(id)); // removal does not free the ID
+    roster.remove(authority.createRemoval(id)); // removal does not renew the token
   }
   expect(await join(0)).toMatch(refusalText('token-used'));
   expect(await admitMachine(authority, createToken(authority), 1)).toBe(6);
 });
 
-test('refuses new machines once all IDs have been issued', async () => {
+test('gives a joining machine the address of a node that is offline', async () => {
   const { authority } = startAuthority();
-  writeFileSync(join(lib, 'authority/ids/1.json'), '62');
   const token = createToken(authority);
-  expect([await admitMachine(authority, token, 0), await admitMachine(authority, token, 1)]).toEqual([
-    63,
-    expect.stringMatching(refusalText('node-ids-exhausted', 63)),
-  ]);
+  await admitMachine(authority, token, 0);
+  const sameAddress = { address: claim(0).address };
+  expect(await admitMachine(authority, token, 1, sameAddress)).toMatch(
+    refusalText('node-address-in-use', 'm0'),
+  );
+  offline.add(2);
+  expect(await admitMachine(authority, token, 1, sameAddress)).toBe(3);
 });
+
+test('refuses machines while all IDs are in use, and then reuses the ID that was vacated first', async () => {
+  const { authority, roster } = startAuthority();
+  const token = createToken(authority);
+  const admitAnother = async (machine: number): Promise<number | string> => {
+    const { requestPem } = await createSigningRequest();
+    return admitMachine(authority, token, machine, { requestPem });
+  };
+  for (let id = 2; id <= 63; id++) expect(await admitAnother(id)).toBe(id);
+  expect(await admitAnother(64)).toMatch(refusalText('node-ids-exhausted', 63));
+  const [firstHolder] = roster.nodes.filter(({ id }) => id === 40);
+  for (const id of [40, 7]) roster.remove(authority.createRemoval(id));
+  expect([await admitAnother(64), await admitAnother(65)]).toEqual([40, 7]);
+  expect(roster.isCurrent({ id: 40 })).toBe(false);
+  expect(roster.addCertificate(firstHolder?.certPem ?? '')).toBe(false);
+
+  const renewed = await authority.renew(40, requests[0] ?? '', new Date(now.getTime() + 1000));
+  expect(renewed.ok && new X509Certificate(renewed.value).subject).toBe(`CN=krg-node-40.${now.getTime()}`);
+  roster.remove(authority.createRemoval(40));
+  expect(await admitAnother(66)).toBe(40);
+  expect(roster.isCurrent({ id: 40, tenure: now.getTime() })).toBe(false);
+  expect(startAuthority().roster.latestRemovals.map(({ node }) => node)).toEqual([7, 40]);
+}, 120_000); // Slow, because each admission is fsynced.

@@ -151,7 +151,7 @@ describe('two nodes', () => {
       { membership: { renew }, agent: { ...first.agent, gossip: { streams }, failpoints: {} } },
       () => undefined,
     );
-    await new CertificateRenewal(first.agent, authority).renewIfDue(now.getTime());
+    await new CertificateRenewal(first.agent, () => authority).renewIfDue(now.getTime());
   });
   afterAll(() => {
     server.close();
@@ -176,7 +176,7 @@ describe('two nodes', () => {
       return reply;
     };
     expect(await echoSeq(1)).toBe(1);
-    const renewal = new CertificateRenewal(second.agent, undefined);
+    const renewal = new CertificateRenewal(second.agent, () => undefined);
     await renewal.renewIfDue(now.getTime());
     expect(second.journalLines).toEqual([expect.stringMatching(/^certificate of n2 renewed, valid until /)]);
     expect(second.identity.cert.toString()).not.toBe(oldPem);

@@ -27,7 +27,8 @@ import {
 } from '../../../../../agent/cluster/rpc/peer-authorization';
 import type { PeerListener } from '../../../../../agent/cluster/rpc/peer-listener';
 import { RelaySocket } from '../../../../../agent/cluster/rpc/relay-socket';
-import { signRemoval } from '../../../../../agent/cluster/rpc/signed-removal';
+import type { NamedMember } from '../../../../../agent/cluster/rpc/member-names';
+import { signRemoval } from '../../../../../agent/cluster/rpc/roster-entries';
 import { Roster } from '../../../../../agent/cluster/rpc/roster';
 import { FRAME, readRefused } from '../../../../../agent/platform/native/frames';
 import { alias } from '../../../../../proto/pid';
@@ -142,16 +143,22 @@ beforeAll(async () => {
   clusterCa = await createAuthority('ours', now);
   const own = await certificateOf(clusterCa, 1);
   roster = new Roster(directory, clusterCa.certPem);
-  roster.remove(signRemoval(4, new X509Certificate(clusterCa.certPem), clusterCa.keyPem));
+  roster.remove(
+    signRemoval(
+      { node: 4, tenure: 0, removedMs: 1 },
+      new X509Certificate(clusterCa.certPem),
+      clusterCa.keyPem,
+    ),
+  );
   port = await freePort();
   const tls = {
     ca: Buffer.from(clusterCa.certPem),
     cert: Buffer.from(own.certPem),
     key: Buffer.from(own.keyPem),
-    isRemoved: (node: number) => roster.isRemoved(node),
+    isRejected: (member: NamedMember) => !roster.isCurrent(member),
   };
   const remoteTrees = {
-    get: (pid: number) => ({ record: { node: pid === GUEST_PID ? UNTRUSTED_NODE : 3 } }),
+    liveNodeOf: (pid: number) => (pid === GUEST_PID ? UNTRUSTED_NODE : 3),
   };
   const migrationStubs = {
     incomingMigrations: { expected: () => ({ source: 3 }) },

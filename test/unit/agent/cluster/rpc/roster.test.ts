@@ -18,7 +18,7 @@ import { parseConfig } from '../../../../../agent/platform/config/config';
 import { renderInitialConfig } from '../../../../../agent/platform/config/template';
 import { JoinTokens } from '../../../../../agent/cluster/membership/join-tokens';
 import { parseMemberCertificate } from '../../../../../agent/cluster/rpc/member-certificate';
-import { verifyRemoval, signRemoval } from '../../../../../agent/cluster/rpc/signed-removal';
+import { verifyRemoval, signRemoval } from '../../../../../agent/cluster/rpc/roster-entries';
 import { Roster } from '../../../../../agent/cluster/rpc/roster';
 import {
   verifyProof,
@@ -42,7 +42,7 @@ const certOf = async (authority: KeyedCertificate, nodeId: number, issuedAt = no
       issuedAt,
     )
   ).certPem;
-const snapshotOf = (roster: Roster): Roster__Output => roster.toMessage() as Roster__Output;
+const snapshotOf = (roster: Roster): Roster__Output => roster.toMessage();
 let count = 0;
 const newRoster = (path = join(directory, String(++count))): Roster => new Roster(path, clusterCa.certPem);
 
@@ -122,7 +122,11 @@ describe('the roster', () => {
       roster.addCertificate(secondPem),
       roster.addCertificate(await certOf(foreignCa, 3)),
     ]).toEqual([true, false, true, false]);
-    const removal = signRemoval(2, new X509Certificate(clusterCa.certPem), clusterCa.keyPem);
+    const removal = signRemoval(
+      { node: 2, tenure: 0, removedMs: 1 },
+      new X509Certificate(clusterCa.certPem),
+      clusterCa.keyPem,
+    );
     expect([roster.remove(removal), roster.remove(removal)]).toEqual([true, false]);
     expect(events).toEqual(['changed', 'changed', 'changed', 'removed 2']);
     for (const instance of [roster, newRoster(path)]) {
@@ -137,7 +141,13 @@ describe('the roster', () => {
     const [left, right] = [newRoster(), newRoster()];
     for (const id of [1, 2]) left.addCertificate(await certOf(clusterCa, id));
     right.addCertificate(await certOf(clusterCa, 3));
-    right.remove(signRemoval(2, new X509Certificate(clusterCa.certPem), clusterCa.keyPem));
+    right.remove(
+      signRemoval(
+        { node: 2, tenure: 0, removedMs: 1 },
+        new X509Certificate(clusterCa.certPem),
+        clusterCa.keyPem,
+      ),
+    );
     expect(left.digest().equals(right.digest())).toBe(false);
     left.merge(snapshotOf(right));
     right.merge(snapshotOf(left));
@@ -161,13 +171,15 @@ describe('the roster', () => {
 
   test('accepts only removals signed by the authority of this cluster', () => {
     const authority = new X509Certificate(clusterCa.certPem);
-    const removal = signRemoval(2, authority, clusterCa.keyPem);
+    const removal = signRemoval({ node: 2, tenure: 0, removedMs: 1 }, authority, clusterCa.keyPem);
     expect(verifyRemoval(removal, authority)).toBe(true);
     expect(verifyRemoval({ ...removal, node: 3 }, authority)).toBe(false);
     expect(verifyRemoval(removal, new X509Certificate(foreignCa.certPem))).toBe(false);
-    expect(newRoster().remove(signRemoval(2, authority, foreignCa.keyPem))).toBe(false);
-    expect(verifyRemoval({ node: 2, signature: Buffer.alloc(0) }, authority)).toBe(false);
-    expect(verifyRemoval({ node: 99, signature: removal.signature }, authority)).toBe(false);
+    expect(
+      newRoster().remove(signRemoval({ node: 2, tenure: 0, removedMs: 1 }, authority, foreignCa.keyPem)),
+    ).toBe(false);
+    expect(verifyRemoval({ ...removal, node: 2, signature: Buffer.alloc(0) }, authority)).toBe(false);
+    expect(verifyRemoval({ ...removal, node: 99, signature: removal.signature }, authority)).toBe(false);
   });
 });
 
