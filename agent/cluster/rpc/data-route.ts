@@ -47,6 +47,9 @@ export class DialingHelpers {
   }
 }
 
+/** The end of every message of `describeDialFailure`. */
+export const DIAL_ADVICE = '. Check the firewall, or run `krgadm doctor`';
+
 /**
  * Describes a data connection that could not be made.
  *
@@ -55,8 +58,5 @@ export class DialingHelpers {
  */
 export function describeDialFailure({ from, to }: DataRoute, service: string, cause: string): string {
   const host = to.address.includes(':') ? `[${to.address}]` : to.address;
-  return (
-    `${from.name} cannot connect to ${service} on ${to.name} (${host}:${to.port}): ${cause}. ` +
-    'Check the firewall, or run `krgadm doctor`'
-  );
+  return `${from.name} cannot connect to ${service} on ${to.name} (${host}:${to.port}): ${cause}${DIAL_ADVICE}`;
 }

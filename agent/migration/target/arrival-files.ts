@@ -5,7 +5,7 @@
 import { ok, type HomeFiles__Output, type Result, type TreeDescription__Output } from '../../../proto';
 import { homeNode } from '../../../proto/pid';
 import { refuse } from '../../../proto/errors';
-import type { DataRoute } from '../../cluster/rpc/data-route';
+import { DIAL_ADVICE, type DataRoute } from '../../cluster/rpc/data-route';
 import type { RootOpenedFile } from '../../platform/criu/image-root-opened';
 import type { SandboxRecord } from '../../platform/daemon/record-store';
 import { readMounts } from '../../platform/linux/proc/proc';
@@ -97,7 +97,8 @@ async function openSandboxWith(
     return ok(await open({ from: peers.self, to }));
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
-    return refuse('home-connection-failed', { home: to.name, error: reason });
+    // The refusal ends with the same advice as a failed connection does.
+    return refuse('home-connection-failed', { home: to.name, error: reason.replace(DIAL_ADVICE, '') });
   }
 }
 
