@@ -204,7 +204,7 @@ async function restart(node: string, version: string, whileStopped: () => void):
   await lab.output(node, [
     'sh',
     '-c',
-    'agent=$(pgrep -o -f bin/krgd); kill "$agent"; while kill -0 "$agent" 2>/dev/null; do sleep 0.05; done',
+    'agent=$(pgrep -ox krgd); kill "$agent"; while kill -0 "$agent" 2>/dev/null; do sleep 0.05; done',
   ]);
   whileStopped();
   await lab.output(node, ['sh', '-c', `setsid ${version}/bin/krgd </dev/null >>/run/krg/krgd.log 2>&1 &`]);
