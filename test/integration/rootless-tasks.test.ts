@@ -45,7 +45,9 @@ test('migrates a task to another node and back without losing output', async () 
   const pid = task.child.pid!;
   expect(await n1!.output('migrate', String(pid), 'n2')).toBe('');
   expect(await psColumns(pid, 'node,home,nmigs,comm')).toBe('n2 n1 1 lines.mjs');
-  expect(JSON.parse(await n1!.output('krgps', '--json'))).toMatchObject([{ pid, nodeName: 'n2', nmigs: 1 }]);
+  expect(JSON.parse(await n1!.output('krgps', '--json'))).toMatchObject([
+    { pid: Number(await psColumns(pid, 'pid')), nodeName: 'n2', nmigs: 1 },
+  ]);
   expect(await n2!.output('krgps', '-o', 'node=,home=')).toMatch(/^n2 +n1$/);
   const count = task.stdout.split('\n').length;
   await task.waitForOutput(new RegExp(`line ${count + 2}\n`));
