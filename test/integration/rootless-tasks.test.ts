@@ -79,7 +79,7 @@ test('ends krgrun with the signal that killed the remote task, and stops listing
   expect(await waiter.result()).toMatchObject({ code: 143, stderr: '' });
   expect(await task.result()).toMatchObject({ signal: 'SIGTERM', stderr: '' });
   expect(await n1!.output('krgps', '--no-headers')).toBe('');
-  expect(await n1!.output('krgps', '--json')).toBe('[]\n');
+  expect(await n1!.output('krgps', '--json')).toBe('[]');
 });
 
 test('resumes a checkpointed task after its node dies, with no lost or repeated output', async () => {
