@@ -31,7 +31,7 @@ test('runs six loops to completion with correct output, with balancing off and o
 
 test('exits with status 130 and removes its lab when interrupted', async () => {
   const demo = startDemo('--seconds', '5');
-  await demo.waitForOutput(/balancing off \d.* n1 \d.\d: \d+/);
+  await demo.waitForOutput(/balancing off \d.* n1 \d.\d: \d+/, 90_000);
   demo.kill('SIGINT');
   expect(await demo.result()).toMatchObject({ code: 130, stderr: 'demo: interrupted by SIGINT\n' });
   expectNoLeftovers(demo);
