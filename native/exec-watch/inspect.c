@@ -39,15 +39,24 @@ struct execve_arguments {
     unsigned long arguments, environment;
 };
 
+enum { MAX_SYSCALL_READS = 20, SYSCALL_RETRY_DELAY_US = 50 };
+
 /*
  * Reads the execve arguments from /proc/PID/syscall. Returns false if the process is in a different system
  * call.
+ *
+ * The file has only the word "running" until the process has gone to sleep. On a preemptible kernel, the
+ * fanotify event wakes this real-time process first, so this function yields the CPU and reads again.
  */
 static bool read_execve_arguments(pid_t pid, struct execve_arguments *command) {
     char text[256];
     long number;
-    return read_proc(pid, "syscall", text, sizeof text) > 0 &&
-           sscanf(text, "%ld %*x %lx %lx", &number, &command->arguments, &command->environment) == 3 &&
+    for (int reads = 0; reads < MAX_SYSCALL_READS; reads++) {
+        if (read_proc(pid, "syscall", text, sizeof text) <= 0) return false;
+        if (strncmp(text, "running", strlen("running")) != 0) break;
+        usleep(SYSCALL_RETRY_DELAY_US);
+    }
+    return sscanf(text, "%ld %*x %lx %lx", &number, &command->arguments, &command->environment) == 3 &&
            number == SYS_execve;
 }
 
