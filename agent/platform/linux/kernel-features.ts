@@ -1,4 +1,5 @@
-// The kernel versions that krg and its optional features need, for `krgadm doctor`.
+// The kernel versions that krg and its optional features need, for `krgadm doctor`. See
+// docs/reference/kernels.md for the complete list.
 
 /** The oldest supported kernel. */
 export const MIN_KERNEL = '5.15';
@@ -8,6 +9,7 @@ export const KERNEL_FEATURES: readonly { readonly since: string; readonly featur
   { since: '6.1', feature: "post-copy of ordinary users' processes" },
   { since: '6.7', feature: 'pre-copy without soft-dirty page tracking' },
   { since: '6.9', feature: 'recovery from a killed homefs worker' },
+  { since: '6.14', feature: 'protection of PID ranges from fork storms' },
   { since: '6.15', feature: 'krgwait for processes that were already reaped' },
 ];
 

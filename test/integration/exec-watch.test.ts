@@ -1,0 +1,40 @@
+// Tests that krg-exec-watch redirects programs to krgrun, with both orders of attach and execve (see
+// native/exec-watch/tracer.c). Use scripts/vm to run this file on a real Linux 6.1.
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
+import { scratchDirectory } from '../helpers/scratch';
+
+const ROUNDS = 20;
+const FIXTURE = [
+  join(__dirname, '../fixtures/exec-watch.py'),
+  join(__dirname, '../../native/build/krg-exec-watch'),
+];
+const NAMESPACES = ['unshare', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
+
+test.each([
+  ['on this kernel', []],
+  ['on a kernel that reports a version before 6.8', ['--uname-2.6']],
+])('runs each command exactly once, and redirects commands %s', (_label, personality) => {
+  const scratch = scratchDirectory();
+  try {
+    const command = ['x86_64', ...personality, ...NAMESPACES, 'python3', ...FIXTURE, String(ROUNDS)];
+    const output = execFileSync('setarch', command, {
+      cwd: scratch.path,
+      encoding: 'utf8',
+      timeout: 100_000,
+    });
+    // A late placement or a late attach leaves a command at home, so either output is correct.
+    const {
+      'krgrun --distant /bin/echo -- /bin/echo program a  b': redirectedPrograms = 0,
+      'krgrun --distant ./script -- ./script c': redirectedScripts = 0,
+      'program a  b': localPrograms = 0,
+      'script c': localScripts = 0,
+      ...others
+    } = JSON.parse(output) as Record<string, number>;
+    expect(others).toEqual({ 'status 127': ROUNDS });
+    expect([redirectedPrograms + localPrograms, redirectedScripts + localScripts]).toEqual([ROUNDS, ROUNDS]);
+    expect(Math.min(redirectedPrograms, redirectedScripts)).toBeGreaterThan(0);
+  } finally {
+    scratch.remove();
+  }
+});
