@@ -97,7 +97,12 @@ describe.each<[string, MemberKind, object[]]>([
   test('from Diagnose', async () => {
     const [port, identity] = [await freePort(), await tlsOf(1)];
     const peers = { self: nodeAt(port), members: [nodeAt(await freePort(), 2)] };
-    const parts = { identity, peers, remoteTrees: new Map(), tasks: { nodeOf: () => undefined } };
+    const parts = {
+      identity,
+      peers,
+      remoteTrees: { liveNodeOf: () => undefined },
+      tasks: { nodeOf: () => undefined },
+    };
     servers.push(await serveStubAgent(port, identity, parts, () => undefined));
     expect((await examine(port, kind))?.answer).toMatchObject({
       users,
