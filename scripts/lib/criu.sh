@@ -6,7 +6,10 @@
 # KRG_CRIU_KEYRING and KRG_CRIU_UNTESTED.
 
 # criu_bound NAME: prints a bound of the tested range, which package.json defines for the agent too.
-criu_bound() { sed -n "/\"criu\": {/,/}/s/.*\"$1\": \"\(.*\)\".*/\1/p" "${BASH_SOURCE[0]%/*}/../../package.json"; }
+criu_bound() {
+  local pattern="\"criu\": \\{[^}]*\"$1\": \"([^\"]*)\""
+  [[ $(<"${BASH_SOURCE[0]%/*}/../../package.json") =~ $pattern ]] && echo "${BASH_REMATCH[1]}"
+}
 
 criu_min=$(criu_bound min) criu_below=$(criu_bound below)
 criu_range="at least $criu_min and below $criu_below"
