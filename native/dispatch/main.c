@@ -9,6 +9,8 @@
  * - The router (router.c) is unprivileged and outlives the agent, so that guests can reconnect to their files
  *   and network while no agent runs. The next parent takes the listening socket from the router and then
  *   replaces the router. The port is therefore never free for another user to bind, even during an upgrade.
+ *
+ * krg-dispatch --release DIRECTORY ends a router that has no agent, which frees the port.
  */
 #include "dispatch/router.h"
 #include "lib/daemon.h"
@@ -152,10 +154,18 @@ static void raise_priority(void) {
     write_text("/proc/self/oom_score_adj", "-1000");
 }
 
+static int release_port(const char *path) {
+    static const union node_address NO_ADDRESS;
+    int directory = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    if (directory >= 0) take_over_listener(directory, &NO_ADDRESS);
+    return 0;
+}
+
 int main(int argc, char **argv) {
     static const char READY[] = "\"ready\"\n";
     union node_address address;
     program_name = "krg-dispatch";
+    if (argc == 3 && strcmp(argv[1], "--release") == 0) return release_port(argv[2]);
     const char *channel = getenv("NODE_CHANNEL_FD");
     if (argc != 4 || channel == NULL)
         die(EXIT_USAGE, "usage: krg-dispatch DIRECTORY ADDRESS PORT (internal to krgd)");

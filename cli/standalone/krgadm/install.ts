@@ -248,6 +248,7 @@ function stopService({ permanently }: { readonly permanently: boolean }): void {
     runIgnoringErrors('systemctl', ['kill', '--signal=SIGKILL', 'krgd.service']);
     runIgnoringErrors('sysctl', ['-q', 'kernel.pid_max=4194304']);
   }
+  runIgnoringErrors(join(PACKAGE, 'native/build/krg-dispatch'), ['--release', `${RUN}/endpoints`]);
   runIgnoringErrors('umount', ['-l', `${RUN}/proc`]);
 }
 

@@ -8,7 +8,7 @@ import { migrateTo, pidOf, scratchDirectory, locateProcess } from '../../helpers
 import { refusalText } from '../../helpers/refusal-matchers';
 
 const ROOT = join(__dirname, '../../..');
-const STOP_AGENT = "kill $(pgrep -f '/bin/[k]rgd$'); while pgrep -f '/bin/[k]rgd$'; do sleep 0.1; done";
+const STOP_AGENT = 'agent=$(pgrep -ox krgd); kill $agent && while [ -e /proc/$agent ]; do sleep 0.1; done';
 const scratch = scratchDirectory();
 let lab: Lab;
 let file: string;
@@ -83,6 +83,7 @@ PATH=/tmp/systemd:$PATH; /var/lib/dpkg/info/krg.postinst configure 0.1.0 && dpkg
   const listLeftovers =
     'ls -d /usr/lib/krg /opt/krg/criu /usr/bin/krgrun /run/krg /etc/krg /var/lib/krg 2>/dev/null || true';
   expect(await run('n2', listLeftovers)).toBe('/etc/krg\n/var/lib/krg');
+  expect(await run('n2', 'ss -Htln sport 7700')).toBe('');
   await run('n2', 'dpkg -P krg');
   expect(await run('n2', listLeftovers)).toBe('');
 }, 60_000);
