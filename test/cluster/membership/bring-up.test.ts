@@ -192,7 +192,8 @@ function nextVersion(): string {
   for (const part of ['bin', 'dist']) cpSync(join(ROOT, part), join(scratch.path, part), { recursive: true });
   for (const part of ['native', 'node_modules', 'scripts'])
     symlinkSync(join(ROOT, part), join(scratch.path, part));
-  writeFileSync(join(scratch.path, 'package.json'), '{ "version": "9.9.9" }');
+  const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as object;
+  writeFileSync(join(scratch.path, 'package.json'), JSON.stringify({ ...manifest, version: '9.9.9' }));
   return scratch.path;
 }
 

@@ -278,7 +278,7 @@ test('refuses to send processes to the laptop, and skips the laptop in cluster-w
     'laptop skipped: rootless agent\nStopping cluster... done\n',
   );
   expect(await lab.output('n1', ['krgadm', 'nodes', 'del', '-n', 'laptop'])).toBe(
-    'Removing nodes [n3]... done',
+    'Removing nodes [laptop]... done',
   );
   expect(await laptop.result()).toMatchObject({
     code: 3,
