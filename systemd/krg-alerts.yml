@@ -30,7 +30,7 @@ groups:
       - alert: KrgCertificateExpires
         expr: krg_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         annotations:
-          summary: 'the certificate of {{ $labels.instance }} expires within 30 days and was not renewed; check that the first node is online, and see krgadm log'
+          summary: 'the certificate of {{ $labels.instance }} expires within 30 days and was not renewed; check that the CA node is online, and see krgadm log'
       - alert: KrgAuthorityExpires
         expr: krg_authority_expiry_timestamp_seconds - time() < 180 * 86400
         annotations:

@@ -656,7 +656,7 @@ export const CLUSTER_REFUSALS = {
     message: ({ details }: { details: string }) => `no cluster found on the local network${details}`,
     summary: 'No cluster answered the mDNS query.',
     remedy:
-      'A cluster is visible only while machines can join: run `krgadm token create` on its first node, or create a cluster here with `krgadm init`.',
+      'A cluster is visible only while machines can join: run `krgadm token create` on its CA node, or create a cluster here with `krgadm init`.',
   },
   'drain-ended-early': {
     kind: 'failed',

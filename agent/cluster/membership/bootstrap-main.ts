@@ -15,7 +15,7 @@ interface BootstrapRequest {
   readonly name: string;
   readonly port: number;
   readonly address?: string;
-  /** The host and join port of the cluster's first node. Absent when creating a new cluster. */
+  /** The host and join port of the cluster's CA node. Absent when creating a new cluster. */
   readonly seed?: { readonly host: string; readonly port: number };
   readonly token?: string;
   /** Set to join by an administrator's approval instead of a token (see request-join.ts). */

@@ -1,4 +1,4 @@
-// Client side of `krgadm join` with a token: obtains a certificate from the cluster's first node, and writes
+// Client side of `krgadm join` with a token: obtains a certificate from the cluster's CA node, and writes
 // the files that make this machine a node. The token contains the fingerprint of the cluster's certificate
 // authority (CA), so the client authenticates the server before sending any data.
 import { credentials, loadPackageDefinition } from '@grpc/grpc-js';
@@ -186,7 +186,7 @@ async function sendJoinRequest(
           done,
         ),
       JOIN_TIMEOUT_MS,
-      { from: name, node: 'the first node', endpoint },
+      { from: name, node: 'the CA node', endpoint },
     );
     if (!reply.ok) return reply;
     const refusal = refusalIn(reply.value);

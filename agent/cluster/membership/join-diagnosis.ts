@@ -6,7 +6,7 @@ import { refusal, type Refusal } from '../../../proto/errors';
 /** A certificate is valid from this long before its issue, which is the clock skew that TLS tolerates. */
 export const CERTIFICATE_BACKDATE_MS = 3_600_000;
 
-/** The host and join port of the cluster's first node, which runs the CA. */
+/** The host and join port of the cluster's CA node. */
 export interface Seed {
   readonly host: string;
   readonly port: number;
@@ -40,7 +40,7 @@ export function explainConnectionFailure(
   }
 }
 
-/** Returns a refusal if the first node's certificate is not valid at this machine's time. */
+/** Returns a refusal if the CA node's certificate is not valid at this machine's time. */
 export function findClockProblem(
   { validFrom, validTo }: { readonly validFrom: string; readonly validTo: string },
   host: string,
@@ -59,7 +59,7 @@ interface Machine {
 }
 
 /**
- * Returns a refusal if the joining machine would not work in the cluster of the first node, which is called
+ * Returns a refusal if the joining machine would not work in the cluster of the CA node, which is called
  * `host` in the message. Values that an older caller does not send are not compared.
  */
 export function findIncompatibility(caller: Machine, first: Machine, host: string): Refusal | undefined {

@@ -1,5 +1,5 @@
 // Client side of joining without a token, as netbooted machines do. The machine sends a request to the
-// cluster's first node, displays the approval code from the reply, and waits for root on the CA node to
+// cluster's CA node, displays the approval code from the reply, and waits for root on the CA node to
 // approve or deny the request. join-requests.ts is the server side.
 import { spawnSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
@@ -29,7 +29,7 @@ export interface JoinCallbacks {
   /** Sets the system clock if the clock is far off. Undefined leaves the clock unchanged. */
   readonly setTime: ((timeMs: number) => void) | undefined;
   /**
-   * The TPM PCRs that measure the booted software, such as `4+8+9`. A key sealed to these PCRs lets the first
+   * The TPM PCRs that measure the booted software, such as `4+8+9`. A key sealed to these PCRs lets the CA
    * node remember the machine. Undefined if no PCRs measure the boot.
    */
   readonly registers?: string | undefined;
@@ -120,7 +120,7 @@ async function proveTpmIdentity(
   await callWithDeadline(
     (options, done) => client.attest({ approvalCode, signature }, options, done),
     PROVE_TIMEOUT_MS,
-    { from: 'this machine', node: 'the first node', endpoint: `${host}:${port}` },
+    { from: 'this machine', node: 'the CA node', endpoint: `${host}:${port}` },
   );
 }
 

@@ -30,7 +30,7 @@ type Dependencies = Pick<ClusterContext, 'config' | 'journal' | 'peers'>;
 
 /**
  * Allows or forbids join requests without a token; the empty action only queries the state and the join
- * address. Calls `AdminRequests.manageJoinRequests`, which refuses on any node but the first.
+ * address. Calls `AdminRequests.manageJoinRequests`, which refuses on any node but the CA node.
  */
 type JoinRequestControl = (act: 'allow' | 'forbid' | '') => Promise<PendingJoinsReply>;
 
@@ -60,7 +60,7 @@ export class Netboot {
 
   async handleRequest(request: NetbootRequest__Output): Promise<NetbootReply> {
     const { action } = request;
-    // Skip the first-node check if the servers were started, so that the status and stop actions work even
+    // Skip the CA node check if the servers were started, so that the status and stop actions work even
     // when the join service fails.
     const notAuthority =
       this.servers === undefined ? refusalIn(await this.controlJoinRequests('')) : undefined;

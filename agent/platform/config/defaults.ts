@@ -93,7 +93,7 @@ const DEFAULTS_TABLE = {
   join: {
     announce: withReason(
       true,
-      'whether the first node announces the cluster to krgadm discover while machines can join',
+      'whether the CA node announces the cluster to krgadm discover while machines can join',
     ),
   },
   sandbox: {

@@ -10,7 +10,7 @@ import type { ClusterSize } from '../../../proto/pid';
 
 const PROGRAM = join(__dirname, '../../../agent/cluster/membership/bootstrap-main.js');
 
-/** Describes the new node and, when joining, the first node of the cluster (`seed`). */
+/** Describes the new node and, when joining, the CA node of the cluster (`seed`). */
 export interface BootstrapOptions {
   readonly name: string;
   readonly port: number;
@@ -42,7 +42,7 @@ export interface CreatedNode {
 
 /**
  * Runs the helper, and resolves to the created node or a refusal. When joining without a token,
- * `showApprovalCode` receives the code that the administrator must approve on the first node.
+ * `showApprovalCode` receives the code that the administrator must approve on the CA node.
  */
 export async function runBootstrap(
   request: BootstrapOptions,

@@ -35,7 +35,7 @@ export async function discover({ json }: JsonOption, terminal: Terminal): Promis
     ).join('\n')}\n`,
   );
   terminal.print(
-    "To join, get a token from `krgadm token create` on the cluster's first node. The token ends with the\nfingerprint shown under AUTHORITY. Then run:\n\n",
+    "To join, get a token from `krgadm token create` on the cluster's CA node. The token ends with the\nfingerprint shown under AUTHORITY. Then run:\n\n",
   );
   terminal.print(`${found.map(({ at }) => `  krgadm join ${at} --token TOKEN\n`).join('')}\n`);
   return 0;

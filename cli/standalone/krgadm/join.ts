@@ -31,7 +31,7 @@ export interface CreateClusterOptions extends InitOptions {
 
 export interface JoinOptions extends InitOptions {
   readonly token?: string;
-  /** Join without a token, by approval from root on the first node. */
+  /** Join without a token, by approval from root on the CA node. */
   readonly request?: boolean;
   readonly authority?: string;
   readonly setClock?: boolean;
@@ -88,7 +88,7 @@ export async function init(options: CreateClusterOptions, terminal: Terminal): P
   return 0;
 }
 
-/** Joins the cluster whose first node is at `seedAddress` (HOST:PORT). */
+/** Joins the cluster whose CA node is at `seedAddress` (HOST:PORT). */
 export async function join(seedAddress: string, options: JoinOptions, terminal: Terminal): Promise<number> {
   const seed = readSeed(seedAddress);
   if (!seed.ok) return reportRefusal(seed.error, terminal);
