@@ -64,6 +64,21 @@ export const MEMBERSHIP_REFUSALS = {
     summary: 'The new CA node became unreachable during the move.',
     remedy: 'Wait until that node reconnects, or restore the CA from the key that was kept.',
   },
+  'ca-busy': {
+    kind: 'busy',
+    message: ({ node }: { node: string }) => `another \`krgadm ca\` command is in progress on ${node}`,
+    summary: 'The target of a move is still running another `krgadm ca` command.',
+    remedy: 'Retry after that command completes.',
+  },
+  'ca-successor-removed': {
+    kind: 'failed',
+    message: ({ node }: { node: string; file: string }) =>
+      `${node} was removed from the cluster during the move of the certificate authority`,
+    advice: ({ file }: { node: string; file: string }) =>
+      `This node has kept the key. If \`krgadm ca\` names another node, run \`krgadm ca restore ${file}\`.`,
+    summary: 'The target of a move was removed from the cluster during the move.',
+    remedy: 'If the CA no longer runs on the old node, restore it from the key that was kept.',
+  },
   'ca-still-running': {
     kind: 'failed',
     message: ({ node }: { node: string; self: string }) =>

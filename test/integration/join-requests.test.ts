@@ -57,6 +57,7 @@ beforeAll(async () => {
     peers: {
       self,
       name: (id: number) => `node ${id}`,
+      isDialable: () => true,
       get members() {
         return [self, ...roster.nodes];
       },

@@ -77,6 +77,8 @@ export class AuthorityHost {
   take(caller: number, bytes: Buffer): Refusal | undefined {
     if (caller !== this.roster.authority.node || caller === this.agent.peers.self.id)
       return refusal('not-first-node', { node: this.agent.peers.name(this.roster.authority.node) });
+    // A move away from this node that is still in progress would delete the returned key.
+    if (this.mutex.isBusy) return refusal('ca-busy', { node: this.agent.peers.self.name });
     const backup = decodeBackup(bytes, this.agent.identity.ca);
     if (!backup.ok) return backup.error;
     this.roster.merge(backup.value.roster);
@@ -165,8 +167,12 @@ export class AuthorityHost {
     if (problem !== undefined) return refused(problem);
     const { services } = this; // a restore elsewhere may have been reported in the meantime
     if (!services.ok) return services;
+    const isMember = (): boolean => peers.members.some((node) => isSameHolder(node, successor));
+    const removed = refuse('ca-successor-removed', { node: successor.name, file: this.keyFile });
+    if (!isMember()) return removed;
     this.designate(successor, 0);
     const unreachable = await this.exchange.syncWithAll();
+    if (!isMember()) return removed;
     if (unreachable.includes(successor.name))
       return refuse('ca-move-unconfirmed', { node: successor.name, file: this.keyFile });
     rmSync(this.keyFile);
@@ -243,11 +249,21 @@ export class AuthorityHost {
     };
   }
 
-  // Discards the tokens and settings of an earlier period as the CA, which may have been revoked since.
+  // Discards the tokens and settings of an earlier period as the CA, which may have been revoked since. Keeps
+  // the local machine records, which may be newer than the backup.
   private install(backup: AuthorityBackup): void {
+    const kept = this.storeOf('machines')
+      .readAll()
+      .filter(
+        (local) => !backup.machines.some((other) => other.id === local.id && other.tenure >= tenureOf(local)),
+      );
     rmSync(this.stateDirectory, { recursive: true, force: true });
     for (const name of ['machines', 'remembered'] as const)
       for (const record of backup[name]) this.storeOf(name).write(record.id, record);
+    for (const record of kept) {
+      this.storeOf('machines').write(record.id, record);
+      this.storeOf('remembered').remove(record.id); // the key of an earlier holder of the ID
+    }
     writePrivateFile(this.keyFile, backup.keyPem);
   }
 }

@@ -161,7 +161,7 @@ export class Authority {
     const members = this.agent.peers.members.filter(({ id }) => id !== claim.previousId);
     if (members.some((node) => node.name === name)) return refuse('node-name-in-use', { name });
     const addressOwner = members.find(
-      (node) => node.address === address && node.port === port && !this.isOffline(node),
+      (node) => node.address === address && node.port === port && this.holdsAddress(node),
     );
     return addressOwner === undefined
       ? undefined
@@ -169,9 +169,11 @@ export class Authority {
   }
 
   // An offline node does not keep its address: DHCP may have given the address to another machine. The node
-  // announces its new address when it returns.
-  private isOffline({ id }: ClusterNode): boolean {
-    return ['dead', 'left'].includes(this.agent.gossip.failureDetector.statusOf(id) ?? '');
+  // announces its new address when it returns. Neither does a node that does not answer at its address,
+  // because any member can announce any address.
+  private holdsAddress({ id }: ClusterNode): boolean {
+    const { gossip, peers } = this.agent;
+    return !['dead', 'left'].includes(gossip.failureDetector.statusOf(id) ?? '') && peers.isDialable(id);
   }
 
   private joinReply(id: number, certificate: string): JoinReply {

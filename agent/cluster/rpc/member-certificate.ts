@@ -8,6 +8,8 @@ import type { ClusterNode } from './member-names';
 /** A node whose certificate the CA has signed. */
 export interface Member extends ClusterNode {
   readonly certPem: string;
+  /** See `keyIdOf`. */
+  readonly keyId: string;
   /**
    * The start of validity, as Unix time in milliseconds. Of two certificates for one node, the later
    * certificate wins.
@@ -55,6 +57,7 @@ export function parseMemberCertificate(certPem: string, authority: X509Certifica
     ...named,
     ...entry,
     certPem: certificate.toString(),
+    keyId: keyIdOf(certificate),
     validFromMs: Date.parse(certificate.validFrom),
     expiresMs: Date.parse(certificate.validTo),
   };
@@ -72,6 +75,16 @@ function parseRosterUri(names: string): Pick<ClusterNode, 'name' | 'address' | '
 export function fingerprintOf(certificate: X509Certificate | string): Buffer {
   const parsed = typeof certificate === 'string' ? new X509Certificate(certificate) : certificate;
   return createHash('sha256').update(parsed.raw).digest();
+}
+
+/**
+ * Identifies a member certificate by its common name and the hash of its public key. The fingerprint is
+ * unsuitable: anyone can turn the ECDSA signature (r, s) into (r, n - s), which gives an equally valid
+ * certificate with another fingerprint.
+ */
+export function keyIdOf({ subject, publicKey }: X509Certificate): string {
+  const spki = publicKey.export({ type: 'spki', format: 'der' });
+  return `${commonNameIn(subject)} ${createHash('sha256').update(spki).digest('hex')}`;
 }
 
 function tryParseCertificate(pem: string): X509Certificate | undefined {

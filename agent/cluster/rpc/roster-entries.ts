@@ -1,10 +1,11 @@
 // Signs and verifies the entries of the roster (roster.ts) other than certificates: removals, address
 // announcements, and the record of where the cluster's certificate authority (CA) runs. Any node may relay an
-// entry. Every signature covers a certificate's fingerprint, so an entry is invalid in another cluster.
+// entry. Every signature covers the CA's fingerprint or the node's name and key, so an entry is invalid in
+// another cluster.
 import { createPrivateKey, sign, verify, X509Certificate } from 'node:crypto';
 import type { AddressAnnouncement__Output, AuthorityRecord__Output, Removal__Output } from '../../../proto';
 import { isNodeId } from '../../../proto/pid';
-import { fingerprintOf, isMemberAddress } from './member-certificate';
+import { fingerprintOf, isMemberAddress, keyIdOf } from './member-certificate';
 
 /** The CA's statement that the holder of a node ID, and every earlier holder, is no longer a member. */
 export type SignedRemoval = Readonly<Removal__Output>;
@@ -68,29 +69,26 @@ function removalStatement(
   authority: X509Certificate,
 ): Buffer {
   // Versions that never reused IDs signed only the ID. Their removals stay valid for the first holder.
-  return statement('removal', authority, tenure + removedMs === 0 ? [node] : [node, tenure, removedMs]);
+  const fields = tenure + removedMs === 0 ? [node] : [node, tenure, removedMs];
+  return statement('removal', fingerprintOf(authority), fields);
 }
 
 function addressStatement(
   { node, sequence, address }: Unsigned<SignedAddress>,
   certificate: X509Certificate,
 ): Buffer {
-  return statement('address', certificate, [node, sequence, address]);
+  return statement('address', Buffer.from(keyIdOf(certificate)), [node, sequence, address]);
 }
 
 function authorityStatement(
   { node, tenure, term, backedUpMs }: Unsigned<SignedAuthority>,
   authority: X509Certificate,
 ): Buffer {
-  return statement('authority', authority, [node, tenure, term, backedUpMs]);
+  return statement('authority', fingerprintOf(authority), [node, tenure, term, backedUpMs]);
 }
 
-function statement(kind: string, signer: X509Certificate, fields: readonly (number | string)[]): Buffer {
-  return Buffer.concat([
-    Buffer.from(`krg ${kind}\0`),
-    fingerprintOf(signer),
-    Buffer.from(`\0${fields.join('\0')}`),
-  ]);
+function statement(kind: string, signer: Buffer, fields: readonly (number | string)[]): Buffer {
+  return Buffer.concat([Buffer.from(`krg ${kind}\0`), signer, Buffer.from(`\0${fields.join('\0')}`)]);
 }
 
 function signStatement(text: Buffer, keyPem: string): Buffer {

@@ -214,7 +214,12 @@ export class Roster extends EventEmitter<RosterEvents> {
     const { node, term, backedUpMs } = this.authority;
     const entries = [
       this.removals.all.map((removal) => [removal.node, removal.tenure]),
-      this.holders.map(({ id, certPem, address }) => [certPem.trim(), address, this.addressSequenceOf(id)]),
+      this.holders.map(({ id, keyId, validFromMs, address }) => [
+        keyId,
+        validFromMs,
+        address,
+        this.addressSequenceOf(id),
+      ]),
       [node, term, backedUpMs],
     ];
     return createHash('sha256').update(JSON.stringify(entries)).digest();

@@ -78,8 +78,10 @@ export interface RunningServer extends FileServerRecord {
   lastNeededMs: number;
   /** True if no process is left in the sandbox, according to checkWhetherUnused(). */
   isUnused: boolean;
-  /** True if this node has declared the remote node dead. */
+  /** True if this node has declared the remote node dead, or the remote node was removed. */
   isAbandoned: boolean;
+  /** Set once the remote node was removed from the cluster. Resolves when the server has been fenced. */
+  revocation?: Promise<unknown>;
   /** The latest savepoint that this agent knows the server to have. */
   lastSavepoint: number;
   exportedPaths?: readonly string[];
@@ -130,7 +132,7 @@ interface FencedServer {
 interface HomeContext extends EndpointContext {
   readonly files: UserFiles;
   readonly config: Pick<Config, 'limits' | 'paths' | 'sandbox'>;
-  readonly peers: Pick<Peers, 'call' | 'nodes' | 'self'>;
+  readonly peers: Pick<Peers, 'call' | 'isSelfRemoved' | 'nodes' | 'self'>;
 }
 
 /** The file servers of this home node. */
@@ -192,7 +194,7 @@ export class FileServers {
 
   /** Borrows the existing server for this tree. Returns undefined if there is none. */
   async find(borrower: Borrower): Promise<BorrowedServer | undefined> {
-    const serverKey = serverKeyOf(borrower);
+    const serverKey = this.withTenure(serverKeyOf(borrower));
     await this.retireStale(serverKey);
     const found = this.servers.get(formatServerKey(serverKey));
     return found === undefined ? undefined : this.borrow(await found, borrower);
@@ -276,9 +278,12 @@ export class FileServers {
     return ok({ files: { ...files, token, hasNetwork }, userName });
   }
 
+  private withTenure(key: ServerKey): ServerKey {
+    return { ...key, tenure: tenureOf(this.home.peers.nodes.find(({ id }) => id === key.target)) };
+  }
+
   private async serverFor(request: ServerKey): Promise<RunningServer> {
-    const tenure = tenureOf(this.home.peers.nodes.find(({ id }) => id === request.target));
-    const serverKey = { ...request, tenure };
+    const serverKey = this.withTenure(request);
     await this.retireStale(serverKey);
     const name = formatServerKey(serverKey);
     const found = this.servers.get(name);
@@ -331,7 +336,7 @@ export class FileServers {
   private watchNetwork(server: RunningServer, onAbandoned: () => void): void {
     const startMs = performance.now();
     server.network?.on('close', () => {
-      if (this.isClosing || server.link.closed) return;
+      if (this.isClosing || server.link.closed || server.isAbandoned) return;
       server.network = undefined;
       if (performance.now() - startMs < STARTUP_GRACE_MS) return onAbandoned();
       this.startNetwork(server).then(({ link }) => {
@@ -444,6 +449,7 @@ export class FileServers {
   ): Promise<FencedServer | undefined> {
     const server = await this.findServer((item) => item.number === number);
     if (server === undefined) return undefined;
+    await server.revocation; // its reply has the same frame type
     const notRolledBack = await requestRollback(server, FRAME.fence, programs);
     server.isAbandoned = true; // otherwise open connections would keep the ports bound
     stopEndpoint(server.link);
@@ -524,6 +530,8 @@ export class FileServers {
   private async stopIfIdle(name: string, starting: Promise<RunningServer>, nowMs: number): Promise<void> {
     const server = await starting.catch(() => undefined);
     if (server === undefined) return;
+    // A node that was removed itself no longer knows who the members are.
+    if (!this.isForMember(server) && !this.home.peers.isSelfRemoved) return this.revoke(name, server);
     if (this.isNeeded(server)) markNeeded(server);
     const idleMs = nowMs - server.lastNeededMs;
     if (idleMs <= STARTUP_GRACE_MS) return;
@@ -538,6 +546,21 @@ export class FileServers {
       return;
     stopEndpoint(server.link);
     if (this.servers.get(name) === starting) this.servers.delete(name);
+  }
+
+  // Ends a removed node's access to files and to the network. A server whose undo log a tree may still need is
+  // only fenced, and stops later.
+  private revoke(name: string, server: RunningServer): void {
+    if (this.fenced.has(server.number)) return; // fenceNow() stops the server
+    server.isAbandoned = true;
+    if (server.network !== undefined) stopEndpoint(server.network, true);
+    server.network = undefined;
+    if (this.isNeeded(server)) {
+      server.revocation ??= requestRollback(server, FRAME.fence, []).catch(() => undefined);
+      return;
+    }
+    stopEndpoint(server.link);
+    this.servers.delete(name);
   }
 
   private isForMember({ target: id, tenure = 0 }: RunningServer): boolean {

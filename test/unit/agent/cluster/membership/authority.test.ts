@@ -20,6 +20,7 @@ const now = new Date();
 let directory: string, lib: string, caPem: string, requests: string[];
 let count = 0;
 const offline = new Set<number>();
+const undialable = new Set<number>();
 
 beforeAll(async () => {
   directory = mkdtempSync(join(tmpdir(), 'krg-authority-'));
@@ -37,6 +38,7 @@ beforeAll(async () => {
 beforeEach(() => {
   count += 1;
   offline.clear();
+  undialable.clear();
   lib = join(directory, String(count));
 });
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
@@ -45,6 +47,7 @@ afterAll(() => rmSync(directory, { recursive: true, force: true }));
 function startAuthority(rosterDir = lib): { authority: Authority; roster: Roster } {
   const roster = new Roster(rosterDir, caPem);
   const peers = {
+    isDialable: (id: number) => !undialable.has(id),
     get members() {
       return [{ id: 1, name: 'n1', address: '10.0.0.1', port: 7700 }, ...roster.nodes];
     },
@@ -182,7 +185,10 @@ test('admits at most four rootless agents per token, because each uses up an ID'
   expect(await admitMachine(authority, createToken(authority), 1)).toBe(6);
 });
 
-test('gives a joining machine the address of a node that is offline', async () => {
+test.each([
+  ['is offline', offline],
+  ['does not answer there', undialable],
+])('gives a joining machine the address of a node that %s', async (_, nodes) => {
   const { authority } = startAuthority();
   const token = createToken(authority);
   await admitMachine(authority, token, 0);
@@ -190,7 +196,7 @@ test('gives a joining machine the address of a node that is offline', async () =
   expect(await admitMachine(authority, token, 1, sameAddress)).toMatch(
     refusalText('node-address-in-use', 'm0'),
   );
-  offline.add(2);
+  nodes.add(2);
   expect(await admitMachine(authority, token, 1, sameAddress)).toBe(3);
 });
 

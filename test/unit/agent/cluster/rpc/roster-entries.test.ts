@@ -102,3 +102,30 @@ test('follows the CA to the node with the highest term, if the CA has signed the
     roster.merge(entries);
   expect(roster.authority.node).toBe(2);
 });
+
+/** Replaces the ECDSA signature (r, s) of a certificate with the equally valid (r, n - s). */
+function twinOf(certPem: string): string {
+  const order = 0xffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551n;
+  const { raw } = new X509Certificate(certPem);
+  const bitStringAt = 8 + raw.readUInt16BE(6) + 12; // after the signed part and the algorithm
+  const rAt = bitStringAt + 5;
+  const sAt = rAt + 2 + raw.readUInt8(rAt + 1);
+  const negated = order - BigInt(`0x${raw.subarray(sAt + 2).toString('hex')}`);
+  const s = negated.toString(16).padStart(2 * (Math.floor(negated.toString(2).length / 8) + 1), '0');
+  const encode = (tag: number, ...parts: Buffer[]): Buffer =>
+    Buffer.concat([Buffer.of(tag, Buffer.concat(parts).length), ...parts]);
+  const signature = encode(0x30, raw.subarray(rAt, sAt), encode(2, Buffer.from(s, 'hex')));
+  const twin = Buffer.concat([raw.subarray(0, bitStringAt), encode(3, Buffer.of(0), signature)]);
+  twin.writeUInt16BE(twin.length - 4, 2);
+  return new X509Certificate(twin).toString();
+}
+
+test('treats a certificate with a re-encoded signature like the original', async () => {
+  const node = await issue(2);
+  const twin = { ...node, certPem: twinOf(node.certPem) };
+  expect(twin.certPem.trim()).not.toBe(node.certPem.trim());
+  const [genuine, deceived] = [rosterWith(node), rosterWith(twin, node)];
+  expect(deceived.nodes).toMatchObject([{ certPem: twin.certPem }]);
+  for (const roster of [genuine, deceived]) expect(roster.merge(announce(node, 5, '10.0.0.5'))).toBe(true);
+  expect(deceived.digest()).toEqual(genuine.digest());
+});

@@ -1,7 +1,8 @@
 // Tests how a home node sets savepoints in the undo log of a homefs file server, and rolls back file changes
-// after a remote node dies.
+// after a remote node dies or is removed.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { stopEndpoint } from '../../../../../agent/migration/sandbox/endpoint';
 import { FileServers } from '../../../../../agent/migration/sandbox/file-servers';
 import { FRAME } from '../../../../../agent/platform/native/frames';
 import { scratchDirectory } from '../../../../helpers/scratch';
@@ -26,12 +27,16 @@ const mockLink = {
 };
 jest.mock('../../../../../agent/migration/sandbox/endpoint', () => ({
   findEndpoint: async () => mockLink,
+  stopEndpoint: jest.fn(),
 }));
 
 const scratch = scratchDirectory();
 afterAll(() => scratch.remove());
 
-async function adoptServers(): Promise<FileServers> {
+async function adoptServers(
+  peers = {},
+  trees: { pid: number; fileServer: number }[] = [],
+): Promise<FileServers> {
   const state = join(scratch.path, 'file-servers');
   mkdirSync(state, { recursive: true });
   const record = {
@@ -43,8 +48,11 @@ async function adoptServers(): Promise<FileServers> {
     hidden: [],
   };
   writeFileSync(join(state, '1.json'), JSON.stringify({ ...record, mounts: '' }));
-  const home = { config: { paths: { state: scratch.path } } };
-  const servers = new FileServers(home as unknown as ConstructorParameters<typeof FileServers>[0], () => []);
+  const home = { config: { paths: { state: scratch.path } }, peers };
+  const servers = new FileServers(
+    home as unknown as ConstructorParameters<typeof FileServers>[0],
+    () => trees,
+  );
   await servers.adopt();
   return servers;
 }
@@ -61,4 +69,33 @@ test('waits for a slow rollback of large files', async () => {
   const servers = await adoptServers();
   mockLink.rollbackMs = 30_000;
   await expect(servers.rollBack(1, { savepoint: 1, pid: 7 })).resolves.toBe(0);
+});
+
+describe('the server of a removed node', () => {
+  beforeEach(() => jest.mocked(stopEndpoint).mockClear());
+
+  test.each([
+    ['stops at once', { nodes: [] }, 0],
+    ['stops if the ID has a new holder', { nodes: [{ id: 2, tenure: 9 }] }, 0],
+    ['runs until the removal', { nodes: [{ id: 2 }] }, 1],
+    ['is not confused with the removal of this node', { nodes: [], isSelfRemoved: true }, 1],
+  ])('%s', async (_, peers, running) => {
+    const servers = await adoptServers(peers);
+    await servers.stopIdle(0);
+    expect(servers.count).toBe(running);
+    expect(stopEndpoint).toHaveBeenCalledTimes(1 - running);
+  });
+
+  test('is fenced, and keeps its undo log while a tree may need it', async () => {
+    const trees = [{ pid: 7, fileServer: 1 }];
+    const servers = await adoptServers({ nodes: [] }, trees);
+    const send = jest.spyOn(mockLink, 'send');
+    await servers.stopIdle(0);
+    await servers.stopIdle(0);
+    expect(send.mock.calls).toEqual([[FRAME.fence, Buffer.alloc(0)]]);
+    expect(stopEndpoint).not.toHaveBeenCalled();
+    trees.pop();
+    await servers.stopIdle(0);
+    expect(stopEndpoint).toHaveBeenCalledTimes(1);
+  });
 });
