@@ -1,6 +1,7 @@
 // Simulates separate machines for tests. Starts a lab (a virtual test cluster) whose nodes boot Debian with
 // systemd, like freshly installed machines without krg.
 import { execFileSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { eventually } from './eventually';
@@ -11,7 +12,7 @@ import { scratchDirectory } from './scratch';
 /** A persistent cache outside the source tree, because bootstrapping Debian takes minutes. */
 const CACHE = '/var/cache/krg-tests';
 // Packages that every normal Debian installation has, but debootstrap's minbase variant lacks.
-const PACKAGES = 'systemd,systemd-sysv,dbus,libpam-systemd,libkmod2,procps';
+const PACKAGES = 'systemd,systemd-sysv,dbus,libpam-systemd,libkmod2,procps,iproute2,nftables';
 const MACHINE_SETUP = [
   'useradd -m -s /bin/bash alice',
   // these timers take dpkg's lock at unpredictable times
@@ -72,7 +73,7 @@ export function machineFiles(): { path: string; remove: () => void } {
 // Returns the root file system of a pristine Debian installation, and builds it with debootstrap on first
 // use.
 function debianTree(suite: string): string {
-  const tree = join(CACHE, suite);
+  const tree = join(CACHE, `${suite}-${createHash('sha256').update(PACKAGES).digest('hex').slice(0, 8)}`);
   if (existsSync(tree)) return tree;
   const { path, remove } = machineFiles();
   const fresh = join(path, suite);

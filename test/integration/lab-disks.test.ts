@@ -52,7 +52,7 @@ test("preserves a node's disk across a power loss", async () => {
 test('runs a node on another root file system, with only krg added from the machine', async () => {
   expect(
     await shell('n3', 'krglab --version; ls -d /usr/bin/python3 /usr/bin/gcc /home 2>&1 || true'),
-  ).toMatch(/^\d[.\d]+\n(.*No such file.*\n?){3}$/);
+  ).toMatch(/^krglab \d[.\d]+\n(.*No such file.*\n?){3}$/);
   await shell('n3', 'echo x >/usr/probe');
   expect(existsSync(join(minimalRoot, 'usr/probe'))).toBe(false);
 });

@@ -1,5 +1,6 @@
 // Tests krg on realistic machines: lab nodes that boot Debian 13 and Debian 12 with systemd, each with its
-// own disk, hostname and machine ID. krg is installed from a single .deb file. The tests build on each other.
+// own disk, hostname and machine ID. krg is installed from a single .deb file, and both machines have a
+// default-deny firewall. The tests build on each other.
 //
 // Run these tests manually and before each release, with `npm run test:machines`.
 import { execFileSync } from 'node:child_process';
@@ -18,6 +19,14 @@ const COMMAND_TIMEOUT_MS = 300_000; // apt writes 200 MB
 const SHUTDOWN_TIMEOUT_MS = 20_000; // systemd would wait 90 s for a process that does not exit
 const skipReason = machinesSkipReason();
 const describeOnMachines = skipReason === undefined ? describe : describe['skip'];
+
+const FIREWALL = `table inet filter {
+  chain input {
+    type filter hook input priority 0; policy drop;
+    iif lo accept
+    ct state established,related accept
+  }
+}`;
 
 jest.setTimeout(600_000);
 
@@ -83,6 +92,7 @@ describeOnMachines(`two machines${skipReason === undefined ? '' : ` (krg-skip-ok
     const env = { ...process.env, DPKG_DEB_COMPRESSOR_TYPE: 'none' };
     execFileSync(join(__dirname, '../../scripts/package'), [files.path], { stdio: 'pipe', env });
     lab = await startMachines(SUITES, files.path);
+    for (const node of NODES) await run(node, 'systemctl --quiet enable nftables'); // survives reboots
     filesBefore = await filesOf('n2');
   }, START_TIMEOUT_MS);
   afterAll(async () => {
@@ -90,11 +100,32 @@ describeOnMachines(`two machines${skipReason === undefined ? '' : ` (krg-skip-ok
     files.remove();
   });
 
-  test('form a cluster after installing one package and running two commands', async () => {
+  /** Runs a command that must fail, and returns its output. */
+  const failure = (node: string, command: string): Promise<string> => run(node, `! ${command} 2>&1`);
+  const openPort = (node: string, port: number): Promise<string> =>
+    run(
+      node,
+      `nft add rule inet filter input tcp dport ${port} accept; nft list ruleset >/etc/nftables.conf`,
+    );
+
+  test('form a cluster from one package, and name each port that the firewall still blocks', async () => {
+    for (const node of NODES) await run(node, `echo '${FIREWALL}' | nft -f -`);
     await Promise.all(NODES.map((node) => run(node, `apt-get -qq install ${files.path}/krg_*.deb`)));
+    expect(await failure('n1', 'krgrun --survive true')).toContain('not in a cluster yet');
     const output = await run('n1', 'krgadm init');
     const line = /^ +(krgadm join \S+ --token \S+)$/m.exec(output)?.[1] ?? '';
+    expect(await failure('n2', line)).toMatch(/timed out.*firewall.*7701/s);
+    await openPort('n1', 7700);
+    await openPort('n1', 7701);
+    expect(await failure('n2', line.replace(/(\d+\.\d+\.\d+\.\d+)\S*/, '$1:7700'))).toContain(
+      '[join-agent-port]',
+    );
     expect(await run('n2', line)).toContain('n2 is connected: 2 of 2 nodes are online.');
+    expect(await failure('n1', 'krgadm doctor')).toMatch(
+      /cannot connect to n2 \S+:7700\): connection timed out/,
+    );
+    await openPort('n2', 7700);
+    for (const node of NODES) await run(node, 'krgadm doctor');
     expect(await run('n1', 'krgsh -a systemctl is-enabled krgd')).toBe('enabled\nenabled');
   });
 
@@ -218,5 +249,10 @@ describeOnMachines(`two machines${skipReason === undefined ? '' : ` (krg-skip-ok
     const originalFiles = new Set(filesBefore);
     expect((await filesOf('n2')).filter((file) => !originalFiles.has(file))).toEqual([]);
     expect(await run('n2', 'ps -e -o args=')).not.toContain('krg');
+  });
+
+  test('keep the only CA key after an unconfirmed apt purge', async () => {
+    expect(await run('n1', 'apt-get -qq purge krg 2>&1')).toContain('/etc/krg/authority/key.pem');
+    expect(await run('n1', 'find /etc/krg -type f')).toBe('/etc/krg/authority/key.pem');
   });
 });
