@@ -183,7 +183,6 @@ static enum launch_outcome refuse(const char *reply) {
 /* Returns the first option that only an agent can honor, or NULL. */
 static const char *option_needing_agent(void) {
     if (strcmp(options.placement, "node") == 0) return "--node";
-    if (strcmp(options.placement, "best") == 0) return "--best";
     if (options.allow[0] != '\0') return "--allow";
     if (options.deny[0] != '\0') return "--deny";
     if (options.buffer_output) return "--output=held";

@@ -72,7 +72,7 @@ afterAll(async () => {
 test('every tool says that the machine is not in a cluster yet', async () => {
   const commands = [
     ...['krgps', 'krgps aux', 'krgtop -bn1', 'krgpgrep x', 'migrate 1 n2', 'checkpoint 1', 'krgview'],
-    ...['mosmon', 'krgd', 'krgrun --survive echo ran', 'krgrun --best echo ran'],
+    ...['mosmon', 'krgd', 'krgrun --survive echo ran', 'krgrun --node n2 echo ran'],
   ];
   for (const [command, result] of await Promise.all(
     commands.map(async (command, index) => [command, await shell(`n${1 + (index % 2)}`, command)] as const),
