@@ -192,6 +192,10 @@ test.each([
 const mmapWriteScript = (text: string, wait = ''): string =>
   `import mmap, sys; file = open('mapped', 'r+b'); memory = mmap.mmap(file.fileno(), 0); memory[:3] = b'${text}'; memory.flush(); ${wait}`;
 
+// Flooding the undo log takes tens of thousands of round trips, and each of them waits for a CPU while other
+// test files run.
+const FLOOD_TIMEOUT_MS = 300_000;
+
 test.each([
   { who: 'another job', guest: `${OTHER}.1`, isCheckpointed: true, files: 3 },
   {
@@ -216,7 +220,7 @@ test.each([
     expect(await rollBackTo(1)).toBe(0);
     expect([snapshotOf(jobDir), snapshotOf(otherDir)]).toEqual([before, otherSnapshot]);
   },
-  60_000,
+  FLOOD_TIMEOUT_MS,
 );
 
 describe.each([true, false])('with a second program in the sandbox (checkpointed: %s)', (isCheckpointed) => {
@@ -253,20 +257,24 @@ describe.each([true, false])('with a second program in the sandbox (checkpointed
   });
 });
 
-test('rolls back an append, or reports a failure, after another job floods the undo log', async () => {
-  const directory = createUserDirectory();
-  await run(directory, 'echo old > log');
-  for (let name = 1; name <= 9000; name++) {
-    writeFileSync(join(directory, String(name)), '');
-    chownSync(join(directory, String(name)), UID, UID);
-  }
-  await setSavepoint(1);
-  await setSavepoint(2, sandbox, OTHER);
-  await run(directory, 'echo job >> log');
-  await runAsGuest(`${OTHER}.1`, directory, 'for name in $(seq 9000); do echo >> $name; done');
-  const left = await rollBackTo(1);
-  expect(readFileSync(join(directory, 'log'), 'utf8')).toBe(left === 0 ? 'old\n' : 'old\njob\n');
-}, 60_000);
+test(
+  'rolls back an append, or reports a failure, after another job floods the undo log',
+  async () => {
+    const directory = createUserDirectory();
+    await run(directory, 'echo old > log');
+    for (let name = 1; name <= 9000; name++) {
+      writeFileSync(join(directory, String(name)), '');
+      chownSync(join(directory, String(name)), UID, UID);
+    }
+    await setSavepoint(1);
+    await setSavepoint(2, sandbox, OTHER);
+    await run(directory, 'echo job >> log');
+    await runAsGuest(`${OTHER}.1`, directory, 'for name in $(seq 9000); do echo >> $name; done');
+    const left = await rollBackTo(1);
+    expect(readFileSync(join(directory, 'log'), 'utf8')).toBe(left === 0 ? 'old\n' : 'old\njob\n');
+  },
+  FLOOD_TIMEOUT_MS,
+);
 
 test('does not roll back a file that two programs have mapped', async () => {
   const directory = createUserDirectory();

@@ -171,11 +171,7 @@ test('upgrades one node at a time, the local node last, and stops at the first f
     ({ code }) => code === 0,
     60_000,
   );
-  await lab.output('n3', [
-    'sh',
-    '-c',
-    'kill $(ps --ppid 1 -o pid=,args= | awk "/agent\\/main.js/ { print \\$1 }") && touch /run/renewed',
-  ]); // Restart the agent, as installing a new version of krg does.
+  await lab.output('n3', ['sh', '-c', 'kill $(pgrep -P 1 -x krgd) && touch /run/renewed']); // Restart the agent, as installing a new version of krg does.
   const done = await upgrading;
   expect(done).toMatchObject({ code: 0, stderr: '' });
   expect(done.stdout).toMatch(
