@@ -137,9 +137,9 @@ python3 -uc '
 import os, select
 both = os.open("${FIFO}", os.O_RDWR); reader = os.open("${OUT}.in", os.O_RDONLY)
 while ready := select.select([both, reader], [], [])[0]:
-    order = os.read(ready[0], 100); print(order); open("${OUT}", "w").write("heard\\n")
+    order = os.read(ready[0], 100); print(order); os.mkdir(b"${OUT}." + order.strip())
     if order == b"end\\n": break' & pid=$!
-order() { printf "$1" >&$2; until_file ${OUT}; rm ${OUT}; }
+order() { printf "$1" >&$2; until rmdir "${OUT}.$(printf "$1")" 2>/dev/null; do sleep 0.02; done; }
 order 'first order\n' 5; hop $pid n2; order 'another order\n' 5; order 'a third\n' 6
 hop $pid n3; order 'end\n' 6; wait $pid; echo $?; rm ${OUT}.in`,
   );
