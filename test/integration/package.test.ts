@@ -271,4 +271,4 @@ test('can be installed without root, and migrates a task ten times with the corr
   } finally {
     await stop();
   }
-}, 120_000);
+}, 300_000); // includes a second npm install

@@ -12,6 +12,9 @@ let lab: Lab;
 let joinLine: string[];
 const NODES = ['n1', 'n2', 'n3'];
 const ROOT = join(__dirname, '../../..');
+const MANIFEST = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { version: string };
+// A patch release, because a machine cannot join a cluster with another minor version.
+const NEXT_VERSION = MANIFEST.version.replace(/\d+$/, '99');
 const scratch = scratchDirectory();
 
 const previousFailpoints = process.env.KRG_FAILPOINTS;
@@ -187,13 +190,12 @@ test('migrates a program whose PID comes from the ranges of a 127-node cluster',
   expect(await program.result()).toMatchObject({ code: 0, stdout: `${pid}\ngot it\n` });
 });
 
-/** Creates a copy of this build with version 9.9.9 in the scratch directory, and returns its path. */
+/** Creates a copy of this build as NEXT_VERSION in the scratch directory, and returns its path. */
 function nextVersion(): string {
   for (const part of ['bin', 'dist']) cpSync(join(ROOT, part), join(scratch.path, part), { recursive: true });
   for (const part of ['native', 'node_modules', 'scripts'])
     symlinkSync(join(ROOT, part), join(scratch.path, part));
-  const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as object;
-  writeFileSync(join(scratch.path, 'package.json'), JSON.stringify({ ...manifest, version: '9.9.9' }));
+  writeFileSync(join(scratch.path, 'package.json'), JSON.stringify({ ...MANIFEST, version: NEXT_VERSION }));
   return scratch.path;
 }
 
@@ -241,7 +243,7 @@ test('balances programs automatically and keeps them running while the agents ar
     (JSON.parse(await lab.output('n2', ['krgadm', 'nodes', '--json'])) as { version: string }[]).map(
       (node) => node.version,
     );
-  await eventually(versions, ([first, , third]) => first === '9.9.9' && third === '9.9.9');
+  await eventually(versions, ([first, , third]) => first === NEXT_VERSION && third === NEXT_VERSION);
   expect(await eventually(locations, (nodes) => !nodes.includes(''))).toHaveLength(3);
 
   const stopped = await lab.exec('n2', ['krgadm', 'cluster', 'stop'], { timeoutMs: 60_000 });

@@ -36,6 +36,8 @@ beforeAll(async () => {
     join(scratch.path, readdirSync(scratch.path).find((name) => name.endsWith(suffix)) ?? `no${suffix}`);
   [file, rpmFile] = [built('.deb'), built('.rpm')];
   lab = await startLab({ nodes: 3, bare: true, scratch: 'everywhere' });
+  // Otherwise each dpkg call runs mandb at idle priority, which starves while other tests use the CPUs.
+  for (const node of ['n1', 'n2']) await run(node, 'rm -f /var/lib/man-db/auto-update');
 }, 300_000);
 afterAll(async () => {
   await lab.stop();
