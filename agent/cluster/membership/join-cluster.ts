@@ -131,11 +131,15 @@ function chainOf(leaf: DetailedPeerCertificate): Buffer[] {
 /**
  * Creates a client for the Join service. OpenSSL accepts only a server certificate that the given CA has
  * issued.
+ *
+ * @param usesKeepalive whether to detect a dead server with pings. A call with a deadline needs no pings, and
+ *   they would end the call early when the CA node is merely busy.
  */
 export function createJoinClient(
   { host, port }: Seed,
   caPem: string,
   checkServerIdentity: (host: string, certificate: PeerCertificate) => Error | undefined,
+  usesKeepalive = true,
 ): JoinClient {
   const definition = loadPackageDefinition(packageDefinition) as unknown as JoinPackage;
   return new definition.krg.Join(
@@ -145,8 +149,7 @@ export function createJoinClient(
       'grpc.ssl_target_name_override': 'krg-node-1',
       'grpc.enable_http_proxy': 0,
       'grpc.service_config_disable_resolution': 1,
-      'grpc.keepalive_time_ms': 4000,
-      'grpc.keepalive_timeout_ms': 3000,
+      ...(usesKeepalive ? { 'grpc.keepalive_time_ms': 4000, 'grpc.keepalive_timeout_ms': 3000 } : {}),
     },
   );
 }
@@ -165,7 +168,7 @@ async function sendJoinRequest(
       rejection = new Error('the certificate does not belong to a trusted node');
     return rejection;
   };
-  const client = createJoinClient(seed, caPem, checkServerIdentity);
+  const client = createJoinClient(seed, caPem, checkServerIdentity, false);
   const endpoint = `${seed.host}:${seed.port}`;
   try {
     // Connect first, because the proof that this machine knows the token covers the fingerprint of the
