@@ -77,9 +77,9 @@ async function awaitApproval(
   { showCode, setTime }: JoinCallbacks,
 ): Promise<Result<JoinReply__Output>> {
   const client = createJoinClient(seed, caPem, (_host, { subject }) =>
-    trustedNodeIdOf(subject.CN) === 1
-      ? undefined
-      : new Error('the certificate does not belong to the CA node'),
+    trustedNodeIdOf(subject.CN) === undefined
+      ? new Error('the certificate does not belong to a trusted node')
+      : undefined,
   );
   const replies = client.requestApproval(request);
   let hasReplied = false;
