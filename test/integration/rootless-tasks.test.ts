@@ -1,6 +1,7 @@
 // Tests tasks (JavaScript programs that declare their state and migrate without CRIU) in a cluster of
 // rootless agents, run by an ordinary user.
-import { readdirSync, readlinkSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expectAllLines } from '../helpers/task-lines';
 import { startRootlessCluster, writeReadableFile, type RootlessNode } from '../helpers/rootless-cluster';
@@ -24,17 +25,11 @@ const eventually = async (description: string, condition: () => Promise<boolean>
   while (!(await condition())) if (performance.now() > end) throw new Error(`${description}: never`);
 };
 // Whether a command has connected to the agent. Apart from the standard streams, that connection is the
-// command's only socket.
-const hasConnected = (pid: number): boolean =>
-  readdirSync(`/proc/${pid}/fd`).some(
-    (fd) => Number(fd) > 2 && linkOf(`/proc/${pid}/fd/${fd}`).startsWith('socket:'),
-  );
-const linkOf = (path: string): string => {
-  try {
-    return readlinkSync(path);
-  } catch {
-    return ''; // the descriptor was closed in the meantime
-  }
+// command's only socket. Root in a container may not read another user's descriptors, so find runs as the user.
+const hasConnected = (pid: number): boolean => {
+  const { uid, gid } = statSync(`/proc/${pid}`);
+  const query = [`/proc/${pid}/fd`, '-lname', 'socket:*', '!', '-name', '[012]'];
+  return spawnSync('find', query, { uid, gid, cwd: '/', encoding: 'utf8' }).stdout !== '';
 };
 const psColumns = async (pid: number, keys: string): Promise<string> =>
   (await n1!.output('krgps', '--no-headers', '-p', String(pid), '-o', keys)).trim().replace(/ +/g, ' ');
