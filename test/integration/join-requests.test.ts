@@ -292,7 +292,7 @@ describe('a remembered machine', () => {
   });
 });
 
-test('sends no request to another cluster or to a node other than the first', async () => {
+test('sends no request to another cluster or to an untrusted node', async () => {
   expect(await (await startJoin('m4', undefined, { authority: 'A'.repeat(43) })).completion).toMatchObject({
     error: {
       message: refusal('wrong-cluster', { host: '127.0.0.1', port, source: '--authority' }).message,
@@ -300,7 +300,11 @@ test('sends no request to another cluster or to a node other than the first', as
   });
   const at = await freePort();
   const self = { id: 2, name: 'n2', address: '127.0.0.1', port: at - 1 };
-  const ownKeys = await issueNodeCertificate(ca, { ...self, nodeId: 2, nodeName: 'n2' }, new Date());
+  const ownKeys = await issueNodeCertificate(
+    ca,
+    { ...self, nodeId: 2, nodeName: 'n2', kind: { isUntrusted: true } },
+    new Date(),
+  );
   const tls = {
     ca: Buffer.from(caPem),
     cert: Buffer.from(ownKeys.certPem),
