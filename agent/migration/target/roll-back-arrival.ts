@@ -23,9 +23,11 @@ export async function rollBackArrival(
   phase: ExpectedPhase | RestoringPhase | PausedPhase,
   isReplaced: () => boolean,
 ): Promise<void> {
+  // Must come first: krg-pages kills a post-copy guest as soon as the page transfer ends.
+  const outerPids = agent.guests.outerPidsOf(tree);
+  if (outerPids.length > 0) await agent.files.clearRobustLists(outerPids);
   tree.pages?.end();
   const shim = await shimOf(phase);
-  await agent.files.clearRobustLists(agent.guests.outerPidsOf(tree));
   shim?.send(FRAME.abort);
   await eraseGuest(agent, tree);
   if (shim !== undefined) await waitForClose(shim);
