@@ -126,7 +126,8 @@ describe('addresses', () => {
     await expectRefusal('n3', 'address', 'own-address-lost', '10.77.0.31, 10.77.0.32');
     expect(await doctorLevel('n3', 'address')).toBe('failure');
     await expectRefusal('n3', 'address set 10.77.0.1', 'address-not-local');
-    expect(await onlineNodes('n1')).toBe('1 n1 .1, 2 n2 .3');
+    // When n3 reconnects from a new address, n3 counts as online until n1 has failed to dial it twice.
+    await waitForOnline(['n1'], '1 n1 .1, 2 n2 .3');
     expect(await krgadm('n3', 'address', 'set', '10.77.0.32')).toBe('This node has the address 10.77.0.32.');
     await waitForOnline(NODES, '1 n1 .1, 2 n2 .3, 3 n3 .32');
   }, 180_000);
