@@ -23,11 +23,12 @@ export async function rollBackArrival(
   phase: ExpectedPhase | RestoringPhase | PausedPhase,
   isReplaced: () => boolean,
 ): Promise<void> {
-  // Must come first: krg-pages kills a post-copy guest as soon as the page transfer ends.
-  const outerPids = agent.guests.outerPidsOf(tree);
-  if (outerPids.length > 0) await agent.files.clearRobustLists(outerPids);
+  const clearRobustLists = (): Promise<void> => agent.files.clearRobustLists(agent.guests.outerPidsOf(tree));
+  // krg-pages kills a paused post-copy guest as soon as the page transfer ends.
+  if (phase.name === 'paused') await clearRobustLists();
   tree.pages?.end();
   const shim = await shimOf(phase);
+  if (phase.name !== 'paused') await clearRobustLists();
   shim?.send(FRAME.abort);
   await eraseGuest(agent, tree);
   if (shim !== undefined) await waitForClose(shim);
