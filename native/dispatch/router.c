@@ -107,10 +107,10 @@ static struct in6_addr source_of(const union node_address *peer) {
 
 /* Rejects the oldest connection of the source with the most, so that no machine can lock out the others. */
 static void evict(void) {
-    int victim = 0;
+    int evicted = 0;
     for (int i = 1; i < pending_count; i++)
-        if (pending[i].source_count > pending[victim].source_count) victim = i;
-    reject(victim);
+        if (pending[i].source_count > pending[evicted].source_count) evicted = i;
+    reject(evicted);
 }
 
 static bool accept_connection(int listener) {
