@@ -1,6 +1,9 @@
 /*
  * A seccomp filter that makes the io_uring and Landlock system calls fail with ENOSYS, because CRIU cannot
  * checkpoint either feature.
+ *
+ * Unlike the allowlists of lib/syscall-filter.c, this filter is not compiled by libseccomp. The agent
+ * recognizes the filter by its exact instructions, in processes that may be older than the installed library.
  */
 #include "lib/seccomp-filter.h"
 
