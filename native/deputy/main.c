@@ -227,7 +227,7 @@ static void close_unneeded_fds(const struct streams *streams) {
             close_from((unsigned)next);
             return;
         }
-        if (needed_fd > next) close_range((unsigned)next, (unsigned)needed_fd - 1);
+        if (needed_fd > next) close_range((unsigned)next, (unsigned)needed_fd - 1, 0);
         next = needed_fd + 1;
     }
 }

@@ -100,7 +100,7 @@ struct user_regs_struct stub_registers(const struct user_regs_struct *saved, con
     registers.rax = 0;
     registers.rip = call->code;
     registers.r12 = call->descriptors;
-    registers.rbp = (unsigned long)call->close_on_exec;
+    registers.rbp = (unsigned long long)call->close_on_exec;
     registers.r13 = call->path;
     registers.r14 = call->arguments;
     registers.r15 = call->environment;

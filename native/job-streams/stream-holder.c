@@ -42,7 +42,7 @@ static struct holder {
 
 static bool is_terminal(int fd) {
     int number;
-    return fd >= 0 && ioctl(fd, (int)TIOCGPTN, &number) == 0;
+    return fd >= 0 && ioctl(fd, TIOCGPTN, &number) == 0;
 }
 
 /*

@@ -36,7 +36,7 @@ char *serialize_launch_state(char *const *command, const struct launch_origin *o
 /* agent.c: the line protocol with the local agent (krgd). */
 
 /*
- * Like sigprocmask(2), but uses the kernel's mask format, because musl hides three signals in its own masks.
+ * Like sigprocmask(2), but uses the kernel's mask format, because glibc hides two signals in its own masks.
  * Returns the previous mask.
  */
 uint64_t change_signal_mask(uint64_t signals, int how);

@@ -9,6 +9,7 @@
 
 #include <fcntl.h>
 #include <limits.h>
+#include <sched.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -90,11 +91,11 @@ static void add_timers(struct text *text) {
 
 static void add_priority(struct text *text) {
     char adjustment[32];
-    int priority = 0; /* stands for struct sched_param; musl's sched_* wrappers are stubs */
-    long policy = syscall(SYS_sched_getscheduler, 0);
+    struct sched_param parameters;
+    int policy = sched_getscheduler(0);
     add_formatted(text, "nice=", "%d", getpriority(PRIO_PROCESS, 0));
-    if (policy >= 0 && syscall(SYS_sched_getparam, 0, &priority) == 0)
-        add_formatted(text, "schedule=", "%ld:%d", policy, priority);
+    if (policy >= 0 && sched_getparam(0, &parameters) == 0)
+        add_formatted(text, "schedule=", "%d:%d", policy, parameters.sched_priority);
     if (read_text("/proc/self/oom_score_adj", adjustment, sizeof adjustment) > 0)
         add_formatted(text, "oom=", "%d", atoi(adjustment));
 }

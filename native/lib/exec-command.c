@@ -15,21 +15,6 @@
 
 enum { EXIT_NOT_EXECUTABLE = 126, EXIT_NOT_FOUND = 127 };
 
-/*
- * Runs a script without a #! line through /bin/sh. Shells and other C libraries do so on ENOEXEC, but musl's
- * execvp() does not.
- */
-static void exec_shell_script(char **command) {
-    size_t count = 0;
-    while (command[count] != NULL) count++;
-    char **shell = calloc(count + 2, sizeof *shell);
-    if (shell == NULL) return;
-    shell[0] = "sh";
-    memcpy(shell + 1, command, count * sizeof *command);
-    execv("/bin/sh", shell);
-    free(shell);
-}
-
 void exec_file_or_die(const char *file, char **command) {
     execv(file, command);
     if (errno == ENOENT) die(EXIT_NOT_FOUND, "%s: command not found", file);
@@ -38,7 +23,6 @@ void exec_file_or_die(const char *file, char **command) {
 
 void exec_or_die(char **command) {
     execvp(command[0], command);
-    if (errno == ENOEXEC && strchr(command[0], '/') != NULL) exec_shell_script(command);
     if (errno == ENOENT) die(EXIT_NOT_FOUND, "%s: command not found", command[0]);
     die(EXIT_NOT_EXECUTABLE, "%s: %m", command[0]);
 }

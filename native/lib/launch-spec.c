@@ -103,12 +103,13 @@ static void ignore_signals(const struct launch_spec *program) {
         unsigned long flags;
         void (*restorer)(void);
         uint64_t mask;
-    } action = {.handler = SIG_IGN};
+    } action = {0};
     const char *ignored = next_value(program, "ignored", NULL);
     uint64_t set = ignored == NULL ? 0 : strtoull(ignored, NULL, 16);
-    for (int number = 1; number <= SIGNAL_COUNT; number++)
-        if ((set >> (number - 1) & 1) != 0)
-            syscall(SYS_rt_sigaction, number, &action, NULL, KERNEL_MASK_BYTES);
+    for (int number = 1; number <= SIGNAL_COUNT; number++) {
+        action.handler = (set >> (number - 1) & 1) != 0 ? SIG_IGN : SIG_DFL;
+        syscall(SYS_rt_sigaction, number, &action, NULL, KERNEL_MASK_BYTES);
+    }
 }
 
 static void apply_attributes(const struct launch_spec *program) {

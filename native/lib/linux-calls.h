@@ -1,4 +1,4 @@
-/* Wrappers for Linux system calls that musl does not provide. */
+/* Wrappers for Linux system calls that glibc 2.35 does not provide. */
 #pragma once
 #include <linux/close_range.h>
 #include <linux/keyctl.h>
@@ -21,19 +21,14 @@ static inline pid_t clone3(struct clone_args *args) {
     return (pid_t)syscall(SYS_clone3, args, sizeof *args);
 }
 
-/* Closes the descriptors from `first` to `last`, inclusive. */
-static inline int close_range(unsigned first, unsigned last) {
-    return (int)syscall(SYS_close_range, first, last, 0);
-}
-
 /* Sets close-on-exec on `first` and all higher descriptors. */
 static inline int close_at_exec_from(unsigned first) {
-    return (int)syscall(SYS_close_range, first, ~0U, CLOSE_RANGE_CLOEXEC);
+    return close_range(first, ~0U, CLOSE_RANGE_CLOEXEC);
 }
 
 /* Closes `first` and all higher descriptors. */
 static inline int close_from(unsigned first) {
-    return close_range(first, ~0U);
+    return close_range(first, ~0U, 0);
 }
 
 /*

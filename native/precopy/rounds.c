@@ -93,7 +93,7 @@ static int scan(int pagemap, const struct mapping *mapping, uint64_t flags, uint
             .category_anyof_mask = KRG_PAGE_PRESENT | KRG_PAGE_SWAPPED,
             .return_mask = KRG_PAGE_PRESENT,
         };
-        long count = ioctl(pagemap, (int)KRG_PAGEMAP_SCAN, &arguments);
+        long count = ioctl(pagemap, KRG_PAGEMAP_SCAN, &arguments);
         if (count < 0 && errno == EPERM) return 0;
         if (count < 0 && errno == EINVAL && guard != 0) {
             guard = 0;

@@ -271,8 +271,7 @@ static int run_stub(struct seized_thread *seized, size_t size) {
 
 static bool enable_async_wp(int tracker) {
     struct uffd_api api = {0xAA, WP_ASYNC | WP_UNPOPULATED, 0};
-    return ioctl(tracker, (int)UFFDIO_API, &api) == 0 ||
-           fail("the kernel does not support dirty page tracking");
+    return ioctl(tracker, UFFDIO_API, &api) == 0 || fail("the kernel does not support dirty page tracking");
 }
 
 bool tracker_check(void) {
@@ -301,10 +300,10 @@ int tracker_open(pid_t pid, pid_t tid, long asleep_ms) {
 
 bool tracker_watch(int tracker, uint64_t start, uint64_t end) {
     struct uffd_registration registration = {start, end - start, REGISTER_MODE_WP, 0};
-    return ioctl(tracker, (int)UFFDIO_REGISTER, &registration) == 0;
+    return ioctl(tracker, UFFDIO_REGISTER, &registration) == 0;
 }
 
 void tracker_unwatch(int tracker, uint64_t start, uint64_t end) {
     const struct uffd_range part = {start, end - start};
-    ioctl(tracker, (int)UFFDIO_UNREGISTER, &part);
+    ioctl(tracker, UFFDIO_UNREGISTER, &part);
 }

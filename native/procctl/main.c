@@ -36,7 +36,7 @@ struct exit_info {
     int32_t exit_code;
 };
 enum { PIDFD_WANT_EXIT = 1 << 3 };
-#define GET_EXIT_INFO ((int)_IOWR(0xFF, 11, struct exit_info))
+#define GET_EXIT_INFO _IOWR(0xFF, 11, struct exit_info)
 
 /* The pidfd provides the exit status only after the parent has reaped the process. */
 static bool exit_status_from_pidfd(int pidfd, int *status) {

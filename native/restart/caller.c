@@ -222,7 +222,7 @@ _Noreturn void proxy_for_caller(pid_t pid, int caller) {
     sigaddset(&child, SIGCHLD);
     struct pollfd pollfds[] = {{.fd = caller, .events = POLLIN},
                                {.fd = open_signalfd(&child), .events = POLLIN}};
-    close_range(0, STREAMS - 1); /* only the program should hold the streams */
+    close_range(0, STREAMS - 1, 0); /* only the program should hold the streams */
     while (!report_status(pid, caller)) {
         struct signalfd_siginfo info;
         uint8_t signal_byte;

@@ -50,7 +50,7 @@ static int open_master(const char *path, int index) {
     errno = EEXIST;
     while (opened_index < index && count < MAX_SKIPPED_PTYS) {
         master = open(path, O_RDWR | O_NOCTTY | O_CLOEXEC);
-        if (master < 0 || ioctl(master, (int)TIOCGPTN, &opened_index) != 0 || opened_index == index) break;
+        if (master < 0 || ioctl(master, TIOCGPTN, &opened_index) != 0 || opened_index == index) break;
         skipped[count++] = master;
         master = -1;
         errno = EEXIST;
@@ -124,7 +124,7 @@ static bool export_leaders(const struct plan *plan, int channel_master) {
     int channel = -1;
     FILE *text = open_memstream(&value, &size);
     if (text == NULL) return false;
-    if (channel_master >= 0 && ioctl(channel_master, (int)TIOCGPTN, &channel) != 0) channel = -1;
+    if (channel_master >= 0 && ioctl(channel_master, TIOCGPTN, &channel) != 0) channel = -1;
     for (int i = 0; i < plan->leader_count; i++) {
         int index = plan->leaders[i].index == CHANNEL_TERMINAL ? channel : plan->leaders[i].index;
         if (index >= 0) fprintf(text, "%s%u:%d", ftell(text) == 0 ? "" : ",", plan->leaders[i].pid, index);

@@ -40,7 +40,7 @@ static void close_all_but_masters(const struct internal_ptys *ptys) {
             if (ptys->masters[i] >= (int)from && (next < 0 || ptys->masters[i] < next))
                 next = ptys->masters[i];
         if (next < 0) break;
-        if (next > (int)from) close_range(from, (unsigned)next - 1);
+        if (next > (int)from) close_range(from, (unsigned)next - 1, 0);
         from = (unsigned)next + 1;
     }
     close_from(from);

@@ -85,15 +85,18 @@ static pid_t start_process(char **args, char **environment, uint8_t flags, int *
     int child_end[STREAMS] = {NO_DESCRIPTOR, NO_DESCRIPTOR, NO_DESCRIPTOR};
     bool new_session = (flags & NEW_SESSION) != 0, planned = true;
     pid_t pid = 0;
-    sigset_t empty_set;
+    sigset_t empty_set, all_signals;
     posix_spawn_file_actions_t files;
     posix_spawnattr_t attributes;
     sigemptyset(&empty_set);
     posix_spawn_file_actions_init(&files);
     posix_spawnattr_init(&attributes);
     posix_spawnattr_setsigmask(&attributes, &empty_set);
-    posix_spawnattr_setflags(&attributes,
-                             (short)(POSIX_SPAWN_SETSIGMASK | (new_session ? POSIX_SPAWN_SETSID : 0)));
+    /* glibc would make the child ignore signals 32 and 33, and sigfillset() omits those two. */
+    memset(&all_signals, 0xff, sizeof all_signals);
+    posix_spawnattr_setsigdefault(&attributes, &all_signals);
+    posix_spawnattr_setflags(&attributes, (short)(POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF |
+                                                  (new_session ? POSIX_SPAWN_SETSID : 0)));
     for (int i = 0; i < STREAMS && planned; i++)
         planned = plan_stream(&files, i, (flags & 1 << i) != 0, &ends[i], &child_end[i]);
     int error = planned ? posix_spawnp(&pid, args[0], &files, &attributes, args, environment) : errno;

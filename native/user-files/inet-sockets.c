@@ -7,8 +7,8 @@
 
 #include <arpa/inet.h>
 #include <linux/sockios.h>
+#include <linux/tcp.h>
 #include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <stdio.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
@@ -18,6 +18,9 @@
  * requested length must not exceed the size of the address.
  */
 enum { PEER_NAME = 28 };
+
+/* TCP states. Their header conflicts with linux/tcp.h, which has the complete struct tcp_info. */
+enum { TCP_CLOSE = 7, TCP_LISTEN = 10 };
 
 /*
  * Returns the bytes transferred over a connection, plus a penalty per small segment. After a migration, all

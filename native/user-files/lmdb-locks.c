@@ -59,7 +59,7 @@ static bool inject_fcntl(const struct tracee *tracee, int memory, const struct l
     registers.orig_rax = ~0ULL; /* prevents a restart of the interrupted system call */
     registers.rip = code.address;
     registers.rax = SYS_fcntl;
-    registers.rdi = (unsigned long)descriptor->number;
+    registers.rdi = (unsigned long long)descriptor->number;
     registers.rsi = F_SETLK;
     registers.rdx = data.address;
     ok = ok && set_registers(descriptor->outer_pid, &registers) &&

@@ -25,7 +25,6 @@
 #include <unistd.h>
 
 enum { HANDOVER_TIMEOUT_MS = 5000, BUFFER_BYTES = 65536, MAX_OUTSTANDING = 64 };
-enum { BUFFER_LOCKS = 72 };                             /* SO_BUF_LOCK, which musl does not define */
 enum { SEND_BUFFER_LOCK = 1, RECEIVE_BUFFER_LOCK = 2 }; /* the bits of that option */
 
 static int connect_proxy(const char *address) {
@@ -238,10 +237,10 @@ static bool bind_in_repair_mode(int fd, const struct sockaddr_storage *socket_ad
 static void reset_buffer_sizes(int fd) {
     int locked = 0, size = BUFFER_BYTES;
     socklen_t length = sizeof locked;
-    if (getsockopt(fd, SOL_SOCKET, BUFFER_LOCKS, &locked, &length) != 0) return;
+    if (getsockopt(fd, SOL_SOCKET, SO_BUF_LOCK, &locked, &length) != 0) return;
     if ((locked & SEND_BUFFER_LOCK) == 0) setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &size, sizeof size);
     if ((locked & RECEIVE_BUFFER_LOCK) == 0) setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &size, sizeof size);
-    setsockopt(fd, SOL_SOCKET, BUFFER_LOCKS, &locked, sizeof locked);
+    setsockopt(fd, SOL_SOCKET, SO_BUF_LOCK, &locked, sizeof locked);
 }
 
 /*

@@ -85,14 +85,14 @@ missing_on_machine() {
   printf '%s' "${missing:-$(missing_privilege)}"
 }
 
-# missing_tools: prints the programs and static libraries that are needed to build native/ and to run a node,
+# missing_tools: prints the programs and libraries that are needed to build native/ and to run a node,
 # and are not installed.
 missing_tools() {
   local each lacking=''
-  for each in gcc make musl-gcc ar ip ps mount umount flock chrt unshare nsenter; do
+  for each in gcc make protoc-c ar ip ps mount umount flock chrt unshare nsenter; do
     command -v "$each" >/dev/null || lacking+=", $each"
   done
-  for each in libc.a libssl.a libcrypto.a; do
+  for each in libc.a libprotobuf-c.a libseccomp.a libssl.so; do
     [[ $(gcc -print-file-name="$each" 2>/dev/null) == /* ]] || lacking+=", $each"
   done
   printf '%s' "${lacking#, }"
